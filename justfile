@@ -132,7 +132,7 @@ first-release target=(arch() + "-unknown-linux-musl"):
 # Servers of the first release and of today as members of one cluster, while hosts are upgraded; as root.
 old-member: first-release
     PORTOLAN_OLD_MEMBER="$PWD/target/first-release/first" cargo nextest run --locked --test integration \
-        -E 'test(/^gossip::ages::|^docker::(requests|swarm)::|^cli::released::/)'
+        -E 'test(/^gossip::mixed_versions::|^docker::(requests|swarm)::|^cli::released::/)'
 
 # What a query costs beside the first release: instructions, then processor time. Needs valgrind and Knot DNS.
 bench-release: dist first-release
@@ -161,7 +161,7 @@ bench-dnssec *arguments:
 # partition of a minute (as root), and 100,000 random zones. Not by nextest, which ends long tests.
 soak-publish seconds="3600":
     PORTOLAN_SOAK_SECONDS={{ seconds }} cargo test --locked --test integration -- --nocapture publish::soak
-    PORTOLAN_SOAK_SECONDS=600 cargo test --locked --test integration publish::beside
+    PORTOLAN_SOAK_SECONDS=600 cargo test --locked --test integration publish::concurrent_writer
     PORTOLAN_SOAK_SECONDS=60 cargo test --locked --test integration gossip::publish::a_partition
     PORTOLAN_RANDOM_ZONES=100000 cargo test --locked -p portolan-publish plan::properties
 

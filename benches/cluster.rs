@@ -27,20 +27,20 @@ mod report;
 mod rolling;
 #[path = "cluster/spread.rs"]
 mod spread;
-#[path = "cluster/strangers.rs"]
-mod strangers;
+#[path = "cluster/unauthorized.rs"]
+mod unauthorized;
 #[path = "cluster/withdrawal.rs"]
 mod withdrawal;
 
 use std::process::ExitCode;
 
-use crate::experiment::Experiment;
-use crate::options::Options;
-use crate::report::Report;
+use crate::experiment::ClusterExperiment;
+use crate::options::QueryBenchOptions;
+use crate::report::ExperimentReport;
 
 /// Runs what the arguments ask for.
 fn main() -> ExitCode {
-    match Options::parse(std::env::args().skip(1)) {
+    match QueryBenchOptions::parse(std::env::args().skip(1)) {
         Ok(options) if run(&options) => ExitCode::SUCCESS,
         Ok(_) => ExitCode::FAILURE,
         Err(error) => {
@@ -51,16 +51,16 @@ fn main() -> ExitCode {
 }
 
 /// Runs the experiments; tells whether every bar was kept.
-fn run(options: &Options) -> bool {
+fn run(options: &QueryBenchOptions) -> bool {
     report::describe();
     println!("{} rounds of each experiment", options.rounds);
     report::print_head();
     let mut is_kept = true;
-    for experiment in Experiment::ALL {
+    for experiment in ClusterExperiment::ALL {
         if !options.wants(experiment) {
             continue;
         }
-        let mut report = Report::new(experiment);
+        let mut report = ExperimentReport::new(experiment);
         // What fails is told, and the next one is tried.
         if let Err(error) = experiment.run(options.rounds, &mut report) {
             report.fail(&error);

@@ -18,12 +18,12 @@ use std::time::Duration;
 use anyhow::Context as _;
 use anyhow::bail;
 use hickory_proto::rr::RecordType;
-use portolan_testkit::client::Client;
+use portolan_testkit::client::DnsClient;
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::docker::FakeDocker;
 use portolan_testkit::process;
-use portolan_testkit::process::Launch;
-use portolan_testkit::process::Process;
+use portolan_testkit::process::ProcessBuilder;
+use portolan_testkit::process::TestProcess;
 use tempfile::TempDir;
 
 /// How many containers start.
@@ -33,33 +33,33 @@ const CONTAINERS: u32 = 1_000;
 const PAUSE: Duration = Duration::from_millis(1);
 
 /// How many rounds there are, unless told otherwise.
-const ROUNDS: usize = 15;
+const DEFAULT_ROUNDS: usize = 15;
 
 /// What starting them may cost in terms of what it costs with labels alone.
-const BAR: f64 = 1.1;
+const MAX_COST_RATIO: f64 = 1.1;
 
 /// The ways to name containers, the one to compare with first: what they are called, their
 /// properties, and the end of the names.
-const WAYS: [Way; 4] = [
-    Way {
+const SCHEMES: [NamingScheme; 4] = [
+    NamingScheme {
         title: "labels alone",
         properties: "label app.name",
         end: "label.test",
         has_bar: false,
     },
-    Way {
+    NamingScheme {
         title: "a pattern instead",
         properties: "label none\n names {service}.{project}.test",
         end: "shop.test",
         has_bar: true,
     },
-    Way {
+    NamingScheme {
         title: "three patterns instead",
         properties: "label none\n names {service}.{project}.test {container}.c.test {name}.n.test",
         end: "shop.test",
         has_bar: false,
     },
-    Way {
+    NamingScheme {
         title: "labels and a pattern",
         properties: "label app.name\n names {service}.{project}.test",
         end: "shop.test",
@@ -68,7 +68,7 @@ const WAYS: [Way; 4] = [
 ];
 
 /// A way to name containers.
-struct Way {
+struct NamingScheme {
     /// What it is called.
     title: &'static str,
     /// Its properties of `docker-cluster`.
@@ -81,7 +81,7 @@ struct Way {
 
 /// How containers that run already are named, when it counts how soon that is done: each is
 /// inspected.
-const INSPECTED: Way = Way {
+const INSPECTED: NamingScheme = NamingScheme {
     title: "variables",
     properties: "names_of nginx-proxy",
     end: "proxied.test",
@@ -90,12 +90,12 @@ const INSPECTED: Way = Way {
 
 /// How long it may take until the names of all containers are there, for a server that is
 /// started when they run already.
-const START: Duration = Duration::from_secs(2);
+const MAX_STARTUP_TIME: Duration = Duration::from_secs(2);
 
 /// A server and its engine.
-struct Site {
+struct MeasuredServer {
     /// The server.
-    process: Process,
+    process: TestProcess,
     /// Where it listens.
     address: SocketAddr,
     /// The engine.
@@ -105,7 +105,7 @@ struct Site {
 }
 
 /// What arguments ask for.
-struct Options {
+struct ContainerBenchOptions {
     /// The program to measure.
     binary: PathBuf,
     /// How many rounds.
@@ -118,7 +118,7 @@ struct Options {
     reason = "a benchmark reports on standard output"
 )]
 fn main() -> anyhow::Result<ExitCode> {
-    let options = Options::parse(env::args().skip(1))?;
+    let options = ContainerBenchOptions::parse(env::args().skip(1))?;
     // The engines'.
     let runtime = tokio::runtime::Runtime::new()?;
     let _entered = runtime.enter();
@@ -131,21 +131,26 @@ fn main() -> anyhow::Result<ExitCode> {
     );
     println!("{:>10}{:>10}{:>10}  names by", "ms", "ratio", "bar");
     let mut is_kept = true;
-    for (number, way) in WAYS.iter().enumerate() {
+    for (number, scheme) in SCHEMES.iter().enumerate() {
         let milliseconds = median(rounds.iter().map(|round| round[number]));
         let ratio = median(rounds.iter().map(|round| round[number] / round[0]));
-        let bar = match way.has_bar {
-            true => format!("{BAR:.2}"),
+        let bar = match scheme.has_bar {
+            true => format!("{MAX_COST_RATIO:.2}"),
             false => "-".to_owned(),
         };
-        is_kept &= !way.has_bar || ratio <= BAR;
-        println!("{milliseconds:>10.1}{ratio:>10.3}{bar:>10}  {}", way.title);
+        is_kept &= !scheme.has_bar || ratio <= MAX_COST_RATIO;
+        println!(
+            "{milliseconds:>10.1}{ratio:>10.3}{bar:>10}  {}",
+            scheme.title
+        );
     }
     let starts = (0..options.rounds).map(|_| start(&options.binary));
     let starts: Vec<f64> = starts.collect::<anyhow::Result<_>>()?;
     let slow = median(starts.into_iter());
-    println!("{slow:.0} ms from the start to {CONTAINERS} names in variables (bar: {START:?})");
-    is_kept &= slow <= START.as_secs_f64() * 1_000.0;
+    println!(
+        "{slow:.0} ms from the start to {CONTAINERS} names in variables (bar: {MAX_STARTUP_TIME:?})"
+    );
+    is_kept &= slow <= MAX_STARTUP_TIME.as_secs_f64() * 1_000.0;
     Ok(match is_kept {
         true => ExitCode::SUCCESS,
         false => ExitCode::FAILURE,
@@ -155,9 +160,11 @@ fn main() -> anyhow::Result<ExitCode> {
 /// Starts all containers once. Gives the processor time that this takes for each way, in
 /// milliseconds.
 fn round(binary: &PathBuf) -> anyhow::Result<Vec<f64>> {
-    let sites = WAYS.iter().map(|way| Site::start(binary, way, 0));
-    let sites: Vec<Site> = sites.collect::<anyhow::Result<_>>()?;
-    let time = |site: &Site| site.process.processor_time();
+    let sites = SCHEMES
+        .iter()
+        .map(|scheme| MeasuredServer::start(binary, scheme, 0));
+    let sites: Vec<MeasuredServer> = sites.collect::<anyhow::Result<_>>()?;
+    let time = |site: &MeasuredServer| site.process.processor_time();
     let before: Vec<Duration> = sites.iter().map(time).collect::<anyhow::Result<_>>()?;
     for number in 1..=CONTAINERS {
         for site in &sites {
@@ -165,8 +172,8 @@ fn round(binary: &PathBuf) -> anyhow::Result<Vec<f64>> {
         }
         process::pause(PAUSE);
     }
-    for (site, way) in sites.iter().zip(&WAYS) {
-        site.await_name(&format!("service-{CONTAINERS}.{}", way.end))?;
+    for (site, scheme) in sites.iter().zip(&SCHEMES) {
+        site.await_name(&format!("service-{CONTAINERS}.{}", scheme.end))?;
     }
     let after: Vec<Duration> = sites.iter().map(time).collect::<anyhow::Result<_>>()?;
     let spent = after.iter().zip(before);
@@ -178,7 +185,7 @@ fn round(binary: &PathBuf) -> anyhow::Result<Vec<f64>> {
 /// variables, in milliseconds.
 fn start(binary: &PathBuf) -> anyhow::Result<f64> {
     let started = process::clock();
-    let site = Site::start(binary, &INSPECTED, CONTAINERS)?;
+    let site = MeasuredServer::start(binary, &INSPECTED, CONTAINERS)?;
     for number in 0..=CONTAINERS {
         site.await_name(&format!("service-{number}.{}", INSPECTED.end))?;
     }
@@ -220,10 +227,10 @@ fn median(values: impl Iterator<Item = f64>) -> f64 {
 
 // === impl Site ===
 
-impl Site {
+impl MeasuredServer {
     /// A server that names containers one way, and has seen the first one. That, and as many
     /// others, run already.
-    fn start(binary: &PathBuf, way: &Way, others: u32) -> anyhow::Result<Self> {
+    fn start(binary: &PathBuf, scheme: &NamingScheme, others: u32) -> anyhow::Result<Self> {
         let directory = TempDir::new()?;
         let engine = FakeDocker::start(directory.path().join("docker.sock"))?;
         for number in 0..=others {
@@ -236,22 +243,22 @@ impl Site {
             address.port(),
             address.ip(),
             engine.path().display(),
-            way.properties
+            scheme.properties
         );
-        let process = Launch::new(binary).corefile(&corefile).start()?;
+        let process = ProcessBuilder::new(binary).corefile(&corefile).start()?;
         let site = Self {
             process,
             address,
             engine,
             _directory: directory,
         };
-        site.await_name(&format!("service-0.{}", way.end))?;
+        site.await_name(&format!("service-0.{}", scheme.end))?;
         Ok(site)
     }
 
     /// Waits until a name is known.
     fn await_name(&self, name: &str) -> anyhow::Result<()> {
-        let client = Client::udp(self.address).timeout(Duration::from_millis(200));
+        let client = DnsClient::udp(self.address).timeout(Duration::from_millis(200));
         let is_known = || {
             let response = client.query(name, RecordType::A).ok()?;
             (!response.answers.is_empty()).then_some(())
@@ -259,7 +266,7 @@ impl Site {
         // Not `wait_for`, whose rests would be measured.
         let begin = process::clock();
         while is_known().is_none() {
-            if begin.elapsed() > process::PATIENCE {
+            if begin.elapsed() > process::TEST_TIMEOUT {
                 bail!("{name} is not known: {}", self.process.lines().join("\n"));
             }
             process::pause(Duration::from_millis(5));
@@ -270,12 +277,12 @@ impl Site {
 
 // === impl Options ===
 
-impl Options {
+impl ContainerBenchOptions {
     /// Reads the command line.
     fn parse(arguments: impl Iterator<Item = String>) -> anyhow::Result<Self> {
         let mut options = Self {
             binary: env!("CARGO_BIN_EXE_portolan").into(),
-            rounds: ROUNDS,
+            rounds: DEFAULT_ROUNDS,
         };
         // `cargo bench` adds this one to what it is given.
         let mut arguments = arguments.filter(|argument| argument != "--bench");

@@ -17,14 +17,14 @@ use std::time::Duration;
 use anyhow::Context as _;
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;
-use portolan_testkit::client::Client;
+use portolan_testkit::client::DnsClient;
 use portolan_testkit::client::Query;
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::docker::FakeDocker;
 use portolan_testkit::exposition::sum;
-use portolan_testkit::process::Launch;
-use portolan_testkit::process::PATIENCE;
-use portolan_testkit::process::Process;
+use portolan_testkit::process::ProcessBuilder;
+use portolan_testkit::process::TEST_TIMEOUT;
+use portolan_testkit::process::TestProcess;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::free_port;
 use portolan_testkit::process::pause;
@@ -32,9 +32,9 @@ use portolan_testkit::process::pause;
 use keys::Key;
 
 /// A server with the zone `example.org`, and with names of `example.net` in no zone.
-struct Server {
+struct MeasuredServer {
     /// Its process.
-    process: Process,
+    process: TestProcess,
     /// Where it answers.
     addr: SocketAddr,
     /// The port of its metrics.
@@ -50,8 +50,8 @@ fn main() -> anyhow::Result<()> {
     let key = Key::usual()?;
     let dnssec = format!("dnssec {{\nkey file {}\n}}", key.stem);
     let (plain, signed) = (
-        Server::start(&binary, "", 1_000)?,
-        Server::start(&binary, &dnssec, 1_000)?,
+        MeasuredServer::start(&binary, "", 1_000)?,
+        MeasuredServer::start(&binary, &dnssec, 1_000)?,
     );
     for (what, pattern) in [
         ("address (bar +1000 ns)", "n#.example.org"),
@@ -63,7 +63,7 @@ fn main() -> anyhow::Result<()> {
         );
     }
     if let Some(before) = option("--before") {
-        let before = Server::start(&before, "", 1_000)?;
+        let before = MeasuredServer::start(&before, "", 1_000)?;
         for (what, pattern) in [
             ("unsigned zone", "n#.example.org"),
             ("no zone", "n#.example.net"),
@@ -78,14 +78,14 @@ fn main() -> anyhow::Result<()> {
         let lines = dnssec.replace('}', &format!("denial {denial}\n}}"));
         println!(
             "denial {denial}: {}",
-            flood(&Server::start(&binary, &lines, 1_000)?)?
+            flood(&MeasuredServer::start(&binary, &lines, 1_000)?)?
         );
     }
     containers(&binary, &dnssec)
 }
 
 /// Processor time of an answer at two servers: the medians of rounds that take turns.
-fn compare(servers: [&Server; 2], pattern: &str) -> anyhow::Result<String> {
+fn compare(servers: [&MeasuredServer; 2], pattern: &str) -> anyhow::Result<String> {
     let queries = (0..scaled(20_000))
         .map(|n| query(&pattern.replace('#', &(n * 7 % 1_000).to_string())).encode());
     let queries = queries.collect::<anyhow::Result<Vec<_>>>()?;
@@ -93,7 +93,7 @@ fn compare(servers: [&Server; 2], pattern: &str) -> anyhow::Result<String> {
     for _ in 0..25 {
         for (server, times) in servers.iter().zip(&mut times) {
             let before = server.process.processor_time()?;
-            server.ask(&queries)?;
+            server.send_queries(&queries)?;
             // The time of a thread is brought up to date when it sleeps.
             pause(Duration::from_millis(2));
             times.push(server.process.processor_time()?.saturating_sub(before));
@@ -109,12 +109,12 @@ fn compare(servers: [&Server; 2], pattern: &str) -> anyhow::Result<String> {
 }
 
 /// What 10,000 unknown names a second do to the signatures and to other answers.
-fn flood(server: &Server) -> anyhow::Result<String> {
-    let (client, known) = (Client::udp(server.addr), query("n1.example.org"));
+fn flood(server: &MeasuredServer) -> anyhow::Result<String> {
+    let (client, known) = (DnsClient::udp(server.addr), query("n1.example.org"));
     let probe = || {
         pause(Duration::from_millis(1));
         let begin = clock();
-        client.ask(&known).map(|_| begin.elapsed())
+        client.send_query(&known).map(|_| begin.elapsed())
     };
     let calm = (0..scaled(2_000))
         .map(|_| probe())
@@ -125,7 +125,7 @@ fn flood(server: &Server) -> anyhow::Result<String> {
         let sender = scope.spawn(|| {
             for first in (0..count).step_by(10) {
                 let names = (first..first + 10).map(|n| format!("n{}-{n}.example.org", n % 1_000));
-                server.ask(
+                server.send_queries(
                     &names
                         .map(|name| query(&name).encode())
                         .collect::<anyhow::Result<Vec<_>>>()?,
@@ -160,9 +160,9 @@ fn containers(binary: &str, dnssec: &str) -> anyhow::Result<()> {
         engine.path().display()
     );
     let (begin, names) = (clock(), scaled(10_000));
-    let server = Server::start(binary, &lines, names)?;
+    let server = MeasuredServer::start(binary, &lines, names)?;
     while server.signatures()? < f64::from(2 * names) {
-        ensure!(begin.elapsed() < PATIENCE, "the zone is not signed");
+        ensure!(begin.elapsed() < TEST_TIMEOUT, "the zone is not signed");
         pause(Duration::from_millis(20));
     }
     let time = begin.elapsed();
@@ -177,8 +177,13 @@ fn containers(binary: &str, dnssec: &str) -> anyhow::Result<()> {
         engine
             .control()
             .run(FakeContainer::new(&name, "joyride.host.name", &name));
-        while Client::udp(server.addr).ask(&query(&name))?.answers.len() < 2 {
-            ensure!(begin.elapsed() < PATIENCE, "no {name}");
+        while DnsClient::udp(server.addr)
+            .send_query(&query(&name))?
+            .answers
+            .len()
+            < 2
+        {
+            ensure!(begin.elapsed() < TEST_TIMEOUT, "no {name}");
             pause(Duration::from_micros(100));
         }
         times.push(begin.elapsed());
@@ -193,7 +198,7 @@ fn containers(binary: &str, dnssec: &str) -> anyhow::Result<()> {
 
 // === impl Server ===
 
-impl Server {
+impl MeasuredServer {
     /// Starts one with further directives, and so many names in the zone.
     fn start(binary: &str, lines: &str, names: u32) -> anyhow::Result<Self> {
         let (port, metrics) = (free_port(), free_port());
@@ -202,7 +207,8 @@ impl Server {
              hosts org\nprometheus 127.0.0.1:{metrics}\n{lines}\n}}\n\
              example.net:{port} {{\nbind 127.0.0.1\nhosts net\n}}"
         );
-        let mut launch = Launch::new(std::fs::canonicalize(binary).context("no such binary")?);
+        let mut launch =
+            ProcessBuilder::new(std::fs::canonicalize(binary).context("no such binary")?);
         for (top, count) in [("org", names), ("net", 1_000)] {
             let lines =
                 (0..count).map(|n| format!("10.0.{}.{} n{n}.example.{top}\n", n / 256, n % 256));
@@ -218,10 +224,10 @@ impl Server {
     }
 
     /// Sends queries, and checks that each gets NOERROR or NXDOMAIN.
-    fn ask(&self, queries: &[Vec<u8>]) -> anyhow::Result<()> {
+    fn send_queries(&self, queries: &[Vec<u8>]) -> anyhow::Result<()> {
         let (socket, mut response) = (UdpSocket::bind("127.0.0.1:0")?, [0; 1_232]);
         socket.connect(self.addr)?;
-        socket.set_read_timeout(Some(PATIENCE))?;
+        socket.set_read_timeout(Some(TEST_TIMEOUT))?;
         for batch in queries.chunks(BATCH) {
             for query in batch {
                 socket.send(query)?;

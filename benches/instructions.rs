@@ -12,16 +12,16 @@ use anyhow::Context as _;
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
-use portolan_testkit::process::Launch;
-use portolan_testkit::process::PATIENCE;
-use portolan_testkit::process::Process;
+use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::process::Signal;
+use portolan_testkit::process::TEST_TIMEOUT;
+use portolan_testkit::process::TestProcess;
 use portolan_testkit::process::free_port;
 use portolan_testkit::upstream::FakeUpstream;
-use portolan_testkit::upstream::Reply;
+use portolan_testkit::upstream::ReplyBuilder;
 
 /// What is asked.
-struct Load {
+struct QueryPattern {
     /// What the table calls it.
     title: &'static str,
     /// The zone of the names: the server has those of `local.example`.
@@ -33,26 +33,26 @@ struct Load {
 }
 
 /// What is measured.
-const LOADS: [Load; 4] = [
-    Load {
+const LOADS: [QueryPattern; 4] = [
+    QueryPattern {
         title: "a local name, alone",
         zone: "local.example",
         is_new: false,
         together: 1,
     },
-    Load {
+    QueryPattern {
         title: "a local name, 32 together",
         zone: "local.example",
         is_new: false,
         together: 32,
     },
-    Load {
+    QueryPattern {
         title: "a cache hit",
         zone: "example.net",
         is_new: false,
         together: 1,
     },
-    Load {
+    QueryPattern {
         title: "a cache miss",
         zone: "example.net",
         is_new: true,
@@ -71,7 +71,7 @@ fn main() -> anyhow::Result<()> {
     let given = given.unwrap_or_else(|| env!("CARGO_BIN_EXE_portolan").to_owned());
     let runtime = tokio::runtime::Runtime::new()?;
     let upstream = runtime.block_on(FakeUpstream::start(|query| {
-        Reply::to(query).a([192, 0, 2, 1], 3_600).send()
+        ReplyBuilder::to(query).a([192, 0, 2, 1], 3_600).send()
     }))?;
     println!("| query | program | instructions | ratio |\n|---|---|---|---|");
     for load in &LOADS {
@@ -87,7 +87,12 @@ fn main() -> anyhow::Result<()> {
 }
 
 /// The instructions of a server from its start to its end, with so many queries.
-fn count(binary: &str, upstream: SocketAddr, load: &Load, queries: usize) -> anyhow::Result<f64> {
+fn count(
+    binary: &str,
+    upstream: SocketAddr,
+    load: &QueryPattern,
+    queries: usize,
+) -> anyhow::Result<f64> {
     let (mut server, socket) = start(binary, upstream)?;
     let message = |number| {
         let number = if load.is_new { number } else { number % NAMES };
@@ -97,7 +102,7 @@ fn count(binary: &str, upstream: SocketAddr, load: &Load, queries: usize) -> any
         .map(message)
         .collect::<anyhow::Result<Vec<_>>>()?;
     for messages in messages.chunks(load.together) {
-        ask(&server, &socket, messages)?;
+        send_queries(&server, &socket, messages)?;
     }
     server.signal(Signal::SIGTERM)?;
     server.wait()?;
@@ -109,7 +114,7 @@ fn count(binary: &str, upstream: SocketAddr, load: &Load, queries: usize) -> any
 }
 
 /// Starts a server under callgrind, and gives a socket that is connected to it.
-fn start(binary: &str, upstream: SocketAddr) -> anyhow::Result<(Process, UdpSocket)> {
+fn start(binary: &str, upstream: SocketAddr) -> anyhow::Result<(TestProcess, UdpSocket)> {
     let binary = std::fs::canonicalize(binary).with_context(|| format!("no program {binary}"))?;
     let (port, metrics) = (free_port(), free_port());
     let corefile = format!(
@@ -117,7 +122,7 @@ fn start(binary: &str, upstream: SocketAddr) -> anyhow::Result<(Process, UdpSock
          hosts names {{\nfallthrough\n}}\ncache\nforward . {upstream}\n}}"
     );
     let line = |n| format!("10.0.{}.{} host{n:05}.local.example\n", n / 256, n % 256);
-    let server = Launch::new("valgrind")
+    let server = ProcessBuilder::new("valgrind")
         .args(["--tool=callgrind", "--callgrind-out-file=profile"])
         .args([&*binary.to_string_lossy()])
         .file("names", &(0..NAMES).map(line).collect::<String>())
@@ -126,13 +131,17 @@ fn start(binary: &str, upstream: SocketAddr) -> anyhow::Result<(Process, UdpSock
     server.wait_for_line("Portolan-")?;
     let socket = UdpSocket::bind("127.0.0.1:0")?;
     socket.connect(("127.0.0.1", port))?;
-    socket.set_read_timeout(Some(PATIENCE))?;
+    socket.set_read_timeout(Some(TEST_TIMEOUT))?;
     Ok((server, socket))
 }
 
 /// Sends queries, and checks that each gets one address. Several wait in the socket of the stopped
 /// server, so that it reads them together.
-fn ask(server: &Process, socket: &UdpSocket, messages: &[Vec<u8>]) -> anyhow::Result<()> {
+fn send_queries(
+    server: &TestProcess,
+    socket: &UdpSocket,
+    messages: &[Vec<u8>],
+) -> anyhow::Result<()> {
     let are_several = messages.len() > 1;
     if are_several {
         server.signal(Signal::SIGSTOP)?;

@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;
-use portolan_testkit::client::Client;
+use portolan_testkit::client::DnsClient;
 use portolan_testkit::kubernetes::FakeKubernetes;
-use portolan_testkit::kubernetes::objects::{Edit as _, gateway, ingress, route, service};
-use portolan_testkit::process::{Launch, Process, clock, free_port, pause};
+use portolan_testkit::kubernetes::objects::{ObjectEditExt as _, gateway, ingress, route, service};
+use portolan_testkit::process::{ProcessBuilder, TestProcess, clock, free_port, pause};
 use serde_json::{Value, json};
 
 /// How many objects there are.
@@ -116,11 +116,11 @@ fn address(round: u32) -> String {
 }
 
 /// Starts a server with a directive.
-fn start(api: &FakeKubernetes, directive: &str) -> anyhow::Result<(Process, Client)> {
+fn start(api: &FakeKubernetes, directive: &str) -> anyhow::Result<(TestProcess, DnsClient)> {
     let binary = std::env::args().skip_while(|it| it != "--binary").nth(1);
     let binary = binary.unwrap_or_else(|| env!("CARGO_BIN_EXE_portolan").to_owned());
     let port = free_port();
-    let server = Launch::new(std::fs::canonicalize(binary)?)
+    let server = ProcessBuilder::new(std::fs::canonicalize(binary)?)
         .file("kubeconfig", &api.kubeconfig())
         .corefile(&format!(
             "example.org:{port} {{\nbind 127.0.0.1\n{directive}\n}}"
@@ -129,12 +129,12 @@ fn start(api: &FakeKubernetes, directive: &str) -> anyhow::Result<(Process, Clie
     server.wait_for_line("Portolan-")?;
     Ok((
         server,
-        Client::udp(SocketAddr::from((Ipv4Addr::LOCALHOST, port))),
+        DnsClient::udp(SocketAddr::from((Ipv4Addr::LOCALHOST, port))),
     ))
 }
 
 /// Waits until an object has the address of a round.
-fn await_answer(client: &Client, n: u32, round: u32) -> anyhow::Result<()> {
+fn await_answer(client: &DnsClient, n: u32, round: u32) -> anyhow::Result<()> {
     let (began, name) = (clock(), format!("n{n}.example.org"));
     while !client
         .query(&name, RecordType::A)?
@@ -152,7 +152,7 @@ fn await_answer(client: &Client, n: u32, round: u32) -> anyhow::Result<()> {
 }
 
 /// Resident memory in MB, once replaced snapshots are freed.
-fn resident(server: &Process) -> anyhow::Result<f64> {
+fn resident(server: &TestProcess) -> anyhow::Result<f64> {
     pause(Duration::from_secs(2));
     server.resident_kib().map(megabytes)
 }

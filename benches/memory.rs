@@ -27,8 +27,8 @@ mod phase;
 mod question;
 #[path = "memory/report.rs"]
 mod report;
-#[path = "memory/site.rs"]
-mod site;
+#[path = "memory/server.rs"]
+mod server;
 #[path = "memory/tally.rs"]
 mod tally;
 #[path = "memory/upstream.rs"]
@@ -38,9 +38,9 @@ use std::process::ExitCode;
 
 use portolan_testkit::process::allow_open_files;
 
-use crate::options::Options;
-use crate::phase::Phase;
-use crate::site::Site;
+use crate::options::QueryBenchOptions;
+use crate::phase::LoadPhase;
+use crate::server::MeasuredServer;
 
 /// Files that this process has open: a thousand connections, at both of its
 /// ends, and what else there is.
@@ -48,7 +48,8 @@ const OPEN_FILES: u64 = 4_096;
 
 /// Runs what the arguments ask for.
 fn main() -> ExitCode {
-    let result = Options::parse(std::env::args().skip(1)).and_then(|options| run(&options));
+    let result =
+        QueryBenchOptions::parse(std::env::args().skip(1)).and_then(|options| run(&options));
     match result {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,
@@ -60,13 +61,13 @@ fn main() -> ExitCode {
 }
 
 /// Runs the phases; tells whether the bar was kept in each.
-fn run(options: &Options) -> anyhow::Result<bool> {
+fn run(options: &QueryBenchOptions) -> anyhow::Result<bool> {
     allow_open_files(OPEN_FILES)?;
     report::describe(&options.binary);
-    let site = Site::start(&options.binary)?;
+    let site = MeasuredServer::start(&options.binary)?;
     report::print_head(site.process.resident_kib()?);
     let mut is_kept = true;
-    for phase in Phase::ALL {
+    for phase in LoadPhase::ALL {
         if options.wants(phase) {
             let outcome = phase.run(&site, options.names)?;
             site.ensure_well()?;

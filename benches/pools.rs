@@ -9,8 +9,10 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use hickory_proto::rr::RecordType;
-use portolan_testkit::client::Client;
-use portolan_testkit::process::{Launch, Process, allow_open_files, clock, free_port, pause};
+use portolan_testkit::client::DnsClient;
+use portolan_testkit::process::{
+    ProcessBuilder, TestProcess, allow_open_files, clock, free_port, pause,
+};
 use tokio::net::TcpSocket;
 use tokio::runtime::{Builder, Handle};
 
@@ -85,7 +87,12 @@ fn listen() -> anyhow::Result<(u16, Arc<AtomicU32>)> {
 }
 
 /// Starts a server with `pools` of `size` targets. The checks of `silent` pools get no answer.
-fn start(pools: u32, size: u32, silent: u32, port: u16) -> anyhow::Result<(Process, Client)> {
+fn start(
+    pools: u32,
+    size: u32,
+    silent: u32,
+    port: u16,
+) -> anyhow::Result<(TestProcess, DnsClient)> {
     let dns = SocketAddr::from((Ipv4Addr::LOCALHOST, free_port()));
     let mut text = format!(
         ".:{} {{\nbind 127.0.0.1\nhosts /dev/null {{\n192.0.2.1 local.example.org\n}}\n",
@@ -105,11 +112,11 @@ fn start(pools: u32, size: u32, silent: u32, port: u16) -> anyhow::Result<(Proce
         );
     }
     let binary = option("--binary").unwrap_or_else(|| env!("CARGO_BIN_EXE_portolan").to_owned());
-    let server = Launch::new(std::fs::canonicalize(binary)?)
+    let server = ProcessBuilder::new(std::fs::canonicalize(binary)?)
         .corefile(&(text + "}"))
         .start()?;
     server.wait_for_line("Portolan-")?;
-    Ok((server, Client::udp(dns)))
+    Ok((server, DnsClient::udp(dns)))
 }
 
 /// The value of an option.

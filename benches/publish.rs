@@ -15,11 +15,11 @@ use std::time::Duration;
 use anyhow::Context as _;
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;
-use portolan_testkit::client::Client;
+use portolan_testkit::client::DnsClient;
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::docker::FakeDocker;
-use portolan_testkit::process::Launch;
-use portolan_testkit::process::Process;
+use portolan_testkit::process::ProcessBuilder;
+use portolan_testkit::process::TestProcess;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::free_port;
 use portolan_testkit::process::pause;
@@ -57,7 +57,7 @@ fn latency(engine: &FakeDocker, peer: &Peer) -> anyhow::Result<String> {
         let name = format!("n{number}.example.org");
         let has = || {
             anyhow::Ok(
-                !Client::udp(peer.addr())
+                !DnsClient::udp(peer.addr())
                     .query(&name, RecordType::A)?
                     .answers
                     .is_empty(),
@@ -126,7 +126,7 @@ fn container(id: &str, names: &str) -> FakeContainer {
 }
 
 /// Starts a server, which may publish at a peer.
-fn start(engine: &FakeDocker, peer: Option<&Peer>) -> anyhow::Result<Process> {
+fn start(engine: &FakeDocker, peer: Option<&Peer>) -> anyhow::Result<TestProcess> {
     let binary = std::env::args().skip_while(|it| it != "--binary").nth(1);
     let binary = binary.as_deref().unwrap_or(env!("CARGO_BIN_EXE_portolan"));
     let lines = "owner home\nzone example.org\nkey portolan\nlinger 0s";
@@ -138,7 +138,7 @@ fn start(engine: &FakeDocker, peer: Option<&Peer>) -> anyhow::Result<Process> {
         engine.path().display(),
         publish.unwrap_or_default()
     );
-    let launch = Launch::new(std::fs::canonicalize(binary).context("no such binary")?);
+    let launch = ProcessBuilder::new(std::fs::canonicalize(binary).context("no such binary")?);
     launch
         .env("PORTOLAN_RFC2136_SECRET", SECRET)
         .corefile(&corefile)

@@ -52,16 +52,16 @@ mod targets;
 use std::fs;
 use std::process::ExitCode;
 
-use crate::options::Mode;
-use crate::options::Options;
-use crate::scenario::Scenario;
+use crate::options::QueryBenchOptions;
+use crate::options::RunMode;
+use crate::scenario::QueryScenario;
 
 /// Runs what the arguments ask for.
 fn main() -> ExitCode {
-    let result = match Options::parse(std::env::args().skip(1)) {
-        Ok(Mode::Echo(address, workers)) => echo::run(address, workers),
-        Ok(Mode::Load(run)) => generator::run(&run),
-        Ok(Mode::Measure(options)) => measure(&options),
+    let result = match QueryBenchOptions::parse(std::env::args().skip(1)) {
+        Ok(RunMode::Echo(address, workers)) => echo::run(address, workers),
+        Ok(RunMode::Load(run)) => generator::run(&run),
+        Ok(RunMode::Measure(options)) => measure(&options),
         Err(error) => Err(error),
     };
     match result {
@@ -74,7 +74,7 @@ fn main() -> ExitCode {
 }
 
 /// Measures the scenarios.
-fn measure(options: &Options) -> anyhow::Result<()> {
+fn measure(options: &QueryBenchOptions) -> anyhow::Result<()> {
     let mut machine = machine::describe();
     let builds = options.builds.iter();
     machine.extend(builds.map(|build| format!("{}: {}", build.label, build.origin)));
@@ -84,7 +84,7 @@ fn measure(options: &Options) -> anyhow::Result<()> {
     ));
     println!("{}", machine.join("\n"));
     let mut all = Vec::new();
-    for scenario in Scenario::ALL {
+    for scenario in QueryScenario::ALL {
         if !options.wants(scenario.word()) {
             continue;
         }

@@ -15,12 +15,12 @@ use std::time::Duration;
 use anyhow::Context as _;
 use anyhow::bail;
 use hickory_proto::rr::RecordType;
-use portolan_testkit::client::Client;
+use portolan_testkit::client::DnsClient;
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::docker::FakeDocker;
 use portolan_testkit::process;
-use portolan_testkit::process::Launch;
-use portolan_testkit::process::Process;
+use portolan_testkit::process::ProcessBuilder;
+use portolan_testkit::process::TestProcess;
 use tempfile::TempDir;
 
 /// Prints the measurements.
@@ -38,7 +38,7 @@ fn main() -> anyhow::Result<()> {
     let columns = columns.map(|column| format!("{column:>10}")).concat();
     println!("{columns}  from");
     for names in SIZES {
-        let hosts = Hosts::start(&binary, names)?;
+        let hosts = HostsFileServer::start(&binary, names)?;
         println!("{}  hosts file", hosts.server.measure(names)?);
         if names > FEW {
             for number in 0..READS {
@@ -50,7 +50,7 @@ fn main() -> anyhow::Result<()> {
             );
         }
         drop(hosts);
-        let containers = Containers::start(&binary, names)?;
+        let containers = ContainerServer::start(&binary, names)?;
         println!(
             "{}  containers of {FEW} names",
             containers.server.measure(names)?
@@ -73,25 +73,25 @@ fn binary(arguments: impl Iterator<Item = String>) -> anyhow::Result<PathBuf> {
 }
 
 /// A server at work.
-struct Server {
+struct MeasuredServer {
     /// Its process.
-    process: Process,
+    process: TestProcess,
     /// Where it listens.
     address: SocketAddr,
 }
 
 /// A server that reads a hosts file.
-struct Hosts {
+struct HostsFileServer {
     /// The server.
-    server: Server,
+    server: MeasuredServer,
     /// What the file says.
     text: String,
 }
 
 /// A server that knows containers.
-struct Containers {
+struct ContainerServer {
     /// The server.
-    server: Server,
+    server: MeasuredServer,
     /// Their engine.
     _engine: FakeDocker,
     /// Where it listens.
@@ -100,13 +100,13 @@ struct Containers {
 
 // === impl Hosts ===
 
-impl Hosts {
+impl HostsFileServer {
     /// One that has read that many names.
     fn start(binary: &PathBuf, names: u32) -> anyhow::Result<Self> {
         let lines = (0..names).map(|number| format!("{} {}\n", address(number), owner(number)));
         let text: String = lines.collect();
-        let server = Server::start(binary, "hosts hosts.txt", &text)?;
-        server.answers(&owner(names - 1))?;
+        let server = MeasuredServer::start(binary, "hosts hosts.txt", &text)?;
+        server.await_name(&owner(names - 1))?;
         Ok(Self { server, text })
     }
 
@@ -115,13 +115,13 @@ impl Hosts {
         let name = format!("more{number}.example.org");
         let file = self.server.process.directory().join("hosts.txt");
         fs::write(file, format!("{}192.0.2.1 {name}\n", self.text))?;
-        self.server.answers(&name)
+        self.server.await_name(&name)
     }
 }
 
 // === impl Containers ===
 
-impl Containers {
+impl ContainerServer {
     /// One whose containers have that many names.
     fn start(binary: &PathBuf, names: u32) -> anyhow::Result<Self> {
         let directory = TempDir::new()?;
@@ -136,8 +136,8 @@ impl Containers {
             "docker-cluster {{\n docker_socket unix://{}\n host_ip 192.0.2.7\n }}",
             engine.path().display()
         );
-        let server = Server::start(binary, &stage, "")?;
-        server.answers(&owner(names - 1))?;
+        let server = MeasuredServer::start(binary, &stage, "")?;
+        server.await_name(&owner(names - 1))?;
         Ok(Self {
             server,
             _engine: engine,
@@ -148,7 +148,7 @@ impl Containers {
 
 // === impl Server ===
 
-impl Server {
+impl MeasuredServer {
     /// A server with one stage, and what is on by default.
     fn start(binary: &PathBuf, stage: &str, hosts: &str) -> anyhow::Result<Self> {
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, process::free_port()));
@@ -157,14 +157,14 @@ impl Server {
             ".:{port} {{\n bind {ip}\n errors\n prometheus {ip}:{}\n {stage}\n}}\n",
             process::free_port()
         );
-        let launch = Launch::new(binary).corefile(&corefile);
+        let launch = ProcessBuilder::new(binary).corefile(&corefile);
         let process = launch.file("hosts.txt", hosts).start()?;
         Ok(Self { process, address })
     }
 
     /// Waits until a name is known.
-    fn answers(&self, name: &str) -> anyhow::Result<()> {
-        let client = Client::udp(self.address).timeout(Duration::from_millis(200));
+    fn await_name(&self, name: &str) -> anyhow::Result<()> {
+        let client = DnsClient::udp(self.address).timeout(Duration::from_millis(200));
         let is_known = || {
             let response = client.query(name, RecordType::A).ok()?;
             (!response.answers.is_empty()).then_some(())
@@ -177,30 +177,30 @@ impl Server {
 
     /// Asks, waits, and says how much memory there is.
     fn measure(&self, names: u32) -> anyhow::Result<String> {
-        for client in [Client::udp(self.address), Client::tcp(self.address)] {
+        for client in [DnsClient::udp(self.address), DnsClient::tcp(self.address)] {
             for number in 0..QUERIES {
                 let name = owner(number * 7919 % names);
                 let response = client.query(&name, RecordType::A)?;
                 anyhow::ensure!(!response.answers.is_empty(), "{name} is not known");
             }
         }
-        process::pause(SETTLED);
+        process::pause(SETTLE_TIME);
         let path = format!("/proc/{}/smaps_rollup", self.process.pid());
         let text = fs::read_to_string(path)?;
         let resident = kib(&text, "Rss:")?;
         let anonymous = kib(&text, "Anonymous:")?;
         let peak = self.process.peak_kib()?;
-        let figures = [resident, anonymous, resident - anonymous, peak];
-        let figures = figures.map(|kib| format!("{:>8}.{}", kib / 1024, kib % 1024 * 10 / 1024));
-        Ok(format!("{names:>10}{}", figures.concat()))
+        let columns = [resident, anonymous, resident - anonymous, peak];
+        let columns = columns.map(|kib| format!("{:>8}.{}", kib / 1024, kib % 1024 * 10 / 1024));
+        Ok(format!("{names:>10}{}", columns.concat()))
     }
 }
 
 /// A figure of `smaps_rollup` (proc(5)).
 fn kib(text: &str, field: &str) -> anyhow::Result<u64> {
     let line = text.lines().find_map(|line| line.strip_prefix(field));
-    let figure = line.and_then(|line| line.split_whitespace().next());
-    figure
+    let value = line.and_then(|line| line.split_whitespace().next());
+    value
         .with_context(|| format!("no {field}"))?
         .parse()
         .with_context(|| format!("{field} is no number"))
@@ -229,4 +229,4 @@ const READS: u32 = 3;
 const QUERIES: u32 = 200;
 
 /// How long after a change all that it took is given back.
-const SETTLED: Duration = Duration::from_secs(2);
+const SETTLE_TIME: Duration = Duration::from_secs(2);

@@ -6,7 +6,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 
 /// The `SplitMix64` generator, whose sequence does not depend on the version of a crate.
-struct Random(u64);
+struct SplitMix64(u64);
 
 /// Bytes that are boundaries of numbers, or syntax in one of the text formats.
 const SPECIAL: &[u8] = b"\x00\x01\x3f\x40\x7f\x80\xc0\xff\n\t \"\\.,:;=*{}()09";
@@ -25,7 +25,7 @@ pub(crate) fn run(target: &str, cases: usize, check: impl Fn(&[u8]) -> bool) {
     for (name, seed) in &seeds {
         assert_eq!(accepts(seed), !name.starts_with("bad-"), "seed {name}");
     }
-    let mut random = Random(0);
+    let mut random = SplitMix64(0);
     let mut accepted = 0;
     for (_, seed) in seeds.iter().cycle().take(cases) {
         let mut input = seed.clone();
@@ -43,7 +43,7 @@ pub(crate) fn run(target: &str, cases: usize, check: impl Fn(&[u8]) -> bool) {
 
 // === impl Random ===
 
-impl Random {
+impl SplitMix64 {
     fn below(&mut self, bound: usize) -> usize {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -66,7 +66,7 @@ fn read_seeds(target: &str) -> Vec<(String, Vec<u8>)> {
     seeds
 }
 
-fn mutate(input: &mut Vec<u8>, donor: &[u8], random: &mut Random) {
+fn mutate(input: &mut Vec<u8>, donor: &[u8], random: &mut SplitMix64) {
     let start = random.below(input.len() + 1);
     let end = input.len().min(start + 1 + random.below(16));
     let special = SPECIAL[random.below(SPECIAL.len())];

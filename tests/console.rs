@@ -1,5 +1,6 @@
 //! What people and programs are told of a running server: the pages, and the API.
 
+mod access;
 mod agreement;
 mod browser;
 mod causes;
@@ -7,10 +8,9 @@ mod container;
 mod directives;
 mod events;
 mod explain;
-pub(crate) mod house;
+pub(crate) mod fixture;
 pub(crate) mod lists;
 mod pages;
-mod readers;
 mod records;
 mod routing;
 pub(crate) mod schema;
@@ -22,7 +22,7 @@ mod zones;
 use std::time::Duration;
 
 /// How long what a release does within `time` may take here: a build for tests is slower.
-fn patience(time: Duration) -> Duration {
+fn time_limit(time: Duration) -> Duration {
     if cfg!(debug_assertions) {
         time * 10
     } else {

@@ -1,11 +1,9 @@
 //! Containers of a real Docker Engine, and of a fake one where a real one is
 //! too slow or too well-behaved.
 
-mod absence;
 mod address;
-mod brief;
 mod churn;
-mod comeback;
+mod container_return;
 pub(crate) mod dockerd;
 pub(crate) mod engine;
 mod engines;
@@ -21,8 +19,10 @@ mod latency;
 mod legacy;
 mod machine;
 mod memory;
+mod minimal_config;
 mod names;
 mod network;
+mod no_engine;
 mod outage;
 mod own_address;
 mod owners;

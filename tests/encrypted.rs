@@ -4,7 +4,7 @@ mod certificates;
 mod clients;
 mod discovery;
 mod dnstap;
-mod home;
+mod fixture;
 mod https;
 mod proxies;
 mod quic;

@@ -3,17 +3,18 @@
 //! Most tests have their nodes on loopback addresses. Those that cut links
 //! have a host for each in a network of their own, and need root.
 
-mod ages;
-mod brief;
 mod churn;
 mod containers;
 mod discovery;
 mod failure;
+mod fixture;
 mod hostile;
 mod joining;
 mod lans;
 mod limits;
 mod members;
+mod minimal_config;
+mod mixed_versions;
 mod moving;
 mod owners;
 mod partition;
@@ -22,9 +23,8 @@ mod reload;
 mod restart;
 mod rolling;
 mod secondary;
-mod sight;
-mod site;
 mod spread;
-mod strangers;
+mod status;
+mod unauthorized;
 mod votes;
 mod zones;

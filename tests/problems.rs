@@ -20,8 +20,8 @@ use anyhow::{Context as _, ensure};
 use portolan_testkit::process::{clock, pause};
 use serde_json::Value;
 
-use crate::cli::site::Site;
-use crate::console::lists::told;
+use crate::cli::fixture::ServerFixture;
+use crate::console::lists::api_get;
 
 /// The longest wait for a problem to appear or to clear. Some clear after a quiet minute.
 const TIMEOUT: Duration = Duration::from_secs(90);
@@ -29,7 +29,7 @@ const TIMEOUT: Duration = Duration::from_secs(90);
 /// Waits for a problem with this code that mentions `text`, and returns it.
 ///
 /// The text can be in the subject, the title, the detail or the remedy. The site needs `health`.
-pub(crate) fn await_raised(site: &Site, code: &str, text: &str) -> anyhow::Result<Value> {
+pub(crate) fn await_raised(site: &ServerFixture, code: &str, text: &str) -> anyhow::Result<Value> {
     let mentions = |problem: &&Value| {
         let fields = ["subject", "title", "text", "remedy"].map(|field| problem[field].as_str());
         fields.into_iter().flatten().any(|it| it.contains(text))
@@ -47,7 +47,7 @@ pub(crate) fn await_raised(site: &Site, code: &str, text: &str) -> anyhow::Resul
 }
 
 /// Waits until no problem has this code.
-pub(crate) fn await_cleared(site: &Site, code: &str) -> anyhow::Result<()> {
+pub(crate) fn await_cleared(site: &ServerFixture, code: &str) -> anyhow::Result<()> {
     let is_clear = |status: &Value| with_code(status, code).next().is_none().then_some(());
     poll(site, is_clear).with_context(|| format!("the problem {code} does not clear"))
 }
@@ -57,10 +57,10 @@ fn with_code<'s>(status: &'s Value, code: &'s str) -> impl Iterator<Item = &'s V
     problems.filter(move |problem| problem["code"] == code)
 }
 
-fn poll<T>(site: &Site, find: impl Fn(&Value) -> Option<T>) -> anyhow::Result<T> {
+fn poll<T>(site: &ServerFixture, find: impl Fn(&Value) -> Option<T>) -> anyhow::Result<T> {
     let deadline = clock() + TIMEOUT;
     loop {
-        let status = told(site, "status");
+        let status = api_get(site, "status");
         if let Some(found) = status.as_ref().ok().and_then(&find) {
             return Ok(found);
         }

@@ -2,20 +2,20 @@
 //! providers that speak HTTP.
 
 mod all;
-mod beside;
 mod cloudflare;
 mod command;
+mod concurrent_writer;
 mod dry_run;
 mod environment;
 mod explain;
 mod faults;
+pub(crate) mod fixture;
 mod latency;
-mod mistakes;
 pub(crate) mod mock;
 mod once;
 pub(crate) mod peer;
 mod records;
-pub(crate) mod site;
+mod setup_errors;
 mod soak;
 mod takeover;
 mod tls;

@@ -11,25 +11,25 @@ mod events;
 mod member;
 mod neighbors;
 mod usage;
-mod visits;
+mod web_clients;
 
 use std::process::Command;
 use std::thread;
 use std::time::Duration;
 
 use anyhow::ensure;
-use portolan_testkit::netns::Namespace;
+use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::process::{clock, pause};
 
 use crate::dns::dnssec::keys::run;
-use crate::publish::site::{eventually, soak_time};
+use crate::publish::fixture::{eventually, soak_time};
 use crate::support::{needs, needs_root};
-use clients::Clients;
-use events::{EVENTS, Site};
-use usage::Usage;
+use clients::SoakClients;
+use events::{EVENTS, SoakEnvironment};
+use usage::ResourceUsage;
 
 /// The least time of a round in a long run.
-const ROUND: Duration = Duration::from_secs(15);
+const MIN_ROUND_TIME: Duration = Duration::from_secs(15);
 
 #[test]
 fn the_configuration_has_every_directive() -> anyhow::Result<()> {
@@ -52,14 +52,14 @@ fn timing_everything_at_once_answers_rightly_and_leaks_nothing() -> anyhow::Resu
     if !needs(&servers) || !needs(&tools) || !needs_root() {
         return Ok(());
     }
-    let network = Namespace::new()?;
+    let network = NetworkNamespace::new()?;
     network.run(&["ip", "link", "set", "lo", "up"], "")?;
     network.enter(|| {
-        let clients = Clients::new();
-        let mut site = Site::start(&clients)?;
+        let clients = SoakClients::new();
+        let mut site = SoakEnvironment::start(&clients)?;
         thread::scope(|scope| {
-            scope.spawn(|| clients.keep_asking());
-            scope.spawn(|| visits::keep_page_open(&clients));
+            scope.spawn(|| clients.run_queries());
+            scope.spawn(|| web_clients::keep_page_open(&clients));
             clients.record("usage", rounds(&mut site, &clients));
             clients.stop();
         });
@@ -67,36 +67,36 @@ fn timing_everything_at_once_answers_rightly_and_leaks_nothing() -> anyhow::Resu
             clients.record("stop", member.stop());
         }
         println!("{clients}");
-        if !clients.are_content() {
+        if !clients.have_passed() {
             for member in &site.members {
                 println!("log: {}", member.save_log()?.display());
             }
         }
-        ensure!(clients.are_content(), "{clients}");
+        ensure!(clients.have_passed(), "{clients}");
         Ok(())
     })
 }
 
 /// Stages the events until the time is over, and judges the member that is never killed.
-fn rounds(site: &mut Site<'_>, clients: &Clients) -> anyhow::Result<()> {
+fn rounds(site: &mut SoakEnvironment<'_>, clients: &SoakClients) -> anyhow::Result<()> {
     let (begin, time) = (clock(), soak_time(0));
     clients.record("followers", site.await_followers());
-    let mut samples = vec![Usage::of(site.members[0].process())?];
+    let mut samples = vec![ResourceUsage::sample(site.members[0].process())?];
     while samples.len() == 1 || begin.elapsed() < time {
         for (name, event) in EVENTS {
             let round = clock();
             clients.record("container", site.replace_container());
             clients.record(name, event(site));
             for number in member::NUMBERS {
-                clients.record("encrypted", visits::ask_encrypted(number));
-                clients.record("pages", visits::read_pages(number));
+                clients.record("encrypted", web_clients::query_encrypted(number));
+                clients.record("pages", web_clients::read_pages(number));
             }
-            pause(ROUND.min(time).saturating_sub(round.elapsed()));
+            pause(MIN_ROUND_TIME.min(time).saturating_sub(round.elapsed()));
         }
-        let usage = Usage::of(site.members[0].process())?;
+        let usage = ResourceUsage::sample(site.members[0].process())?;
         println!("{clients}; {usage}");
         samples.push(usage);
     }
-    clients.record("memory", usage::judge_memory(&samples));
-    eventually(|| Usage::of(site.members[0].process())?.ensure_nothing_stays(&samples[0]))
+    clients.record("memory", usage::check_memory(&samples));
+    eventually(|| ResourceUsage::sample(site.members[0].process())?.ensure_no_leaks(&samples[0]))
 }

@@ -5,11 +5,11 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::process::Command;
 
-use portolan_testkit::process::Launch;
+use portolan_testkit::process::ProcessBuilder;
 
 /// The binary under test.
-pub(crate) fn portolan() -> Launch {
-    Launch::new(env!("CARGO_BIN_EXE_portolan"))
+pub(crate) fn portolan() -> ProcessBuilder {
+    ProcessBuilder::new(env!("CARGO_BIN_EXE_portolan"))
 }
 
 /// What `dig` prints.
@@ -28,7 +28,7 @@ pub(crate) fn needs(programs: &[&str]) -> bool {
     let missing: Vec<&str> = programs
         .iter()
         .copied()
-        .filter(|program| !is_there(program))
+        .filter(|program| !is_installed(program))
         .collect();
     if missing.is_empty() {
         return true;
@@ -70,7 +70,7 @@ pub(crate) fn skip(reason: &str) {
 }
 
 /// Whether a program is in one of the usual directories.
-fn is_there(program: &str) -> bool {
+fn is_installed(program: &str) -> bool {
     [
         "/usr/local/sbin",
         "/usr/local/bin",

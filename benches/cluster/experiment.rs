@@ -3,19 +3,19 @@
 use std::path::Path;
 
 use crate::churn;
-use crate::churn::Trouble;
+use crate::churn::ChurnDisturbance;
 use crate::hostile;
 use crate::partition;
-use crate::report::Report;
+use crate::report::ExperimentReport;
 use crate::rolling;
 use crate::spread;
-use crate::strangers;
+use crate::unauthorized;
 use crate::withdrawal;
-use crate::withdrawal::End;
+use crate::withdrawal::NodeFailure;
 
 /// Something to measure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Experiment {
+pub(crate) enum ClusterExperiment {
     /// A name comes and goes at 3 nodes.
     Spread3,
     /// A name comes and goes at 10 nodes.
@@ -52,7 +52,7 @@ pub(crate) enum Experiment {
 
 // === impl Experiment ===
 
-impl Experiment {
+impl ClusterExperiment {
     /// All of them.
     pub(crate) const ALL: [Self; 16] = [
         Self::Spread3,
@@ -96,23 +96,23 @@ impl Experiment {
     }
 
     /// Tries it so many times.
-    pub(crate) fn run(self, rounds: usize, report: &mut Report) -> anyhow::Result<()> {
+    pub(crate) fn run(self, rounds: usize, report: &mut ExperimentReport) -> anyhow::Result<()> {
         match self {
             Self::Spread3 => spread::run(3, 150, rounds, report),
             Self::Spread10 => spread::run(10, 400, rounds, report),
             Self::Spread30 => spread::run(30, 1_000, rounds, report),
             Self::Burst => spread::burst(rounds, report),
-            Self::Churn => churn::run(Trouble::None, rounds, report),
-            Self::ChurnLoss => churn::run(Trouble::Loss, rounds, report),
-            Self::ChurnReboot => churn::run(Trouble::Reboot, rounds, report),
-            Self::Leave => withdrawal::run(End::Leave, rounds, report),
-            Self::Kill => withdrawal::run(End::Kill, rounds, report),
-            Self::Freeze => withdrawal::run(End::Freeze, rounds, report),
-            Self::Unplug => withdrawal::run(End::Unplug, rounds, report),
+            Self::Churn => churn::run(ChurnDisturbance::None, rounds, report),
+            Self::ChurnLoss => churn::run(ChurnDisturbance::Loss, rounds, report),
+            Self::ChurnReboot => churn::run(ChurnDisturbance::Reboot, rounds, report),
+            Self::Leave => withdrawal::run(NodeFailure::Leave, rounds, report),
+            Self::Kill => withdrawal::run(NodeFailure::Kill, rounds, report),
+            Self::Freeze => withdrawal::run(NodeFailure::Freeze, rounds, report),
+            Self::Unplug => withdrawal::run(NodeFailure::Unplug, rounds, report),
             Self::Partition20 => partition::run(20, rounds, report),
             Self::Partition120 => partition::run(120, rounds, report),
             Self::Rolling => rolling::run(rounds, report),
-            Self::Strangers => strangers::run(rounds, report),
+            Self::Strangers => unauthorized::run(rounds, report),
             Self::Hostile => hostile::run(rounds, report),
         }
     }

@@ -2,16 +2,16 @@
 
 use std::time::Duration;
 
-use portolan_testkit::client::Plan;
-use portolan_testkit::cluster::Bounds;
-use portolan_testkit::cluster::Cluster;
+use portolan_testkit::client::LoadPlan;
+use portolan_testkit::cluster::AnswerBounds;
+use portolan_testkit::cluster::TestCluster;
 use portolan_testkit::cluster::send_datagrams;
 use portolan_testkit::cluster::send_garbage;
 use portolan_testkit::cluster::send_kill_payloads;
 use portolan_testkit::process::pause;
 
 use crate::experiment::binary;
-use crate::report::Report;
+use crate::report::ExperimentReport;
 
 /// Datagrams of a round.
 const DATAGRAMS: usize = 100_000;
@@ -20,20 +20,20 @@ const DATAGRAMS: usize = 100_000;
 const CONNECTIONS: usize = 500;
 
 /// How long anything may take before it has failed.
-const PATIENCE: Duration = Duration::from_secs(10);
+const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long a node is looked at when nothing comes any more.
 const REST: Duration = Duration::from_secs(5);
 
 /// Sends it, and looks whether it costs anything.
-pub(crate) fn run(rounds: usize, report: &mut Report) -> anyhow::Result<()> {
+pub(crate) fn run(rounds: usize, report: &mut ExperimentReport) -> anyhow::Result<()> {
     for round in 0..rounds {
         let seed = u64::try_from(round)?;
-        let mut cluster = Cluster::on_loopback(binary(), 3)?;
+        let mut cluster = TestCluster::on_loopback(binary(), 3)?;
         cluster.start()?;
         let all = cluster.all();
-        let bounds = Bounds::exactly(cluster.truth(&all));
-        let plan = Plan::new(&Cluster::own_name(1), 200, Duration::from_secs(120));
+        let bounds = AnswerBounds::exactly(cluster.expected(&all));
+        let plan = LoadPlan::new(&TestCluster::own_name(1), 200, Duration::from_secs(120));
         let judge = move |name: &str, answer: &_| bounds.check(name, answer);
         let load = cluster.node(0).load(&plan, judge)?;
         let target = cluster.node(0).gossip();
@@ -53,8 +53,9 @@ pub(crate) fn run(rounds: usize, report: &mut Report) -> anyhow::Result<()> {
         report.count("wrong answers", answers.wrong.len(), &example);
         drop((payloads, connections));
         cluster.node_mut(0).run("after", &["after.cluster.test"]);
-        let (_, verdict) = cluster.try_settle(&all, &cluster.truth(&all), PATIENCE)?;
-        report.judge(&verdict);
+        let (_, verdict) =
+            cluster.try_settle(&all, &cluster.expected(&all), CONVERGENCE_TIMEOUT)?;
+        report.add_verdict(&verdict);
     }
     Ok(())
 }

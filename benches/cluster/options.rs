@@ -4,19 +4,19 @@ use anyhow::Context as _;
 use anyhow::bail;
 use anyhow::ensure;
 
-use crate::experiment::Experiment;
+use crate::experiment::ClusterExperiment;
 
 /// What to measure.
-pub(crate) struct Options {
+pub(crate) struct QueryBenchOptions {
     /// How often each experiment is tried.
     pub(crate) rounds: usize,
     /// The experiments to run; all if there are none.
-    only: Vec<Experiment>,
+    only: Vec<ClusterExperiment>,
 }
 
 // === impl Options ===
 
-impl Options {
+impl QueryBenchOptions {
     /// Reads the arguments.
     pub(crate) fn parse(arguments: impl Iterator<Item = String>) -> anyhow::Result<Self> {
         let mut options = Self {
@@ -38,20 +38,23 @@ impl Options {
     }
 
     /// Whether an experiment is to run.
-    pub(crate) fn wants(&self, experiment: Experiment) -> bool {
+    pub(crate) fn wants(&self, experiment: ClusterExperiment) -> bool {
         self.only.is_empty() || self.only.contains(&experiment)
     }
 }
 
 /// The experiment that a word names.
-fn experiment(word: &str) -> anyhow::Result<Experiment> {
-    let named = |experiment: &Experiment| experiment.word() == word;
-    Experiment::ALL.into_iter().find(named).with_context(usage)
+fn experiment(word: &str) -> anyhow::Result<ClusterExperiment> {
+    let named = |experiment: &ClusterExperiment| experiment.word() == word;
+    ClusterExperiment::ALL
+        .into_iter()
+        .find(named)
+        .with_context(usage)
 }
 
 /// What the arguments are.
 fn usage() -> String {
-    let words = Experiment::ALL.map(Experiment::word);
+    let words = ClusterExperiment::ALL.map(ClusterExperiment::word);
     format!(
         "usage: cluster [--rounds 1..200] [--only EXPERIMENT]...\nexperiments: {}",
         words.join(", ")

@@ -4,38 +4,42 @@ use std::thread;
 use std::time::Duration;
 
 use anyhow::anyhow;
-use portolan_testkit::cluster::Cluster;
-use portolan_testkit::cluster::Verdict;
+use portolan_testkit::cluster::AnswerDiff;
+use portolan_testkit::cluster::TestCluster;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::pause;
 
 use crate::experiment::binary;
-use crate::report::Report;
+use crate::report::ExperimentReport;
 
 /// How many nodes are on each side.
 const SHAPES: [(usize, usize); 3] = [(1, 2), (2, 2), (5, 5)];
 
 /// How long a side may take to know that the other one is not there.
-const DETECTION: Duration = Duration::from_secs(19);
+const DETECTION_TIMEOUT: Duration = Duration::from_secs(19);
 
 /// How long anything may take before it has failed.
-const PATIENCE: Duration = Duration::from_secs(60);
+const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What came out of one shape.
 #[derive(Default)]
-struct Outcome {
+struct PartitionResults {
     /// From the cut until both sides know no more of the other.
     apart: Vec<Duration>,
     /// From the end of the cut until everybody is right.
     healed: Vec<Duration>,
     /// What was wrong at the end of each cut, and after it.
-    verdicts: Vec<Verdict>,
+    verdicts: Vec<AnswerDiff>,
 }
 
 /// Cuts networks of all shapes at a time, for so many seconds; while they are
 /// apart, names come and go on both sides.
-pub(crate) fn run(seconds: u64, rounds: usize, report: &mut Report) -> anyhow::Result<()> {
-    let outcomes: Vec<anyhow::Result<Outcome>> = thread::scope(|scope| {
+pub(crate) fn run(
+    seconds: u64,
+    rounds: usize,
+    report: &mut ExperimentReport,
+) -> anyhow::Result<()> {
+    let outcomes: Vec<anyhow::Result<PartitionResults>> = thread::scope(|scope| {
         let start = |shape| scope.spawn(move || cut(shape, seconds, rounds));
         let running = SHAPES.map(start);
         let end = |running: thread::ScopedJoinHandle<'_, _>| {
@@ -51,16 +55,16 @@ pub(crate) fn run(seconds: u64, rounds: usize, report: &mut Report) -> anyhow::R
         outcome
             .verdicts
             .iter()
-            .for_each(|verdict| report.judge(verdict));
+            .for_each(|verdict| report.add_verdict(verdict));
     }
     Ok(())
 }
 
 /// Cuts a network of one shape.
-fn cut(shape: (usize, usize), seconds: u64, rounds: usize) -> anyhow::Result<Outcome> {
+fn cut(shape: (usize, usize), seconds: u64, rounds: usize) -> anyhow::Result<PartitionResults> {
     let (left, right) = shape;
-    let mut outcome = Outcome::default();
-    let mut cluster = Cluster::on_hosts(binary(), left + right)?;
+    let mut outcome = PartitionResults::default();
+    let mut cluster = TestCluster::on_hosts(binary(), left + right)?;
     cluster.start()?;
     let all = cluster.all();
     let sides = [all[..left].to_vec(), all[left..].to_vec()];
@@ -76,21 +80,23 @@ fn cut(shape: (usize, usize), seconds: u64, rounds: usize) -> anyhow::Result<Out
         }
         let mut apart = Duration::ZERO;
         for side in &sides {
-            cluster.try_settle(side, &cluster.truth(side), DETECTION)?;
+            cluster.try_settle(side, &cluster.expected(side), DETECTION_TIMEOUT)?;
             apart = apart.max(start.elapsed());
         }
         outcome.apart.push(apart);
         pause(Duration::from_secs(seconds).saturating_sub(start.elapsed()));
         for side in &sides {
-            let verdict = cluster.verdict(side, &cluster.truth(side))?;
+            let verdict = cluster.answer_diff(side, &cluster.expected(side))?;
             outcome.verdicts.push(verdict);
         }
         cluster.network()?.heal()?;
-        let truth = cluster.truth(&all);
-        outcome.healed.push(cluster.settle(&all, &truth, PATIENCE)?);
+        let expected = cluster.expected(&all);
+        outcome
+            .healed
+            .push(cluster.settle(&all, &expected, CONVERGENCE_TIMEOUT)?);
         // It stays so.
         pause(Duration::from_secs(5));
-        outcome.verdicts.push(cluster.verdict(&all, &truth)?);
+        outcome.verdicts.push(cluster.answer_diff(&all, &expected)?);
     }
     Ok(outcome)
 }

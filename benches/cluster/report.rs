@@ -3,43 +3,43 @@
 use std::fs;
 use std::time::Duration;
 
-use portolan_testkit::cluster::Series;
-use portolan_testkit::cluster::Verdict;
+use portolan_testkit::cluster::AnswerDiff;
+use portolan_testkit::cluster::DurationSeries;
 
-use crate::experiment::Experiment;
+use crate::experiment::ClusterExperiment;
 
 /// What came out of an experiment.
-pub(crate) struct Report {
+pub(crate) struct ExperimentReport {
     /// The experiment.
-    experiment: Experiment,
+    experiment: ClusterExperiment,
     /// The lines of its table.
-    rows: Vec<Row>,
+    rows: Vec<TimingRow>,
     /// Answers that ought not to be, that ought to be, and others that are
     /// wrong; the first of each is shown.
-    flaws: Vec<(&'static str, usize, String)>,
+    error_counts: Vec<(&'static str, usize, String)>,
     /// Why it ended early.
     failure: Option<String>,
 }
 
 /// One line of a table.
-struct Row {
+struct TimingRow {
     /// What was measured.
     what: String,
     /// The times.
-    series: Series,
+    series: DurationSeries,
     /// What the worst has to keep.
     bar: Option<Duration>,
 }
 
 // === impl Report ===
 
-impl Report {
+impl ExperimentReport {
     /// Nothing so far.
-    pub(crate) fn new(experiment: Experiment) -> Self {
+    pub(crate) fn new(experiment: ClusterExperiment) -> Self {
         Self {
             experiment,
             rows: Vec::new(),
-            flaws: Vec::new(),
+            error_counts: Vec::new(),
             failure: None,
         }
     }
@@ -60,9 +60,9 @@ impl Report {
             row.series.extend(times);
             return;
         }
-        let mut series = Series::default();
+        let mut series = DurationSeries::default();
         series.extend(times);
-        self.rows.push(Row {
+        self.rows.push(TimingRow {
             what: what.to_owned(),
             series,
             bar,
@@ -70,11 +70,11 @@ impl Report {
     }
 
     /// Adds what is wrong.
-    pub(crate) fn judge(&mut self, verdict: &Verdict) {
+    pub(crate) fn add_verdict(&mut self, verdict: &AnswerDiff) {
         for (kind, count) in [
-            ("zombies", verdict.zombies.len()),
+            ("zombies", verdict.stale.len()),
             ("missing", verdict.missing.len()),
-            ("odd", verdict.odd.len()),
+            ("odd", verdict.unexpected.len()),
         ] {
             self.count(kind, count, &verdict.to_string());
         }
@@ -82,13 +82,13 @@ impl Report {
 
     /// Adds to a count of what ought not to be.
     pub(crate) fn count(&mut self, kind: &'static str, count: usize, example: &str) {
-        if let Some(flaw) = self.flaws.iter_mut().find(|flaw| flaw.0 == kind) {
-            if flaw.1 == 0 {
-                example.clone_into(&mut flaw.2);
+        if let Some(entry) = self.error_counts.iter_mut().find(|entry| entry.0 == kind) {
+            if entry.1 == 0 {
+                example.clone_into(&mut entry.2);
             }
-            flaw.1 += count;
+            entry.1 += count;
         } else {
-            self.flaws.push((kind, count, example.to_owned()));
+            self.error_counts.push((kind, count, example.to_owned()));
         }
     }
 
@@ -119,7 +119,7 @@ impl Report {
                 row.series.len(),
             );
         }
-        for (kind, count, example) in &self.flaws {
+        for (kind, count, example) in &self.error_counts {
             let verdict = if *count == 0 { "kept" } else { "MISSED" };
             println!("{word:<14} {kind:<34} {count:>9} {:>26} {verdict}", "");
             if *count > 0 {

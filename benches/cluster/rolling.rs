@@ -1,10 +1,10 @@
 //! All nodes restart, one after another, while all are asked.
 
-use portolan_testkit::cluster::Cluster;
+use portolan_testkit::cluster::TestCluster;
 use portolan_testkit::cluster::restart_all;
 
 use crate::experiment::binary;
-use crate::report::Report;
+use crate::report::ExperimentReport;
 
 /// Nodes.
 const NODES: usize = 5;
@@ -16,8 +16,8 @@ const CONTAINERS: usize = 20;
 const RATE: u32 = 500;
 
 /// Restarts all nodes, so many times.
-pub(crate) fn run(rounds: usize, report: &mut Report) -> anyhow::Result<()> {
-    let mut cluster = Cluster::on_loopback(binary(), NODES)?;
+pub(crate) fn run(rounds: usize, report: &mut ExperimentReport) -> anyhow::Result<()> {
+    let mut cluster = TestCluster::on_loopback(binary(), NODES)?;
     for number in cluster.all() {
         let node = cluster.node_mut(number);
         for container in 0..CONTAINERS {

@@ -4,18 +4,18 @@
 use std::time::Duration;
 
 use anyhow::Context as _;
-use portolan_testkit::client::Plan;
-use portolan_testkit::cluster::Bounds;
-use portolan_testkit::cluster::Cluster;
+use portolan_testkit::client::LoadPlan;
+use portolan_testkit::cluster::AnswerBounds;
+use portolan_testkit::cluster::TestCluster;
 use portolan_testkit::process::Signal;
 use portolan_testkit::process::pause;
 
 use crate::experiment::binary;
-use crate::report::Report;
+use crate::report::ExperimentReport;
 
 /// How a node ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum End {
+pub(crate) enum NodeFailure {
     /// It is told to.
     Leave,
     /// It is killed.
@@ -33,11 +33,11 @@ const VICTIM: usize = 4;
 const SHARED: &str = "shared.cluster.test";
 
 /// How long anything may take before it has failed.
-const PATIENCE: Duration = Duration::from_secs(40);
+const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(40);
 
 // === impl End ===
 
-impl End {
+impl NodeFailure {
     /// What the withdrawal has to keep.
     fn bar(self) -> Option<Duration> {
         match self {
@@ -48,7 +48,7 @@ impl End {
     }
 
     /// Ends the node.
-    fn end(self, cluster: &mut Cluster) -> anyhow::Result<()> {
+    fn end(self, cluster: &mut TestCluster) -> anyhow::Result<()> {
         match self {
             Self::Leave => cluster.node(VICTIM).signal(Signal::SIGTERM),
             Self::Kill => cluster.node(VICTIM).signal(Signal::SIGKILL),
@@ -58,7 +58,7 @@ impl End {
     }
 
     /// Lets it be there again.
-    fn undo(self, cluster: &mut Cluster) -> anyhow::Result<()> {
+    fn undo(self, cluster: &mut TestCluster) -> anyhow::Result<()> {
         match self {
             Self::Leave | Self::Kill => {
                 cluster.node_mut(VICTIM).reap()?;
@@ -71,30 +71,34 @@ impl End {
 }
 
 /// Ends the node and lets it be there again.
-pub(crate) fn run(end: End, rounds: usize, report: &mut Report) -> anyhow::Result<()> {
-    let mut cluster = Cluster::on_hosts(binary(), VICTIM + 1)?;
+pub(crate) fn run(
+    end: NodeFailure,
+    rounds: usize,
+    report: &mut ExperimentReport,
+) -> anyhow::Result<()> {
+    let mut cluster = TestCluster::on_hosts(binary(), VICTIM + 1)?;
     for number in [1, VICTIM] {
         cluster.node_mut(number).put("shared", &[SHARED]);
     }
     cluster.start()?;
     let all = cluster.all();
     let others = cluster.all_but(VICTIM);
-    let (apart, together) = (cluster.truth(&others), cluster.truth(&all));
+    let (apart, together) = (cluster.expected(&others), cluster.expected(&all));
     for round in 0..rounds {
         pause(Duration::from_secs(2));
-        let bounds = Bounds::exactly(together.clone());
+        let bounds = AnswerBounds::exactly(together.clone());
         bounds.set(apart.clone(), together.clone());
-        let plan = Plan::new(SHARED, 200, Duration::from_secs(120));
+        let plan = LoadPlan::new(SHARED, 200, Duration::from_secs(120));
         let judge = move |name: &str, answer: &_| bounds.check(name, answer);
         let load = cluster.node(0).load(&plan, judge)?;
         end.end(&mut cluster)?;
-        let name = Cluster::own_name(VICTIM);
-        let times = cluster.spread(&others, &name, &[], PATIENCE)?;
+        let name = TestCluster::own_name(VICTIM);
+        let times = cluster.await_propagation(&others, &name, &[], CONVERGENCE_TIMEOUT)?;
         report.extend("withdrawn, last node", times.into_iter().max(), end.bar());
-        report.judge(&cluster.verdict(&others, &apart)?);
+        report.add_verdict(&cluster.answer_diff(&others, &apart)?);
         end.undo(&mut cluster)?;
         let back = cluster
-            .settle(&all, &together, PATIENCE)
+            .settle(&all, &together, CONVERGENCE_TIMEOUT)
             .with_context(|| format!("round {round}"))?;
         report.add("back", back, None);
         let answers = load.stop();

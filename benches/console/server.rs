@@ -11,20 +11,20 @@ use std::path::Path;
 use anyhow::Context as _;
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;
-use portolan_testkit::client::Client;
+use portolan_testkit::client::DnsClient;
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::docker::FakeDocker;
-use portolan_testkit::process::Launch;
-use portolan_testkit::process::Process;
+use portolan_testkit::process::ProcessBuilder;
+use portolan_testkit::process::TestProcess;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::free_port;
 use portolan_testkit::process::wait_for;
 use tempfile::TempDir;
 
 /// A server at work.
-pub(crate) struct Server {
+pub(crate) struct ConsoleBenchServer {
     /// Its process.
-    pub(crate) process: Process,
+    pub(crate) process: TestProcess,
     /// Where it answers queries.
     pub(crate) dns: SocketAddr,
     /// Where its pages are.
@@ -40,7 +40,7 @@ const LABEL: &str = "joyride.host.name";
 
 // === impl Server ===
 
-impl Server {
+impl ConsoleBenchServer {
     /// Starts one with these containers of ten names each, and further properties of
     /// `docker-cluster`.
     pub(crate) fn start(
@@ -68,7 +68,7 @@ impl Server {
             dns.port(),
             engine.path().display()
         );
-        let process = Launch::new(binary).corefile(&corefile).start()?;
+        let process = ProcessBuilder::new(binary).corefile(&corefile).start()?;
         process.wait_for_line("Portolan-")?;
         Ok(Self {
             process,
@@ -93,7 +93,7 @@ impl Server {
 
     /// Waits until a name is answered, or is not.
     pub(crate) fn await_name(&self, name: &str, is_known: bool) -> anyhow::Result<()> {
-        let ask = || Client::udp(self.dns).query(name, RecordType::A).ok();
+        let ask = || DnsClient::udp(self.dns).query(name, RecordType::A).ok();
         let found = wait_for(|| ask().filter(|it| it.answers.is_empty() != is_known));
         found
             .map(drop)

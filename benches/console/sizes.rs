@@ -7,7 +7,7 @@ use portolan_testkit::process::free_port;
 use portolan_testkit::process::pause;
 
 use crate::quartiles;
-use crate::server::Server;
+use crate::server::ConsoleBenchServer;
 
 /// What is asked for.
 const PATHS: [&str; 6] = [
@@ -24,8 +24,8 @@ const ROUNDS: u32 = 21;
 
 /// Prints how long each page takes after a change.
 pub(crate) fn measure(binary: &Path) -> anyhow::Result<()> {
-    let small = Server::start(binary, 0..1, "")?;
-    let large = Server::start(binary, 0..1_000, "")?;
+    let small = ConsoleBenchServer::start(binary, 0..1, "")?;
+    let large = ConsoleBenchServer::start(binary, 0..1_000, "")?;
     let (seed, mut members) = (free_port(), Vec::new());
     for number in 0..10 {
         let port = if number == 0 { seed } else { free_port() };
@@ -33,7 +33,7 @@ pub(crate) fn measure(binary: &Path) -> anyhow::Result<()> {
             "cluster_enabled true\ncluster_bind_addr 127.0.0.1\ncluster_port {port}\n\
              cluster_seeds 127.0.0.1:{seed}\nnode_name host{number}"
         );
-        members.push(Server::start(
+        members.push(ConsoleBenchServer::start(
             binary,
             number * 1_000..(number + 1) * 1_000,
             &properties,

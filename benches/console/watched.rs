@@ -9,12 +9,12 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
 
-use portolan_testkit::process::PATIENCE;
+use portolan_testkit::process::TEST_TIMEOUT;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::pause;
 
 use crate::quartiles;
-use crate::server::Server;
+use crate::server::ConsoleBenchServer;
 use crate::server::get;
 use crate::server::request;
 
@@ -32,9 +32,9 @@ const TOP: [&str; 4] = ["status", "upstreams", "changes?limit=10", "top"];
 
 /// Prints what watching costs a server with 500 containers.
 pub(crate) fn measure(binary: &Path) -> anyhow::Result<()> {
-    let server = Server::start(binary, 0..500, "")?;
+    let server = ConsoleBenchServer::start(binary, 0..500, "")?;
     server.await_name("app499-9.example.org", true)?;
-    turn(&server, false)?;
+    measure_run(&server, false)?;
     let before = server.process.anonymous_kib()?;
     let page = open_page(&server)?;
     pause(Duration::from_secs(3));
@@ -43,8 +43,8 @@ pub(crate) fn measure(binary: &Path) -> anyhow::Result<()> {
     println!("\nan open page takes {grown} KiB of anonymous memory");
     let (mut ratios, mut explained) = (Vec::new(), Vec::new());
     for _ in 0..ROUNDS {
-        let alone = turn(&server, false)?;
-        ratios.push(turn(&server, true)? / alone);
+        let alone = measure_run(&server, false)?;
+        ratios.push(measure_run(&server, true)? / alone);
         explained.push(server.time("/explain?name=nobody.example.org")?);
         // The server notes names for five seconds after `top` has ended.
         pause(Duration::from_secs(5));
@@ -57,7 +57,7 @@ pub(crate) fn measure(binary: &Path) -> anyhow::Result<()> {
 }
 
 /// Fetches the first page and follows its events. Those of a turn fit the socket's buffer.
-fn open_page(server: &Server) -> anyhow::Result<TcpStream> {
+fn open_page(server: &ConsoleBenchServer) -> anyhow::Result<TcpStream> {
     server.get("/")?;
     let mut events = TcpStream::connect(server.pages)?;
     events.write_all(request("/api/v1/events").as_bytes())?;
@@ -65,12 +65,12 @@ fn open_page(server: &Server) -> anyhow::Result<TcpStream> {
 }
 
 /// Asks as fast as the server answers. Gives the seconds that all its threads take for a query.
-fn turn(server: &Server, is_watched: bool) -> anyhow::Result<f64> {
+fn measure_run(server: &ConsoleBenchServer, is_watched: bool) -> anyhow::Result<f64> {
     let queries: Vec<String> = (0..5_000).map(query).collect();
     let mut queries = queries.iter().cycle();
     let socket = UdpSocket::bind("127.0.0.1:0")?;
     socket.connect(server.dns)?;
-    socket.set_read_timeout(Some(PATIENCE))?;
+    socket.set_read_timeout(Some(TEST_TIMEOUT))?;
     let top = SocketAddr::from_abstract_name(format!("portolan/{}", server.dns.port()))?;
     let (before, mut answered) = (server.process.processor_time()?, 0);
     let _page = is_watched.then(|| open_page(server)).transpose()?;

@@ -15,38 +15,38 @@ use anyhow::Context as _;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::pause;
 
-use crate::question::Kind;
-use crate::tally::Tally;
+use crate::question::QueryKind;
+use crate::tally::OutcomeCounts;
 
 /// The hosts file.
 pub(crate) const LOCAL: &str = "10.0.0.0 n0.local.test\n";
 
 /// Between two questions of the one who watches.
-const PACE: Duration = Duration::from_millis(20);
+const MONITOR_INTERVAL: Duration = Duration::from_millis(20);
 
 /// How long the one who watches waits for an answer.
-const PATIENCE: Duration = Duration::from_secs(2);
+const MONITOR_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Asks for a local name all the time.
-pub(crate) struct Watch {
+pub(crate) struct LocalNameMonitor {
     /// Ends it.
     stop: Arc<AtomicBool>,
     /// The thread.
-    thread: JoinHandle<anyhow::Result<Watched>>,
+    thread: JoinHandle<anyhow::Result<MonitorResults>>,
 }
 
 /// What was seen.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Watched {
+pub(crate) struct MonitorResults {
     /// What became of the questions.
-    pub(crate) tally: Tally,
+    pub(crate) tally: OutcomeCounts,
     /// The longest that one took.
     pub(crate) longest: Duration,
 }
 
 // === impl Watch ===
 
-impl Watch {
+impl LocalNameMonitor {
     /// Begins.
     pub(crate) fn start(server: SocketAddr) -> anyhow::Result<Self> {
         let stop = Arc::<AtomicBool>::default();
@@ -57,29 +57,31 @@ impl Watch {
     }
 
     /// Ends it.
-    pub(crate) fn stop(self) -> anyhow::Result<Watched> {
+    pub(crate) fn stop(self) -> anyhow::Result<MonitorResults> {
         self.stop.store(true, Ordering::Relaxed);
         self.thread.join().ok().context("the one who watches")?
     }
 }
 
 /// Asks until stopped.
-fn watch(server: SocketAddr, stopped: &AtomicBool) -> anyhow::Result<Watched> {
-    let socket = datagrams_from(address(0), server, PATIENCE)?;
-    let mut watched = Watched::default();
+fn watch(server: SocketAddr, stopped: &AtomicBool) -> anyhow::Result<MonitorResults> {
+    let socket = datagrams_from(address(0), server, MONITOR_TIMEOUT)?;
+    let mut watched = MonitorResults::default();
     let mut buffer = [0; 512];
     for id in (0..=u16::MAX).cycle() {
         if stopped.load(Ordering::Relaxed) {
             break;
         }
         let begun = clock();
-        socket.send(&Kind::Local.query(id, 0))?;
-        match receive(&socket, &mut buffer, begun + PATIENCE, |found| found == id) {
-            Some((_, response)) => watched.tally.add(Kind::Local.judge(0, response)),
+        socket.send(&QueryKind::Local.query(id, 0))?;
+        match receive(&socket, &mut buffer, begun + MONITOR_TIMEOUT, |found| {
+            found == id
+        }) {
+            Some((_, response)) => watched.tally.add(QueryKind::Local.classify(0, response)),
             None => watched.tally.lost += 1,
         }
         watched.longest = watched.longest.max(begun.elapsed());
-        pause(PACE);
+        pause(MONITOR_INTERVAL);
     }
     Ok(watched)
 }

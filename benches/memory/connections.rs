@@ -14,8 +14,8 @@ use portolan_testkit::process::clock;
 use portolan_testkit::process::pause;
 
 use crate::client::address;
-use crate::question::Kind;
-use crate::tally::Tally;
+use crate::question::QueryKind;
+use crate::tally::OutcomeCounts;
 
 /// Connections of one client, fewer than it may have.
 const PER_CLIENT: usize = 200;
@@ -27,18 +27,18 @@ pub(crate) const UNREAD: u32 = 8;
 const SMALL_BUFFER: usize = 4096;
 
 /// How long an answer may take.
-const PATIENCE: Duration = Duration::from_secs(10);
+const IO_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Threads that read answers.
 const READERS: usize = 8;
 
 /// Where the clients of a kind of connections begin.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Base {
+pub(crate) enum ClientGroup {
     /// Who ask and read.
     Reading = 20,
     /// Who ask and do not read.
-    Deaf = 40,
+    NonReading = 40,
     /// Who send half of a message.
     Half = 60,
     /// Who say nothing.
@@ -46,14 +46,18 @@ pub(crate) enum Base {
 }
 
 /// Opens connections.
-pub(crate) fn open(server: SocketAddr, base: Base, count: usize) -> anyhow::Result<Vec<TcpStream>> {
-    let receive = matches!(base, Base::Deaf).then_some(SMALL_BUFFER);
+pub(crate) fn open(
+    server: SocketAddr,
+    group: ClientGroup,
+    count: usize,
+) -> anyhow::Result<Vec<TcpStream>> {
+    let receive = matches!(group, ClientGroup::NonReading).then_some(SMALL_BUFFER);
     (0..count)
         .map(|position| {
-            let client = u8::try_from(position / PER_CLIENT)? + base as u8;
+            let client = u8::try_from(position / PER_CLIENT)? + group as u8;
             let stream = stream_from(address(client), server, receive)?;
-            stream.set_read_timeout(Some(PATIENCE))?;
-            stream.set_write_timeout(Some(PATIENCE))?;
+            stream.set_read_timeout(Some(IO_TIMEOUT))?;
+            stream.set_write_timeout(Some(IO_TIMEOUT))?;
             Ok(stream)
         })
         .collect()
@@ -61,10 +65,14 @@ pub(crate) fn open(server: SocketAddr, base: Base, count: usize) -> anyhow::Resu
 
 /// Asks for a large answer on every connection, then reads them. `first` is
 /// the number of the first name; `step` is 0 if all ask for the same.
-pub(crate) fn ask_large(streams: &mut [TcpStream], first: u32, step: u32) -> anyhow::Result<Tally> {
+pub(crate) fn query_large(
+    streams: &mut [TcpStream],
+    first: u32,
+    step: u32,
+) -> anyhow::Result<OutcomeCounts> {
     let numbers = || (0..).map(|position: u32| first + position * step);
     for (stream, number) in streams.iter_mut().zip(numbers()) {
-        stream.write_all(&framed(&Kind::Large.query(7, number))?)?;
+        stream.write_all(&framed(&QueryKind::Large.query(7, number))?)?;
     }
     let part = streams.len().div_ceil(READERS).max(1);
     thread::scope(|scope| {
@@ -72,10 +80,10 @@ pub(crate) fn ask_large(streams: &mut [TcpStream], first: u32, step: u32) -> any
         let readers: Vec<_> = parts
             .map(|(streams, skipped)| {
                 scope.spawn(move || {
-                    let mut tally = Tally::default();
+                    let mut tally = OutcomeCounts::default();
                     for (stream, number) in streams.iter_mut().zip(numbers().skip(skipped)) {
                         match read_message(stream) {
-                            Ok(message) => tally.add(Kind::Large.judge(number, &message)),
+                            Ok(message) => tally.add(QueryKind::Large.classify(number, &message)),
                             Err(_) => tally.lost += 1,
                         }
                     }
@@ -83,7 +91,7 @@ pub(crate) fn ask_large(streams: &mut [TcpStream], first: u32, step: u32) -> any
                 })
             })
             .collect();
-        let mut tally = Tally::default();
+        let mut tally = OutcomeCounts::default();
         for reader in readers {
             tally += reader.join().ok().context("a reader")?;
         }
@@ -93,10 +101,13 @@ pub(crate) fn ask_large(streams: &mut [TcpStream], first: u32, step: u32) -> any
 
 /// Asks for several large answers on every connection and reads none, until
 /// the server closes the connection. All ask for the same names.
-pub(crate) fn ask_and_ignore(mut streams: Vec<TcpStream>, first: u32) -> anyhow::Result<Tally> {
+pub(crate) fn query_without_reading(
+    mut streams: Vec<TcpStream>,
+    first: u32,
+) -> anyhow::Result<OutcomeCounts> {
     for stream in &mut streams {
         for number in first..first + UNREAD {
-            let query = framed(&Kind::Large.query(7, number))?;
+            let query = framed(&QueryKind::Large.query(7, number))?;
             if stream.write_all(&query).is_err() {
                 break;
             }
@@ -104,15 +115,15 @@ pub(crate) fn ask_and_ignore(mut streams: Vec<TcpStream>, first: u32) -> anyhow:
     }
     // Those stay open whose answers the system could take.
     let closed = closed(streams, Duration::from_secs(8))?.closed;
-    Ok(Tally {
+    Ok(OutcomeCounts {
         closed,
-        ..Tally::default()
+        ..OutcomeCounts::default()
     })
 }
 
 /// Sends half of a message of 65,535 octets on every connection, and waits
 /// until the server closes it.
-pub(crate) fn send_half(mut streams: Vec<TcpStream>) -> anyhow::Result<Tally> {
+pub(crate) fn send_half(mut streams: Vec<TcpStream>) -> anyhow::Result<OutcomeCounts> {
     let half = [&[255, 255][..], &[0; 32_768]].concat();
     for stream in &mut streams {
         // It may be closed by now.
@@ -122,12 +133,12 @@ pub(crate) fn send_half(mut streams: Vec<TcpStream>) -> anyhow::Result<Tally> {
 }
 
 /// Waits for so long, and counts the connections that the server closed.
-fn closed(streams: Vec<TcpStream>, wait: Duration) -> anyhow::Result<Tally> {
+fn closed(streams: Vec<TcpStream>, wait: Duration) -> anyhow::Result<OutcomeCounts> {
     let deadline = clock() + wait;
     while clock() < deadline {
         pause(Duration::from_millis(100));
     }
-    let mut tally = Tally::default();
+    let mut tally = OutcomeCounts::default();
     for mut stream in streams {
         stream.set_read_timeout(Some(Duration::from_millis(1)))?;
         let mut buffer = vec![0; 65_536];

@@ -14,8 +14,8 @@ use portolan_testkit::process::pause;
 use crate::client::address;
 use crate::client::datagrams_from;
 use crate::client::receive;
-use crate::question::Kind;
-use crate::tally::Tally;
+use crate::question::QueryKind;
+use crate::tally::OutcomeCounts;
 
 /// Clients that ask at a time.
 const CLIENTS: u8 = 8;
@@ -33,9 +33,9 @@ const ATTEMPTS: usize = 4;
 const SILENCE: Duration = Duration::from_secs(6);
 
 /// Asks for names that nobody has asked for, from one number on.
-pub(crate) fn once(server: SocketAddr, numbers: Range<u32>) -> anyhow::Result<Tally> {
+pub(crate) fn once(server: SocketAddr, numbers: Range<u32>) -> anyhow::Result<OutcomeCounts> {
     share(numbers, |client, numbers| {
-        let mut tally = Tally::default();
+        let mut tally = OutcomeCounts::default();
         for start in numbers.clone().step_by(usize::try_from(WINDOW)?) {
             let end = (start + WINDOW).min(numbers.end);
             tally += window(server, client, start..end)?;
@@ -45,14 +45,14 @@ pub(crate) fn once(server: SocketAddr, numbers: Range<u32>) -> anyhow::Result<Ta
 }
 
 /// Asks for names, all at a time, and again for those that are not answered.
-fn window(server: SocketAddr, client: u8, numbers: Range<u32>) -> anyhow::Result<Tally> {
+fn window(server: SocketAddr, client: u8, numbers: Range<u32>) -> anyhow::Result<OutcomeCounts> {
     let socket = datagrams_from(address(client), server, ATTEMPT / 10)?;
     let mut left: BTreeMap<u16, u32> = (0..).zip(numbers).collect();
-    let mut tally = Tally::default();
+    let mut tally = OutcomeCounts::default();
     let mut buffer = [0; 512];
     for _ in 0..ATTEMPTS {
         for (&id, &number) in &left {
-            socket.send(&Kind::Once.query(id, number))?;
+            socket.send(&QueryKind::Once.query(id, number))?;
         }
         let deadline = clock() + ATTEMPT;
         while !left.is_empty()
@@ -60,7 +60,7 @@ fn window(server: SocketAddr, client: u8, numbers: Range<u32>) -> anyhow::Result
                 receive(&socket, &mut buffer, deadline, |id| left.contains_key(&id))
         {
             let number = left.remove(&id).context("an id that is wanted")?;
-            tally.add(Kind::Once.judge(number, response));
+            tally.add(QueryKind::Once.classify(number, response));
         }
         if left.is_empty() {
             break;
@@ -72,14 +72,14 @@ fn window(server: SocketAddr, client: u8, numbers: Range<u32>) -> anyhow::Result
 
 /// Asks for names whose upstreams say nothing, all at a time, and waits until
 /// each has its SERVFAIL.
-pub(crate) fn silent(server: SocketAddr, numbers: Range<u32>) -> anyhow::Result<Tally> {
+pub(crate) fn silent(server: SocketAddr, numbers: Range<u32>) -> anyhow::Result<OutcomeCounts> {
     share(numbers, |client, numbers| {
         let socket = datagrams_from(address(client), server, Duration::from_millis(100))?;
         let asking = socket.try_clone()?;
         let mut left: BTreeMap<u16, u32> = (0..).zip(numbers).collect();
         let queries = left.iter();
         let queries: Vec<Vec<u8>> = queries
-            .map(|(id, number)| Kind::Silent.query(*id, *number))
+            .map(|(id, number)| QueryKind::Silent.query(*id, *number))
             .collect();
         thread::scope(|scope| {
             scope.spawn(move || {
@@ -91,7 +91,7 @@ pub(crate) fn silent(server: SocketAddr, numbers: Range<u32>) -> anyhow::Result<
                     }
                 }
             });
-            let mut tally = Tally::default();
+            let mut tally = OutcomeCounts::default();
             let mut buffer = [0; 512];
             let deadline = clock() + SILENCE;
             while !left.is_empty()
@@ -99,7 +99,7 @@ pub(crate) fn silent(server: SocketAddr, numbers: Range<u32>) -> anyhow::Result<
                     receive(&socket, &mut buffer, deadline, |id| left.contains_key(&id))
             {
                 let number = left.remove(&id).context("an id that is wanted")?;
-                tally.add(Kind::Silent.judge(number, response));
+                tally.add(QueryKind::Silent.classify(number, response));
             }
             tally.lost += left.len();
             Ok(tally)
@@ -110,8 +110,8 @@ pub(crate) fn silent(server: SocketAddr, numbers: Range<u32>) -> anyhow::Result<
 /// Gives every client its part of the numbers, and sums up.
 fn share(
     numbers: Range<u32>,
-    ask: impl Fn(u8, Range<u32>) -> anyhow::Result<Tally> + Sync,
-) -> anyhow::Result<Tally> {
+    ask: impl Fn(u8, Range<u32>) -> anyhow::Result<OutcomeCounts> + Sync,
+) -> anyhow::Result<OutcomeCounts> {
     let part = (numbers.end - numbers.start).div_ceil(u32::from(CLIENTS));
     let part_of = |client: u8| {
         let start = (numbers.start + u32::from(client) * part).min(numbers.end);
@@ -125,7 +125,7 @@ fn share(
                 scope.spawn(move || ask(client + 1, numbers))
             })
             .collect();
-        let mut tally = Tally::default();
+        let mut tally = OutcomeCounts::default();
         for thread in threads {
             tally += thread.join().ok().context("a client")??;
         }

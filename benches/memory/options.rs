@@ -7,21 +7,21 @@ use anyhow::Context as _;
 use anyhow::bail;
 use anyhow::ensure;
 
-use crate::phase::Phase;
+use crate::phase::LoadPhase;
 
 /// What to measure.
-pub(crate) struct Options {
+pub(crate) struct QueryBenchOptions {
     /// Names that are asked for once.
     pub(crate) names: u32,
     /// The server to measure.
     pub(crate) binary: PathBuf,
     /// The phases to run; all if there are none.
-    only: Vec<Phase>,
+    only: Vec<LoadPhase>,
 }
 
 // === impl Options ===
 
-impl Options {
+impl QueryBenchOptions {
     /// Reads the arguments.
     pub(crate) fn parse(arguments: impl Iterator<Item = String>) -> anyhow::Result<Self> {
         let mut options = Self {
@@ -45,20 +45,20 @@ impl Options {
     }
 
     /// Whether a phase is to run.
-    pub(crate) fn wants(&self, phase: Phase) -> bool {
+    pub(crate) fn wants(&self, phase: LoadPhase) -> bool {
         self.only.is_empty() || self.only.contains(&phase)
     }
 }
 
 /// The phase that a word names.
-fn phase(word: &str) -> anyhow::Result<Phase> {
-    let named = |phase: &Phase| phase.word() == word;
-    Phase::ALL.into_iter().find(named).with_context(usage)
+fn phase(word: &str) -> anyhow::Result<LoadPhase> {
+    let named = |phase: &LoadPhase| phase.word() == word;
+    LoadPhase::ALL.into_iter().find(named).with_context(usage)
 }
 
 /// What the arguments are.
 fn usage() -> String {
-    let words = Phase::ALL.map(Phase::word);
+    let words = LoadPhase::ALL.map(LoadPhase::word);
     format!(
         "usage: memory [--names 1000..10000000] [--binary PROGRAM] [--only PHASE]...\nphases: {}",
         words.join(", ")

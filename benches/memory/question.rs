@@ -9,7 +9,7 @@ const LARGE: (usize, usize) = (234, 256);
 
 /// What is asked for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum QueryKind {
     /// The address of a name that is asked for once.
     Once,
     /// A TXT RRset of 60,000 octets.
@@ -22,7 +22,7 @@ pub(crate) enum Kind {
 
 /// What an answer is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Verdict {
+pub(crate) enum ResponseVerdict {
     /// What was asked for.
     Right,
     /// SERVFAIL.
@@ -33,7 +33,7 @@ pub(crate) enum Verdict {
 
 // === impl Kind ===
 
-impl Kind {
+impl QueryKind {
     /// A query for one of its names.
     pub(crate) fn query(self, id: u16, number: u32) -> Vec<u8> {
         let (zone, qtype) = match self {
@@ -55,27 +55,27 @@ impl Kind {
     }
 
     /// Judges what came for a query.
-    pub(crate) fn judge(self, number: u32, response: &[u8]) -> Verdict {
+    pub(crate) fn classify(self, number: u32, response: &[u8]) -> ResponseVerdict {
         let query = self.query(0, number);
         let question = query.get(HEADER_LEN..).unwrap_or_default();
         let Some([_, _, _, code, _, _, a0, a1]) = response.first_chunk::<8>() else {
-            return Verdict::Wrong;
+            return ResponseVerdict::Wrong;
         };
         let answers = usize::from(u16::from_be_bytes([*a0, *a1]));
         let rest = response.get(HEADER_LEN..).unwrap_or_default();
         let Some(records) = rest.strip_prefix(question) else {
-            return Verdict::Wrong;
+            return ResponseVerdict::Wrong;
         };
         let is_right = match (code & 0xf, self) {
-            (2, _) => return Verdict::Refused,
+            (2, _) => return ResponseVerdict::Refused,
             (0, Self::Once | Self::Local) => answers == 1 && records.ends_with(&address(number)),
             (0, Self::Large) => answers == LARGE.0 && records.len() > 60_000,
             _ => false,
         };
         if is_right {
-            Verdict::Right
+            ResponseVerdict::Right
         } else {
-            Verdict::Wrong
+            ResponseVerdict::Wrong
         }
     }
 }

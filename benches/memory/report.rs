@@ -3,11 +3,11 @@
 use std::fs;
 use std::path::Path;
 
-use crate::phase::Outcome;
-use crate::phase::Phase;
+use crate::phase::LoadPhase;
+use crate::phase::PhaseResults;
 
 /// Most that may be resident at any time, in KiB: 50 MB.
-const BAR: u64 = 50_000_000 / 1024;
+const MAX_RESIDENT_KIB: u64 = 50_000_000 / 1024;
 
 /// Says what is measured, and where.
 pub(crate) fn describe(binary: &Path) {
@@ -25,7 +25,7 @@ pub(crate) fn print_head(resident: u64) {
     println!(
         "at the start: {} MB; the bar is {} MB, with nothing wrong and nothing lost\n",
         megabytes(resident),
-        megabytes(BAR)
+        megabytes(MAX_RESIDENT_KIB)
     );
     println!(
         "{:<48} {:>6} {:>6} {:>9} {:>8} {:>6} {:>5} {:>7}  local names",
@@ -34,15 +34,15 @@ pub(crate) fn print_head(resident: u64) {
 }
 
 /// Prints a line; tells whether the bar was kept.
-pub(crate) fn print(phase: Phase, outcome: &Outcome, names: u32) -> bool {
+pub(crate) fn print(phase: LoadPhase, outcome: &PhaseResults, names: u32) -> bool {
     let tally = outcome.tally;
     let watched = outcome.watched.tally;
-    let flaws = [tally, watched].map(|tally| tally.wrong + tally.lost);
+    let failures = [tally, watched].map(|tally| tally.wrong + tally.lost);
     let refused = tally.refused == phase.refused() && watched.refused == 0;
-    let is_kept = outcome.peak <= BAR && flaws == [0; 2] && refused;
+    let is_kept = outcome.peak <= MAX_RESIDENT_KIB && failures == [0; 2] && refused;
     println!(
         "{:<48} {:>6} {:>6} {:>9} {:>8} {:>6} {:>5} {:>7}  {} of {}, {} ms at most{}",
-        phase.what(names),
+        phase.description(names),
         megabytes(outcome.peak),
         megabytes(outcome.resident),
         tally.right,

@@ -2,11 +2,11 @@
 
 use std::ops::AddAssign;
 
-use crate::question::Verdict;
+use crate::question::ResponseVerdict;
 
 /// How many there were of each.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Tally {
+pub(crate) struct OutcomeCounts {
     /// Answered as they should be.
     pub(crate) right: usize,
     /// Answered SERVFAIL.
@@ -21,18 +21,18 @@ pub(crate) struct Tally {
 
 // === impl Tally ===
 
-impl Tally {
+impl OutcomeCounts {
     /// Counts an answer.
-    pub(crate) fn add(&mut self, verdict: Verdict) {
+    pub(crate) fn add(&mut self, verdict: ResponseVerdict) {
         match verdict {
-            Verdict::Right => self.right += 1,
-            Verdict::Refused => self.refused += 1,
-            Verdict::Wrong => self.wrong += 1,
+            ResponseVerdict::Right => self.right += 1,
+            ResponseVerdict::Refused => self.refused += 1,
+            ResponseVerdict::Wrong => self.wrong += 1,
         }
     }
 }
 
-impl AddAssign for Tally {
+impl AddAssign for OutcomeCounts {
     fn add_assign(&mut self, other: Self) {
         self.right += other.right;
         self.refused += other.refused;

@@ -18,7 +18,7 @@ use crate::question::respond;
 const THREADS: usize = 2;
 
 /// Sockets that nobody reads, as those of a server that is stopped.
-pub(crate) struct Frozen {
+pub(crate) struct FrozenUpstream {
     /// Where they are.
     pub(crate) addr: SocketAddr,
     /// The sockets.
@@ -27,7 +27,7 @@ pub(crate) struct Frozen {
 
 // === impl Frozen ===
 
-impl Frozen {
+impl FrozenUpstream {
     /// Opens the sockets.
     pub(crate) fn start() -> anyhow::Result<Self> {
         let (udp, tcp) = open()?;
@@ -48,7 +48,7 @@ pub(crate) fn start() -> anyhow::Result<SocketAddr> {
     }
     thread::Builder::new().spawn(move || {
         for stream in tcp.incoming().flatten() {
-            let serve = move || stream_of(stream);
+            let serve = move || serve_connection(stream);
             drop(thread::Builder::new().spawn(serve));
         }
     })?;
@@ -81,7 +81,7 @@ fn datagrams(socket: &UdpSocket) {
 }
 
 /// Answers the queries of a connection, one after another.
-fn stream_of(mut stream: TcpStream) -> io::Result<()> {
+fn serve_connection(mut stream: TcpStream) -> io::Result<()> {
     stream.set_nodelay(true)?;
     loop {
         let mut length = [0; 2];

@@ -45,8 +45,8 @@ pub(crate) fn resident_kib(pid: u32) -> anyhow::Result<u64> {
             .lines()
             .find_map(|line| line.strip_prefix("VmRSS:"))
             .context("no VmRSS")?;
-        let figure = line.split_whitespace().next().context("no figure")?;
-        sum += figure.parse::<u64>().context("VmRSS is no number")?;
+        let value = line.split_whitespace().next().context("no figure")?;
+        sum += value.parse::<u64>().context("VmRSS is no number")?;
     }
     Ok(sum)
 }

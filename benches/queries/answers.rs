@@ -17,7 +17,7 @@ use crate::machine;
 
 /// What answers take, by the number of names.
 #[derive(Default)]
-pub(crate) struct Answers {
+pub(crate) struct AnswerCosts {
     /// Nanoseconds of one.
     pub(crate) nanoseconds: BTreeMap<u32, f64>,
     /// Instructions of one; nothing where they cannot be counted.
@@ -25,7 +25,7 @@ pub(crate) struct Answers {
 }
 
 /// Measures.
-pub(crate) fn measure() -> anyhow::Result<Answers> {
+pub(crate) fn measure() -> anyhow::Result<AnswerCosts> {
     let bench = executable()?;
     let mut nanoseconds = BTreeMap::new();
     let text = output(Command::new(&bench).arg("--bench"))?;
@@ -35,21 +35,21 @@ pub(crate) fn measure() -> anyhow::Result<Answers> {
         nanoseconds.insert(word()?.parse()?, word()?.parse()?);
     }
     let mut instructions = BTreeMap::new();
-    if machine::has(VALGRIND) {
+    if machine::is_installed(VALGRIND) {
         for names in COUNTED {
             let few = callgrind(&bench, names, ANSWERS)?;
             let many = callgrind(&bench, names, ANSWERS * 2)?;
             instructions.insert(names, many.saturating_sub(few) / ANSWERS);
         }
     }
-    Ok(Answers {
+    Ok(AnswerCosts {
         nanoseconds,
         instructions,
     })
 }
 
 /// The table, in Markdown.
-pub(crate) fn table(answers: &Answers) -> String {
+pub(crate) fn table(answers: &AnswerCosts) -> String {
     let mut text = "\n## an answer in user space, metrics included\n\n\
                     | names | ns | instructions |\n|---|---|---|\n"
         .to_owned();
@@ -95,15 +95,15 @@ fn callgrind(bench: &Path, names: u32, answers: u64) -> anyhow::Result<u64> {
     let text = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "valgrind failed: {text}");
     let mut lines = text.lines();
-    let figure = lines.find_map(|line| Some(line.split_once("Collected :")?.1.trim()));
-    Ok(figure.context("valgrind counts nothing")?.parse()?)
+    let count = lines.find_map(|line| Some(line.split_once("Collected :")?.1.trim()));
+    Ok(count.context("valgrind counts nothing")?.parse()?)
 }
 
 /// What a program writes.
 fn output(command: &mut Command) -> anyhow::Result<String> {
     let output = command.output().context("cannot run a program")?;
-    let complaint = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "{command:?} failed: {complaint}");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "{command:?} failed: {stderr}");
     Ok(str::from_utf8(&output.stdout)?.to_owned())
 }
 

@@ -16,7 +16,7 @@ use tokio::runtime::Builder;
 use tokio::runtime::Runtime;
 
 /// An engine whose containers come and go when they are told to.
-pub(crate) struct Churn {
+pub(crate) struct ContainerChurn {
     /// The engine.
     _engine: FakeDocker,
     /// Whether they come and go.
@@ -31,7 +31,7 @@ pub(crate) struct Churn {
 
 // === impl Churn ===
 
-impl Churn {
+impl ContainerChurn {
     /// An engine at a path.
     pub(crate) fn start(path: &Path) -> anyhow::Result<Self> {
         let runtime = Builder::new_multi_thread()
@@ -79,7 +79,7 @@ impl Churn {
     }
 }
 
-impl Drop for Churn {
+impl Drop for ContainerChurn {
     fn drop(&mut self) {
         drop(self.end.take());
         if let Some(thread) = self.thread.take() {

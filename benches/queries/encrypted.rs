@@ -12,9 +12,9 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use anyhow::bail;
-use portolan_testkit::process::PATIENCE;
+use portolan_testkit::process::TEST_TIMEOUT;
 use portolan_testkit::process::clock;
-use portolan_testkit::tls::Identity;
+use portolan_testkit::tls::PemIdentity;
 use tokio_rustls::rustls::ClientConfig;
 use tokio_rustls::rustls::ClientConnection;
 use tokio_rustls::rustls::RootCertStore;
@@ -22,19 +22,19 @@ use tokio_rustls::rustls::StreamOwned;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 
-use crate::generator::Counts;
-use crate::generator::Queries;
+use crate::generator::LoadResults;
+use crate::generator::QueryGenerator;
 use crate::names::ZONE;
 
 /// The certificate of all servers.
-pub(crate) static IDENTITY: LazyLock<Identity> =
-    LazyLock::new(|| Identity::self_signed(&[ZONE]).expect("the zone is a name"));
+pub(crate) static IDENTITY: LazyLock<PemIdentity> =
+    LazyLock::new(|| PemIdentity::self_signed(&[ZONE]).expect("the zone is a name"));
 
 /// The variable that hands it to the process of the client.
 pub(crate) const CERTIFICATE: &str = "PORTOLAN_BENCH_CERTIFICATE";
 
 /// A connection with one query outstanding.
-struct Connection {
+struct EncryptedConnection {
     /// The connection.
     stream: StreamOwned<ClientConnection, TcpStream>,
     /// The id of its next stream, if it speaks HTTP/2.
@@ -43,7 +43,7 @@ struct Connection {
 
 /// What a server speaks beside plain DNS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Encryption {
+pub(crate) enum EncryptedTransport {
     /// DNS over TLS.
     Tls,
     /// DNS over HTTPS.
@@ -57,12 +57,12 @@ pub(crate) fn address(plain: SocketAddr) -> SocketAddr {
 }
 
 /// Asks on ten connections. Their handshakes are part of what the server is charged.
-pub(crate) fn ask(
+pub(crate) fn run_load(
     plain: SocketAddr,
-    encryption: Encryption,
-    queries: &mut Queries,
+    encryption: EncryptedTransport,
+    queries: &mut QueryGenerator,
     length: Duration,
-) -> anyhow::Result<Counts> {
+) -> anyhow::Result<LoadResults> {
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_slice(
         std::env::var(CERTIFICATE)?.as_bytes(),
@@ -72,15 +72,15 @@ pub(crate) fn ask(
         .with_no_client_auth();
     config
         .alpn_protocols
-        .extend((encryption == Encryption::Https).then(|| b"h2".to_vec()));
+        .extend((encryption == EncryptedTransport::Https).then(|| b"h2".to_vec()));
     let config = Arc::new(config);
     let mut connections = Vec::new();
     for _ in 0..10 {
-        let mut connection = Connection::open(address(plain), &config, encryption)?;
+        let mut connection = EncryptedConnection::open(address(plain), &config, encryption)?;
         connection.send(queries)?;
         connections.push(connection);
     }
-    let (start, mut counts) = (clock(), Counts::default());
+    let (start, mut counts) = (clock(), LoadResults::default());
     while start.elapsed() < length.max(SHORTEST) {
         for connection in &mut connections {
             counts.add(&connection.receive()?);
@@ -92,7 +92,7 @@ pub(crate) fn ask(
 }
 
 /// Makes one full handshake after the other, for a second or two.
-pub(crate) fn shake_hands(plain: SocketAddr) -> anyhow::Result<Counts> {
+pub(crate) fn shake_hands(plain: SocketAddr) -> anyhow::Result<LoadResults> {
     let start = clock();
     let output = Command::new("openssl")
         .args([
@@ -108,30 +108,30 @@ pub(crate) fn shake_hands(plain: SocketAddr) -> anyhow::Result<Counts> {
     let count = text
         .lines()
         .find_map(|line| line.split_once(" connections in ")?.0.parse().ok());
-    Ok(Counts {
+    Ok(LoadResults {
         good: count.with_context(|| format!("no count in {output:?}"))?,
         microseconds: start.elapsed().as_micros().try_into()?,
-        ..Counts::default()
+        ..LoadResults::default()
     })
 }
 
 // === impl Connection ===
 
-impl Connection {
+impl EncryptedConnection {
     /// Connects.
     fn open(
         server: SocketAddr,
         config: &Arc<ClientConfig>,
-        encryption: Encryption,
+        encryption: EncryptedTransport,
     ) -> anyhow::Result<Self> {
         let socket = TcpStream::connect(server)?;
         socket.set_nodelay(true)?;
-        socket.set_read_timeout(Some(PATIENCE))?;
+        socket.set_read_timeout(Some(TEST_TIMEOUT))?;
         let mut stream = StreamOwned::new(
             ClientConnection::new(Arc::clone(config), ZONE.try_into()?)?,
             socket,
         );
-        let next = (encryption == Encryption::Https).then_some(1);
+        let next = (encryption == EncryptedTransport::Https).then_some(1);
         if next.is_some() {
             let window = frame(WINDOW_UPDATE, 0, 0, &(1_u32 << 30).to_be_bytes())?;
             stream.write_all(&[PREFACE, &frame(SETTINGS, 0, 0, &[])?, &window].concat())?;
@@ -140,7 +140,7 @@ impl Connection {
     }
 
     /// Sends the next query.
-    fn send(&mut self, queries: &mut Queries) -> anyhow::Result<()> {
+    fn send(&mut self, queries: &mut QueryGenerator) -> anyhow::Result<()> {
         queries.fill_one();
         let query = queries.octets();
         let octets = match self.next {

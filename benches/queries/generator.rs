@@ -28,14 +28,14 @@ use nix::sys::socket::recvmmsg;
 use nix::sys::socket::sendmsg;
 
 use crate::encrypted;
-use crate::encrypted::Encryption;
+use crate::encrypted::EncryptedTransport;
 use crate::names;
 use crate::paced;
 use crate::stream;
 
 /// From how many sockets the queries come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Shape {
+pub(crate) enum LoadShape {
     /// 192 sockets with one query outstanding each: what many clients do.
     Many,
     /// 8 sockets with bursts of up to 24: what forwarders do.
@@ -43,7 +43,7 @@ pub(crate) enum Shape {
     /// 32 connections with one query outstanding each.
     Tcp,
     /// 10 encrypted connections with one query outstanding each.
-    Encrypted(Encryption),
+    Encrypted(EncryptedTransport),
     /// No query: one TLS handshake after the other.
     Handshakes,
     /// 8 sockets, a query so long after the one before.
@@ -52,7 +52,7 @@ pub(crate) enum Shape {
 
 /// What is asked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Asked {
+pub(crate) enum NameSelection {
     /// So many names, again and again.
     Known(u32),
     /// Names that only this round asks for, each once.
@@ -61,13 +61,13 @@ pub(crate) enum Asked {
 
 /// What one run is to do.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Run {
+pub(crate) struct LoadSpec {
     /// Address and port of the server.
     pub(crate) server: SocketAddr,
     /// From where.
-    pub(crate) shape: Shape,
+    pub(crate) shape: LoadShape,
     /// What.
-    pub(crate) asked: Asked,
+    pub(crate) selection: NameSelection,
     /// Whether queries have an OPT.
     pub(crate) edns: bool,
     /// For how long, in milliseconds; 0 is until each name was asked once.
@@ -76,7 +76,7 @@ pub(crate) struct Run {
 
 /// What came of a run.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Counts {
+pub(crate) struct LoadResults {
     /// Responses with code NOERROR and an answer.
     pub(crate) good: u64,
     /// Other responses.
@@ -93,9 +93,9 @@ pub(crate) struct Counts {
 }
 
 /// Queries, one behind the other, all equally long.
-pub(crate) struct Queries {
+pub(crate) struct QueryGenerator {
     /// What is asked.
-    asked: Asked,
+    selection: NameSelection,
     /// Whether they have an OPT.
     edns: bool,
     /// The number of the next one.
@@ -108,24 +108,24 @@ pub(crate) struct Queries {
 
 /// Asks and prints what came of it.
 #[expect(clippy::print_stdout, reason = "the parent reads it")]
-pub(crate) fn run(run: &Run) -> anyhow::Result<()> {
-    println!("{}", ask(run)?);
+pub(crate) fn run(run: &LoadSpec) -> anyhow::Result<()> {
+    println!("{}", generate_load(run)?);
     Ok(())
 }
 
 /// Asks.
-fn ask(run: &Run) -> anyhow::Result<Counts> {
+fn generate_load(run: &LoadSpec) -> anyhow::Result<LoadResults> {
     let length = Duration::from_millis(run.milliseconds);
-    let mut queries = Queries::new(run.asked, run.edns);
+    let mut queries = QueryGenerator::new(run.selection, run.edns);
     let (count, window) = match run.shape {
-        Shape::Many => (192, 1),
-        Shape::Few => (8, BURST),
-        Shape::Paced(_) => (8, 0),
-        Shape::Encrypted(encryption) => {
-            return encrypted::ask(run.server, encryption, &mut queries, length);
+        LoadShape::Many => (192, 1),
+        LoadShape::Few => (8, BURST),
+        LoadShape::Paced(_) => (8, 0),
+        LoadShape::Encrypted(encryption) => {
+            return encrypted::run_load(run.server, encryption, &mut queries, length);
         }
-        Shape::Handshakes => return encrypted::shake_hands(run.server),
-        Shape::Tcp => return stream::ask(run.server, 32, &mut queries, length),
+        LoadShape::Handshakes => return encrypted::shake_hands(run.server),
+        LoadShape::Tcp => return stream::run_load(run.server, 32, &mut queries, length),
     };
     let any: IpAddr = match run.server {
         SocketAddr::V4(_) => Ipv4Addr::LOCALHOST.into(),
@@ -135,13 +135,13 @@ fn ask(run: &Run) -> anyhow::Result<Counts> {
     for _ in 0..count {
         let socket = UdpSocket::bind((any, 0))?;
         socket.connect(run.server)?;
-        socket.set_read_timeout(Some(PATIENCE))?;
+        socket.set_read_timeout(Some(QUERY_TIMEOUT))?;
         sockets.push(socket);
     }
-    if let Shape::Paced(pause) = run.shape {
-        return paced::ask(&sockets, &mut queries, pause, length);
+    if let LoadShape::Paced(pause) = run.shape {
+        return paced::run_load(&sockets, &mut queries, pause, length);
     }
-    let mut counts = Counts::default();
+    let mut counts = LoadResults::default();
     let mut headers = MultiHeaders::<()>::preallocate(BURST, None);
     let mut buffers = vec![[0; 1500]; BURST];
     for socket in &sockets {
@@ -176,7 +176,7 @@ fn receive(
     socket: &UdpSocket,
     headers: &mut MultiHeaders<()>,
     buffers: &mut [[u8; 1500]],
-    counts: &mut Counts,
+    counts: &mut LoadResults,
 ) {
     let mut lengths = [0; BURST];
     let mut filled = 0;
@@ -202,11 +202,11 @@ fn receive(
 
 // === impl Queries ===
 
-impl Queries {
+impl QueryGenerator {
     /// Queries for names.
-    pub(crate) fn new(asked: Asked, edns: bool) -> Self {
+    pub(crate) fn new(selection: NameSelection, edns: bool) -> Self {
         Self {
-            asked,
+            selection,
             edns,
             next: 0,
             octets: Vec::new(),
@@ -215,10 +215,10 @@ impl Queries {
     }
 
     /// Whether each name was asked once, if that is all.
-    fn is_done(&self, milliseconds: u64, counts: &Counts) -> bool {
-        match self.asked {
-            Asked::Known(count) if milliseconds == 0 => counts.good >= u64::from(count),
-            Asked::Known(_) | Asked::Unknown(_) => false,
+    fn is_done(&self, milliseconds: u64, counts: &LoadResults) -> bool {
+        match self.selection {
+            NameSelection::Known(count) if milliseconds == 0 => counts.good >= u64::from(count),
+            NameSelection::Known(_) | NameSelection::Unknown(_) => false,
         }
     }
 
@@ -260,9 +260,11 @@ impl Queries {
         let [.., i0, i1] = self.next.to_be_bytes();
         let header = [i0, i1, 1, 0, 0, 1, 0, 0, 0, 0, 0, u8::from(self.edns)];
         self.octets.extend_from_slice(&header);
-        match self.asked {
-            Asked::Known(count) => names::write_known(&mut self.octets, self.next, count),
-            Asked::Unknown(round) => names::write_unknown(&mut self.octets, round, self.next),
+        match self.selection {
+            NameSelection::Known(count) => names::write_known(&mut self.octets, self.next, count),
+            NameSelection::Unknown(round) => {
+                names::write_unknown(&mut self.octets, round, self.next)
+            }
         }
         self.octets.extend_from_slice(&[0, 1, 0, 1]);
         if self.edns {
@@ -275,7 +277,7 @@ impl Queries {
 
 // === impl Counts ===
 
-impl Counts {
+impl LoadResults {
     /// Counts a response. Echo has no answers, and the flags of the query.
     pub(crate) fn add(&mut self, response: &[u8]) {
         let is_good =
@@ -288,7 +290,7 @@ impl Counts {
     }
 }
 
-impl fmt::Display for Counts {
+impl fmt::Display for LoadResults {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self {
             good,
@@ -302,7 +304,7 @@ impl fmt::Display for Counts {
     }
 }
 
-impl FromStr for Counts {
+impl FromStr for LoadResults {
     type Err = anyhow::Error;
 
     fn from_str(text: &str) -> anyhow::Result<Self> {
@@ -327,14 +329,14 @@ impl FromStr for Counts {
 
 // === impl Shape ===
 
-impl Shape {
+impl LoadShape {
     /// What arguments call it.
     fn word(self) -> String {
         match self {
             Self::Many => "many".to_owned(),
             Self::Few => "few".to_owned(),
-            Self::Encrypted(Encryption::Tls) => "tls".to_owned(),
-            Self::Encrypted(Encryption::Https) => "https".to_owned(),
+            Self::Encrypted(EncryptedTransport::Tls) => "tls".to_owned(),
+            Self::Encrypted(EncryptedTransport::Https) => "https".to_owned(),
             Self::Handshakes => "handshakes".to_owned(),
             Self::Tcp => "tcp".to_owned(),
             Self::Paced(pause) => pause.as_nanos().to_string(),
@@ -344,17 +346,17 @@ impl Shape {
 
 // === impl Run ===
 
-impl Run {
+impl LoadSpec {
     /// The arguments that make this program do it.
     pub(crate) fn arguments(&self) -> [String; 5] {
-        let asked = match self.asked {
-            Asked::Known(count) => format!("known:{count}"),
-            Asked::Unknown(round) => format!("unknown:{round}"),
+        let selection = match self.selection {
+            NameSelection::Known(count) => format!("known:{count}"),
+            NameSelection::Unknown(round) => format!("unknown:{round}"),
         };
         [
             self.server.to_string(),
             self.shape.word(),
-            asked,
+            selection,
             u8::from(self.edns).to_string(),
             self.milliseconds.to_string(),
         ]
@@ -362,25 +364,25 @@ impl Run {
 
     /// Reads them.
     pub(crate) fn parse(words: &[String]) -> anyhow::Result<Self> {
-        let [server, shape, asked, edns, milliseconds] = words else {
+        let [server, shape, selection, edns, milliseconds] = words else {
             bail!("five words say what to ask");
         };
-        let (kind, number) = asked.split_once(':').context("what to ask")?;
+        let (kind, number) = selection.split_once(':').context("what to ask")?;
         let number = number.parse()?;
         Ok(Self {
             server: server.parse()?,
             shape: match shape.as_str() {
-                "many" => Shape::Many,
-                "few" => Shape::Few,
-                "tcp" => Shape::Tcp,
-                "tls" => Shape::Encrypted(Encryption::Tls),
-                "https" => Shape::Encrypted(Encryption::Https),
-                "handshakes" => Shape::Handshakes,
-                pause => Shape::Paced(Duration::from_nanos(pause.parse()?)),
+                "many" => LoadShape::Many,
+                "few" => LoadShape::Few,
+                "tcp" => LoadShape::Tcp,
+                "tls" => LoadShape::Encrypted(EncryptedTransport::Tls),
+                "https" => LoadShape::Encrypted(EncryptedTransport::Https),
+                "handshakes" => LoadShape::Handshakes,
+                pause => LoadShape::Paced(Duration::from_nanos(pause.parse()?)),
             },
-            asked: match kind {
-                "known" => Asked::Known(number),
-                _ => Asked::Unknown(number),
+            selection: match kind {
+                "known" => NameSelection::Known(number),
+                _ => NameSelection::Unknown(number),
             },
             edns: edns == "1",
             milliseconds: milliseconds.parse()?,
@@ -399,7 +401,7 @@ fn now() -> Instant {
 const BURST: usize = 24;
 
 /// When a query counts as lost.
-const PATIENCE: Duration = Duration::from_millis(300);
+const QUERY_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// An OPT of 1,232 octets and no options.
 const OPT: &[u8] = &[0, 0, 41, 4, 208, 0, 0, 0, 0, 0, 0];

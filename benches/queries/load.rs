@@ -7,15 +7,15 @@ use anyhow::ensure;
 
 use crate::account;
 use crate::encrypted;
-use crate::generator::Counts;
-use crate::generator::Run;
+use crate::generator::LoadResults;
+use crate::generator::LoadSpec;
 use crate::machine;
-use crate::machine::Core;
-use crate::servers::Server;
+use crate::machine::CpuAffinity;
+use crate::servers::BenchServer;
 
 /// How one server did in one round.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Sample {
+pub(crate) struct RoundSample {
     /// Responses a second.
     pub(crate) qps: f64,
     /// Processor time of the server for each response, in microseconds.
@@ -32,7 +32,11 @@ pub(crate) struct Sample {
 }
 
 /// Asks a server from a core, in a process of its own.
-pub(crate) fn ask(server: &Server, run: &Run, core: Core) -> anyhow::Result<Sample> {
+pub(crate) fn measure(
+    server: &BenchServer,
+    run: &LoadSpec,
+    core: CpuAffinity,
+) -> anyhow::Result<RoundSample> {
     let before = account::processor_time(server.pid())?;
     let client_before = account::time_of_ended_children()?;
     let counts = generate(run, core)?;
@@ -41,11 +45,11 @@ pub(crate) fn ask(server: &Server, run: &Run, core: Core) -> anyhow::Result<Samp
     // A server that refuses is fast, and no use.
     let received = number(counts.good + counts.bad);
     ensure!(
-        number(counts.good) >= received * LEAST_GOOD && counts.good > 0,
+        number(counts.good) >= received * MIN_GOOD_SHARE && counts.good > 0,
         "{} does not answer what it is asked: {counts}",
         server.name(),
     );
-    Ok(Sample {
+    Ok(RoundSample {
         qps: received / number(counts.microseconds) * 1e6,
         cost: used.as_secs_f64() * 1e6 / received,
         client_cost: client_used.as_secs_f64() * 1e6 / received,
@@ -56,10 +60,10 @@ pub(crate) fn ask(server: &Server, run: &Run, core: Core) -> anyhow::Result<Samp
 }
 
 /// Runs this program as a client.
-fn generate(run: &Run, core: Core) -> anyhow::Result<Counts> {
+fn generate(run: &LoadSpec, core: CpuAffinity) -> anyhow::Result<LoadResults> {
     let program = std::env::current_exe().context("where this program is")?;
     let program = program.to_str().context("a path in UTF-8")?;
-    let words = machine::on(core, program);
+    let words = machine::pinned_command(core, program);
     let (first, rest) = words.split_first().context("no program")?;
     let output = Command::new(first)
         .args(rest)
@@ -79,4 +83,4 @@ fn number(count: u64) -> f64 {
 }
 
 /// Share of the responses that have to be NOERROR.
-const LEAST_GOOD: f64 = 0.999;
+const MIN_GOOD_SHARE: f64 = 0.999;

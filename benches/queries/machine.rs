@@ -7,7 +7,7 @@ use std::thread;
 
 /// A core, where there are two.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Core {
+pub(crate) enum CpuAffinity {
     /// The first. knotd moves there by itself, whatever it is told.
     First,
     /// The second.
@@ -18,10 +18,10 @@ pub(crate) enum Core {
 
 /// A program and the arguments that bind it to a core, where that can be
 /// done.
-pub(crate) fn on(core: Core, program: &str) -> Vec<String> {
+pub(crate) fn pinned_command(core: CpuAffinity, program: &str) -> Vec<String> {
     let number = match core {
-        Core::First if binds() => Some("0"),
-        Core::Second if binds() => Some("1"),
+        CpuAffinity::First if can_pin() => Some("0"),
+        CpuAffinity::Second if can_pin() => Some("1"),
         _ => None,
     };
     let binding = number.map(|number| ["taskset", "-c", number]);
@@ -30,12 +30,12 @@ pub(crate) fn on(core: Core, program: &str) -> Vec<String> {
 }
 
 /// Whether programs are bound to cores.
-fn binds() -> bool {
-    cores() > 1 && has("taskset")
+fn can_pin() -> bool {
+    cores() > 1 && is_installed("taskset")
 }
 
 /// Whether a program is in one of the usual directories.
-pub(crate) fn has(program: &str) -> bool {
+pub(crate) fn is_installed(program: &str) -> bool {
     DIRECTORIES
         .iter()
         .any(|directory| Path::new(directory).join(program).exists())
@@ -54,7 +54,7 @@ pub(crate) fn describe() -> Vec<String> {
         cores(),
         kernel.trim()
     )];
-    lines.push(if binds() {
+    lines.push(if can_pin() {
         "the server under test has one core, the client the other".to_owned()
     } else {
         "programs are not bound to cores: that takes two cores and taskset".to_owned()

@@ -10,14 +10,14 @@ pub(crate) const ZONE: &str = "bench.example.org";
 pub(crate) const WILDCARD_ADDRESS: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 1);
 
 /// Names of one address each. All are equally long.
-pub(crate) struct Names {
+pub(crate) struct NameSet {
     /// How many.
     count: u32,
 }
 
 // === impl Names ===
 
-impl Names {
+impl NameSet {
     /// That many names.
     pub(crate) fn new(count: u32) -> Self {
         Self { count }

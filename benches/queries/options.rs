@@ -10,23 +10,23 @@ use anyhow::bail;
 use anyhow::ensure;
 
 use crate::answers;
-use crate::generator::Run;
-use crate::scenario::Scenario;
+use crate::generator::LoadSpec;
+use crate::scenario::QueryScenario;
 use crate::servers;
 
 /// What the program is to do.
-pub(crate) enum Mode {
+pub(crate) enum RunMode {
     /// Be the server that sends back what it gets, at this address, in so many
     /// threads.
     Echo(SocketAddr, u32),
     /// Be a client.
-    Load(Run),
+    Load(LoadSpec),
     /// Measure.
-    Measure(Options),
+    Measure(QueryBenchOptions),
 }
 
 /// How to measure.
-pub(crate) struct Options {
+pub(crate) struct QueryBenchOptions {
     /// Names in the servers.
     pub(crate) names: u32,
     /// Rounds of each scenario.
@@ -34,7 +34,7 @@ pub(crate) struct Options {
     /// Milliseconds that one server is asked for in one round.
     pub(crate) milliseconds: u32,
     /// This server, and other builds of it.
-    pub(crate) builds: Vec<Build>,
+    pub(crate) builds: Vec<PortolanBuild>,
     /// The peers that take part; all if it is nothing.
     peers: Vec<String>,
     /// Where to write the tables and the plot; nowhere if there is no place.
@@ -44,7 +44,7 @@ pub(crate) struct Options {
 }
 
 /// A binary of this server.
-pub(crate) struct Build {
+pub(crate) struct PortolanBuild {
     /// What reports call it.
     pub(crate) label: String,
     /// Where it is.
@@ -55,7 +55,7 @@ pub(crate) struct Build {
 
 // === impl Build ===
 
-impl Build {
+impl PortolanBuild {
     /// The binaries that an argument names. The first is the one that is
     /// measured, the others are called as their files are.
     fn parse(paths: &str) -> anyhow::Result<Vec<Self>> {
@@ -84,9 +84,9 @@ impl Build {
 
 // === impl Options ===
 
-impl Options {
+impl QueryBenchOptions {
     /// Reads the arguments.
-    pub(crate) fn parse(arguments: impl Iterator<Item = String>) -> anyhow::Result<Mode> {
+    pub(crate) fn parse(arguments: impl Iterator<Item = String>) -> anyhow::Result<RunMode> {
         let mut options = Self {
             names: 10_000,
             rounds: 40,
@@ -101,19 +101,19 @@ impl Options {
         while let Some(argument) = arguments.next() {
             if argument == "--load" {
                 let words: Vec<String> = arguments.collect();
-                return Run::parse(&words).map(Mode::Load);
+                return LoadSpec::parse(&words).map(RunMode::Load);
             }
             let value = arguments.next().with_context(usage)?;
             let number = || value.parse::<u32>().with_context(usage);
             match argument.as_str() {
                 "--echo" => {
                     let workers = arguments.next().with_context(usage)?;
-                    return Ok(Mode::Echo(value.parse()?, workers.parse()?));
+                    return Ok(RunMode::Echo(value.parse()?, workers.parse()?));
                 }
                 "--names" => options.names = number()?,
                 "--rounds" => options.rounds = number()?,
                 "--milliseconds" => options.milliseconds = number()?,
-                "--binary" => options.builds = Build::parse(&value)?,
+                "--binary" => options.builds = PortolanBuild::parse(&value)?,
                 "--peers" => options.peers = value.split(',').map(str::to_owned).collect(),
                 "--write" => options.write = Some(value.into()),
                 "--scenario" => options.wanted = value.split(',').map(str::to_owned).collect(),
@@ -128,16 +128,16 @@ impl Options {
         let is_peer = |name: &String| servers::PEERS.contains(&name.as_str());
         ensure!(options.peers.iter().all(is_peer), usage());
         if options.builds.is_empty() {
-            options.builds = Build::parse(BINARY)?;
+            options.builds = PortolanBuild::parse(BINARY)?;
         }
         let mut labels = HashSet::from(servers::PEERS);
-        for Build { label, .. } in &options.builds {
+        for PortolanBuild { label, .. } in &options.builds {
             ensure!(
                 labels.insert(label.as_str()),
                 "two servers are called '{label}'"
             );
         }
-        Ok(Mode::Measure(options))
+        Ok(RunMode::Measure(options))
     }
 
     /// Whether what a word names is to be measured.
@@ -153,7 +153,7 @@ impl Options {
 
 /// The words that name what can be measured.
 fn words() -> impl Iterator<Item = &'static str> {
-    let scenarios = Scenario::ALL.into_iter().map(Scenario::word);
+    let scenarios = QueryScenario::ALL.into_iter().map(QueryScenario::word);
     scenarios.chain([answers::WORD])
 }
 

@@ -7,37 +7,37 @@ use std::net::UdpSocket;
 use std::time::Duration;
 use std::time::Instant;
 
-use crate::generator::Counts;
-use crate::generator::Queries;
+use crate::generator::LoadResults;
+use crate::generator::QueryGenerator;
 
 /// Queries on their way.
-struct Waiting {
+struct OutstandingQueries {
     /// When the query of each id was due; `None` if it is not waited for.
     due: Vec<Option<Duration>>,
     /// What was answered, and how long it took.
     latencies: Vec<Duration>,
     /// Counts.
-    counts: Counts,
+    counts: LoadResults,
 }
 
 /// Asks with a pause after each query, for so long.
-pub(crate) fn ask(
+pub(crate) fn run_load(
     sockets: &[UdpSocket],
-    queries: &mut Queries,
+    queries: &mut QueryGenerator,
     pause: Duration,
     length: Duration,
-) -> anyhow::Result<Counts> {
+) -> anyhow::Result<LoadResults> {
     for socket in sockets {
         socket.set_nonblocking(true)?;
     }
-    let mut waiting = Waiting {
+    let mut waiting = OutstandingQueries {
         due: vec![None; usize::from(u16::MAX) + 1],
         latencies: Vec::new(),
-        counts: Counts::default(),
+        counts: LoadResults::default(),
     };
     let (start, mut due, mut sent) = (now(), Duration::ZERO, 0_u64);
     let mut turn = sockets.iter().cycle();
-    while start.elapsed() < length + PATIENCE {
+    while start.elapsed() < length + QUERY_TIMEOUT {
         while due < length && due <= start.elapsed() {
             let id = queries.fill_one();
             if let Some(slot) = waiting.due.get_mut(usize::from(id)) {
@@ -52,7 +52,7 @@ pub(crate) fn ask(
             waiting.receive(socket, start);
         }
     }
-    let Waiting {
+    let OutstandingQueries {
         mut latencies,
         mut counts,
         ..
@@ -67,7 +67,7 @@ pub(crate) fn ask(
 
 // === impl Waiting ===
 
-impl Waiting {
+impl OutstandingQueries {
     /// Takes the responses that there are.
     fn receive(&mut self, socket: &UdpSocket, start: Instant) {
         let mut buffer = [0; 1500];
@@ -98,4 +98,4 @@ fn now() -> Instant {
 }
 
 /// When a query counts as lost.
-const PATIENCE: Duration = Duration::from_millis(300);
+const QUERY_TIMEOUT: Duration = Duration::from_millis(300);

@@ -3,12 +3,12 @@
 use std::fmt::Write as _;
 
 use crate::report;
-use crate::rounds::Results;
-use crate::scenario::Scenario;
+use crate::rounds::ScenarioResults;
+use crate::scenario::QueryScenario;
 use crate::servers;
 
 /// Bars that are compared with one another.
-struct Group {
+struct BarGroup {
     /// What they are.
     title: String,
     /// The bars: whose, and how long.
@@ -16,14 +16,14 @@ struct Group {
 }
 
 /// All results as an SVG image.
-pub(crate) fn svg(all: &[Results]) -> String {
+pub(crate) fn svg(all: &[ScenarioResults]) -> String {
     let large = all
         .iter()
-        .find(|results| results.scenario == Scenario::Large);
+        .find(|results| results.scenario == QueryScenario::Large);
     let groups: Vec<_> = all
         .iter()
-        .map(Group::of)
-        .chain(large.map(Group::of_memory))
+        .map(BarGroup::for_scenario)
+        .chain(large.map(BarGroup::for_memory))
         .collect();
     let lines = groups.iter().map(|group| group.bars.len() + 2);
     let height = MARGIN * 2 + lines.sum::<usize>() * LINE;
@@ -75,13 +75,13 @@ pub(crate) fn svg(all: &[Results]) -> String {
 
 // === impl Group ===
 
-impl Group {
+impl BarGroup {
     /// What a scenario is about.
-    fn of(results: &Results) -> Self {
+    fn for_scenario(results: &ScenarioResults) -> Self {
         let title = results.scenario.title();
         let (what, length): (_, fn(&_) -> _) = match results.scenario {
-            Scenario::Latency => ("us until half of the responses", report::half),
-            Scenario::Churn => ("us until 99 of 100 responses", report::slowest),
+            QueryScenario::Latency => ("us until half of the responses", report::p50),
+            QueryScenario::Churn => ("us until 99 of 100 responses", report::p99),
             _ => ("us of processor time a response", report::cost),
         };
         let bars = results
@@ -95,7 +95,7 @@ impl Group {
     }
 
     /// The memory that servers take.
-    fn of_memory(results: &Results) -> Self {
+    fn for_memory(results: &ScenarioResults) -> Self {
         let bars = results.rows.iter().filter(|row| row.name != servers::ECHO);
         Self {
             title: "100,000 local names: MiB of resident memory".to_owned(),

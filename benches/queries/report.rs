@@ -1,10 +1,10 @@
 //! Tables.
 
 use crate::answers;
-use crate::answers::Answers;
-use crate::load::Sample;
-use crate::rounds::Results;
-use crate::rounds::Row;
+use crate::answers::AnswerCosts;
+use crate::load::RoundSample;
+use crate::rounds::ScenarioResults;
+use crate::rounds::ServerResults;
 
 /// How to read the tables.
 pub(crate) const NOTES: &str = "
@@ -25,8 +25,8 @@ echo       A server that returns each packet unchanged, 32 at a time, to show th
 pub(crate) fn page(
     machine: &[String],
     targets: &str,
-    all: &[Results],
-    answers: Option<&Answers>,
+    all: &[ScenarioResults],
+    answers: Option<&AnswerCosts>,
 ) -> String {
     let machine = machine.iter().map(|line| format!("- {line}\n"));
     let tables = all.iter().map(table);
@@ -43,7 +43,7 @@ pub(crate) fn page(
 }
 
 /// One table, in Markdown.
-pub(crate) fn table(results: &Results) -> String {
+pub(crate) fn table(results: &ScenarioResults) -> String {
     if results.scenario.is_timed() {
         return timed_table(results);
     }
@@ -76,7 +76,7 @@ pub(crate) fn table(results: &Results) -> String {
 }
 
 /// One table of how long answers take, in Markdown.
-fn timed_table(results: &Results) -> String {
+fn timed_table(results: &ScenarioResults) -> String {
     let mut text = format!(
         "\n## {}\n\n| server | p50 | p99 | p99, quartiles | qps | us/query | client us | lost % | \
          MiB |\n|---|---|---|---|---|---|---|---|---|\n",
@@ -87,8 +87,8 @@ fn timed_table(results: &Results) -> String {
         text += &format!(
             "| {} | {:.0} | {:.0} | {lower:.0} to {upper:.0} | {:.0} | {:.2} | {:.1} | {:.2} | {:.1} |\n",
             row.name,
-            half(row),
-            slowest(row),
+            p50(row),
+            p99(row),
             median(row.samples.iter().map(|sample| sample.qps)),
             cost(row),
             median(row.samples.iter().map(|sample| sample.client_cost)),
@@ -100,54 +100,54 @@ fn timed_table(results: &Results) -> String {
 }
 
 /// What one response costs a server, in microseconds.
-pub(crate) fn cost(row: &Row) -> f64 {
+pub(crate) fn cost(row: &ServerResults) -> f64 {
     median(row.samples.iter().map(|sample| sample.cost))
 }
 
 /// How long half of the responses of a server take at most, in microseconds.
-pub(crate) fn half(row: &Row) -> f64 {
+pub(crate) fn p50(row: &ServerResults) -> f64 {
     median(row.samples.iter().map(|sample| sample.p50))
 }
 
 /// How long 99 of 100 responses of a server take at most, in microseconds.
-pub(crate) fn slowest(row: &Row) -> f64 {
+pub(crate) fn p99(row: &ServerResults) -> f64 {
     median(row.samples.iter().map(|sample| sample.p99))
 }
 
 /// How many times a figure of the peer is that of the server, round by round.
 pub(crate) fn ratios(
-    own: &Row,
-    peer: &Row,
-    figure: impl Fn(&Sample) -> f64,
+    own: &ServerResults,
+    peer: &ServerResults,
+    metric: impl Fn(&RoundSample) -> f64,
 ) -> impl Iterator<Item = f64> {
     let pairs = own.samples.iter().zip(&peer.samples);
-    pairs.map(move |(own, peer)| figure(peer) / figure(own))
+    pairs.map(move |(own, peer)| metric(peer) / metric(own))
 }
 
 /// The figure in the middle; the mean of two where there are two.
-pub(crate) fn median(figures: impl IntoIterator<Item = f64>) -> f64 {
-    let figures = sorted(figures);
-    let middle = figures.len() / 2;
-    let upper = figures.get(middle).copied().unwrap_or(f64::NAN);
-    if figures.len() % 2 == 1 {
+pub(crate) fn median(values: impl IntoIterator<Item = f64>) -> f64 {
+    let values = sorted(values);
+    let middle = values.len() / 2;
+    let upper = values.get(middle).copied().unwrap_or(f64::NAN);
+    if values.len() % 2 == 1 {
         return upper;
     }
-    let lower = middle.checked_sub(1).and_then(|below| figures.get(below));
+    let lower = middle.checked_sub(1).and_then(|below| values.get(below));
     lower.copied().unwrap_or(f64::NAN).midpoint(upper)
 }
 
 /// The figures below which a quarter and three quarters are.
-pub(crate) fn quartiles(figures: impl IntoIterator<Item = f64>) -> (f64, f64) {
-    let figures = sorted(figures);
-    let at = |index: usize| figures.get(index).copied().unwrap_or(f64::NAN);
-    (at(figures.len() / 4), at(figures.len() * 3 / 4))
+pub(crate) fn quartiles(values: impl IntoIterator<Item = f64>) -> (f64, f64) {
+    let values = sorted(values);
+    let at = |index: usize| values.get(index).copied().unwrap_or(f64::NAN);
+    (at(values.len() / 4), at(values.len() * 3 / 4))
 }
 
 /// The figures in order.
-fn sorted(figures: impl IntoIterator<Item = f64>) -> Vec<f64> {
-    let mut figures: Vec<f64> = figures.into_iter().collect();
-    figures.sort_by(f64::total_cmp);
-    figures
+fn sorted(values: impl IntoIterator<Item = f64>) -> Vec<f64> {
+    let mut values: Vec<f64> = values.into_iter().collect();
+    values.sort_by(f64::total_cmp);
+    values
 }
 
 /// KiB as MiB.

@@ -3,66 +3,69 @@
 
 use std::time::Duration;
 
-use crate::generator::Run;
-use crate::generator::Shape;
+use crate::generator::LoadShape;
+use crate::generator::LoadSpec;
 use crate::load;
-use crate::load::Sample;
-use crate::machine::Core;
-use crate::names::Names;
-use crate::options::Options;
-use crate::scenario::Scenario;
+use crate::load::RoundSample;
+use crate::machine::CpuAffinity;
+use crate::names::NameSet;
+use crate::options::QueryBenchOptions;
+use crate::scenario::QueryScenario;
 use crate::servers;
-use crate::servers::Server;
+use crate::servers::BenchServer;
 
 /// What came of a scenario.
-pub(crate) struct Results {
+pub(crate) struct ScenarioResults {
     /// What it was.
-    pub(crate) scenario: Scenario,
+    pub(crate) scenario: QueryScenario,
     /// The servers, this one first.
-    pub(crate) rows: Vec<Row>,
+    pub(crate) rows: Vec<ServerResults>,
 }
 
 /// What came of one server.
-pub(crate) struct Row {
+pub(crate) struct ServerResults {
     /// The server.
     pub(crate) name: String,
     /// Its rounds.
-    pub(crate) samples: Vec<Sample>,
+    pub(crate) samples: Vec<RoundSample>,
     /// Memory at the end, in KiB.
     pub(crate) resident_kib: u64,
 }
 
 /// A server that is asked in each round.
-struct Turn<'a> {
+struct MeasurementSeries<'a> {
     /// The server.
-    server: &'a Server,
+    server: &'a BenchServer,
     /// Whether names come and go meanwhile.
     is_churning: bool,
     /// Time between two queries, where none waits for a response.
     pause: Duration,
     /// What came of it.
-    samples: Vec<Sample>,
+    samples: Vec<RoundSample>,
 }
 
 // === impl Results ===
 
-impl Results {
+impl ScenarioResults {
     /// What came of a server, if it took part.
-    pub(crate) fn row(&self, name: &str) -> Option<&Row> {
+    pub(crate) fn row(&self, name: &str) -> Option<&ServerResults> {
         self.rows.iter().find(|row| row.name == name)
     }
 }
 
 /// Measures a scenario. `None` if a server is missing that it cannot do
 /// without.
-pub(crate) fn run(scenario: Scenario, options: &Options) -> anyhow::Result<Option<Results>> {
+pub(crate) fn run(
+    scenario: QueryScenario,
+    options: &QueryBenchOptions,
+) -> anyhow::Result<Option<ScenarioResults>> {
     let names = scenario.names(options.names);
-    let Some(stage) = scenario.stage(&names, options)? else {
+    let Some(stage) = scenario.start_servers(&names, options)? else {
         return Ok(None);
     };
     let (name, address) = scenario.sample(&names);
     for server in stage.servers.iter().filter(|server| !server.is_echo()) {
-        server.answers(&name, address)?;
+        server.await_answer(&name, address)?;
     }
     let mut turns = Vec::new();
     for server in &stage.servers {
@@ -74,7 +77,7 @@ pub(crate) fn run(scenario: Scenario, options: &Options) -> anyhow::Result<Optio
             [false, true]
                 .into_iter()
                 .take(ways)
-                .map(|is_churning| Turn {
+                .map(|is_churning| MeasurementSeries {
                     server,
                     is_churning,
                     pause,
@@ -88,21 +91,21 @@ pub(crate) fn run(scenario: Scenario, options: &Options) -> anyhow::Result<Optio
         let start = usize::try_from(round)? % turns.len();
         let (last, first) = turns.split_at_mut(start);
         for turn in first.iter_mut().chain(last) {
-            let run = Run {
+            let run = LoadSpec {
                 server: turn.server.address(),
                 shape: scenario.shape(turn.pause),
-                asked: scenario.asked(&names, round),
-                edns: scenario == Scenario::Edns,
+                selection: scenario.selection(&names, round),
+                edns: scenario == QueryScenario::Edns,
                 milliseconds,
             };
             turn.server.set_churn(turn.is_churning);
-            let sample = load::ask(turn.server, &run, stage.client);
+            let sample = load::measure(turn.server, &run, stage.client);
             turn.server.set_churn(false);
             turn.samples.push(sample?);
         }
     }
     let rows = turns.into_iter().map(|turn| {
-        Ok(Row {
+        Ok(ServerResults {
             name: match turn.is_churning {
                 true => servers::churning(turn.server.name()),
                 false => turn.server.name().to_owned(),
@@ -111,7 +114,7 @@ pub(crate) fn run(scenario: Scenario, options: &Options) -> anyhow::Result<Optio
             resident_kib: turn.server.resident_kib()?,
         })
     });
-    Ok(Some(Results {
+    Ok(Some(ScenarioResults {
         scenario,
         rows: rows.collect::<anyhow::Result<_>>()?,
     }))
@@ -120,60 +123,60 @@ pub(crate) fn run(scenario: Scenario, options: &Options) -> anyhow::Result<Optio
 /// The pause between queries that do not wait for responses, to a server of
 /// which a response cost so many microseconds when it was asked without one.
 fn pause(
-    scenario: Scenario,
-    server: &Server,
-    names: &Names,
-    client: Core,
+    scenario: QueryScenario,
+    server: &BenchServer,
+    names: &NameSet,
+    client: CpuAffinity,
     cost: f64,
 ) -> anyhow::Result<Duration> {
-    if scenario != Scenario::Latency {
+    if scenario != QueryScenario::Latency {
         return Ok(PAUSE);
     }
     // The less there is to do, the less is done at a time.
-    let mut pause = half(cost);
+    let mut pause = half_load_interval(cost);
     for _ in 0..2 {
-        let run = Run {
+        let run = LoadSpec {
             server: server.address(),
             shape: scenario.shape(pause),
-            asked: scenario.asked(names, 0),
+            selection: scenario.selection(names, 0),
             edns: false,
             milliseconds: 300,
         };
-        pause = half(load::ask(server, &run, client)?.cost);
+        pause = half_load_interval(load::measure(server, &run, client)?.cost);
     }
     Ok(pause)
 }
 
 /// The pause that leaves half of a core free.
-fn half(cost: f64) -> Duration {
+fn half_load_interval(cost: f64) -> Duration {
     Duration::from_secs_f64(cost * 2.0 / 1e6)
 }
 
 /// Asks a server for everything once, so that nothing is new to it. Gives the
 /// microseconds that a response costs it.
 fn warm_up(
-    scenario: Scenario,
-    server: &Server,
-    names: &Names,
-    client: Core,
+    scenario: QueryScenario,
+    server: &BenchServer,
+    names: &NameSet,
+    client: CpuAffinity,
 ) -> anyhow::Result<f64> {
-    let is_short = scenario.is_timed() || scenario == Scenario::Tcp || scenario.is_miss();
-    let run = Run {
+    let is_short = scenario.is_timed() || scenario == QueryScenario::Tcp || scenario.is_miss();
+    let run = LoadSpec {
         server: server.address(),
         shape: match scenario {
-            Scenario::Tcp => Shape::Tcp,
-            _ => Shape::Many,
+            QueryScenario::Tcp => LoadShape::Tcp,
+            _ => LoadShape::Many,
         },
-        asked: scenario.asked(names, 0),
-        edns: scenario == Scenario::Edns,
+        selection: scenario.selection(names, 0),
+        edns: scenario == QueryScenario::Edns,
         milliseconds: if is_short { 300 } else { 0 },
     };
-    let cost = load::ask(server, &run, client)?.cost;
+    let cost = load::measure(server, &run, client)?.cost;
     // dnsdist keeps answers apart by how they were asked for.
-    if let shape @ Shape::Encrypted(_) = scenario.shape(PAUSE) {
-        load::ask(
+    if let shape @ LoadShape::Encrypted(_) = scenario.shape(PAUSE) {
+        load::measure(
             server,
-            &Run {
+            &LoadSpec {
                 shape,
                 milliseconds: 3000,
                 ..run

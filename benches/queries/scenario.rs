@@ -3,24 +3,24 @@
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
-use crate::encrypted::Encryption;
-use crate::generator::Asked;
-use crate::generator::Shape;
+use crate::encrypted::EncryptedTransport;
+use crate::generator::LoadShape;
+use crate::generator::NameSelection;
 use crate::machine;
-use crate::machine::Core;
+use crate::machine::CpuAffinity;
 use crate::names;
-use crate::names::Names;
-use crate::options::Build;
-use crate::options::Options;
+use crate::names::NameSet;
+use crate::options::PortolanBuild;
+use crate::options::QueryBenchOptions;
 use crate::servers;
-use crate::servers::Place;
-use crate::servers::Role;
-use crate::servers::Server;
-use crate::servers::Variant;
+use crate::servers::BenchServer;
+use crate::servers::PortolanVariant;
+use crate::servers::ServerPlacement;
+use crate::servers::ServerRole;
 
 /// What is asked of the servers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Scenario {
+pub(crate) enum QueryScenario {
     /// Names that the servers know themselves, asked by many clients.
     Many,
     /// The same, in bursts from few clients.
@@ -52,28 +52,28 @@ pub(crate) enum Scenario {
 }
 
 /// The servers of a scenario.
-pub(crate) struct Stage {
+pub(crate) struct ScenarioSetup {
     /// Those that are measured.
-    pub(crate) servers: Vec<Server>,
+    pub(crate) servers: Vec<BenchServer>,
     /// The one that they ask, if they do.
-    _upstream: Option<Server>,
+    _upstream: Option<BenchServer>,
     /// The core that the client runs on.
-    pub(crate) client: Core,
+    pub(crate) client: CpuAffinity,
 }
 
 /// The servers that take part.
-struct Cast<'a> {
+struct ServerListBuilder<'a> {
     /// Who may.
-    options: &'a Options,
+    options: &'a QueryBenchOptions,
     /// Those that were started.
-    started: Vec<Server>,
+    started: Vec<BenchServer>,
 }
 
 // === impl Cast ===
 
-impl<'a> Cast<'a> {
+impl<'a> ServerListBuilder<'a> {
     /// Nobody yet.
-    fn of(options: &'a Options) -> Self {
+    fn new(options: &'a QueryBenchOptions) -> Self {
         Self {
             options,
             started: Vec::new(),
@@ -83,7 +83,7 @@ impl<'a> Cast<'a> {
     /// Starts the builds of this server.
     fn add_builds(
         &mut self,
-        start: impl Fn(&Build) -> anyhow::Result<Server>,
+        start: impl Fn(&PortolanBuild) -> anyhow::Result<BenchServer>,
     ) -> anyhow::Result<()> {
         for build in &self.options.builds {
             self.started.push(start(build)?);
@@ -95,7 +95,7 @@ impl<'a> Cast<'a> {
     fn add(
         &mut self,
         name: &str,
-        start: impl FnOnce() -> anyhow::Result<Option<Server>>,
+        start: impl FnOnce() -> anyhow::Result<Option<BenchServer>>,
     ) -> anyhow::Result<()> {
         if self.options.has_peer(name) {
             self.started.extend(start()?);
@@ -106,7 +106,7 @@ impl<'a> Cast<'a> {
 
 // === impl Scenario ===
 
-impl Scenario {
+impl QueryScenario {
     /// All of them.
     pub(crate) const ALL: [Self; 14] = [
         Self::Many,
@@ -185,52 +185,52 @@ impl Scenario {
     }
 
     /// How many names there are, where one may choose.
-    pub(crate) fn names(self, asked_for: u32) -> Names {
-        Names::new(match self {
+    pub(crate) fn names(self, requested: u32) -> NameSet {
+        NameSet::new(match self {
             Self::Large | Self::Churn => MANY_NAMES,
-            _ => asked_for,
+            _ => requested,
         })
     }
 
     /// How many rounds there are, where one may choose.
-    pub(crate) fn rounds(self, asked_for: u32) -> u32 {
+    pub(crate) fn rounds(self, requested: u32) -> u32 {
         match self {
             // What is slow is rare, and there is one server.
-            Self::Churn => asked_for * 3,
+            Self::Churn => requested * 3,
             // Each takes a second or two.
-            Self::Tls | Self::Https | Self::Handshake => asked_for.div_ceil(5),
-            _ => asked_for,
+            Self::Tls | Self::Https | Self::Handshake => requested.div_ceil(5),
+            _ => requested,
         }
     }
 
     /// What the servers speak beside plain DNS.
-    fn encryption(self) -> Option<Encryption> {
+    fn encryption(self) -> Option<EncryptedTransport> {
         match self {
-            Self::Tls | Self::Handshake => Some(Encryption::Tls),
-            Self::Https => Some(Encryption::Https),
+            Self::Tls | Self::Handshake => Some(EncryptedTransport::Tls),
+            Self::Https => Some(EncryptedTransport::Https),
             _ => None,
         }
     }
 
     /// How queries come; with a pause after each, where none waits for a
     /// response.
-    pub(crate) fn shape(self, pause: Duration) -> Shape {
+    pub(crate) fn shape(self, pause: Duration) -> LoadShape {
         match self {
-            Self::Few => Shape::Few,
-            Self::Tcp => Shape::Tcp,
-            Self::Tls => Shape::Encrypted(Encryption::Tls),
-            Self::Https => Shape::Encrypted(Encryption::Https),
-            Self::Handshake => Shape::Handshakes,
-            Self::Latency | Self::Churn => Shape::Paced(pause),
-            _ => Shape::Many,
+            Self::Few => LoadShape::Few,
+            Self::Tcp => LoadShape::Tcp,
+            Self::Tls => LoadShape::Encrypted(EncryptedTransport::Tls),
+            Self::Https => LoadShape::Encrypted(EncryptedTransport::Https),
+            Self::Handshake => LoadShape::Handshakes,
+            Self::Latency | Self::Churn => LoadShape::Paced(pause),
+            _ => LoadShape::Many,
         }
     }
 
     /// What is asked in a round.
-    pub(crate) fn asked(self, names: &Names, round: u32) -> Asked {
+    pub(crate) fn selection(self, names: &NameSet, round: u32) -> NameSelection {
         match self {
-            Self::CacheMiss => Asked::Unknown(round),
-            _ => Asked::Known(names.count()),
+            Self::CacheMiss => NameSelection::Unknown(round),
+            _ => NameSelection::Known(names.count()),
         }
     }
 
@@ -240,7 +240,7 @@ impl Scenario {
     }
 
     /// A name that the servers answer, and its address.
-    pub(crate) fn sample(self, names: &Names) -> (String, Ipv4Addr) {
+    pub(crate) fn sample(self, names: &NameSet) -> (String, Ipv4Addr) {
         match self {
             Self::CacheMiss => (names::below_wildcard(9_999, 0), names::WILDCARD_ADDRESS),
             _ => names.sample(),
@@ -248,99 +248,113 @@ impl Scenario {
     }
 
     /// Starts the servers. `None` if one is missing that the others need.
-    pub(crate) fn stage(self, names: &Names, options: &Options) -> anyhow::Result<Option<Stage>> {
+    pub(crate) fn start_servers(
+        self,
+        names: &NameSet,
+        options: &QueryBenchOptions,
+    ) -> anyhow::Result<Option<ScenarioSetup>> {
         let encryption = self.encryption();
-        if self == Self::Handshake && !machine::has("openssl") {
+        if self == Self::Handshake && !machine::is_installed("openssl") {
             return Ok(None);
         }
         if encryption.is_none() && !matches!(self, Self::CacheHit | Self::CacheMiss) {
-            return self.local_stage(names, options).map(Some);
+            return self.start_local_servers(names, options).map(Some);
         }
         // Knot is the upstream and shares the core of the client.
-        let Some(upstream) = servers::knot(names, Place::on(Core::First))? else {
+        let Some(upstream) = servers::knot(names, ServerPlacement::on(CpuAffinity::First))? else {
             return Ok(None);
         };
         let (name, address) = self.sample(names);
-        upstream.answers(&name, address)?;
-        let kept = match self {
+        upstream.await_answer(&name, address)?;
+        let cache_size = match self {
             // A cache that is full of names that nobody asks for again would
             // be measured instead: dnsmasq's grows slow.
             Self::CacheMiss => 0,
             _ => names.count().saturating_mul(4),
         };
-        let role = Role::Asks(upstream.address().port(), kept);
-        let place = Place {
+        let role = ServerRole::Forwarder(upstream.address().port(), cache_size);
+        let placement = ServerPlacement {
             encryption,
-            ..Place::on(Core::Second)
+            ..ServerPlacement::on(CpuAffinity::Second)
         };
-        let mut servers = Cast::of(options);
-        servers.add_builds(|build| servers::portolan(build, role, place, Variant::Default))?;
-        servers.add(servers::UNBOUND, || servers::unbound(role, place))?;
-        servers.add(servers::DNSDIST, || servers::dnsdist(role, place))?;
+        let mut servers = ServerListBuilder::new(options);
+        servers.add_builds(|build| {
+            servers::portolan(build, role, placement, PortolanVariant::Default)
+        })?;
+        servers.add(servers::UNBOUND, || servers::unbound(role, placement))?;
+        servers.add(servers::DNSDIST, || servers::dnsdist(role, placement))?;
         if encryption.is_none() {
-            servers.add(servers::DNSMASQ, || servers::dnsmasq(role, place))?;
-            servers.add(servers::NAMED, || servers::named(role, names, place))?;
-            servers.add(servers::RECURSOR, || servers::recursor(role, place))?;
-            servers.add(servers::COREDNS, || servers::coredns(role, place, false))?;
+            servers.add(servers::DNSMASQ, || servers::dnsmasq(role, placement))?;
+            servers.add(servers::NAMED, || servers::named(role, names, placement))?;
+            servers.add(servers::RECURSOR, || servers::recursor(role, placement))?;
+            servers.add(servers::COREDNS, || {
+                servers::coredns(role, placement, false)
+            })?;
         }
-        Ok(Some(Stage {
+        Ok(Some(ScenarioSetup {
             servers: servers.started,
             _upstream: Some(upstream),
-            client: Core::First,
+            client: CpuAffinity::First,
         }))
     }
 
     /// Starts the servers that know the names themselves.
-    fn local_stage(self, names: &Names, options: &Options) -> anyhow::Result<Stage> {
-        let role = Role::Knows(names);
-        let place = Place {
+    fn start_local_servers(
+        self,
+        names: &NameSet,
+        options: &QueryBenchOptions,
+    ) -> anyhow::Result<ScenarioSetup> {
+        let role = ServerRole::Local(names);
+        let placement = ServerPlacement {
             // Knot has the first core whatever it is told, so all have it.
             core: if self == Self::Two {
-                Core::Any
+                CpuAffinity::Any
             } else {
-                Core::First
+                CpuAffinity::First
             },
             v6: self == Self::V6,
             encryption: None,
             workers: if self == Self::Two { 2 } else { 1 },
         };
-        let mut servers = Cast::of(options);
+        let mut servers = ServerListBuilder::new(options);
         let variants: &[_] = match self {
-            Self::Many => &[Variant::Default, Variant::NoMetrics],
-            Self::Few => &[Variant::Default, Variant::NoSegments],
-            Self::Churn => &[Variant::Churn],
-            _ => &[Variant::Default],
+            Self::Many => &[PortolanVariant::Default, PortolanVariant::NoMetrics],
+            Self::Few => &[PortolanVariant::Default, PortolanVariant::NoSegments],
+            Self::Churn => &[PortolanVariant::Churn],
+            _ => &[PortolanVariant::Default],
         };
         for variant in variants {
-            servers.add_builds(|build| servers::portolan(build, role, place, *variant))?;
+            servers.add_builds(|build| servers::portolan(build, role, placement, *variant))?;
         }
         if self == Self::Many {
-            servers.add(servers::COREDNS, || servers::coredns(role, place, true))?;
+            servers.add(servers::COREDNS, || servers::coredns(role, placement, true))?;
         }
         if self != Self::Churn {
-            servers.add(servers::KNOT, || servers::knot(names, place))?;
-            servers.add(servers::NSD, || servers::nsd(names, place))?;
-            servers.add(servers::UNBOUND, || servers::unbound(role, place))?;
-            servers.add(servers::COREDNS, || servers::coredns(role, place, false))?;
+            servers.add(servers::KNOT, || servers::knot(names, placement))?;
+            servers.add(servers::NSD, || servers::nsd(names, placement))?;
+            servers.add(servers::UNBOUND, || servers::unbound(role, placement))?;
+            servers.add(servers::COREDNS, || {
+                servers::coredns(role, placement, false)
+            })?;
         }
         // The slower ones do not take part in everything: that takes time.
         if !matches!(self, Self::Churn | Self::Edns | Self::V6) {
-            servers.add(servers::NAMED, || servers::named(role, names, place))?;
+            servers.add(servers::NAMED, || servers::named(role, names, placement))?;
         }
         // It has one thread, and starts a process for each connection.
         if matches!(self, Self::Many | Self::Few | Self::Large | Self::Latency) {
-            servers.add(servers::DNSMASQ, || servers::dnsmasq(role, place))?;
+            servers.add(servers::DNSMASQ, || servers::dnsmasq(role, placement))?;
         }
         if !matches!(self, Self::Churn | Self::Tcp) {
-            servers.add(servers::ECHO, || servers::echo(place))?;
+            servers.add(servers::ECHO, || servers::echo(placement))?;
         }
-        Ok(Stage {
+        Ok(ScenarioSetup {
             servers: servers.started,
             _upstream: None,
             client: if self == Self::Two {
-                Core::Any
+                CpuAffinity::Any
             } else {
-                Core::Second
+                CpuAffinity::Second
             },
         })
     }

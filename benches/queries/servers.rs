@@ -14,20 +14,20 @@ use std::time::Duration;
 use anyhow::Context as _;
 use hickory_proto::rr::RData;
 use hickory_proto::rr::RecordType;
-use portolan_testkit::client::Client;
+use portolan_testkit::client::DnsClient;
 use portolan_testkit::process;
-use portolan_testkit::process::Launch;
-use portolan_testkit::process::Process;
+use portolan_testkit::process::ProcessBuilder;
+use portolan_testkit::process::TestProcess;
 
 use crate::account;
-use crate::churn::Churn;
+use crate::churn::ContainerChurn;
 use crate::encrypted;
-use crate::encrypted::Encryption;
+use crate::encrypted::EncryptedTransport;
 use crate::machine;
-use crate::machine::Core;
-use crate::names::Names;
+use crate::machine::CpuAffinity;
+use crate::names::NameSet;
 use crate::names::ZONE;
-use crate::options::Build;
+use crate::options::PortolanBuild;
 
 pub(crate) use peers::COREDNS;
 pub(crate) use peers::DNSDIST;
@@ -48,33 +48,33 @@ pub(crate) use peers::recursor;
 pub(crate) use peers::unbound;
 
 /// A server at work.
-pub(crate) struct Server {
+pub(crate) struct BenchServer {
     /// What reports call it.
     name: String,
     /// Where it listens.
     address: SocketAddr,
     /// Its process.
-    process: Process,
+    process: TestProcess,
     /// What changes while it is asked.
-    churn: Option<Churn>,
+    churn: Option<ContainerChurn>,
 }
 
 /// Where a server runs.
 #[derive(Clone, Copy)]
-pub(crate) struct Place {
+pub(crate) struct ServerPlacement {
     /// The core.
-    pub(crate) core: Core,
+    pub(crate) core: CpuAffinity,
     /// Whether it listens on `::1`, and not on 127.0.0.1.
     pub(crate) v6: bool,
     /// Threads that answer.
     pub(crate) workers: u32,
     /// What it speaks beside plain DNS, with `cert.pem` and `key.pem`.
-    pub(crate) encryption: Option<Encryption>,
+    pub(crate) encryption: Option<EncryptedTransport>,
 }
 
 /// How this server is set up, other than by default.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Variant {
+pub(crate) enum PortolanVariant {
     /// By default, with metrics.
     Default,
     /// Without metrics.
@@ -87,16 +87,16 @@ pub(crate) enum Variant {
 
 /// What a server does.
 #[derive(Clone, Copy)]
-pub(crate) enum Role<'a> {
+pub(crate) enum ServerRole<'a> {
     /// It knows the names itself.
-    Knows(&'a Names),
+    Local(&'a NameSet),
     /// It asks the server at this port, and keeps at most so many answers;
     /// unbound cannot be told to keep none.
-    Asks(u16, u32),
+    Forwarder(u16, u32),
 }
 
 /// A program, its files and where it runs.
-struct Plan {
+struct ServerCommand {
     /// What reports call it.
     name: String,
     /// The program.
@@ -111,7 +111,7 @@ struct Plan {
 
 // === impl Server ===
 
-impl Server {
+impl BenchServer {
     /// Name in reports.
     pub(crate) fn name(&self) -> &str {
         &self.name
@@ -150,8 +150,8 @@ impl Server {
     }
 
     /// Waits until the server answers a name as it should.
-    pub(crate) fn answers(&self, name: &str, address: Ipv4Addr) -> anyhow::Result<()> {
-        let client = Client::udp(self.address).timeout(Duration::from_millis(200));
+    pub(crate) fn await_answer(&self, name: &str, address: Ipv4Addr) -> anyhow::Result<()> {
+        let client = DnsClient::udp(self.address).timeout(Duration::from_millis(200));
         let answered = process::wait_for(|| {
             let response = client.query(name, RecordType::A).ok()?;
             let expected = |data: &RData| matches!(data, RData::A(a) if a.0 == address);
@@ -174,26 +174,26 @@ impl Server {
 /// This server, with everything on that it has on by default, or as a variant
 /// says.
 pub(crate) fn portolan(
-    build: &Build,
-    role: Role<'_>,
-    place: Place,
-    variant: Variant,
-) -> anyhow::Result<Server> {
-    let address = place.address();
+    build: &PortolanBuild,
+    role: ServerRole<'_>,
+    placement: ServerPlacement,
+    variant: PortolanVariant,
+) -> anyhow::Result<BenchServer> {
+    let address = placement.address();
     let (ip, port) = (address.ip(), address.port());
     let (stage, files) = match role {
-        Role::Knows(names) => (
+        ServerRole::Local(names) => (
             match variant {
                 // What it does not know, the containers may.
-                Variant::Churn => "hosts hosts.txt {\n fallthrough\n }".to_owned(),
+                PortolanVariant::Churn => "hosts hosts.txt {\n fallthrough\n }".to_owned(),
                 _ => "hosts hosts.txt".to_owned(),
             },
             vec![("hosts.txt", names.hosts())],
         ),
-        Role::Asks(upstream, kept) => {
-            let cache = match kept {
+        ServerRole::Forwarder(upstream, cache_size) => {
+            let cache = match cache_size {
                 0 => String::new(),
-                kept => format!("cache 3600 {{\n success {kept}\n }}"),
+                cache_size => format!("cache 3600 {{\n success {cache_size}\n }}"),
             };
             (
                 format!("forward . 127.0.0.1:{upstream}\n {cache}"),
@@ -203,79 +203,79 @@ pub(crate) fn portolan(
     };
     let socket = std::env::temp_dir().join(format!("portolan-bench-{port}.sock"));
     let metrics = match variant {
-        Variant::NoMetrics => String::new(),
+        PortolanVariant::NoMetrics => String::new(),
         _ => format!("prometheus 127.0.0.1:{}", process::free_port()),
     };
     let segmentation = match variant {
-        Variant::NoSegments => "off",
+        PortolanVariant::NoSegments => "off",
         _ => "on",
     };
     let containers = match variant {
         // Names that stayed on would go while another server is asked.
-        Variant::Churn => format!(
+        PortolanVariant::Churn => format!(
             "docker-cluster {{\n docker_socket unix://{}\n host_ip 192.0.2.7\n linger 0\n }}",
             socket.display()
         ),
         _ => String::new(),
     };
-    let churn = (variant == Variant::Churn).then(|| Churn::start(&socket));
+    let churn = (variant == PortolanVariant::Churn).then(|| ContainerChurn::start(&socket));
     let other = encrypted::address(address).port();
-    let (key, tls) = match place.encryption {
+    let (key, tls) = match placement.encryption {
         None => (String::new(), ""),
-        Some(Encryption::Tls) => (format!("tls://.:{other}"), "tls cert.pem key.pem"),
-        Some(Encryption::Https) => (format!("https://.:{other}"), "tls cert.pem key.pem"),
+        Some(EncryptedTransport::Tls) => (format!("tls://.:{other}"), "tls cert.pem key.pem"),
+        Some(EncryptedTransport::Https) => (format!("https://.:{other}"), "tls cert.pem key.pem"),
     };
     let corefile = format!(
         ".:{port} {key} {{\n {tls}\n bind {ip}\n errors\n {metrics}\n multisocket {} {{\n segmentation \
          {segmentation}\n }}\n {containers}\n {stage}\n}}\n",
-        place.workers
+        placement.workers
     );
-    let server = Plan {
+    let server = ServerCommand {
         name: match variant {
-            Variant::Default | Variant::Churn => build.label.clone(),
-            Variant::NoMetrics => variant_of(NO_METRICS, build),
-            Variant::NoSegments => variant_of(NO_SEGMENTS, build),
+            PortolanVariant::Default | PortolanVariant::Churn => build.label.clone(),
+            PortolanVariant::NoMetrics => variant_of(NO_METRICS, build),
+            PortolanVariant::NoSegments => variant_of(NO_SEGMENTS, build),
         },
         program: build.path.to_str().context("a path in UTF-8")?.to_owned(),
         arguments: String::new(),
         files: [files, vec![("Corefile", corefile)]].concat(),
         address,
     }
-    .start(place)?;
-    Ok(Server {
+    .start(placement)?;
+    Ok(BenchServer {
         churn: churn.transpose()?,
         ..server
     })
 }
 
 /// This program as the server that sends back what it gets.
-pub(crate) fn echo(place: Place) -> anyhow::Result<Option<Server>> {
+pub(crate) fn echo(placement: ServerPlacement) -> anyhow::Result<Option<BenchServer>> {
     let program = std::env::current_exe().context("where this program is")?;
     let program = program.to_str().context("a path in UTF-8")?;
-    let address = place.address();
+    let address = placement.address();
     let text = address.to_string();
-    let words = machine::on(place.core, program);
+    let words = machine::pinned_command(placement.core, program);
     let (first, rest) = words.split_first().context("no program")?;
-    let process = Launch::new(first)
+    let process = ProcessBuilder::new(first)
         .args(rest.iter().map(String::as_str))
-        .args(["--echo", &text, &place.workers.to_string()])
+        .args(["--echo", &text, &placement.workers.to_string()])
         .start()?;
-    let server = Server {
+    let server = BenchServer {
         name: ECHO.to_owned(),
         address,
         process,
         churn: None,
     };
-    let client = Client::udp(address).timeout(Duration::from_millis(200));
+    let client = DnsClient::udp(address).timeout(Duration::from_millis(200));
     process::wait_for(|| client.query(ZONE, RecordType::A).ok()).context("echo does not answer")?;
     Ok(Some(server))
 }
 
 // === impl Place ===
 
-impl Place {
+impl ServerPlacement {
     /// An IPv4 server of one worker on a core.
-    pub(crate) fn on(core: Core) -> Self {
+    pub(crate) fn on(core: CpuAffinity) -> Self {
         Self {
             core,
             v6: false,
@@ -297,23 +297,23 @@ impl Place {
 
 // === impl Plan ===
 
-impl Plan {
+impl ServerCommand {
     /// Starts the server if it is installed.
-    fn start_if_installed(self, place: Place) -> anyhow::Result<Option<Server>> {
-        if !machine::has(&self.program) {
+    fn start_if_installed(self, placement: ServerPlacement) -> anyhow::Result<Option<BenchServer>> {
+        if !machine::is_installed(&self.program) {
             return Ok(None);
         }
-        self.start(place).map(Some)
+        self.start(placement).map(Some)
     }
 
     /// Starts the server, in a directory with its files. A shell makes way for
     /// it, so that arguments may speak of `$PWD`.
-    fn start(self, place: Place) -> anyhow::Result<Server> {
-        let words = machine::on(place.core, "sh");
+    fn start(self, placement: ServerPlacement) -> anyhow::Result<BenchServer> {
+        let words = machine::pinned_command(placement.core, "sh");
         let (first, rest) = words.split_first().context("no program")?;
         let command = format!("exec '{}' {}", self.program, self.arguments);
         let identity = &*encrypted::IDENTITY;
-        let launch = Launch::new(first)
+        let launch = ProcessBuilder::new(first)
             .file("cert.pem", &identity.certificate)
             .file("key.pem", &identity.key)
             .args(rest.iter().map(String::as_str))
@@ -322,7 +322,7 @@ impl Plan {
             .files
             .iter()
             .fold(launch, |launch, (name, text)| launch.file(name, text));
-        Ok(Server {
+        Ok(BenchServer {
             name: self.name,
             address: self.address,
             process: launch.start()?,
@@ -352,7 +352,7 @@ pub(crate) fn churning(label: &str) -> String {
 }
 
 /// What a build of this server is called as a variant.
-fn variant_of(variant: &str, build: &Build) -> String {
+fn variant_of(variant: &str, build: &PortolanBuild) -> String {
     variant.replace(PORTOLAN, &build.label)
 }
 

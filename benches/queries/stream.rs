@@ -10,24 +10,24 @@ use std::time::Instant;
 use anyhow::Context as _;
 use anyhow::ensure;
 
-use crate::generator::Counts;
-use crate::generator::Queries;
+use crate::generator::LoadResults;
+use crate::generator::QueryGenerator;
 
 /// Asks over so many connections, for so long.
-pub(crate) fn ask(
+pub(crate) fn run_load(
     server: SocketAddr,
     connections: usize,
-    queries: &mut Queries,
+    queries: &mut QueryGenerator,
     length: Duration,
-) -> anyhow::Result<Counts> {
+) -> anyhow::Result<LoadResults> {
     let mut streams = Vec::new();
     for _ in 0..connections {
         let stream = TcpStream::connect(server)?;
         stream.set_nodelay(true)?;
-        stream.set_read_timeout(Some(PATIENCE))?;
+        stream.set_read_timeout(Some(READ_TIMEOUT))?;
         streams.push(stream);
     }
-    let mut counts = Counts::default();
+    let mut counts = LoadResults::default();
     let mut frame = Vec::new();
     for stream in &mut streams {
         send(stream, queries, &mut frame)?;
@@ -64,7 +64,11 @@ fn receive<'a>(stream: &mut TcpStream, buffer: &'a mut [u8; 1500]) -> anyhow::Re
 }
 
 /// Sends the next query.
-fn send(stream: &mut TcpStream, queries: &mut Queries, frame: &mut Vec<u8>) -> anyhow::Result<()> {
+fn send(
+    stream: &mut TcpStream,
+    queries: &mut QueryGenerator,
+    frame: &mut Vec<u8>,
+) -> anyhow::Result<()> {
     queries.fill_one();
     let length = u16::try_from(queries.octets().len())?;
     frame.clear();
@@ -80,4 +84,4 @@ fn now() -> Instant {
 }
 
 /// A server that says nothing for so long is broken.
-const PATIENCE: Duration = Duration::from_secs(5);
+const READ_TIMEOUT: Duration = Duration::from_secs(5);

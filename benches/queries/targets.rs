@@ -1,27 +1,27 @@
 //! What the project wants to reach, and whether it does.
 
-use crate::answers::Answers;
-use crate::load::Sample;
+use crate::answers::AnswerCosts;
+use crate::load::RoundSample;
 use crate::report;
-use crate::rounds::Results;
-use crate::scenario::Scenario;
+use crate::rounds::ScenarioResults;
+use crate::scenario::QueryScenario;
 use crate::servers;
 
 /// Something to reach in a scenario.
-struct Target {
+struct PerformanceTarget {
     /// Where.
-    scenario: Scenario,
+    scenario: QueryScenario,
     /// What.
     what: &'static str,
     /// By which of our variants.
     own: &'static str,
     /// How.
-    bar: Bar,
+    bar: TargetThreshold,
 }
 
 /// What is to be reached.
 #[derive(Clone, Copy)]
-enum Bar {
+enum TargetThreshold {
     /// At least so many times the responses that a peer has for the same
     /// processor time.
     Responses(f64, &'static str),
@@ -29,15 +29,15 @@ enum Bar {
     Cost(f64, &'static str),
     /// At most so many times the time in which half of the responses of a peer
     /// come.
-    Half(f64, &'static str),
+    P50(f64, &'static str),
     /// The same of 99 in 100.
-    Slowest(f64, &'static str),
+    P99(f64, &'static str),
     /// At most so many MiB.
     Memory(f64),
 }
 
 /// What was reached.
-struct Reached {
+struct TargetResult {
     /// In short.
     text: String,
     /// Whether it is enough.
@@ -45,7 +45,7 @@ struct Reached {
 }
 
 /// All of them, in Markdown.
-pub(crate) fn table(all: &[Results], answers: Option<&Answers>) -> String {
+pub(crate) fn table(all: &[ScenarioResults], answers: Option<&AnswerCosts>) -> String {
     let head = "\n## Targets\n\n| | bar | measured | |\n|---|---|---|---|\n".to_owned();
     let rows = TARGETS.iter().map(|target| {
         let bar = target.bar.text();
@@ -53,10 +53,10 @@ pub(crate) fn table(all: &[Results], answers: Option<&Answers>) -> String {
     });
     let answers = USER_SPACE.iter().map(|&(names, bar)| {
         let what = format!("an answer in user space, {names} names");
-        let figure = answers.and_then(|answers| answers.nanoseconds.get(&names));
-        let reached = figure.map(|&figure| Reached {
-            text: format!("{figure:.0} ns"),
-            is_met: figure <= bar,
+        let measured = answers.and_then(|answers| answers.nanoseconds.get(&names));
+        let reached = measured.map(|&measured| TargetResult {
+            text: format!("{measured:.0} ns"),
+            is_met: measured <= bar,
         });
         line(
             &what,
@@ -68,10 +68,10 @@ pub(crate) fn table(all: &[Results], answers: Option<&Answers>) -> String {
 }
 
 /// A line of the table.
-fn line(what: &str, bar: &str, reached: Result<Reached, String>) -> String {
+fn line(what: &str, bar: &str, reached: Result<TargetResult, String>) -> String {
     let (text, verdict) = match reached {
-        Ok(Reached { text, is_met: true }) => (text, "met".to_owned()),
-        Ok(Reached { text, .. }) => (text, "**missed**".to_owned()),
+        Ok(TargetResult { text, is_met: true }) => (text, "met".to_owned()),
+        Ok(TargetResult { text, .. }) => (text, "**missed**".to_owned()),
         Err(why) => (String::new(), format!("not measured: {why}")),
     };
     format!("| {what} | {bar} | {text} | {verdict} |\n")
@@ -79,9 +79,9 @@ fn line(what: &str, bar: &str, reached: Result<Reached, String>) -> String {
 
 // === impl Target ===
 
-impl Target {
+impl PerformanceTarget {
     /// What was reached, or why nothing was.
-    fn reached(&self, all: &[Results]) -> Result<Reached, String> {
+    fn reached(&self, all: &[ScenarioResults]) -> Result<TargetResult, String> {
         let mut all = all.iter();
         let results = all.find(|results| results.scenario == self.scenario);
         let results = results.ok_or_else(left_out)?;
@@ -91,32 +91,32 @@ impl Target {
         };
         let own = row(self.own)?;
         let (times, name, is_least) = match self.bar {
-            Bar::Responses(times, peer) => (times, peer, true),
-            Bar::Cost(times, peer) | Bar::Half(times, peer) | Bar::Slowest(times, peer) => {
-                (times, peer, false)
-            }
-            Bar::Memory(most) => {
+            TargetThreshold::Responses(times, peer) => (times, peer, true),
+            TargetThreshold::Cost(times, peer)
+            | TargetThreshold::P50(times, peer)
+            | TargetThreshold::P99(times, peer) => (times, peer, false),
+            TargetThreshold::Memory(most) => {
                 let memory = report::mebibytes(own.resident_kib);
-                return Ok(Reached {
+                return Ok(TargetResult {
                     text: format!("{memory:.1} MiB"),
                     is_met: memory <= most,
                 });
             }
         };
         let peer = row(name)?;
-        let figure = |sample: &Sample| match self.bar {
-            Bar::Half(..) => sample.p50,
-            Bar::Slowest(..) => sample.p99,
+        let measured = |sample: &RoundSample| match self.bar {
+            TargetThreshold::P50(..) => sample.p50,
+            TargetThreshold::P99(..) => sample.p99,
             _ => sample.cost,
         };
         let ratios: Vec<f64> = if is_least {
-            report::ratios(own, peer, figure).collect()
+            report::ratios(own, peer, measured).collect()
         } else {
-            report::ratios(peer, own, figure).collect()
+            report::ratios(peer, own, measured).collect()
         };
         let median = report::median(ratios.iter().copied());
         let (lower, upper) = report::quartiles(ratios);
-        Ok(Reached {
+        Ok(TargetResult {
             text: format!("{median:.3} ({lower:.2} to {upper:.2})"),
             is_met: if is_least {
                 median >= times
@@ -129,14 +129,14 @@ impl Target {
 
 // === impl Bar ===
 
-impl Bar {
+impl TargetThreshold {
     /// In words.
     fn text(self) -> String {
         match self {
             Self::Responses(times, peer) => format!("at least {times} of {peer}"),
             Self::Cost(times, peer) => format!("at most {times} of {peer}"),
-            Self::Half(times, peer) => format!("p50 at most {times} of {peer}"),
-            Self::Slowest(times, peer) => format!("p99 at most {times} of {peer}"),
+            Self::P50(times, peer) => format!("p50 at most {times} of {peer}"),
+            Self::P99(times, peer) => format!("p99 at most {times} of {peer}"),
             Self::Memory(most) => format!("at most {most} MiB"),
         }
     }
@@ -148,8 +148,12 @@ fn left_out() -> String {
 }
 
 /// A target of this server by default.
-const fn target(scenario: Scenario, what: &'static str, bar: Bar) -> Target {
-    Target {
+const fn target(
+    scenario: QueryScenario,
+    what: &'static str,
+    bar: TargetThreshold,
+) -> PerformanceTarget {
+    PerformanceTarget {
         scenario,
         what,
         own: servers::PORTOLAN,
@@ -158,83 +162,159 @@ const fn target(scenario: Scenario, what: &'static str, bar: Bar) -> Target {
 }
 
 /// Where and what, in the order of the table.
-const TARGETS: [Target; 28] = [
-    target(Scenario::Many, MANY, Bar::Responses(0.92, servers::ECHO)),
-    target(Scenario::Many, MANY, Bar::Responses(1.0, servers::NSD)),
-    target(Scenario::Many, MANY, Bar::Responses(1.0, servers::KNOT)),
-    target(Scenario::Many, MANY, Bar::Responses(1.0, servers::UNBOUND)),
-    target(Scenario::Many, MANY, Bar::Responses(1.9, servers::COREDNS)),
+const TARGETS: [PerformanceTarget; 28] = [
     target(
-        Scenario::Many,
+        QueryScenario::Many,
         MANY,
-        Bar::Responses(4.0, servers::USUAL_COREDNS),
+        TargetThreshold::Responses(0.92, servers::ECHO),
     ),
     target(
-        Scenario::Many,
+        QueryScenario::Many,
+        MANY,
+        TargetThreshold::Responses(1.0, servers::NSD),
+    ),
+    target(
+        QueryScenario::Many,
+        MANY,
+        TargetThreshold::Responses(1.0, servers::KNOT),
+    ),
+    target(
+        QueryScenario::Many,
+        MANY,
+        TargetThreshold::Responses(1.0, servers::UNBOUND),
+    ),
+    target(
+        QueryScenario::Many,
+        MANY,
+        TargetThreshold::Responses(1.9, servers::COREDNS),
+    ),
+    target(
+        QueryScenario::Many,
+        MANY,
+        TargetThreshold::Responses(4.0, servers::USUAL_COREDNS),
+    ),
+    target(
+        QueryScenario::Many,
         "metrics",
-        Bar::Cost(1.05, servers::NO_METRICS),
+        TargetThreshold::Cost(1.05, servers::NO_METRICS),
     ),
-    Target {
+    PerformanceTarget {
         own: servers::NO_SEGMENTS,
-        ..target(Scenario::Few, PLAIN, Bar::Responses(0.88, servers::ECHO))
+        ..target(
+            QueryScenario::Few,
+            PLAIN,
+            TargetThreshold::Responses(0.88, servers::ECHO),
+        )
     },
-    Target {
+    PerformanceTarget {
         own: servers::NO_SEGMENTS,
-        ..target(Scenario::Few, PLAIN, Bar::Responses(1.0, servers::NSD))
+        ..target(
+            QueryScenario::Few,
+            PLAIN,
+            TargetThreshold::Responses(1.0, servers::NSD),
+        )
     },
-    Target {
+    PerformanceTarget {
         own: servers::NO_SEGMENTS,
-        ..target(Scenario::Few, PLAIN, Bar::Responses(2.3, servers::COREDNS))
+        ..target(
+            QueryScenario::Few,
+            PLAIN,
+            TargetThreshold::Responses(2.3, servers::COREDNS),
+        )
     },
-    target(Scenario::Few, FEW, Bar::Responses(2.0, servers::ECHO)),
-    target(Scenario::Few, FEW, Bar::Responses(2.0, servers::NSD)),
-    target(Scenario::Few, FEW, Bar::Responses(2.0, servers::KNOT)),
-    target(Scenario::Few, FEW, Bar::Responses(6.0, servers::COREDNS)),
     target(
-        Scenario::CacheHit,
-        HIT,
-        Bar::Responses(1.2, servers::DNSDIST),
+        QueryScenario::Few,
+        FEW,
+        TargetThreshold::Responses(2.0, servers::ECHO),
     ),
     target(
-        Scenario::CacheHit,
-        HIT,
-        Bar::Responses(1.2, servers::UNBOUND),
+        QueryScenario::Few,
+        FEW,
+        TargetThreshold::Responses(2.0, servers::NSD),
     ),
     target(
-        Scenario::CacheHit,
-        HIT,
-        Bar::Responses(3.5, servers::COREDNS),
+        QueryScenario::Few,
+        FEW,
+        TargetThreshold::Responses(2.0, servers::KNOT),
     ),
     target(
-        Scenario::CacheMiss,
+        QueryScenario::Few,
+        FEW,
+        TargetThreshold::Responses(6.0, servers::COREDNS),
+    ),
+    target(
+        QueryScenario::CacheHit,
+        HIT,
+        TargetThreshold::Responses(1.2, servers::DNSDIST),
+    ),
+    target(
+        QueryScenario::CacheHit,
+        HIT,
+        TargetThreshold::Responses(1.2, servers::UNBOUND),
+    ),
+    target(
+        QueryScenario::CacheHit,
+        HIT,
+        TargetThreshold::Responses(3.5, servers::COREDNS),
+    ),
+    target(
+        QueryScenario::CacheMiss,
         MISS,
-        Bar::Responses(1.0, servers::DNSDIST),
+        TargetThreshold::Responses(1.0, servers::DNSDIST),
     ),
     target(
-        Scenario::CacheMiss,
+        QueryScenario::CacheMiss,
         MISS,
-        Bar::Responses(2.7, servers::COREDNS),
-    ),
-    target(Scenario::Tls, "over TLS", Bar::Cost(1.0, servers::DNSDIST)),
-    target(Scenario::Tls, "over TLS", Bar::Cost(1.0, servers::UNBOUND)),
-    target(
-        Scenario::Https,
-        "over HTTPS",
-        Bar::Cost(1.0, servers::DNSDIST),
+        TargetThreshold::Responses(2.7, servers::COREDNS),
     ),
     target(
-        Scenario::Https,
-        "over HTTPS",
-        Bar::Cost(1.0, servers::UNBOUND),
+        QueryScenario::Tls,
+        "over TLS",
+        TargetThreshold::Cost(1.0, servers::DNSDIST),
     ),
-    target(Scenario::Latency, HALF, Bar::Half(1.2, servers::NSD)),
-    target(Scenario::Latency, HALF, Bar::Half(0.5, servers::COREDNS)),
-    Target {
+    target(
+        QueryScenario::Tls,
+        "over TLS",
+        TargetThreshold::Cost(1.0, servers::UNBOUND),
+    ),
+    target(
+        QueryScenario::Https,
+        "over HTTPS",
+        TargetThreshold::Cost(1.0, servers::DNSDIST),
+    ),
+    target(
+        QueryScenario::Https,
+        "over HTTPS",
+        TargetThreshold::Cost(1.0, servers::UNBOUND),
+    ),
+    target(
+        QueryScenario::Latency,
+        HALF,
+        TargetThreshold::P50(1.2, servers::NSD),
+    ),
+    target(
+        QueryScenario::Latency,
+        HALF,
+        TargetThreshold::P50(0.5, servers::COREDNS),
+    ),
+    PerformanceTarget {
         own: servers::CHURNING,
-        ..target(Scenario::Churn, CHURN, Bar::Slowest(1.2, servers::PORTOLAN))
+        ..target(
+            QueryScenario::Churn,
+            CHURN,
+            TargetThreshold::P99(1.2, servers::PORTOLAN),
+        )
     },
-    target(Scenario::Many, "memory, 10,000 names", Bar::Memory(10.0)),
-    target(Scenario::Large, "memory, 100,000 names", Bar::Memory(30.0)),
+    target(
+        QueryScenario::Many,
+        "memory, 10,000 names",
+        TargetThreshold::Memory(10.0),
+    ),
+    target(
+        QueryScenario::Large,
+        "memory, 100,000 names",
+        TargetThreshold::Memory(30.0),
+    ),
 ];
 
 /// Nanoseconds that an answer of a table of so many names may take.

@@ -2,7 +2,7 @@
 
 use portolan_proto::{Class, Rtype, Section};
 use portolan_zone::dnssec::ZoneKey;
-use portolan_zone::{Mistake, Source, read_record};
+use portolan_zone::{InputFile, ParseError, read_record};
 
 /// The first line of a name counts, so these lines replace the secret of any kind of key.
 const OTHER_SECRET: &[u8] = b"PrivateKey: AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE=\n\
@@ -28,12 +28,12 @@ pub(crate) fn check(input: &[u8]) -> bool {
             assert!(read(public, &[OTHER_SECRET, private].concat()).is_err());
             true
         }
-        Err(mistake) => {
-            let message = mistake.to_string();
+        Err(error) => {
+            let message = error.to_string();
             assert!(!message.contains(char::is_control), "{message:?}");
             // Errors in the public file may quote it.
-            if &*mistake.file != "K.key" {
-                assert_eq!(&*mistake.file, "K.private");
+            if &*error.file != "K.key" {
+                assert_eq!(&*error.file, "K.private");
                 let private = String::from_utf8_lossy(private);
                 let words = private.split(|c: char| !c.is_ascii_alphanumeric());
                 // No word of a message is this long.
@@ -46,8 +46,8 @@ pub(crate) fn check(input: &[u8]) -> bool {
     }
 }
 
-fn read(public: &[u8], private: &[u8]) -> Result<ZoneKey, Mistake> {
-    let source = |name: &str, octets: &[u8]| Source {
+fn read(public: &[u8], private: &[u8]) -> Result<ZoneKey, ParseError> {
+    let source = |name: &str, octets: &[u8]| InputFile {
         name: name.into(),
         octets: octets.to_vec(),
     };

@@ -3,7 +3,7 @@
 use portolan_proto::EdnsReply;
 use portolan_proto::Message;
 use portolan_proto::Query;
-use portolan_proto::ResponseHead;
+use portolan_proto::ResponseHeader;
 use portolan_proto::ResponseWriter;
 
 /// Reads what an upstream sends, and passes it on.
@@ -44,7 +44,7 @@ fn relay(message: &Message) {
         let query = Query::read(&asked).expect("we read what we ask");
         let limit = query.udp_limit(1232);
         let mut out = Vec::new();
-        let head = ResponseHead::new(message.rcode());
+        let head = ResponseHeader::new(message.rcode());
         ResponseWriter::relay(
             &mut out,
             &query,

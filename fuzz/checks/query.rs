@@ -4,49 +4,49 @@ use portolan_proto::Ede;
 use portolan_proto::EdnsReply;
 use portolan_proto::HEADER_LEN;
 use portolan_proto::Message;
-use portolan_proto::Ordinary;
+use portolan_proto::NegativeSoa;
 use portolan_proto::Qname;
 use portolan_proto::Query;
+use portolan_proto::QueryReadError;
 use portolan_proto::Rcode;
 use portolan_proto::Rdata;
-use portolan_proto::ReadError;
-use portolan_proto::ResponseHead;
+use portolan_proto::ResponseHeader;
 use portolan_proto::ResponseWriter;
 use portolan_proto::Rrset;
 use portolan_proto::Section;
-use portolan_proto::Soa;
+use portolan_proto::SimpleQuery;
 
 /// Reads what a client sends, and answers it.
 pub(crate) fn check(octets: &[u8]) {
     let mut qname = Qname::default();
-    if let Some(ordinary) = Ordinary::read(octets, &mut qname) {
-        agree(&ordinary, qname, octets);
+    if let Some(simple) = SimpleQuery::read(octets, &mut qname) {
+        agree(&simple, qname, octets);
     }
     let mut out = Vec::new();
     match Query::read(octets) {
         Ok(query) => answer(&mut out, &query),
-        Err(ReadError::Answer { id, flags, rcode }) => {
+        Err(QueryReadError::Answer { id, flags, rcode }) => {
             ResponseWriter::bare(&mut out, id, flags, rcode);
             assert_eq!(out.len(), HEADER_LEN);
         }
-        Err(ReadError::Ignore) => return,
+        Err(QueryReadError::Ignore) => return,
     }
     // An answer is never a query: servers would talk for ever.
-    assert!(matches!(Query::read(&out), Err(ReadError::Ignore)));
+    assert!(matches!(Query::read(&out), Err(QueryReadError::Ignore)));
 }
 
 /// What the short way reads, the long way reads alike.
-fn agree(ordinary: &Ordinary<'_>, qname: Qname, octets: &[u8]) {
+fn agree(simple: &SimpleQuery<'_>, qname: Qname, octets: &[u8]) {
     let query = Query::read(octets).expect("what is ordinary is a query");
     assert_eq!(qname, query.qname);
-    assert_eq!((ordinary.id, ordinary.flags), (query.id, query.flags));
-    assert_eq!(ordinary.qtype, query.qtype);
-    assert_eq!(ordinary.question, query.question);
-    assert_eq!(ordinary.dnssec_ok(), query.dnssec_ok());
-    assert_eq!(ordinary.opt.is_some(), query.edns.is_some());
+    assert_eq!((simple.id, simple.flags), (query.id, query.flags));
+    assert_eq!(simple.qtype, query.qtype);
+    assert_eq!(simple.question, query.question);
+    assert_eq!(simple.dnssec_ok(), query.dnssec_ok());
+    assert_eq!(simple.opt.is_some(), query.edns.is_some());
     let opt = if query.edns.is_some() { 11 } else { 0 };
     let rest = HEADER_LEN + query.question.len() + opt;
-    assert_eq!(ordinary.room(1232), query.udp_limit(1232) - rest);
+    assert_eq!(simple.room(1232), query.udp_limit(1232) - rest);
 }
 
 /// Answers in every way there is.
@@ -62,7 +62,7 @@ fn answer(out: &mut Vec<u8>, query: &Query<'_>) {
         nsid: None,
         compact_ok: false,
     };
-    let head = ResponseHead::new(Rcode::BADVERS);
+    let head = ResponseHeader::new(Rcode::BADVERS);
     let values = [
         Rdata::A([192, 0, 2, 1].into()),
         Rdata::A([192, 0, 2, 2].into()),
@@ -75,7 +75,7 @@ fn answer(out: &mut Vec<u8>, query: &Query<'_>) {
     for record in addresses.rotated(usize::from(query.id)) {
         target.and_then(|target| writer.record(Section::Answer, target, record));
     }
-    writer.soa(Soa {
+    writer.soa(NegativeSoa {
         apex: ResponseWriter::QNAME,
         apex_length: query.qname.as_wire().len(),
         serial: 1,

@@ -3,7 +3,9 @@
 use std::sync::{Arc, LazyLock};
 
 use portolan_proto::{Message, Name, Query, ResponseWriter, Rtype};
-use portolan_zone::{Content, Incoming, Outgoing, Progress, Source, Zone};
+use portolan_zone::{
+    InputFile, TransferContent, TransferDecoder, TransferEncoder, TransferProgress, Zone,
+};
 
 static APEX: LazyLock<Name> = LazyLock::new(|| "example.org".parse().expect("a valid name"));
 
@@ -21,10 +23,10 @@ pub(crate) fn check(input: &[u8]) -> bool {
     for base in [None, Some(Arc::clone(&BASE))] {
         let is_incremental = base.is_some();
         match receive(base, frames(input)) {
-            None | Some(Progress::More) => continue,
-            Some(Progress::Unchanged) => assert!(is_incremental),
-            Some(Progress::Whole(loaded)) => check_zone(loaded.zone),
-            Some(Progress::Changed(zone)) => {
+            None | Some(TransferProgress::More) => continue,
+            Some(TransferProgress::Unchanged) => assert!(is_incremental),
+            Some(TransferProgress::Whole(loaded)) => check_zone(loaded.zone),
+            Some(TransferProgress::Changed(zone)) => {
                 assert!(is_incremental);
                 check_zone(*zone);
             }
@@ -45,11 +47,14 @@ fn frames(mut stream: &[u8]) -> impl Iterator<Item = Vec<u8>> {
     })
 }
 
-fn receive(base: Option<Arc<Zone>>, messages: impl Iterator<Item = Vec<u8>>) -> Option<Progress> {
-    let mut incoming = Incoming::new(APEX.clone(), base);
+fn receive(
+    base: Option<Arc<Zone>>,
+    messages: impl Iterator<Item = Vec<u8>>,
+) -> Option<TransferProgress> {
+    let mut incoming = TransferDecoder::new(APEX.clone(), base);
     for message in messages {
         match incoming.take(&Message::parse(message).ok()?).ok()? {
-            Progress::More => {}
+            TransferProgress::More => {}
             done => return Some(done),
         }
     }
@@ -70,9 +75,9 @@ fn check_zone(zone: Zone) {
     let zone = Arc::new(zone);
     let query = ResponseWriter::query_about(1, 0, &APEX, Rtype::AXFR);
     let query = Query::read(&query).expect("a valid query");
-    let mut outgoing = Outgoing::new(&query, Content::Whole(Arc::clone(&zone)));
+    let mut outgoing = TransferEncoder::new(&query, TransferContent::Whole(Arc::clone(&zone)));
     match receive(None, std::iter::from_fn(|| outgoing.message(0))) {
-        Some(Progress::Whole(loaded)) => assert_same(&zone, &loaded.zone, "passed on"),
+        Some(TransferProgress::Whole(loaded)) => assert_same(&zone, &loaded.zone, "passed on"),
         other => panic!("the zone cannot be passed on: {other:?}"),
     }
 }
@@ -93,7 +98,7 @@ fn assert_same(zone: &Zone, copy: &Zone, how: &str) {
 
 fn read(octets: Vec<u8>) -> Zone {
     let name = "zone".into();
-    let loaded = Zone::read(&APEX, Source { name, octets }, &mut |_, _| {
+    let loaded = Zone::read(&APEX, InputFile { name, octets }, &mut |_, _| {
         Err(String::new())
     });
     loaded.expect("the text is a valid zone").zone

@@ -2,8 +2,8 @@
 
 use std::hash::{DefaultHasher, Hasher as _};
 
-use portolan_proto::{HEADER_LEN, Signature};
-use portolan_tsig::{Algorithm, Exchange, Key, Keys};
+use portolan_proto::{HEADER_LEN, TsigRecord};
+use portolan_tsig::{TsigAlgorithm, TsigExchange, TsigKey, TsigKeyring};
 
 /// The time at which the seeds were signed.
 const NOW: u64 = 1_800_000_000;
@@ -20,20 +20,20 @@ pub(crate) fn check(input: &[u8]) -> bool {
     verify_request(input) | verify_response(input) | sign_and_tamper(input)
 }
 
-fn key(algorithm: Algorithm) -> Key {
+fn key(algorithm: TsigAlgorithm) -> TsigKey {
     let name = "key.example".parse().expect("a valid name");
-    Key::new(name, algorithm, b"the secret of the fuzz target")
+    TsigKey::new(name, algorithm, b"the secret of the fuzz target")
 }
 
-fn keys() -> Keys {
-    Keys::from_iter([key(Algorithm::Sha256)])
+fn keys() -> TsigKeyring {
+    TsigKeyring::from_iter([key(TsigAlgorithm::Sha256)])
 }
 
 fn verify_request(input: &[u8]) -> bool {
     match keys().verify(input, NOW) {
         Ok(None) => false,
         Ok(Some(_)) => {
-            let signature = Signature::find(input).ok().flatten().expect("a signature");
+            let signature = TsigRecord::find(input).ok().flatten().expect("a signature");
             // The ID may change in transit, and the additional count includes the signature.
             assert_eq!(input.get(2..11), REQUEST.get(2..11));
             assert_eq!(
@@ -45,10 +45,11 @@ fn verify_request(input: &[u8]) -> bool {
         Err(refusal) => {
             let mut response = RESPONSE.to_vec();
             refusal.append(&mut response, NOW);
-            assert!(Signature::find(&response).is_ok());
+            assert!(TsigRecord::find(&response).is_ok());
             // Only the name of the key, which may have been compressed, can make it larger.
             assert!(response.len() <= RESPONSE.len() + input.len() + 255);
-            let mut exchange = Exchange::begin(&key(Algorithm::Sha256), &mut REQUEST.to_vec(), NOW);
+            let mut exchange =
+                TsigExchange::begin(&key(TsigAlgorithm::Sha256), &mut REQUEST.to_vec(), NOW);
             assert!(exchange.verify(&mut response, NOW).is_err());
             false
         }
@@ -56,7 +57,7 @@ fn verify_request(input: &[u8]) -> bool {
 }
 
 fn verify_response(input: &[u8]) -> bool {
-    let mut exchange = Exchange::begin(&key(Algorithm::Sha256), &mut REQUEST.to_vec(), NOW);
+    let mut exchange = TsigExchange::begin(&key(TsigAlgorithm::Sha256), &mut REQUEST.to_vec(), NOW);
     let mut message = input.to_vec();
     let is_verified = exchange.verify(&mut message, NOW).is_ok();
     assert_eq!(exchange.is_complete(), is_verified);
@@ -69,14 +70,14 @@ fn sign_and_tamper(input: &[u8]) -> bool {
     hasher.write(input);
     let [algorithm, bit, high, low, ..] = hasher.finish().to_be_bytes();
     let algorithm = match algorithm % 4 {
-        0 => Algorithm::Sha1,
-        1 => Algorithm::Sha256,
-        2 => Algorithm::Sha384,
-        _ => Algorithm::Sha512,
+        0 => TsigAlgorithm::Sha1,
+        1 => TsigAlgorithm::Sha256,
+        2 => TsigAlgorithm::Sha384,
+        _ => TsigAlgorithm::Sha512,
     };
     let mut request = input.to_vec();
-    let mut exchange = Exchange::begin(&key(algorithm), &mut request, NOW);
-    if !matches!(Signature::find(&request), Ok(Some(found)) if found.start == input.len()) {
+    let mut exchange = TsigExchange::begin(&key(algorithm), &mut request, NOW);
+    if !matches!(TsigRecord::find(&request), Ok(Some(found)) if found.start == input.len()) {
         return false;
     }
     // Flips one bit behind the ID. Names in the TSIG record may differ in case, so that is

@@ -3,10 +3,10 @@
 use std::fs;
 use std::path::Path;
 
-use portolan_config::{Environment, Options, load_corefile};
-use portolan_tsig::Key;
+use portolan_config::{Environment, LoadOptions, load_corefile};
+use portolan_tsig::TsigKey;
 
-struct NoVariables;
+struct EmptyEnvironment;
 
 /// Treats the input as the file of `tsig { secrets FILE }`, which it writes into `directory`.
 /// Returns whether the configuration is valid.
@@ -40,7 +40,7 @@ pub(crate) fn check(directory: &Path, input: &[u8]) -> bool {
 
 // === impl NoVariables ===
 
-impl Environment for NoVariables {
+impl Environment for EmptyEnvironment {
     fn value(&self, _: &str) -> Option<String> {
         None
     }
@@ -50,13 +50,13 @@ impl Environment for NoVariables {
     }
 }
 
-fn load(directory: &Path, content: &[u8]) -> Result<Vec<Key>, String> {
+fn load(directory: &Path, content: &[u8]) -> Result<Vec<TsigKey>, String> {
     let path = directory.join("tsig.keys");
     fs::write(&path, content).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
     let corefile = format!(". {{\ntsig {{\nsecrets \"{}\"\n}}\n}}\n", path.display());
-    let options = Options {
+    let options = LoadOptions {
         default_port: None,
-        env: &NoVariables,
+        env: &EmptyEnvironment,
     };
     let loaded = load_corefile("Corefile", &corefile, &options);
     // Some file systems write a file to the disk whenever it is overwritten, which is slow.

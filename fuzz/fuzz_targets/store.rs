@@ -6,8 +6,8 @@
 mod scratch;
 
 use libfuzzer_sys::fuzz_target;
-use portolan_transfer::Store;
+use portolan_transfer::ZoneStore;
 
 fuzz_target!(|input: &[u8]| {
-    Store::new(scratch::DIRECTORY.clone()).fuzz(input);
+    ZoneStore::new(scratch::DIRECTORY.clone()).fuzz(input);
 });

@@ -4,27 +4,27 @@ use std::process::Command;
 
 use anyhow::Context as _;
 use anyhow::ensure;
-use portolan_testkit::process::Launch;
-use portolan_testkit::process::Process;
+use portolan_testkit::process::ProcessBuilder;
+use portolan_testkit::process::TestProcess;
 use portolan_testkit::process::wait_for;
 
-use super::site::BINARY;
-use super::site::Ended;
-use super::site::finish;
+use super::fixture::BINARY;
+use super::fixture::CommandOutput;
+use super::fixture::run_to_completion;
 use crate::support::needs;
 use crate::support::needs_root;
 
 /// A server in a network of its own: its admin ports are fixed, and what it
 /// would forward goes nowhere.
-struct Alone(Process);
+struct IsolatedServer(TestProcess);
 
 // === impl Alone ===
 
-impl Alone {
+impl IsolatedServer {
     /// Starts the server without a Corefile.
     fn start(arguments: &str) -> anyhow::Result<Self> {
         let command = format!("ip link set lo up && exec {BINARY} {arguments} -log-format text");
-        let process = Launch::new("/usr/bin/unshare")
+        let process = ProcessBuilder::new("/usr/bin/unshare")
             .args(["--net", "--", "/bin/sh", "-c", &command])
             .start()?;
         process.wait_for_line("Portolan-")?;
@@ -32,11 +32,11 @@ impl Alone {
     }
 
     /// Runs a program in the server's network.
-    fn run(&self, program: &[&str]) -> anyhow::Result<Ended> {
+    fn run(&self, program: &[&str]) -> anyhow::Result<CommandOutput> {
         let mut command = Command::new("/usr/bin/nsenter");
         command.args(["--target", &self.0.pid().to_string(), "--net", "--"]);
         command.args(program);
-        finish(command, "")
+        run_to_completion(command, "")
     }
 
     /// Fetches a page: head and body.
@@ -65,28 +65,28 @@ fn the_built_in_configuration_listens_on_54_and_has_all_endpoints() -> anyhow::R
     if !needs(&["unshare", "nsenter", "ip", "dig", "bash"]) || !needs_root() {
         return Ok(());
     }
-    let alone = Alone::start("")?;
+    let server = IsolatedServer::start("")?;
     ensure!(
-        alone.0.lines().iter().any(|line| line == ".:54"),
+        server.0.lines().iter().any(|line| line == ".:54"),
         "{:?}",
-        alone.0.lines()
+        server.0.lines()
     );
-    alone.ensure_dns("54")?;
+    server.ensure_dns("54")?;
     for (port, page, expected) in [
         (8080, "health", "OK"),
         (8181, "ready", "OK"),
         (9153, "metrics", "coredns_build_info"),
     ] {
         let fetched = wait_for(|| {
-            let answer = alone.fetch(port, page).ok()?;
+            let answer = server.fetch(port, page).ok()?;
             answer.starts_with("HTTP/1.0 200 OK").then_some(answer)
         });
-        let answer = fetched.with_context(|| format!("{page}: {:?}", alone.0.lines()))?;
+        let answer = fetched.with_context(|| format!("{page}: {:?}", server.0.lines()))?;
         ensure!(answer.contains(expected), "{page}: {answer}");
     }
-    let healthy = alone.run(&[BINARY, "health"])?;
+    let healthy = server.run(&[BINARY, "health"])?;
     healthy.ensure_code(0)?;
-    alone
+    server
         .run(&[BINARY, "health", "127.0.0.1:1"])?
         .ensure_code(1)
 }
@@ -96,14 +96,14 @@ fn the_port_flag_moves_the_built_in_configuration() -> anyhow::Result<()> {
     if !needs(&["unshare", "nsenter", "ip", "dig"]) || !needs_root() {
         return Ok(());
     }
-    let alone = Alone::start("-dns.port 5399")?;
+    let server = IsolatedServer::start("-dns.port 5399")?;
     ensure!(
-        alone.0.lines().iter().any(|line| line == ".:5399"),
+        server.0.lines().iter().any(|line| line == ".:5399"),
         "{:?}",
-        alone.0.lines()
+        server.0.lines()
     );
-    alone.ensure_dns("5399")?;
-    let silent = alone.run(&["dig", "@127.0.0.1", "-p", "54", "+tries=1", "+time=1", "."])?;
+    server.ensure_dns("5399")?;
+    let silent = server.run(&["dig", "@127.0.0.1", "-p", "54", "+tries=1", "+time=1", "."])?;
     ensure!(silent.code != Some(0), "54 answers as well: {silent:?}");
     Ok(())
 }

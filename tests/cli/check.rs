@@ -9,10 +9,10 @@ use anyhow::ensure;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::process::wait_for;
 
-use super::site::BINARY;
-use super::site::Ports;
-use super::site::finish;
-use super::site::run;
+use super::fixture::BINARY;
+use super::fixture::ServerPorts;
+use super::fixture::run;
+use super::fixture::run_to_completion;
 use crate::support::portolan;
 
 #[test]
@@ -76,21 +76,21 @@ fn stages_that_no_query_reaches_are_warned_about() -> anyhow::Result<()> {
 ";
     let ended = run(&["check", "Corefile"], &[("Corefile", corefile)])?;
     ended.ensure_code(0)?;
-    for (stage, place) in [("forward", "Corefile:5:5"), ("cache", "Corefile:6:5")] {
-        let told = ended.stderr.lines().any(|line| {
-            line.contains(place) && line.contains(&format!("'{stage}' is never reached"))
+    for (stage, position) in [("forward", "Corefile:5:5"), ("cache", "Corefile:6:5")] {
+        let is_reported = ended.stderr.lines().any(|line| {
+            line.contains(position) && line.contains(&format!("'{stage}' is never reached"))
         });
-        ensure!(told, "{stage}: {ended:?}");
-        let shown = ended.stdout.lines().any(|line| {
-            line.contains(stage) && line.contains(place) && line.contains("never reached")
+        ensure!(is_reported, "{stage}: {ended:?}");
+        let is_listed = ended.stdout.lines().any(|line| {
+            line.contains(stage) && line.contains(position) && line.contains("never reached")
         });
-        ensure!(shown, "{stage}: {ended:?}");
+        ensure!(is_listed, "{stage}: {ended:?}");
     }
     Ok(())
 }
 
 #[test]
-fn what_the_server_would_refuse_here_is_a_warning() -> anyhow::Result<()> {
+fn startup_problems_on_this_host_are_warnings() -> anyhow::Result<()> {
     let directory = tempfile::tempdir()?;
     let corefile = directory.path().join("Corefile");
     let text = ".:5311 {
@@ -111,21 +111,22 @@ fn what_the_server_would_refuse_here_is_a_warning() -> anyhow::Result<()> {
     let mut command = Command::new("env");
     command.args(["DOCKER_HOST=192.0.2.4:2375", BINARY, "check"]);
     command.arg(&corefile).current_dir(directory.path());
-    let ended = finish(command, "")?;
+    let ended = run_to_completion(command, "")?;
     ended.ensure_code(0)?;
     for cause in ["write tcp://192.0.2.4:2375", "tls: missing.pem"] {
-        let told = |line: &str| line.contains("would not start here") && line.contains(cause);
-        ensure!(ended.stderr.lines().any(told), "{cause}: {ended:?}");
+        let is_reported =
+            |line: &str| line.contains("would not start here") && line.contains(cause);
+        ensure!(ended.stderr.lines().any(is_reported), "{cause}: {ended:?}");
     }
     for awaited in ["eth-none", "192.0.2.77", "upstreams: ./gone.conf"] {
-        let told = format!("the server would wait for {awaited}");
-        ensure!(ended.stderr.contains(&told), "{awaited}: {ended:?}");
+        let message = format!("the server would wait for {awaited}");
+        ensure!(ended.stderr.contains(&message), "{awaited}: {ended:?}");
     }
     Ok(())
 }
 
 #[test]
-fn a_file_with_mistakes_is_refused_with_all_of_them() -> anyhow::Result<()> {
+fn an_invalid_file_is_rejected_with_all_its_errors() -> anyhow::Result<()> {
     let files = [
         ("bad", ". {\n whoamii\n}\n"),
         ("Corefile", "a {\n hostss\n cachee\n}\n"),
@@ -155,13 +156,13 @@ fn a_file_with_mistakes_is_refused_with_all_of_them() -> anyhow::Result<()> {
 }
 
 #[test]
-fn what_a_file_has_does_not_steer_the_terminal() -> anyhow::Result<()> {
+fn control_characters_from_a_file_do_not_reach_the_terminal() -> anyhow::Result<()> {
     let corefile = ".:5399 {\n \u{1b}[31mfoo\u{1b}]0;owned\u{7} x\n}\n";
     let ended = run(&["check", "bad"], &[("bad", corefile)])?;
     ended.ensure_code(1)?;
     ensure!(ended.stderr.contains("[31mfoo"), "{ended:?}");
-    let is_obeyed = |c: char| c.is_control() && c != '\n';
-    ensure!(!ended.stderr.contains(is_obeyed), "{ended:?}");
+    let is_control = |c: char| c.is_control() && c != '\n';
+    ensure!(!ended.stderr.contains(is_control), "{ended:?}");
     Ok(())
 }
 
@@ -222,7 +223,7 @@ fn every_example_of_the_documentation_is_valid() -> anyhow::Result<()> {
 
 #[test]
 fn a_configuration_in_toml_is_checked_and_served() -> anyhow::Result<()> {
-    let ports = Ports::choose();
+    let ports = ServerPorts::choose();
     let toml = ports.fill(
         r#"[[server]]
 zones = ["."]

@@ -4,17 +4,17 @@ use anyhow::ensure;
 use serde_json::Value;
 use serde_json::json;
 
-use super::site::run;
-use super::site::run_with_input;
+use super::fixture::run;
+use super::fixture::run_with_input;
 
 #[test]
-fn editors_get_each_mistake_and_each_warning_with_its_place() -> anyhow::Result<()> {
+fn each_error_and_warning_has_its_position() -> anyhow::Result<()> {
     let corefile = ".:5399 {\n    hosts /dev/null {$ZONE} {\n        ttl 0\n    }\n    hostss\n}\n";
     let ended = run(&["check", "--json", "bad"], &[("bad", corefile)])?;
     ended.ensure_code(1)?;
     ensure!(ended.stderr.is_empty(), "{ended:?}");
     let found: Vec<Value> = serde_json::from_str(&ended.stdout)?;
-    let places: Vec<Value> = found
+    let positions: Vec<Value> = found
         .iter()
         .map(|one| json!([one["file"], one["line"], one["column"], one["severity"]]))
         .collect();
@@ -24,14 +24,14 @@ fn editors_get_each_mistake_and_each_warning_with_its_place() -> anyhow::Result<
         json!(["bad", 5, 5, "error"]),
         json!(["bad", 2, 21, "warning"]),
     ];
-    ensure!(places == expected, "{}", ended.stdout);
+    ensure!(positions == expected, "{}", ended.stdout);
     // People get the same words, behind the place.
-    let told = run(&["check", "bad"], &[("bad", corefile)])?;
+    let text_run = run(&["check", "bad"], &[("bad", corefile)])?;
     for one in &found {
         let message = one["message"].as_str().unwrap_or_default();
         ensure!(
-            !message.is_empty() && told.stderr.contains(message),
-            "{one}\n{told:?}"
+            !message.is_empty() && text_run.stderr.contains(message),
+            "{one}\n{text_run:?}"
         );
     }
     Ok(())
@@ -39,8 +39,8 @@ fn editors_get_each_mistake_and_each_warning_with_its_place() -> anyhow::Result<
 
 #[test]
 fn a_valid_file_has_warnings_or_nothing() -> anyhow::Result<()> {
-    let doubtful = ".:5399 {\n    hosts missing\n}\n";
-    let ended = run(&["check", "--json", "a"], &[("a", doubtful)])?;
+    let suspicious = ".:5399 {\n    hosts missing\n}\n";
+    let ended = run(&["check", "--json", "a"], &[("a", suspicious)])?;
     ended.ensure_code(0)?;
     let found: Vec<Value> = serde_json::from_str(&ended.stdout)?;
     let [only] = &found[..] else {
@@ -61,7 +61,7 @@ fn a_valid_file_has_warnings_or_nothing() -> anyhow::Result<()> {
 }
 
 #[test]
-fn zone_files_and_files_that_are_not_there_have_their_place_too() -> anyhow::Result<()> {
+fn errors_in_zone_files_and_missing_files_have_a_position() -> anyhow::Result<()> {
     let corefile = "example.org:5399 {\n    file zone\n}\n";
     let zone = "@ 60 SOA ns me 1 2 3 4 5\n@ NS ns\nns A 192.0.2.\n";
     let ended = run(

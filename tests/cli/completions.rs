@@ -5,9 +5,9 @@ use std::process::Command;
 
 use anyhow::ensure;
 
-use super::site::BINARY;
-use super::site::finish;
-use super::site::run;
+use super::fixture::BINARY;
+use super::fixture::run;
+use super::fixture::run_to_completion;
 
 #[test]
 fn bash_completes_commands_and_flags() -> anyhow::Result<()> {
@@ -22,16 +22,16 @@ fn bash_completes_commands_and_flags() -> anyhow::Result<()> {
     ] {
         let words: Vec<&str> = line.split(' ').collect();
         let (last, before) = (words[words.len() - 1], words[words.len() - 2]);
-        let asked = format!(
+        let shell_script = format!(
             ". ./script; COMP_WORDS=({line}); COMP_CWORD={}; _portolan portolan {last} {before}; \
              echo \"${{COMPREPLY[@]}}\"",
             words.len() - 1
         );
         let mut command = Command::new("bash");
         command
-            .args(["--norc", "-c", &asked])
+            .args(["--norc", "-c", &shell_script])
             .current_dir(directory.path());
-        let ended = finish(command, "")?;
+        let ended = run_to_completion(command, "")?;
         ensure!(ended.stdout.trim() == expected, "{line}: {ended:?}");
     }
     Ok(())
@@ -47,7 +47,7 @@ fn other_shells_get_scripts_of_their_own() -> anyhow::Result<()> {
     }
     let mut command = Command::new(BINARY);
     command.args(["completions", "csh"]);
-    let ended = finish(command, "")?;
+    let ended = run_to_completion(command, "")?;
     ended.ensure_code(2)?;
     ensure!(ended.stderr.contains("bash, zsh, fish"), "{ended:?}");
     Ok(())

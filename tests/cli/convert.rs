@@ -4,9 +4,9 @@ use std::process::Command;
 
 use anyhow::ensure;
 
-use super::site::BINARY;
-use super::site::finish;
-use super::site::run;
+use super::fixture::BINARY;
+use super::fixture::run;
+use super::fixture::run_to_completion;
 
 /// A Corefile with what TOML has no form for.
 const COREFILE: &str = "# Mine
@@ -24,7 +24,7 @@ const COREFILE: &str = "# Mine
 ";
 
 #[test]
-fn a_file_is_written_in_its_other_form_without_secrets_and_comments() -> anyhow::Result<()> {
+fn a_file_is_converted_without_secrets_and_comments() -> anyhow::Result<()> {
     let directory = tempfile::tempdir()?;
     std::fs::write(directory.path().join("Corefile"), COREFILE)?;
     std::fs::write(directory.path().join("more"), "# More\nwhoami\n")?;
@@ -33,7 +33,7 @@ fn a_file_is_written_in_its_other_form_without_secrets_and_comments() -> anyhow:
         command
             .args(["SECRET=do-not-tell", BINARY, "convert", file])
             .current_dir(directory.path());
-        finish(command, "")
+        run_to_completion(command, "")
     };
     let toml = convert("Corefile")?;
     toml.ensure_code(0)?;
@@ -69,7 +69,7 @@ tls-servername = \"{$SECRET}\"
 }
 
 #[test]
-fn what_has_mistakes_is_not_converted() -> anyhow::Result<()> {
+fn an_invalid_file_is_not_converted() -> anyhow::Result<()> {
     let ended = run(&["convert", "bad"], &[("bad", ". {\n whoamii\n}\n")])?;
     ended.ensure_code(1)?;
     ensure!(ended.stdout.is_empty(), "{ended:?}");

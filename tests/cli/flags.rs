@@ -4,14 +4,14 @@ use std::fs;
 
 use anyhow::Context as _;
 use anyhow::ensure;
-use portolan_testkit::process::Launch;
+use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::process::wait_for;
 
-use super::site::BINARY;
-use super::site::Ports;
-use super::site::Site;
-use super::site::run;
-use super::site::run_with_input;
+use super::fixture::BINARY;
+use super::fixture::ServerFixture;
+use super::fixture::ServerPorts;
+use super::fixture::run;
+use super::fixture::run_with_input;
 
 /// A server that answers one name and nothing else.
 const SMALL: &str = ".:@dns {
@@ -46,7 +46,7 @@ fn the_version_is_two_lines() -> anyhow::Result<()> {
 }
 
 #[test]
-fn plugins_are_sorted_one_a_line_with_a_blank_last_line() -> anyhow::Result<()> {
+fn plugins_are_listed_sorted_one_per_line_with_a_blank_last_line() -> anyhow::Result<()> {
     for flag in ["-plugins", "--plugins"] {
         let ended = run(&[flag], &[])?;
         ended.ensure_code(0)?;
@@ -74,7 +74,7 @@ fn plugins_are_sorted_one_a_line_with_a_blank_last_line() -> anyhow::Result<()> 
 }
 
 #[test]
-fn help_is_no_error() -> anyhow::Result<()> {
+fn help_exits_with_0() -> anyhow::Result<()> {
     for flag in ["-h", "-help", "--help"] {
         let ended = run(&[flag], &[])?;
         ended.ensure_code(0)?;
@@ -131,7 +131,7 @@ fn stray_arguments_are_named_and_exit_with_1() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_boolean_flag_takes_a_value_as_in_go() -> anyhow::Result<()> {
+fn a_boolean_flag_accepts_a_value_as_in_go() -> anyhow::Result<()> {
     run(&["-version=true"], &[])?.ensure_code(0)?;
     let ended = run(&["-plugins=true"], &[])?;
     ended.ensure_code(0)?;
@@ -159,16 +159,16 @@ fn a_configuration_file_that_is_missing_exits_with_1() -> anyhow::Result<()> {
 
 #[test]
 fn a_corefile_in_the_working_directory_is_found() -> anyhow::Result<()> {
-    let site = Site::start(SMALL)?;
-    site.ports.await_address("a.example", [192, 0, 2, 1])
+    let server = ServerFixture::start(SMALL)?;
+    server.ports.await_address("a.example", [192, 0, 2, 1])
 }
 
 #[test]
 fn the_corefile_may_come_from_a_file_on_standard_input() -> anyhow::Result<()> {
     for dash in ["-conf", "--conf"] {
-        let ports = Ports::choose();
+        let ports = ServerPorts::choose();
         let command = format!("exec {BINARY} {dash} stdin < input");
-        let process = Launch::new("/bin/sh")
+        let process = ProcessBuilder::new("/bin/sh")
             .args(["-c", &command])
             .file("input", &ports.fill(SMALL))
             .start()?;
@@ -192,7 +192,7 @@ fn the_corefile_may_come_from_a_pipe_or_a_socket() -> anyhow::Result<()> {
     ensure!(ended.stderr.starts_with("/dev/stdin:2:2 - "), "{ended:?}");
     // What an init system hands down may be a socket, which has no path to
     // be opened by.
-    let ports = Ports::choose();
+    let ports = ServerPorts::choose();
     let (ours, theirs) = std::os::unix::net::UnixStream::pair()?;
     std::io::Write::write_all(&mut &ours, ports.fill(SMALL).as_bytes())?;
     ours.shutdown(std::net::Shutdown::Write)?;
@@ -223,13 +223,13 @@ fn the_port_flag_is_for_keys_without_one() -> anyhow::Result<()> {
         }
     }";
     for flag in ["-dns.port", "--dns.port", "-p"] {
-        let site = Site::start_with(corefile, |launch, ports| {
+        let server = ServerFixture::start_with(corefile, |launch, ports| {
             launch.args([flag, &ports.dns.to_string()])
         })?;
-        site.ports.await_address("a.example", [192, 0, 2, 1])?;
-        let other = Ports {
-            dns: site.ports.health,
-            ..site.ports
+        server.ports.await_address("a.example", [192, 0, 2, 1])?;
+        let other = ServerPorts {
+            dns: server.ports.health,
+            ..server.ports
         };
         other.await_address("b.example", [192, 0, 2, 2])?;
     }
@@ -239,10 +239,10 @@ fn the_port_flag_is_for_keys_without_one() -> anyhow::Result<()> {
 #[test]
 fn the_pid_file_is_written_once_ports_are_open_and_removed_at_the_end() -> anyhow::Result<()> {
     for flag in ["-pidfile", "--pidfile"] {
-        let mut site = Site::start_with(SMALL, |launch, _| {
+        let mut server = ServerFixture::start_with(SMALL, |launch, _| {
             launch.args([flag, "pid", "-quiet=false"])
         })?;
-        let path = site.process.directory().join("pid");
+        let path = server.process.directory().join("pid");
         let text = wait_for(|| {
             fs::read_to_string(&path)
                 .ok()
@@ -250,9 +250,12 @@ fn the_pid_file_is_written_once_ports_are_open_and_removed_at_the_end() -> anyho
         })
         .context("no pid file")?;
         // Whoever sees the file may ask.
-        ensure!(site.ports.asked("a.example").is_some(), "not listening yet");
-        ensure!(text.trim() == site.process.pid().to_string(), "{text:?}");
-        site.end()?;
+        ensure!(
+            server.ports.try_query("a.example").is_some(),
+            "not listening yet"
+        );
+        ensure!(text.trim() == server.process.pid().to_string(), "{text:?}");
+        server.end()?;
         ensure!(!path.exists(), "the pid file is still there");
     }
     Ok(())
@@ -260,17 +263,17 @@ fn the_pid_file_is_written_once_ports_are_open_and_removed_at_the_end() -> anyho
 
 #[test]
 fn a_pid_file_that_cannot_be_written_is_only_logged() -> anyhow::Result<()> {
-    let mut site = Site::start_with(SMALL, |launch, _| {
+    let mut server = ServerFixture::start_with(SMALL, |launch, _| {
         launch.args(["-pidfile", "/nonexistent/pid"])
     })?;
-    site.process.wait_for_line("cannot write the pid file")?;
-    site.ports.await_address("a.example", [192, 0, 2, 1])?;
-    site.end()
+    server.process.wait_for_line("cannot write the pid file")?;
+    server.ports.await_address("a.example", [192, 0, 2, 1])?;
+    server.end()
 }
 
 #[test]
 fn quiet_leaves_the_banner_out() -> anyhow::Result<()> {
-    let ports = Ports::choose();
+    let ports = ServerPorts::choose();
     let mut process = crate::support::portolan()
         .corefile(&ports.fill(SMALL))
         .args(["-quiet", "-log-format", "text"])
@@ -296,9 +299,10 @@ fn quiet_leaves_the_banner_out() -> anyhow::Result<()> {
 
 #[test]
 fn the_banner_names_zones_and_ends_with_the_version() -> anyhow::Result<()> {
-    let site = Site::start(".:@dns example.org:@dns {\n bind 127.0.0.1 127.0.0.2\n whoami\n}")?;
-    site.process.wait_for_line("linux/")?;
-    let port = site.ports.dns;
+    let server =
+        ServerFixture::start(".:@dns example.org:@dns {\n bind 127.0.0.1 127.0.0.2\n whoami\n}")?;
+    server.process.wait_for_line("linux/")?;
+    let port = server.ports.dns;
     for line in [
         format!(".:{port} on 127.0.0.1"),
         format!(".:{port} on 127.0.0.2"),
@@ -306,23 +310,23 @@ fn the_banner_names_zones_and_ends_with_the_version() -> anyhow::Result<()> {
         format!("example.org.:{port} on 127.0.0.2"),
     ] {
         ensure!(
-            site.process.lines().contains(&line),
+            server.process.lines().contains(&line),
             "{line} in\n{}",
-            site.output()
+            server.output()
         );
     }
-    let site = Site::start("example.org:@dns {\n whoami\n}")?;
-    let line = format!("example.org.:{}", site.ports.dns);
+    let server = ServerFixture::start("example.org:@dns {\n whoami\n}")?;
+    let line = format!("example.org.:{}", server.ports.dns);
     ensure!(
-        site.process.lines().contains(&line),
+        server.process.lines().contains(&line),
         "{line} in\n{}",
-        site.output()
+        server.output()
     );
     Ok(())
 }
 
 #[test]
-fn logs_are_json_unless_text_is_asked_for() -> anyhow::Result<()> {
+fn logs_are_json_unless_text_is_requested() -> anyhow::Result<()> {
     for (arguments, json) in [
         (&[][..], true),
         (&["-log-format", "json"], true),
@@ -330,9 +334,10 @@ fn logs_are_json_unless_text_is_asked_for() -> anyhow::Result<()> {
         (&["-log-format", "text"], false),
         (&["-log-format=text"], false),
     ] {
-        let mut site = Site::start_with(SMALL, |launch, _| launch.args(arguments.iter().copied()))?;
-        site.end()?;
-        for line in site.process.lines() {
+        let mut server =
+            ServerFixture::start_with(SMALL, |launch, _| launch.args(arguments.iter().copied()))?;
+        server.end()?;
+        for line in server.process.lines() {
             let read: Result<serde_json::Value, _> = serde_json::from_str(&line);
             ensure!(
                 read.is_ok_and(|value| value.is_object()) == json,

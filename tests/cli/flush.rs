@@ -5,18 +5,18 @@ use hickory_proto::rr::RecordType;
 use portolan_proto::Rtype;
 use portolan_testkit::process::Signal;
 use portolan_testkit::upstream::FakeUpstream;
-use portolan_testkit::upstream::Received;
-use portolan_testkit::upstream::Reply;
+use portolan_testkit::upstream::ReceivedQuery;
+use portolan_testkit::upstream::ReplyBuilder;
 
-use super::site::Site;
-use super::site::run;
+use super::fixture::ServerFixture;
+use super::fixture::run;
 use crate::observe::http;
 
 /// A server with a cache, and its upstream.
-async fn start(cache: &str) -> anyhow::Result<(Site, FakeUpstream)> {
+async fn start(cache: &str) -> anyhow::Result<(ServerFixture, FakeUpstream)> {
     let upstream = FakeUpstream::start(|query| match query.qtype {
-        Rtype::A => Reply::to(query).a([192, 0, 2, 1], 600).send(),
-        _ => Reply::to(query).soa(600, 600).send(),
+        Rtype::A => ReplyBuilder::to(query).a([192, 0, 2, 1], 600).send(),
+        _ => ReplyBuilder::to(query).soa(600, 600).send(),
     })
     .await?;
     let corefile = format!(
@@ -24,11 +24,11 @@ async fn start(cache: &str) -> anyhow::Result<(Site, FakeUpstream)> {
          prometheus 127.0.0.1:@metrics\n forward . {}\n {cache}\n}}\n",
         upstream.addr()
     );
-    Ok((Site::start(&corefile)?, upstream))
+    Ok((ServerFixture::start(&corefile)?, upstream))
 }
 
 /// Names and types that are asked for.
-const ASKED: [(&str, RecordType); 4] = [
+const QUERIES: [(&str, RecordType); 4] = [
     ("example", RecordType::A),
     ("a.example", RecordType::A),
     ("a.example", RecordType::TXT),
@@ -36,21 +36,21 @@ const ASKED: [(&str, RecordType); 4] = [
 ];
 
 /// Asks for all and gives those that the upstream was asked for.
-fn asked_again(
-    site: &Site,
+fn cache_misses(
+    server: &ServerFixture,
     upstream: &FakeUpstream,
 ) -> anyhow::Result<Vec<(&'static str, RecordType)>> {
     let mut again = Vec::new();
-    for (name, qtype) in ASKED {
+    for (name, qtype) in QUERIES {
         let count = || {
             let queries = upstream.queries().into_iter();
-            let same = |query: &Received| {
+            let same = |query: &ReceivedQuery| {
                 query.qname.to_string() == format!("{name}.") && query.qtype.0 == u16::from(qtype)
             };
             queries.filter(same).count()
         };
         let before = count();
-        site.ports.client().query(name, qtype)?;
+        server.ports.client().query(name, qtype)?;
         if count() > before {
             again.push((name, qtype));
         }
@@ -60,35 +60,35 @@ fn asked_again(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn names_are_flushed_over_http() -> anyhow::Result<()> {
-    let (site, upstream) = start("cache").await?;
-    let [_, a, txt, below] = ASKED;
-    ensure!(asked_again(&site, &upstream)? == ASKED);
-    ensure!(asked_again(&site, &upstream)?.is_empty());
+    let (server, upstream) = start("cache").await?;
+    let [_, a, txt, below] = QUERIES;
+    ensure!(cache_misses(&server, &upstream)? == QUERIES);
+    ensure!(cache_misses(&server, &upstream)?.is_empty());
     for (query, flushed, expected) in [
         ("name=A.Example", 2, &[a, txt][..]),
         ("name=a.example&type=TXT", 1, &[txt]),
         ("name=a.example&below=true", 3, &[a, txt, below]),
-        ("name=.&below=true", 4, &ASKED),
+        ("name=.&below=true", 4, &QUERIES),
         ("name=other.example", 0, &[]),
     ] {
         let path = format!("/cache/flush?{query}");
-        let answer = http::request(site.ports.health, "POST", &path, &["Content-Length: 0"])?;
+        let answer = http::request(server.ports.health, "POST", &path, &["Content-Length: 0"])?;
         ensure!(answer.status == 200, "{query}: {answer:?}");
         let body: serde_json::Value = serde_json::from_slice(&answer.body)?;
         ensure!(body["flushed"] == flushed, "{query}: {body}");
-        let again = asked_again(&site, &upstream)?;
+        let again = cache_misses(&server, &upstream)?;
         ensure!(again == expected, "{query}: {again:?}");
     }
-    let size = site.metric("portolan_cache_size_bytes")?;
+    let size = server.metric("portolan_cache_size_bytes")?;
     ensure!((400.0..4_000.0).contains(&size), "{size} for four entries");
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_no_order_flushes_nothing() -> anyhow::Result<()> {
-    let (site, upstream) = start("cache").await?;
-    asked_again(&site, &upstream)?;
-    let port = site.ports.health;
+async fn invalid_requests_flush_nothing() -> anyhow::Result<()> {
+    let (server, upstream) = start("cache").await?;
+    cache_misses(&server, &upstream)?;
+    let port = server.ports.health;
     for (method, query, fields, status) in [
         ("GET", "name=.&below=true", &[][..], 405),
         ("POST", "", &["Content-Length: 0"], 400),
@@ -110,18 +110,18 @@ async fn what_is_no_order_flushes_nothing() -> anyhow::Result<()> {
         let answer = http::request(port, method, &path, fields)?;
         ensure!(answer.status == status, "{method} {query}: {answer:?}");
     }
-    let metrics = site.ports.metrics;
+    let metrics = server.ports.metrics;
     let elsewhere = http::request(metrics, "POST", "/cache/flush?name=.", &[])?;
     ensure!(elsewhere.status == 404, "{elsewhere:?}");
-    ensure!(asked_again(&site, &upstream)?.is_empty());
+    ensure!(cache_misses(&server, &upstream)?.is_empty());
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn names_are_flushed_from_the_command_line() -> anyhow::Result<()> {
-    let (site, upstream) = start("cache").await?;
-    asked_again(&site, &upstream)?;
-    let address = format!("127.0.0.1:{}", site.ports.health);
+    let (server, upstream) = start("cache").await?;
+    cache_misses(&server, &upstream)?;
+    let address = format!("127.0.0.1:{}", server.ports.health);
     let flush = |arguments: &[&str]| run(&[&["flush"], arguments].concat(), &[]);
     for (arguments, output, expected) in [
         (
@@ -134,7 +134,7 @@ async fn names_are_flushed_from_the_command_line() -> anyhow::Result<()> {
         let ended = flush(arguments)?;
         ended.ensure_code(0)?;
         ensure!(ended.stdout == output, "{arguments:?}: {ended:?}");
-        let again = asked_again(&site, &upstream)?.len();
+        let again = cache_misses(&server, &upstream)?.len();
         ensure!(again == expected, "{arguments:?}: {again}");
     }
     let ended = flush(&["a.example", &address, "--json"])?;
@@ -157,15 +157,15 @@ async fn names_are_flushed_from_the_command_line() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_reload_flushes_only_when_it_was_asked_to() -> anyhow::Result<()> {
+async fn a_reload_flushes_only_with_flush_on_reload() -> anyhow::Result<()> {
     for (cache, flushes) in [("cache", false), ("cache {\n flush_on_reload\n }", true)] {
-        let (site, upstream) = start(cache).await?;
-        asked_again(&site, &upstream)?;
+        let (server, upstream) = start(cache).await?;
+        cache_misses(&server, &upstream)?;
         for number in 1..=2 {
-            site.process.signal(Signal::SIGHUP)?;
-            site.await_count("Reloading complete", number)?;
-            let again = asked_again(&site, &upstream)?;
-            let expected = if flushes { ASKED.len() } else { 0 };
+            server.process.signal(Signal::SIGHUP)?;
+            server.await_count("Reloading complete", number)?;
+            let again = cache_misses(&server, &upstream)?;
+            let expected = if flushes { QUERIES.len() } else { 0 };
             ensure!(again.len() == expected, "{cache}: {again:?}");
         }
     }
@@ -173,11 +173,11 @@ async fn a_reload_flushes_only_when_it_was_asked_to() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn health_members_and_flush_take_at() -> anyhow::Result<()> {
-    let (site, _upstream) = start("cache").await?;
+async fn health_members_and_flush_accept_the_at_flag() -> anyhow::Result<()> {
+    let (server, _upstream) = start("cache").await?;
     for at in [
-        format!("127.0.0.1:{}", site.ports.health),
-        format!("portolan/{}", site.ports.dns),
+        format!("127.0.0.1:{}", server.ports.health),
+        format!("portolan/{}", server.ports.dns),
     ] {
         for command in [&["members"][..], &["flush", "a.example"], &["health"]] {
             run(&[command, &["--at", &at]].concat(), &[])?.ensure_code(0)?;

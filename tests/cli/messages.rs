@@ -3,7 +3,7 @@
 use anyhow::ensure;
 use serde_json::Value;
 
-use super::site::{Site, run};
+use super::fixture::{ServerFixture, run};
 use crate::observe::http;
 use crate::problems::await_raised;
 
@@ -25,14 +25,14 @@ fn shows_secret(text: &str) -> bool {
 
 #[test]
 fn a_secret_that_is_a_valid_path_stays_out_of_the_log_and_the_problems() -> anyhow::Result<()> {
-    let site = Site::start(&corefile(&format!("hosts /nonexistent/{SECRET}")))?;
-    await_raised(&site, "file_missing", "[hidden]")?;
-    site.await_count("problem=file_missing", 1)?;
+    let server = ServerFixture::start(&corefile(&format!("hosts /nonexistent/{SECRET}")))?;
+    await_raised(&server, "file_missing", "[hidden]")?;
+    server.await_count("problem=file_missing", 1)?;
     for path in ["/", "/api/v1/status", "/api/v1/explain?name=a.example"] {
-        let (_, body) = http::get(site.ports.health, path)?;
+        let (_, body) = http::get(server.ports.health, path)?;
         ensure!(!shows_secret(&body.replace("<wbr>", "")), "{path}: {body}");
     }
-    ensure!(!shows_secret(&site.output()), "{}", site.output());
+    ensure!(!shows_secret(&server.output()), "{}", server.output());
     Ok(())
 }
 
@@ -41,8 +41,11 @@ fn check_hides_a_secret_that_is_a_valid_name_or_path() -> anyhow::Result<()> {
     let text = format!("{SECRET} {{\nfile {SECRET}\n}}\n");
     for arguments in [&["check", "a"][..], &["check", "--json", "a"]] {
         let ended = run(arguments, &[("a", &text)])?;
-        let said = ended.stdout + &ended.stderr;
-        ensure!(said.contains("[hidden]") && !shows_secret(&said), "{said}");
+        let output = ended.stdout + &ended.stderr;
+        ensure!(
+            output.contains("[hidden]") && !shows_secret(&output),
+            "{output}"
+        );
     }
     Ok(())
 }
@@ -53,15 +56,20 @@ fn json_and_metrics_escape_control_and_bidirectional_characters() -> anyhow::Res
     let text = corefile(&format!(
         "view a{word}\x1b {{\nexpr true\n}}\nhosts /nonexistent/{word}"
     ));
-    let site = Site::start_with(&text, |launch, _| launch.args(["-log-format", "json"]))?;
-    await_raised(&site, "file_missing", "/nonexistent/")?;
-    let checked = run(&["check", "--json", "a"], &[("a", &site.ports.fill(&text))])?.stdout;
+    let server =
+        ServerFixture::start_with(&text, |launch, _| launch.args(["-log-format", "json"]))?;
+    await_raised(&server, "file_missing", "/nonexistent/")?;
+    let checked = run(
+        &["check", "--json", "a"],
+        &[("a", &server.ports.fill(&text))],
+    )?
+    .stdout;
     let findings: Vec<Value> = serde_json::from_str(&checked)?;
     let mut messages = findings.iter().filter_map(|it| it["message"].as_str());
     ensure!(messages.any(|it| it.contains(&word)), "{checked}");
 
-    let (_, status) = http::get(site.ports.health, "/api/v1/status")?;
-    for text in [checked, site.output(), site.metrics()?, status] {
+    let (_, status) = http::get(server.ports.health, "/api/v1/status")?;
+    for text in [checked, server.output(), server.metrics()?, status] {
         ensure!(!text.contains(UNSAFE) && !text.contains('\x1b'), "{text}");
         ensure!(text.contains("202e"), "{text}");
     }

@@ -10,16 +10,16 @@ use std::time::Duration;
 use anyhow::Context as _;
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;
-use portolan_testkit::netns::Namespace;
+use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::wait_for;
 
-use super::site::BINARY;
-use super::site::Ended;
-use super::site::Ports;
-use super::site::Site;
-use super::site::finish;
-use super::site::run;
+use super::fixture::BINARY;
+use super::fixture::CommandOutput;
+use super::fixture::ServerFixture;
+use super::fixture::ServerPorts;
+use super::fixture::run;
+use super::fixture::run_to_completion;
 use crate::observe::http::get;
 use crate::support::needs;
 use crate::support::needs_root;
@@ -31,12 +31,12 @@ fn timing_a_privileged_port_is_refused_at_once_with_the_remedies() -> anyhow::Re
         return Ok(());
     }
     let limit = std::fs::read_to_string("/proc/sys/net/ipv4/ip_unprivileged_port_start")?;
-    if limit.trim().parse::<u16>()? <= PRIVILEGED {
-        skip(&format!("needs port {PRIVILEGED} to be privileged"));
+    if limit.trim().parse::<u16>()? <= PRIVILEGED_PORT {
+        skip(&format!("needs port {PRIVILEGED_PORT} to be privileged"));
         return Ok(());
     }
     // Another user, and root without the capability, as in a container.
-    for who in [
+    for setpriv_arguments in [
         &["--reuid=65534", "--regid=65534", "--clear-groups"][..],
         &[
             "--bounding-set=-net_bind_service",
@@ -44,7 +44,7 @@ fn timing_a_privileged_port_is_refused_at_once_with_the_remedies() -> anyhow::Re
         ],
     ] {
         let start = clock();
-        let ended = as_somebody(who)?;
+        let ended = run_unprivileged(setpriv_arguments)?;
         let taken = start.elapsed();
         ended.ensure_code(1)?;
         ensure!(taken < Duration::from_secs(1), "{taken:?}");
@@ -63,9 +63,9 @@ fn timing_a_privileged_port_is_refused_at_once_with_the_remedies() -> anyhow::Re
 }
 
 #[test]
-fn a_port_that_another_program_has_is_refused() -> anyhow::Result<()> {
+fn a_port_in_use_by_another_program_is_an_error() -> anyhow::Result<()> {
     for transport in ["udp", "tcp"] {
-        let ports = Ports::choose();
+        let ports = ServerPorts::choose();
         let taken = (Ipv4Addr::LOCALHOST, ports.dns);
         let udp = (transport == "udp")
             .then(|| UdpSocket::bind(taken))
@@ -73,7 +73,7 @@ fn a_port_that_another_program_has_is_refused() -> anyhow::Result<()> {
         let tcp = (transport == "tcp")
             .then(|| TcpListener::bind(taken))
             .transpose()?;
-        for (bind, place) in [
+        for (bind, position) in [
             ("bind 127.0.0.1", "plugin/bind: Corefile:2:2: "),
             ("bind 127.0.0.2\n bind lo", "plugin/bind: Corefile:3:2: "),
             ("", "Corefile:1:1: "),
@@ -81,7 +81,7 @@ fn a_port_that_another_program_has_is_refused() -> anyhow::Result<()> {
             let corefile = ports.fill(&format!(".:@dns {{\n {bind}\n whoami\n}}\n"));
             let ended = run(&[], &[("Corefile", &corefile)])?;
             ended.ensure_code(1)?;
-            let expected = format!("{place}Listen: listen {transport} ");
+            let expected = format!("{position}Listen: listen {transport} ");
             ensure!(ended.stderr.starts_with(&expected), "{bind}: {ended:?}");
             ensure!(
                 ended.stderr.contains("bind: address already in use"),
@@ -96,7 +96,7 @@ fn a_port_that_another_program_has_is_refused() -> anyhow::Result<()> {
 }
 
 #[test]
-fn an_admin_port_that_another_program_has_is_taken_once_it_is_free() -> anyhow::Result<()> {
+fn an_admin_port_in_use_is_bound_once_it_is_free() -> anyhow::Result<()> {
     let directives = ["health", "ready", "prometheus"];
     let mut taken = Vec::new();
     let mut properties = String::new();
@@ -106,22 +106,22 @@ fn an_admin_port_that_another_program_has_is_taken_once_it_is_free() -> anyhow::
         taken.push(listener);
     }
     let corefile = format!(".:@dns {{\n bind 127.0.0.1\n{properties} whoami\n}}\n");
-    let site = Site::start(&corefile)?;
-    site.ports.client().query("a.example", RecordType::A)?;
+    let server = ServerFixture::start(&corefile)?;
+    server.ports.client().query("a.example", RecordType::A)?;
     let ports: Vec<u16> = taken
         .iter()
         .map(|listener| Ok(listener.local_addr()?.port()))
         .collect::<std::io::Result<_>>()?;
     for (line, (directive, port)) in (3..).zip(directives.iter().zip(&ports)) {
-        let place = format!("plugin/{directive}: Corefile:{line}:2: cannot listen on ");
-        let told = site.process.wait_for_line(&place)?;
+        let position = format!("plugin/{directive}: Corefile:{line}:2: cannot listen on ");
+        let log_line = server.process.wait_for_line(&position)?;
         for part in ["ERROR", "in use", &format!("ss -lntup 'sport = :{port}'")] {
-            ensure!(told.contains(part), "{part}: {told}");
+            ensure!(log_line.contains(part), "{part}: {log_line}");
         }
     }
     drop(taken);
     let (health, metrics) = (ports[0], ports[2]);
-    wait_for(|| get(health, "/health").ok()).with_context(|| site.output())?;
+    wait_for(|| get(health, "/health").ok()).with_context(|| server.output())?;
     // The ports are opened one after the other.
     let none_waits = || {
         let (_, exposed) = get(metrics, "/metrics").ok()?;
@@ -129,7 +129,7 @@ fn an_admin_port_that_another_program_has_is_taken_once_it_is_free() -> anyhow::
             .contains("\nportolan_admin_endpoints_waiting 0\n")
             .then_some(())
     };
-    wait_for(none_waits).with_context(|| site.output())
+    wait_for(none_waits).with_context(|| server.output())
 }
 
 #[test]
@@ -139,14 +139,14 @@ fn a_changed_file_is_read_while_an_admin_port_is_taken() -> anyhow::Result<()> {
         ".:@dns {{\n bind 127.0.0.1\n health {}\n reload 6s 0s\n hosts {{\n 192.0.2.1 a.example\n }}\n}}\n",
         taken.local_addr()?
     );
-    let site = Site::start(&corefile)?;
-    site.rewrite(&corefile.replace("192.0.2.1", "192.0.2.2"))?;
-    site.ports.await_address("a.example", [192, 0, 2, 2])
+    let server = ServerFixture::start(&corefile)?;
+    server.rewrite(&corefile.replace("192.0.2.1", "192.0.2.2"))?;
+    server.ports.await_address("a.example", [192, 0, 2, 2])
 }
 
 #[test]
-fn an_admin_endpoint_where_dns_is_answered_is_a_mistake() -> anyhow::Result<()> {
-    let ports = Ports::choose();
+fn an_admin_endpoint_on_the_dns_port_is_an_error() -> anyhow::Result<()> {
+    let ports = ServerPorts::choose();
     let corefile = ports.fill(".:@dns {\n bind 127.0.0.1\n health :@dns\n whoami\n}\n");
     let ended = run(&[], &[("Corefile", &corefile)])?;
     ended.ensure_code(1)?;
@@ -160,11 +160,11 @@ fn an_admin_endpoint_where_dns_is_answered_is_a_mistake() -> anyhow::Result<()> 
 }
 
 #[test]
-fn where_systemd_resolved_has_the_port_the_remedy_is_another_address() -> anyhow::Result<()> {
+fn a_conflict_with_systemd_resolved_suggests_another_address() -> anyhow::Result<()> {
     if !needs(&["ip"]) || !needs_root() {
         return Ok(());
     }
-    let Ok(host) = Namespace::new() else {
+    let Ok(host) = NetworkNamespace::new() else {
         skip("needs networks");
         return Ok(());
     };
@@ -186,31 +186,31 @@ fn where_systemd_resolved_has_the_port_the_remedy_is_another_address() -> anyhow
 }
 
 #[test]
-fn a_second_server_on_one_port_is_refused_and_the_first_serves_on() -> anyhow::Result<()> {
+fn a_second_server_on_the_same_port_fails_and_the_first_keeps_serving() -> anyhow::Result<()> {
     let corefile = ".:@dns {\n bind 127.0.0.1\n hosts {\n 192.0.2.1 a.example\n }\n}\n";
-    let site = Site::start(corefile)?;
-    let text = site.ports.fill(corefile);
+    let server = ServerFixture::start(corefile)?;
+    let text = server.ports.fill(corefile);
     let all = text.replace("bind 127.0.0.1", "");
     for second in [&text, &all] {
         let ended = run(&[], &[("Corefile", second)])?;
         ended.ensure_code(1)?;
         ensure!(ended.stderr.contains("address already in use"), "{ended:?}");
     }
-    site.ports.await_address("a.example", [192, 0, 2, 1])
+    server.ports.await_address("a.example", [192, 0, 2, 1])
 }
 
 /// Runs the program as somebody without the right to a privileged port.
-fn as_somebody(who: &[&str]) -> anyhow::Result<Ended> {
+fn run_unprivileged(setpriv_arguments: &[&str]) -> anyhow::Result<CommandOutput> {
     let mut command = Command::new("/usr/bin/setpriv");
     command
-        .args(who)
+        .args(setpriv_arguments)
         .arg("--")
         .arg(BINARY)
         .args(["-conf", "stdin"]);
     command.current_dir("/");
-    let corefile = format!(".:{PRIVILEGED} {{\n bind 127.0.0.1\n whoami\n}}\n");
-    finish(command, &corefile)
+    let corefile = format!(".:{PRIVILEGED_PORT} {{\n bind 127.0.0.1\n whoami\n}}\n");
+    run_to_completion(command, &corefile)
 }
 
 /// A port that is usually privileged.
-const PRIVILEGED: u16 = 54;
+const PRIVILEGED_PORT: u16 = 54;

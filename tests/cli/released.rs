@@ -6,20 +6,20 @@ use std::{env, fs};
 
 use anyhow::{Context as _, ensure};
 use portolan_testkit::docker::FakeContainer;
-use portolan_testkit::netns::Namespace;
-use portolan_testkit::process::{Launch, Signal};
+use portolan_testkit::netns::NetworkNamespace;
+use portolan_testkit::process::{ProcessBuilder, Signal};
 use serde_json::Value;
 
-use super::site::{BINARY, Ports, Site, finish, run};
-use crate::dns::upstream::Upstream;
+use super::fixture::{BINARY, ServerFixture, ServerPorts, run, run_to_completion};
+use crate::dns::upstream::ScriptedUpstream;
 use crate::docker::fake::FakeEngine;
 use crate::observe::http::{get, request};
 use crate::observe::reference::documented;
-use crate::publish::site::eventually;
+use crate::publish::fixture::eventually;
 use crate::support::{needs, needs_root};
 
 /// The ports of the configurations.
-const PORTS: Ports = Ports {
+const PORTS: ServerPorts = ServerPorts {
     dns: 54,
     health: 8080,
     ready: 8181,
@@ -37,7 +37,7 @@ const VERSION: &str = r#"{"version":"","git_commit":"","build_time":""}"#;
 const FLUSHED: &str = r#"{"name":"","type":"","below":true,"flushed":0}"#;
 
 #[test]
-fn the_examples_of_its_manual_are_valid() -> anyhow::Result<()> {
+fn the_examples_of_the_first_release_are_valid() -> anyhow::Result<()> {
     for example in include_str!("released/examples.txt").split("=== ").skip(1) {
         let (name, text) = example.split_once('\n').context("no name")?;
         run(&["check", name], &[(name, text)])?.ensure_code(0)?;
@@ -47,7 +47,7 @@ fn the_examples_of_its_manual_are_valid() -> anyhow::Result<()> {
 
 /// `observe::reference` compares the manual with a running server.
 #[test]
-fn its_metrics_keep_their_types_and_labels() -> anyhow::Result<()> {
+fn the_metrics_of_the_first_release_keep_their_types_and_labels() -> anyhow::Result<()> {
     let today = documented()?;
     for line in include_str!("released/metrics.txt").lines() {
         let words: Vec<&str> = line.split(' ').collect();
@@ -61,23 +61,23 @@ fn its_metrics_keep_their_types_and_labels() -> anyhow::Result<()> {
 }
 
 #[test]
-fn its_configurations_flags_commands_and_endpoints_work() -> anyhow::Result<()> {
+fn configurations_flags_commands_and_endpoints_of_the_first_release_work() -> anyhow::Result<()> {
     if !needs(&["ip"]) || !needs_root() {
         return Ok(());
     }
     // The network leads nowhere else, and a fake has the address of an upstream.
-    let network = Namespace::new()?;
+    let network = NetworkNamespace::new()?;
     network.run(
         &["ip", "-batch", "-"],
         "link set lo up\naddress add 8.8.8.8 dev lo\n",
     )?;
     network.enter(|| {
-        let _upstream = Upstream::start_at("8.8.8.8:53".parse()?, |query| {
-            portolan_testkit::upstream::Reply::to(query)
+        let _upstream = ScriptedUpstream::start_at("8.8.8.8:53".parse()?, |query| {
+            portolan_testkit::upstream::ReplyBuilder::to(query)
                 .a([192, 0, 2, 1], 60)
                 .send()
         })?;
-        let engine = FakeEngine::apart()?;
+        let engine = FakeEngine::in_temp_dir()?;
         engine.control().run(FakeContainer::new(
             "app",
             "joyride.host.name",
@@ -92,10 +92,10 @@ fn its_configurations_flags_commands_and_endpoints_work() -> anyhow::Result<()> 
                 "-conf Corefile -dns.port 53 -quiet=true -log-format text",
                 "serve --config portolan.toml -p 53",
             ] {
-                let mut site = start(&binary, flags, &engine)?;
-                use_as_scripts_do(&binary, &site)
-                    .with_context(|| format!("{binary:?} {flags}\n{}", site.output()))?;
-                site.end()?;
+                let mut server = start(&binary, flags, &engine)?;
+                use_as_scripts_do(&binary, &server)
+                    .with_context(|| format!("{binary:?} {flags}\n{}", server.output()))?;
+                server.end()?;
             }
         }
         Ok(())
@@ -103,8 +103,8 @@ fn its_configurations_flags_commands_and_endpoints_work() -> anyhow::Result<()> 
 }
 
 /// Starts a cluster of one.
-fn start(binary: &OsStr, flags: &str, engine: &FakeEngine) -> anyhow::Result<Site> {
-    let process = Launch::new(binary)
+fn start(binary: &OsStr, flags: &str, engine: &FakeEngine) -> anyhow::Result<ServerFixture> {
+    let process = ProcessBuilder::new(binary)
         .corefile(include_str!("released/Corefile"))
         .file("portolan.toml", include_str!("released/portolan.toml"))
         .args(
@@ -120,22 +120,22 @@ fn start(binary: &OsStr, flags: &str, engine: &FakeEngine) -> anyhow::Result<Sit
         .env("CLUSTER_SEEDS", "127.0.0.1")
         .env("NODE_NAME", "host-a")
         .start()?;
-    Ok(Site {
+    Ok(ServerFixture {
         ports: PORTS,
         process,
     })
 }
 
 /// Uses each endpoint and each command.
-fn use_as_scripts_do(binary: &OsStr, site: &Site) -> anyhow::Result<()> {
+fn use_as_scripts_do(binary: &OsStr, server: &ServerFixture) -> anyhow::Result<()> {
     PORTS.await_address("app.example.org", [192, 0, 2, 10])?;
     PORTS.await_address("example.net", [192, 0, 2, 1])?;
     eventually(|| {
-        ensure!(site.health()? == (200, "OK".to_owned()) && site.ready()? == site.health()?);
-        let pid = fs::read_to_string(site.process.directory().join("pid"))?;
-        ensure!(pid == format!("{}\n", site.process.pid()));
+        ensure!(server.health()? == (200, "OK".to_owned()) && server.ready()? == server.health()?);
+        let pid = fs::read_to_string(server.process.directory().join("pid"))?;
+        ensure!(pid == format!("{}\n", server.process.pid()));
         ensure!(
-            site.metric(
+            server.metric(
                 "coredns_dns_requests_total{family=\"1\",proto=\"udp\",server=\"dns://:54\""
             )? >= 2.0
         );
@@ -145,8 +145,8 @@ fn use_as_scripts_do(binary: &OsStr, site: &Site) -> anyhow::Result<()> {
         let mut command = Command::new(binary);
         command
             .args(words.split(' '))
-            .current_dir(site.process.directory());
-        let ended = finish(command, "")?;
+            .current_dir(server.process.directory());
+        let ended = run_to_completion(command, "")?;
         ended.ensure_code(0).map(|()| ended.stdout)
     };
     for (words, expected) in [
@@ -174,8 +174,8 @@ fn use_as_scripts_do(binary: &OsStr, site: &Site) -> anyhow::Result<()> {
     has_fields(&get(PORTS.health, "/members")?.1, MEMBER)?;
     has_fields(&command("members --json :8080")?, MEMBER)?;
     has_fields(&get(8081, "/version")?.1, VERSION)?;
-    site.process.signal(Signal::SIGUSR1)?;
-    site.await_count("Reloading complete", 1)
+    server.process.signal(Signal::SIGUSR1)?;
+    server.await_count("Reloading complete", 1)
 }
 
 /// Fails unless JSON has all fields of a model, with values of the same types.

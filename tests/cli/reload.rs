@@ -6,18 +6,18 @@ use std::time::Duration;
 use anyhow::Context as _;
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;
-use portolan_testkit::client::Client;
-use portolan_testkit::client::Load;
-use portolan_testkit::client::Plan;
-use portolan_testkit::process::Launch;
+use portolan_testkit::client::DnsClient;
+use portolan_testkit::client::LoadGenerator;
+use portolan_testkit::client::LoadPlan;
+use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::process::Signal;
 use portolan_testkit::process::free_port;
 use portolan_testkit::process::pause;
 use portolan_testkit::process::wait_for;
 
-use super::site::BINARY;
-use super::site::Ports;
-use super::site::Site;
+use super::fixture::BINARY;
+use super::fixture::ServerFixture;
+use super::fixture::ServerPorts;
 use crate::observe::http;
 
 /// A server that looks at its Corefile every two seconds.
@@ -44,20 +44,20 @@ const PLAIN: &str = ".:@dns {
 ";
 
 #[test]
-fn a_change_takes_effect_and_a_comment_is_none() -> anyhow::Result<()> {
-    let site = Site::start(WATCHED)?;
-    let digest = site
+fn a_change_triggers_a_reload_but_a_comment_does_not() -> anyhow::Result<()> {
+    let server = ServerFixture::start(WATCHED)?;
+    let digest = server
         .process
         .wait_for_line("Running configuration SHA512 = ")?;
-    site.rewrite(&format!("# a comment\n\n{}", WATCHED.replace("    ", "\t")))?;
+    server.rewrite(&format!("# a comment\n\n{}", WATCHED.replace("    ", "\t")))?;
     pause(Duration::from_millis(2500));
-    ensure!(site.count("Reloading") == 0, "{}", site.output());
+    ensure!(server.count("Reloading") == 0, "{}", server.output());
 
-    site.rewrite(&WATCHED.replace("192.0.2.1", "192.0.2.2"))?;
+    server.rewrite(&WATCHED.replace("192.0.2.1", "192.0.2.2"))?;
 
-    site.ports.await_address("a.example", [192, 0, 2, 2])?;
-    site.await_count("[INFO] Reloading complete", 1)?;
-    let digests = site.process.lines();
+    server.ports.await_address("a.example", [192, 0, 2, 2])?;
+    server.await_count("[INFO] Reloading complete", 1)?;
+    let digests = server.process.lines();
     let digests: Vec<&String> = digests
         .iter()
         .filter(|line| line.contains("SHA512 = "))
@@ -65,113 +65,113 @@ fn a_change_takes_effect_and_a_comment_is_none() -> anyhow::Result<()> {
     ensure!(digests.len() == 2 && *digests[1] != digest, "{digests:?}");
     let hex = digests[1].rsplit(' ').next().context("no digest")?;
     let series = format!("coredns_reload_version_info{{hash=\"sha512\",value=\"{hex}\"}} 1");
-    let metrics = site.metrics()?;
+    let metrics = server.metrics()?;
     ensure!(metrics.contains(&series), "{series} in {metrics}");
     ensure!(
         metrics.matches("coredns_reload_version_info{").count() == 1,
         "{metrics}"
     );
     ensure!(
-        site.metric("coredns_reload_failed_total")? == 0.0,
+        server.metric("coredns_reload_failed_total")? == 0.0,
         "a reload failed"
     );
     Ok(())
 }
 
 #[test]
-fn imported_files_are_looked_at_too() -> anyhow::Result<()> {
-    let site = Site::start_with(
+fn imported_files_are_watched_too() -> anyhow::Result<()> {
+    let server = ServerFixture::start_with(
         ".:@dns {\n bind 127.0.0.1\n reload 2s 0s\n import part\n}\n",
         |launch, _| launch.file("part", "hosts {\n 192.0.2.1 a.example\n}\n"),
     )?;
-    site.ports.await_address("a.example", [192, 0, 2, 1])?;
+    server.ports.await_address("a.example", [192, 0, 2, 1])?;
     std::fs::write(
-        site.process.directory().join("part"),
+        server.process.directory().join("part"),
         "hosts {\n 192.0.2.3 a.example\n}\n",
     )?;
-    site.ports.await_address("a.example", [192, 0, 2, 3])
+    server.ports.await_address("a.example", [192, 0, 2, 3])
 }
 
 #[test]
-fn ports_and_addresses_come_and_go() -> anyhow::Result<()> {
-    let site = Site::start(PLAIN)?;
-    let added = Ports {
+fn ports_and_addresses_can_be_added_and_removed() -> anyhow::Result<()> {
+    let server = ServerFixture::start(PLAIN)?;
+    let added = ServerPorts {
         dns: free_port(),
-        ..site.ports
+        ..server.ports
     };
-    let text = |ports: Ports, bind: &str| ports.fill(&PLAIN.replace("127.0.0.1\n", bind));
+    let text = |ports: ServerPorts, bind: &str| ports.fill(&PLAIN.replace("127.0.0.1\n", bind));
 
     // A port more.
     let more = added.fill(&PLAIN.replace("    prometheus 127.0.0.1:@metrics\n", ""));
-    site.rewrite(&format!("{PLAIN}{more}"))?;
-    site.process.signal(Signal::SIGUSR1)?;
+    server.rewrite(&format!("{PLAIN}{more}"))?;
+    server.process.signal(Signal::SIGUSR1)?;
     added.await_address("a.example", [192, 0, 2, 1])?;
-    site.ports.await_address("a.example", [192, 0, 2, 1])?;
+    server.ports.await_address("a.example", [192, 0, 2, 1])?;
 
     // The first port goes.
-    site.rewrite(&added.fill(PLAIN))?;
-    site.process.signal(Signal::SIGUSR1)?;
-    await_silence(site.ports.server())?;
+    server.rewrite(&added.fill(PLAIN))?;
+    server.process.signal(Signal::SIGUSR1)?;
+    await_silence(server.ports.server())?;
     added.await_address("a.example", [192, 0, 2, 1])?;
 
     // To other addresses of the same port: one more, another one, all.
     let second = SocketAddr::from(([127, 0, 0, 2], added.dns));
-    site.rewrite(&text(added, "127.0.0.1 127.0.0.2\n"))?;
-    site.process.signal(Signal::SIGUSR1)?;
+    server.rewrite(&text(added, "127.0.0.1 127.0.0.2\n"))?;
+    server.process.signal(Signal::SIGUSR1)?;
     await_answer(second)?;
     added.await_address("a.example", [192, 0, 2, 1])?;
-    site.rewrite(&text(added, "127.0.0.2\n"))?;
-    site.process.signal(Signal::SIGUSR1)?;
+    server.rewrite(&text(added, "127.0.0.2\n"))?;
+    server.process.signal(Signal::SIGUSR1)?;
     await_silence(added.server())?;
     await_answer(second)?;
-    site.rewrite(&added.fill(&PLAIN.replace("    bind 127.0.0.1\n", "")))?;
-    site.process.signal(Signal::SIGUSR1)?;
+    server.rewrite(&added.fill(&PLAIN.replace("    bind 127.0.0.1\n", "")))?;
+    server.process.signal(Signal::SIGUSR1)?;
     await_answer(added.server())?;
     await_answer(second)?;
     await_answer(SocketAddr::from(([0, 0, 0, 0, 0, 0, 0, 1], added.dns)))?;
     // And back from all to one.
-    site.rewrite(&added.fill(PLAIN))?;
-    site.process.signal(Signal::SIGUSR1)?;
+    server.rewrite(&added.fill(PLAIN))?;
+    server.process.signal(Signal::SIGUSR1)?;
     await_silence(second)?;
     await_answer(added.server())?;
     ensure!(
-        site.metric("coredns_reload_failed_total")? == 0.0,
+        server.metric("coredns_reload_failed_total")? == 0.0,
         "{}",
-        site.output()
+        server.output()
     );
     Ok(())
 }
 
 #[test]
-fn a_port_that_was_given_up_is_free_again() -> anyhow::Result<()> {
-    let site = Site::start(PLAIN)?;
-    let moved = Ports {
+fn a_removed_port_is_released() -> anyhow::Result<()> {
+    let server = ServerFixture::start(PLAIN)?;
+    let moved = ServerPorts {
         dns: free_port(),
-        ..site.ports
+        ..server.ports
     };
-    site.rewrite(&moved.fill(PLAIN))?;
-    site.process.signal(Signal::SIGUSR1)?;
-    await_silence(site.ports.server())?;
-    wait_for(|| std::net::UdpSocket::bind(site.ports.server()).ok()).context("UDP is taken")?;
-    wait_for(|| std::net::TcpListener::bind(site.ports.server()).ok()).context("TCP is taken")?;
+    server.rewrite(&moved.fill(PLAIN))?;
+    server.process.signal(Signal::SIGUSR1)?;
+    await_silence(server.ports.server())?;
+    wait_for(|| std::net::UdpSocket::bind(server.ports.server()).ok()).context("UDP is taken")?;
+    wait_for(|| std::net::TcpListener::bind(server.ports.server()).ok()).context("TCP is taken")?;
     Ok(())
 }
 
 #[test]
 fn admin_endpoints_move_and_share_ports() -> anyhow::Result<()> {
-    let site = Site::start(WATCHED)?;
+    let server = ServerFixture::start(WATCHED)?;
     // Each endpoint takes the port of another.
-    let turned = Ports {
-        health: site.ports.ready,
-        ready: site.ports.metrics,
-        metrics: site.ports.health,
-        ..site.ports
+    let turned = ServerPorts {
+        health: server.ports.ready,
+        ready: server.ports.metrics,
+        metrics: server.ports.health,
+        ..server.ports
     };
-    site.rewrite(&turned.fill(WATCHED))?;
-    site.process.signal(Signal::SIGUSR1)?;
+    server.rewrite(&turned.fill(WATCHED))?;
+    server.process.signal(Signal::SIGUSR1)?;
     let fetched = |port, path, expected| {
         wait_for(|| (http::get(port, path).ok()?.0 == expected).then_some(()))
-            .with_context(|| format!("{port}{path} is not {expected}\n{}", site.output()))
+            .with_context(|| format!("{port}{path} is not {expected}\n{}", server.output()))
     };
     fetched(turned.health, "/health", 200)?;
     fetched(turned.ready, "/ready", 200)?;
@@ -181,13 +181,13 @@ fn admin_endpoints_move_and_share_ports() -> anyhow::Result<()> {
 
     // All at one port, on all addresses instead of one.
     let port = turned.health;
-    let one = Ports {
+    let one = ServerPorts {
         ready: port,
         metrics: port,
         ..turned
     };
-    site.rewrite(&one.fill(&WATCHED.replace("127.0.0.1:", ":")))?;
-    site.process.signal(Signal::SIGUSR1)?;
+    server.rewrite(&one.fill(&WATCHED.replace("127.0.0.1:", ":")))?;
+    server.process.signal(Signal::SIGUSR1)?;
     fetched(port, "/ready", 200)?;
     fetched(port, "/metrics", 200)?;
     fetched(port, "/health", 200)?;
@@ -197,20 +197,20 @@ fn admin_endpoints_move_and_share_ports() -> anyhow::Result<()> {
     ensure!(
         metrics.contains("coredns_reload_failed_total 0\n"),
         "{}",
-        site.output()
+        server.output()
     );
     ensure!(
         metrics.contains("coredns_health_request_failures_total 0\n"),
         "{}",
-        site.output()
+        server.output()
     );
     Ok(())
 }
 
 #[test]
 fn standard_input_is_applied_again() -> anyhow::Result<()> {
-    let ports = Ports::choose();
-    let process = Launch::new("/bin/sh")
+    let ports = ServerPorts::choose();
+    let process = ProcessBuilder::new("/bin/sh")
         .args([
             "-c",
             &format!("exec {BINARY} -conf stdin -log-format text < input"),
@@ -225,44 +225,46 @@ fn standard_input_is_applied_again() -> anyhow::Result<()> {
 
 #[test]
 fn debug_and_logs_follow_a_reload() -> anyhow::Result<()> {
-    let site = Site::start(PLAIN)?;
-    ensure!(site.ports.asked("a.example").is_some(), "no answer");
-    site.rewrite(&PLAIN.replace("bind", "log\n    bind"))?;
-    site.process.signal(Signal::SIGUSR1)?;
-    site.await_count("Reloading complete", 1)?;
-    ensure!(site.count("A IN a.example.") == 0, "{}", site.output());
-    ensure!(site.ports.asked("a.example").is_some(), "no answer");
-    site.await_count("A IN a.example.", 1)?;
-    site.rewrite(PLAIN)?;
-    site.process.signal(Signal::SIGUSR1)?;
-    site.await_count("Reloading complete", 2)?;
-    ensure!(site.ports.asked("a.example").is_some(), "no answer");
+    let server = ServerFixture::start(PLAIN)?;
+    ensure!(server.ports.try_query("a.example").is_some(), "no answer");
+    server.rewrite(&PLAIN.replace("bind", "log\n    bind"))?;
+    server.process.signal(Signal::SIGUSR1)?;
+    server.await_count("Reloading complete", 1)?;
+    ensure!(server.count("A IN a.example.") == 0, "{}", server.output());
+    ensure!(server.ports.try_query("a.example").is_some(), "no answer");
+    server.await_count("A IN a.example.", 1)?;
+    server.rewrite(PLAIN)?;
+    server.process.signal(Signal::SIGUSR1)?;
+    server.await_count("Reloading complete", 2)?;
+    ensure!(server.ports.try_query("a.example").is_some(), "no answer");
     pause(Duration::from_millis(100));
-    ensure!(site.count("A IN a.example.") == 1, "{}", site.output());
+    ensure!(server.count("A IN a.example.") == 1, "{}", server.output());
     Ok(())
 }
 
 #[test]
 fn timing_nine_reloads_under_load_lose_nothing() -> anyhow::Result<()> {
-    let site = Site::start(PLAIN)?;
-    let plan = Plan {
+    let server = ServerFixture::start(PLAIN)?;
+    let plan = LoadPlan {
         names: vec!["a.example".to_owned()],
         qtype: RecordType::A,
         rate: 500,
         duration: Duration::from_secs(10),
-        patience: Duration::from_secs(1),
+        timeout: Duration::from_secs(1),
     };
-    let judge =
-        |_: &str, answer: &portolan_testkit::client::Answer| match answer.addresses.as_slice() {
-            [one] if one.to_string().starts_with("192.0.2.") => Ok(()),
-            other => Err(format!("{other:?}")),
-        };
-    let load = Load::start(site.ports.server(), &plan, judge)?;
+    let validator = |_: &str, answer: &portolan_testkit::client::LoadResponse| match answer
+        .addresses
+        .as_slice()
+    {
+        [one] if one.to_string().starts_with("192.0.2.") => Ok(()),
+        other => Err(format!("{other:?}")),
+    };
+    let load = LoadGenerator::start(server.ports.server(), &plan, validator)?;
     for (number, last) in (1..=9).zip(11..) {
-        site.rewrite(&PLAIN.replace("192.0.2.1", &format!("192.0.2.{last}")))?;
-        site.process.signal(Signal::SIGUSR1)?;
-        site.await_count("Reloading complete", number)?;
-        site.ports.await_address("a.example", [192, 0, 2, last])?;
+        server.rewrite(&PLAIN.replace("192.0.2.1", &format!("192.0.2.{last}")))?;
+        server.process.signal(Signal::SIGUSR1)?;
+        server.await_count("Reloading complete", number)?;
+        server.ports.await_address("a.example", [192, 0, 2, last])?;
         pause(Duration::from_millis(900));
     }
     let report = load.stop();
@@ -282,20 +284,20 @@ fn timing_nine_reloads_under_load_lose_nothing() -> anyhow::Result<()> {
 
 /// Waits until a server answers.
 fn await_answer(server: SocketAddr) -> anyhow::Result<()> {
-    let client = Client::udp(server).timeout(Duration::from_millis(300));
+    let client = DnsClient::udp(server).timeout(Duration::from_millis(300));
     wait_for(|| client.query("a.example", RecordType::A).ok())
         .with_context(|| format!("{server} does not answer"))?;
-    let tcp = Client::tcp(server).query("a.example", RecordType::A)?;
+    let tcp = DnsClient::tcp(server).query("a.example", RecordType::A)?;
     ensure!(tcp.answers.len() == 1, "{tcp:?}");
     Ok(())
 }
 
 /// Waits until a server does not answer any more.
 fn await_silence(server: SocketAddr) -> anyhow::Result<()> {
-    let client = Client::udp(server).timeout(Duration::from_millis(300));
+    let client = DnsClient::udp(server).timeout(Duration::from_millis(300));
     wait_for(|| client.query("a.example", RecordType::A).err())
         .with_context(|| format!("{server} still answers"))?;
-    wait_for(|| Client::tcp(server).connect().err())
+    wait_for(|| DnsClient::tcp(server).connect().err())
         .with_context(|| format!("{server} still accepts"))?;
     Ok(())
 }

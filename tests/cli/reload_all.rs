@@ -6,28 +6,28 @@ use std::time::Duration;
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;
 use portolan_proto::Rtype;
-use portolan_testkit::client::Answer;
-use portolan_testkit::client::Load;
-use portolan_testkit::client::Plan;
+use portolan_testkit::client::LoadGenerator;
+use portolan_testkit::client::LoadPlan;
+use portolan_testkit::client::LoadResponse;
 use portolan_testkit::kubernetes::FakeKubernetes;
 use portolan_testkit::process::Signal;
 use portolan_testkit::upstream::FakeUpstream;
-use portolan_testkit::upstream::Reply;
+use portolan_testkit::upstream::ReplyBuilder;
 
-use super::site::BINARY;
-use super::site::Site;
-use crate::dns::dnssec::keys::Key;
+use super::fixture::BINARY;
+use super::fixture::ServerFixture;
+use crate::dns::dnssec::keys::DnssecKeyFiles;
 use crate::support::needs;
 
 /// How often the configuration is read again.
-const RELOADS: usize = 100;
+const RELOAD_COUNT: usize = 100;
 
 /// What the zone file has.
 const ZONE: &str = "@ 60 IN SOA ns hostmaster 1 3600 600 86400 60\n@ 60 IN NS ns\n\
                     ns 60 IN A 192.0.2.2\nwww 60 IN A 192.0.2.3\n";
 
 /// A directive with what it needs, and with what the names of the test need.
-fn written(name: &str, upstream: &str, key: &Key) -> String {
+fn stanza_for(name: &str, upstream: &str, key: &DnssecKeyFiles) -> String {
     let block = |lines: &str| format!("{name} {{\n{lines}\n}}");
     match name {
         "acl" => block("block net 198.51.100.0/24"),
@@ -75,18 +75,18 @@ fn timing_a_hundred_reloads_of_every_directive_lose_nothing() -> anyhow::Result<
     if !needs(&["dnssec-keygen"]) {
         return Ok(());
     }
-    let key = Key::new("-a 13 -f KSK file.example")?;
+    let key = DnssecKeyFiles::new("-a 13 -f KSK file.example")?;
     let runtime = tokio::runtime::Runtime::new()?;
     let upstream = runtime.block_on(FakeUpstream::start(|query| match query.qtype {
-        Rtype::A => Reply::to(query).a([192, 0, 2, 5], 1).send(),
-        _ => Reply::to(query).soa(60, 60).send(),
+        Rtype::A => ReplyBuilder::to(query).a([192, 0, 2, 5], 1).send(),
+        _ => ReplyBuilder::to(query).soa(60, 60).send(),
     }))?;
     let names = Command::new(BINARY).arg("-plugins").output()?;
     let names = String::from_utf8(names.stdout)?;
     let names = names.split_whitespace();
     let lines: Vec<String> = names
         .map(|name| {
-            written(
+            stanza_for(
                 name.trim_start_matches("dns."),
                 &upstream.addr().to_string(),
                 &key,
@@ -96,12 +96,13 @@ fn timing_a_hundred_reloads_of_every_directive_lose_nothing() -> anyhow::Result<
     ensure!(lines.len() > 30, "{lines:?}");
     let corefile = format!(".:@dns {{\n{}\n}}\n", lines.join("\n"));
     let kubernetes = FakeKubernetes::start()?;
-    let site = Site::start_with(&corefile, |launch, _| {
+    let server = ServerFixture::start_with(&corefile, |launch, _| {
         let launch = launch.args(["-log-format", "text"]).file("zone", ZONE);
         let launch = launch.file("kubeconfig", &kubernetes.kubeconfig());
         launch.file("db.auto.example", ZONE)
     })?;
-    site.ports
+    server
+        .ports
         .await_address("forwarded.example", [192, 0, 2, 5])?;
     let names = [
         "hosts",
@@ -112,28 +113,28 @@ fn timing_a_hundred_reloads_of_every_directive_lose_nothing() -> anyhow::Result<
         "www.auto",
         "forwarded",
     ];
-    let plan = Plan {
+    let plan = LoadPlan {
         names: names.iter().map(|name| format!("{name}.example")).collect(),
         qtype: RecordType::A,
         rate: 200,
         duration: Duration::from_secs(240),
-        patience: Duration::from_secs(5),
+        timeout: Duration::from_secs(5),
     };
-    let judge = |_: &str, answer: &Answer| match answer.addresses.as_slice() {
+    let validator = |_: &str, answer: &LoadResponse| match answer.addresses.as_slice() {
         [one] if one.to_string().starts_with("192.0.2.") => Ok(()),
         other => Err(format!("{} {other:?}", answer.rcode)),
     };
-    let load = Load::start(site.ports.server(), &plan, judge)?;
-    for number in 1..=RELOADS {
-        site.process.signal(Signal::SIGUSR1)?;
-        site.await_count("Reloading complete", number)?;
+    let load = LoadGenerator::start(server.ports.server(), &plan, validator)?;
+    for number in 1..=RELOAD_COUNT {
+        server.process.signal(Signal::SIGUSR1)?;
+        server.await_count("Reloading complete", number)?;
     }
     let report = load.stop();
     println!(
         "{} sent, p50 {:?}, p99 {:?}, max {:?}",
         report.sent, report.p50, report.p99, report.max
     );
-    ensure!(report.sent > RELOADS, "{}", report.sent);
+    ensure!(report.sent > RELOAD_COUNT, "{}", report.sent);
     let wrong: Vec<_> = report.wrong.iter().take(5).collect();
     ensure!(
         report.lost == 0 && wrong.is_empty(),

@@ -13,7 +13,7 @@ use portolan_testkit::process::free_port;
 use portolan_testkit::process::pause;
 use portolan_testkit::process::wait_for;
 
-use super::site::Site;
+use super::fixture::ServerFixture;
 
 /// A server that looks at its Corefile every two seconds.
 const WATCHED: &str = ".:@dns {
@@ -29,47 +29,51 @@ const WATCHED: &str = ".:@dns {
 ";
 
 #[test]
-fn a_broken_file_is_told_and_counted_once_and_changes_nothing() -> anyhow::Result<()> {
-    let site = Site::start(WATCHED)?;
+fn a_broken_file_is_logged_and_counted_once_and_changes_nothing() -> anyhow::Result<()> {
+    let server = ServerFixture::start(WATCHED)?;
 
-    site.rewrite(&WATCHED.replace("hosts {", "hostss {"))?;
-    site.await_count("plugin/reload: Corefile changed but reload failed: ", 1)?;
-    ensure_as_before(&site)?;
-    let told = site.line("reload failed").unwrap_or_default();
+    server.rewrite(&WATCHED.replace("hosts {", "hostss {"))?;
+    server.await_count("plugin/reload: Corefile changed but reload failed: ", 1)?;
+    ensure_as_before(&server)?;
+    let log_line = server.line("reload failed").unwrap_or_default();
     ensure!(
-        told.starts_with("[ERROR] ") && told.contains("Corefile:7:5"),
-        "{told}"
+        log_line.starts_with("[ERROR] ") && log_line.contains("Corefile:7:5"),
+        "{log_line}"
     );
     pause(Duration::from_millis(4500));
-    ensure!(site.count("reload failed") == 1, "{}", site.output());
+    ensure!(server.count("reload failed") == 1, "{}", server.output());
     ensure!(
-        site.metric("coredns_reload_failed_total")? == 1.0,
+        server.metric("coredns_reload_failed_total")? == 1.0,
         "{}",
-        site.metrics()?
+        server.metrics()?
     );
 
     // Another mistake is another failure.
-    site.rewrite(&WATCHED.replace("reload 2s", "reload 1s"))?;
-    site.await_count("reload failed", 2)?;
-    ensure_as_before(&site)?;
+    server.rewrite(&WATCHED.replace("reload 2s", "reload 1s"))?;
+    server.await_count("reload failed", 2)?;
+    ensure_as_before(&server)?;
 
     // The old text again is nothing to load.
-    site.rewrite(WATCHED)?;
+    server.rewrite(WATCHED)?;
     pause(Duration::from_millis(2500));
-    ensure!(site.count("Reloading complete") == 0, "{}", site.output());
     ensure!(
-        site.metric("coredns_reload_failed_total")? == 2.0,
+        server.count("Reloading complete") == 0,
         "{}",
-        site.metrics()?
+        server.output()
+    );
+    ensure!(
+        server.metric("coredns_reload_failed_total")? == 2.0,
+        "{}",
+        server.metrics()?
     );
 
-    site.rewrite(&WATCHED.replace("192.0.2.1", "192.0.2.2"))?;
-    site.ports.await_address("a.example", [192, 0, 2, 2])
+    server.rewrite(&WATCHED.replace("192.0.2.1", "192.0.2.2"))?;
+    server.ports.await_address("a.example", [192, 0, 2, 2])
 }
 
 #[test]
-fn what_a_signal_found_broken_is_not_told_again_by_the_timer() -> anyhow::Result<()> {
-    let site = Site::start(WATCHED)?;
+fn a_failure_after_a_signal_is_not_logged_again_by_the_timer() -> anyhow::Result<()> {
+    let server = ServerFixture::start(WATCHED)?;
     for (text, count) in [
         (WATCHED.replace("hosts {", "hostss {"), 1.0),
         (
@@ -77,41 +81,41 @@ fn what_a_signal_found_broken_is_not_told_again_by_the_timer() -> anyhow::Result
             2.0,
         ),
     ] {
-        site.rewrite(&text)?;
-        site.process.signal(Signal::SIGHUP)?;
-        wait_for(|| (site.metric("coredns_reload_failed_total").ok()? >= count).then_some(()));
+        server.rewrite(&text)?;
+        server.process.signal(Signal::SIGHUP)?;
+        wait_for(|| (server.metric("coredns_reload_failed_total").ok()? >= count).then_some(()));
         pause(Duration::from_millis(2500));
-        let counted = site.metric("coredns_reload_failed_total")?;
-        ensure!(counted == count, "{counted}:\n{}", site.output());
+        let counted = server.metric("coredns_reload_failed_total")?;
+        ensure!(counted == count, "{counted}:\n{}", server.output());
     }
     // Who asks again is told again.
-    site.process.signal(Signal::SIGHUP)?;
-    site.await_count("SIGHUP: the old configuration stays", 3)?;
-    ensure_as_before(&site)
+    server.process.signal(Signal::SIGHUP)?;
+    server.await_count("SIGHUP: the old configuration stays", 3)?;
+    ensure_as_before(&server)
 }
 
 #[test]
 fn a_file_that_is_emptied_or_removed_is_refused() -> anyhow::Result<()> {
-    let site = Site::start(WATCHED)?;
-    let path = site.process.directory().join("Corefile");
+    let server = ServerFixture::start(WATCHED)?;
+    let path = server.process.directory().join("Corefile");
     fs::write(&path, "")?;
-    site.await_count("there is no server block", 1)?;
-    ensure_as_before(&site)?;
+    server.await_count("there is no server block", 1)?;
+    ensure_as_before(&server)?;
     fs::remove_file(&path)?;
-    site.await_count("no such file or directory", 1)?;
-    ensure_as_before(&site)?;
+    server.await_count("no such file or directory", 1)?;
+    ensure_as_before(&server)?;
     ensure!(
-        site.metric("coredns_reload_failed_total")? == 2.0,
+        server.metric("coredns_reload_failed_total")? == 2.0,
         "{}",
-        site.metrics()?
+        server.metrics()?
     );
-    site.rewrite(&WATCHED.replace("192.0.2.1", "192.0.2.2"))?;
-    site.ports.await_address("a.example", [192, 0, 2, 2])
+    server.rewrite(&WATCHED.replace("192.0.2.1", "192.0.2.2"))?;
+    server.ports.await_address("a.example", [192, 0, 2, 2])
 }
 
 #[test]
-fn what_cannot_be_opened_leaves_everything_as_it_was() -> anyhow::Result<()> {
-    let site = Site::start(WATCHED)?;
+fn a_failure_to_open_a_port_or_file_leaves_the_old_configuration_running() -> anyhow::Result<()> {
+    let server = ServerFixture::start(WATCHED)?;
     let taken = free_port();
     let other = UdpSocket::bind((Ipv4Addr::LOCALHOST, taken))?;
     let free = free_port();
@@ -131,10 +135,10 @@ fn what_cannot_be_opened_leaves_everything_as_it_was() -> anyhow::Result<()> {
         ),
     ];
     for (index, text) in broken.iter().enumerate() {
-        site.rewrite(&text.replace("192.0.2.1", "192.0.2.2"))?;
-        site.process.signal(Signal::SIGUSR1)?;
-        site.await_count("SIGUSR1: the old configuration stays", index + 1)?;
-        ensure_as_before(&site)?;
+        server.rewrite(&text.replace("192.0.2.1", "192.0.2.2"))?;
+        server.process.signal(Signal::SIGUSR1)?;
+        server.await_count("SIGUSR1: the old configuration stays", index + 1)?;
+        ensure_as_before(&server)?;
         ensure!(
             crate::observe::http::get(free, "/metrics").is_err(),
             "{free} is open"
@@ -142,30 +146,30 @@ fn what_cannot_be_opened_leaves_everything_as_it_was() -> anyhow::Result<()> {
     }
     // What was opened on the way is closed again.
     drop(other);
-    site.rewrite(&broken[0])?;
-    site.process.signal(Signal::SIGUSR1)?;
-    site.await_count("Reloading complete", 1)?;
-    ensure_as_before(&site)
+    server.rewrite(&broken[0])?;
+    server.process.signal(Signal::SIGUSR1)?;
+    server.await_count("Reloading complete", 1)?;
+    ensure_as_before(&server)
 }
 
 /// Fails unless the server does what it did at first.
-fn ensure_as_before(site: &Site) -> anyhow::Result<()> {
-    let address = site.ports.address("a.example")?;
+fn ensure_as_before(server: &ServerFixture) -> anyhow::Result<()> {
+    let address = server.ports.address("a.example")?;
     ensure!(address == Some([192, 0, 2, 1].into()), "{address:?}");
     ensure!(
-        site.health()? == (200, "OK".to_owned()),
+        server.health()? == (200, "OK".to_owned()),
         "{:?}",
-        site.health()
+        server.health()
     );
     ensure!(
-        site.ready()? == (200, "OK".to_owned()),
+        server.ready()? == (200, "OK".to_owned()),
         "{:?}",
-        site.ready()
+        server.ready()
     );
     ensure!(
-        site.metrics()?.contains("coredns_build_info"),
+        server.metrics()?.contains("coredns_build_info"),
         "{:?}",
-        site.metrics()
+        server.metrics()
     );
     Ok(())
 }
@@ -173,17 +177,17 @@ fn ensure_as_before(site: &Site) -> anyhow::Result<()> {
 #[test]
 fn a_named_pipe_in_place_of_a_file_blocks_neither_reloads_nor_the_stop() -> anyhow::Result<()> {
     const GOOD: &str = ".:@dns {\n bind 127.0.0.1\n whoami\n}\n";
-    let mut site = Site::start(GOOD)?;
-    let directory = site.process.directory().to_owned();
+    let mut server = ServerFixture::start(GOOD)?;
+    let directory = server.process.directory().to_owned();
     mkfifo(&directory.join("pipe"), Mode::S_IRWXU)?;
     let reload = |case: &str| {
-        let count = |text: &str| site.count(text);
+        let count = |text: &str| server.count(text);
         let ends = || count("old configuration stays") + count("Reloading complete");
         let (before, refusals) = (ends(), count("not a regular file"));
-        site.process.signal(Signal::SIGUSR1)?;
+        server.process.signal(Signal::SIGUSR1)?;
         let refused =
             wait_for(|| (ends() > before && count("not a regular file") > refusals).then_some(()));
-        ensure!(refused.is_some(), "{case}: {}", site.output());
+        ensure!(refused.is_some(), "{case}: {}", server.output());
         Ok(())
     };
     for (scheme, directive) in [
@@ -200,7 +204,7 @@ fn a_named_pipe_in_place_of_a_file_blocks_neither_reloads_nor_the_stop() -> anyh
         ("dns", "import pipe"),
     ] {
         let block = format!("{scheme}://.:@ready {{\n bind 127.0.0.1\n {directive}\n}}\n");
-        site.rewrite(&format!("{GOOD}{block}"))?;
+        server.rewrite(&format!("{GOOD}{block}"))?;
         reload(directive)?;
     }
     let corefile = directory.join("Corefile");
@@ -208,15 +212,15 @@ fn a_named_pipe_in_place_of_a_file_blocks_neither_reloads_nor_the_stop() -> anyh
     reload("the Corefile")?;
 
     fs::remove_file(corefile)?;
-    let completed = site.count("Reloading complete");
-    site.rewrite(GOOD)?;
-    site.process.signal(Signal::SIGUSR1)?;
-    site.await_count("Reloading complete", completed + 1)?;
-    site.end()
+    let completed = server.count("Reloading complete");
+    server.rewrite(GOOD)?;
+    server.process.signal(Signal::SIGUSR1)?;
+    server.await_count("Reloading complete", completed + 1)?;
+    server.end()
 }
 
 #[test]
 fn the_configuration_may_come_from_a_pipe_at_first() -> anyhow::Result<()> {
     let arguments = ["check", "-conf", "/dev/stdin"];
-    super::site::run_with_input(&arguments, &[], ".:5354 {\n whoami\n}\n")?.ensure_code(0)
+    super::fixture::run_with_input(&arguments, &[], ".:5354 {\n whoami\n}\n")?.ensure_code(0)
 }

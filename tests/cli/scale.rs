@@ -2,7 +2,7 @@
 
 use portolan_testkit::process::Signal;
 
-use super::site::Site;
+use super::fixture::ServerFixture;
 
 #[test]
 fn a_block_with_many_zones_and_forwards_starts_and_reloads() -> anyhow::Result<()> {
@@ -19,9 +19,9 @@ fn a_block_with_many_zones_and_forwards_starts_and_reloads() -> anyhow::Result<(
             forwards.join("\n")
         )
     };
-    let site = Site::start(&corefile(1))?;
-    site.ports.await_address("a.z7.example", [192, 0, 2, 1])?;
-    site.rewrite(&corefile(2))?;
-    site.process.signal(Signal::SIGHUP)?;
-    site.ports.await_address("a.z7.example", [192, 0, 2, 2])
+    let server = ServerFixture::start(&corefile(1))?;
+    server.ports.await_address("a.z7.example", [192, 0, 2, 1])?;
+    server.rewrite(&corefile(2))?;
+    server.process.signal(Signal::SIGHUP)?;
+    server.ports.await_address("a.z7.example", [192, 0, 2, 2])
 }

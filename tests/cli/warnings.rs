@@ -6,7 +6,7 @@ use anyhow::ensure;
 use portolan_testkit::process::Signal;
 use serde_json::Value;
 
-use super::site::{BINARY, Site};
+use super::fixture::{BINARY, ServerFixture};
 
 const COREFILE: &str = ".:@dns {
     bind 127.0.0.1
@@ -35,11 +35,11 @@ forward = [{ from = ".", to = "127.0.0.1:@health" }]
 "#;
 
 /// A warning: the end of its file's name, its line, and a part of its message.
-type Expected = (&'static str, u64, &'static str);
+type ExpectedWarning = (&'static str, u64, &'static str);
 
 #[test]
-fn warnings_of_a_corefile_its_imports_and_the_environment_have_a_place() -> anyhow::Result<()> {
-    let site = Site::start_with(COREFILE, |launch, _| {
+fn warnings_of_a_corefile_its_imports_and_the_environment_have_a_position() -> anyhow::Result<()> {
+    let server = ServerFixture::start_with(COREFILE, |launch, _| {
         launch
             .env("JOYRIDE_NXDOMAIN_ENABLED", "true")
             .file("more.conf", "\ncache 60s\n")
@@ -52,14 +52,14 @@ fn warnings_of_a_corefile_its_imports_and_the_environment_have_a_place() -> anyh
         ("Corefile", 5, "'PORTOLAN_TEST_UNSET' is not set"),
         ("Corefile", 8, "JOYRIDE_NXDOMAIN_ENABLED is deprecated"),
     ];
-    await_logged(&site, &[zone], 1)?;
-    ensure_checked(&site, "Corefile", &[&expected[..], &[zone]].concat())?;
-    ensure_logged_at_start_and_reload(&site, &expected)
+    await_logged(&server, &[zone], 1)?;
+    ensure_checked(&server, "Corefile", &[&expected[..], &[zone]].concat())?;
+    ensure_logged_at_start_and_reload(&server, &expected)
 }
 
 #[test]
-fn warnings_of_a_toml_file_have_a_place() -> anyhow::Result<()> {
-    let site = Site::start_with(COREFILE, |launch, ports| {
+fn warnings_of_a_toml_file_have_a_position() -> anyhow::Result<()> {
+    let server = ServerFixture::start_with(COREFILE, |launch, ports| {
         let launch = launch.file("a.toml", &ports.fill(TOML));
         launch.args(["--config", "a.toml"])
     })?;
@@ -69,27 +69,34 @@ fn warnings_of_a_toml_file_have_a_place() -> anyhow::Result<()> {
         ("a.toml", 7, "'PORTOLAN_TEST_UNSET' is not set"),
         ("a.toml", 8, "client_ip() is never 'localhost'"),
     ];
-    ensure_checked(&site, "a.toml", &expected)?;
-    ensure_logged_at_start_and_reload(&site, &expected)
+    ensure_checked(&server, "a.toml", &expected)?;
+    ensure_logged_at_start_and_reload(&server, &expected)
 }
 
-fn ensure_logged_at_start_and_reload(site: &Site, expected: &[Expected]) -> anyhow::Result<()> {
-    await_logged(site, expected, 1)?;
-    site.process.signal(Signal::SIGHUP)?;
-    await_logged(site, expected, 2)
+fn ensure_logged_at_start_and_reload(
+    server: &ServerFixture,
+    expected: &[ExpectedWarning],
+) -> anyhow::Result<()> {
+    await_logged(server, expected, 1)?;
+    server.process.signal(Signal::SIGHUP)?;
+    await_logged(server, expected, 2)
 }
 
 /// Waits until each warning has been logged `count` times, each time with its place.
-fn await_logged(site: &Site, expected: &[Expected], count: usize) -> anyhow::Result<()> {
+fn await_logged(
+    server: &ServerFixture,
+    expected: &[ExpectedWarning],
+    count: usize,
+) -> anyhow::Result<()> {
     for (file, line, text) in expected {
-        site.await_count(text, count)?;
-        let place = format!("{file}:{line}:");
-        let lines = site.process.lines();
+        server.await_count(text, count)?;
+        let position = format!("{file}:{line}:");
+        let lines = server.process.lines();
         let mut logged = lines.iter().filter(|it| it.contains(text));
         ensure!(
-            logged.all(|it| it.contains(&place)),
-            "{text} is not at {place}\n{}",
-            site.output()
+            logged.all(|it| it.contains(&position)),
+            "{text} is not at {position}\n{}",
+            server.output()
         );
     }
     Ok(())
@@ -97,11 +104,15 @@ fn await_logged(site: &Site, expected: &[Expected], count: usize) -> anyhow::Res
 
 /// Checks that `check` and `check --json` give the same places for all warnings, and that the
 /// expected warnings are among them.
-fn ensure_checked(site: &Site, file: &str, expected: &[Expected]) -> anyhow::Result<()> {
+fn ensure_checked(
+    server: &ServerFixture,
+    file: &str,
+    expected: &[ExpectedWarning],
+) -> anyhow::Result<()> {
     let check = |arguments: &[&str]| {
         Command::new(BINARY)
             .args(arguments)
-            .current_dir(site.process.directory())
+            .current_dir(server.process.directory())
             .env_clear()
             .env("JOYRIDE_NXDOMAIN_ENABLED", "true")
             .output()
@@ -113,9 +124,9 @@ fn ensure_checked(site: &Site, file: &str, expected: &[Expected]) -> anyhow::Res
     ensure!(found.len() == text.lines().count(), "{found:?}\n{text}");
     let field = |one: &Value, name: &str| one[name].as_str().unwrap_or_default().to_owned();
     for (one, line) in found.iter().zip(text.lines()) {
-        let place = format!("{}:{}:", field(one, "file"), one["line"]);
+        let position = format!("{}:{}:", field(one, "file"), one["line"]);
         ensure!(
-            line.contains(&place) && line.contains(&field(one, "message")),
+            line.contains(&position) && line.contains(&field(one, "message")),
             "{one}\n{line}"
         );
     }

@@ -10,12 +10,12 @@ use anyhow::ensure;
 use hickory_proto::op::Message;
 use hickory_proto::op::Query;
 use portolan_proto::Rcode;
-use portolan_testkit::process::PATIENCE;
+use portolan_testkit::process::TEST_TIMEOUT;
 
-use super::house::Engine;
-use super::lists::told;
+use super::fixture::EngineFixture;
+use super::lists::api_get;
 use super::zones::ZONE;
-use crate::dns::upstream::Upstream;
+use crate::dns::upstream::ScriptedUpstream;
 
 /// Directives that treat clients and zones differently.
 const LINES: &str = "acl example.com {
@@ -31,7 +31,7 @@ const LINES: &str = "acl example.com {
     }";
 
 /// What names begin with.
-const FIRSTS: [&str; 12] = [
+const NAME_PREFIXES: [&str; 12] = [
     "nas.",
     "both.",
     "app.",
@@ -50,8 +50,8 @@ const FIRSTS: [&str; 12] = [
 const ZONES: [&str; 4] = ["example.org.", "example.net.", "example.com.", "invalid."];
 
 #[test]
-fn an_explanation_agrees_with_the_answer_to_each_of_10_000_questions() -> anyhow::Result<()> {
-    let (engine, upstream) = (Engine::start()?, Upstream::answering(60)?);
+fn an_explanation_agrees_with_the_answer_to_each_of_10_000_queries() -> anyhow::Result<()> {
+    let (engine, upstream) = (EngineFixture::start()?, ScriptedUpstream::answering(60)?);
     let names =
         ["app", "*.apps", "both", "mail"].map(|it| format!("{it}.example.org,{it}.example.net"));
     engine.run("web", &names.join(","));
@@ -63,29 +63,34 @@ fn an_explanation_agrees_with_the_answer_to_each_of_10_000_questions() -> anyhow
         ],
     );
     let lines = LINES.replace("UPSTREAM", &upstream.addr().to_string());
-    let site = engine.serve(&lines, &[("db", ZONE)])?;
-    site.ports
+    let server = engine.serve(&lines, &[("db", ZONE)])?;
+    server
+        .ports
         .await_address("app.example.org", [192, 0, 2, 10])?;
-    let (mut dice, mut explained) = (1, BTreeMap::new());
+    let (mut rng_state, mut explained) = (1, BTreeMap::new());
     for round in 0..10_000 {
-        let mut name = [draw(&mut dice, &FIRSTS), draw(&mut dice, &ZONES)].concat();
+        let mut name = [
+            draw(&mut rng_state, &NAME_PREFIXES),
+            draw(&mut rng_state, &ZONES),
+        ]
+        .concat();
         // Some names are asked once only. Not all: each new question costs a request.
         if round % 32 == 0 {
             name = format!("n{round}.{name}");
         }
-        let qtype = draw(&mut dice, &["A", "AAAA", "CNAME", "TXT"]);
-        let client = draw(&mut dice, &["127.0.0.1", "127.0.0.2", "127.0.0.3"]);
+        let qtype = draw(&mut rng_state, &["A", "AAAA", "CNAME", "TXT"]);
+        let client = draw(&mut rng_state, &["127.0.0.1", "127.0.0.2", "127.0.0.3"]);
         let path = format!("explain?name={name}&type={qtype}&client={client}&resolve=true");
-        let told = match explained.entry(path.clone()) {
+        let explanation = match explained.entry(path.clone()) {
             Entry::Occupied(known) => known.into_mut(),
-            Entry::Vacant(place) => place.insert(told(&site, &path)?),
+            Entry::Vacant(vacant) => vacant.insert(api_get(&server, &path)?),
         };
         let mut query = Message::query();
         query.metadata.recursion_desired = true;
         query.add_query(Query::query(name.parse()?, qtype.parse()?));
         let socket = UdpSocket::bind((client, 0))?;
-        socket.connect(site.ports.server())?;
-        socket.set_read_timeout(Some(PATIENCE))?;
+        socket.connect(server.ports.server())?;
+        socket.set_read_timeout(Some(TEST_TIMEOUT))?;
         socket.send(&query.to_vec()?)?;
         let mut buffer = [0; 512];
         let length = socket.recv(&mut buffer).context(path)?;
@@ -93,10 +98,10 @@ fn an_explanation_agrees_with_the_answer_to_each_of_10_000_questions() -> anyhow
 
         let rcode = Rcode(response.metadata.response_code.into()).to_string();
         let answered: BTreeSet<_> = response.answers.iter().map(|it| it.to_string()).collect();
-        let records: BTreeSet<String> = serde_json::from_value(told["records"].clone())?;
+        let records: BTreeSet<String> = serde_json::from_value(explanation["records"].clone())?;
         ensure!(
-            told["rcode"] == *rcode && records == answered,
-            "{told}\n{rcode} {answered:?}"
+            explanation["rcode"] == *rcode && records == answered,
+            "{explanation}\n{rcode} {answered:?}"
         );
     }
     ensure!(explained.len() > 850, "{} questions", explained.len());
@@ -104,9 +109,9 @@ fn an_explanation_agrees_with_the_answer_to_each_of_10_000_questions() -> anyhow
 }
 
 /// One of some words, by a linear congruential generator with Knuth's numbers.
-fn draw(dice: &mut u64, words: &[&'static str]) -> &'static str {
-    *dice = dice
+fn draw(rng_state: &mut u64, words: &[&'static str]) -> &'static str {
+    *rng_state = rng_state
         .wrapping_mul(6_364_136_223_846_793_005)
         .wrapping_add(1_442_695_040_888_963_407);
-    words[usize::try_from(*dice >> 33).unwrap_or_default() % words.len()]
+    words[usize::try_from(*rng_state >> 33).unwrap_or_default() % words.len()]
 }

@@ -17,18 +17,18 @@ use crate::support::needs;
 use crate::support::skip;
 
 /// A browser that looks at something.
-pub(super) struct Browser {
+pub(super) struct BrowserSession {
     /// The program that drives it.
     child: Child,
     /// What it says.
-    said: BufReader<ChildStdout>,
+    stdout: BufReader<ChildStdout>,
     /// Its profile.
     _home: TempDir,
 }
 
 // === impl Browser ===
 
-impl Browser {
+impl BrowserSession {
     /// Starts one with the arguments of `browser.py`; nothing where there is none, which is
     /// said.
     pub(super) fn start(arguments: &[&str]) -> anyhow::Result<Option<Self>> {
@@ -52,26 +52,26 @@ impl Browser {
             .env("HOME", home.path())
             .stdout(Stdio::piped());
         let mut child = command.spawn()?;
-        let said = BufReader::new(child.stdout.take().context("no output")?);
+        let stdout = BufReader::new(child.stdout.take().context("no output")?);
         Ok(Some(Self {
             child,
-            said,
+            stdout,
             _home: home,
         }))
     }
 
     /// What it says next.
-    pub(super) fn says(&mut self) -> anyhow::Result<Value> {
+    pub(super) fn next_message(&mut self) -> anyhow::Result<Value> {
         let mut line = String::new();
-        self.said.read_line(&mut line)?;
+        self.stdout.read_line(&mut line)?;
         serde_json::from_str(&line).with_context(|| format!("it says {line:?}"))
     }
 
     /// What it says in the end.
     pub(super) fn finish(mut self) -> anyhow::Result<Value> {
-        let said = self.says()?;
+        let result = self.next_message()?;
         self.end()?;
-        Ok(said)
+        Ok(result)
     }
 
     /// Waits until it has ended by itself.
@@ -82,7 +82,7 @@ impl Browser {
     }
 }
 
-impl Drop for Browser {
+impl Drop for BrowserSession {
     fn drop(&mut self) {
         // It has ended already, unless the test has failed.
         drop(self.child.kill());

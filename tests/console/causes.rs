@@ -4,26 +4,26 @@
 use anyhow::Context as _;
 use anyhow::ensure;
 use portolan_testkit::docker::FakeContainer;
-use portolan_testkit::netns::Namespace;
+use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::process::free_port;
 use portolan_testkit::process::wait_for;
 
-use super::house::Engine;
-use super::house::member;
-use super::lists::told;
-use crate::cli::site::Site;
-use crate::cli::site::run;
-use crate::dns::upstream::Upstream;
-use crate::observe::explain::await_told;
+use super::fixture::EngineFixture;
+use super::fixture::member;
+use super::lists::api_get;
+use crate::cli::fixture::ServerFixture;
+use crate::cli::fixture::run;
+use crate::dns::upstream::ScriptedUpstream;
+use crate::observe::explain::await_explanation;
 use crate::support::needs;
 use crate::support::needs_root;
 
 /// The question of these tests.
-const APP: &str = "name=app.example.org";
+const APP_QUERY: &str = "name=app.example.org";
 
 #[test]
-fn routers_aliases_and_an_engine_that_is_away_are_told() -> anyhow::Result<()> {
-    let (mut engine, upstream) = (Engine::start()?, Upstream::answering(60)?);
+fn routers_aliases_and_an_unreachable_engine_are_explained() -> anyhow::Result<()> {
+    let (mut engine, upstream) = (EngineFixture::start()?, ScriptedUpstream::answering(60)?);
     engine.run_with(
         "web",
         &[
@@ -36,23 +36,23 @@ fn routers_aliases_and_an_engine_that_is_away_are_told() -> anyhow::Result<()> {
         upstream.addr()
     );
     let file = "http:\n  routers:\n    nas:\n      rule: Host(`nas.example.org`)\n";
-    let site = engine.serve(&lines, &[("routers/nas.yml", file)])?;
-    let port = site.ports.health;
-    await_told(
+    let server = engine.serve(&lines, &[("routers/nas.yml", file)])?;
+    let port = server.ports.health;
+    await_explanation(
         port,
         "name=nas.example.org",
         "known",
         "nas.example.org is 192.0.2.10. The answer comes from router nas in nas.yml.",
     )?;
-    await_told(
+    await_explanation(
         port,
-        APP,
+        APP_QUERY,
         "alias",
         "app.example.org is an alias of cdn.example.net. The answer comes from container web on \
          this host. The query is forwarded upstream.",
     )?;
     engine.0.end();
-    await_told(
+    await_explanation(
         port,
         "name=new.example.org",
         "docker_away",
@@ -62,45 +62,47 @@ fn routers_aliases_and_an_engine_that_is_away_are_told() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_name_that_lingers_is_told() -> anyhow::Result<()> {
-    let engine = Engine::start()?;
-    let site = start(&engine, "host_ip 192.0.2.10\nlinger 10m")?;
+fn a_lingering_name_is_explained() -> anyhow::Result<()> {
+    let engine = EngineFixture::start()?;
+    let server = start(&engine, "host_ip 192.0.2.10\nlinger 10m")?;
     engine.run("web", "app.example.org");
-    site.ports
+    server
+        .ports
         .await_address("app.example.org", [192, 0, 2, 10])?;
-    engine.0.control().stop(&Engine::id("web"));
-    await_told(
-        site.ports.health,
-        APP,
+    engine.0.control().stop(&EngineFixture::id("web"));
+    await_explanation(
+        server.ports.health,
+        APP_QUERY,
         "lingers",
         "app.example.org is 192.0.2.10 for another # s. Container web on this host has stopped.",
     )
 }
 
 #[test]
-fn names_of_another_member_are_told_with_it_also_when_it_is_away() -> anyhow::Result<()> {
-    let (here, there) = (Engine::start()?, Engine::start()?);
+fn names_of_another_member_are_attributed_to_it_even_when_it_is_unreachable() -> anyhow::Result<()>
+{
+    let (here, there) = (EngineFixture::start()?, EngineFixture::start()?);
     here.run("web", "app.example.org");
     there.run("app", "app.example.org,wiki.example.org");
     let ports = [free_port(), free_port()];
-    let site = here.serve_with(&member("nas", ports[0], ports[1]), "", &[])?;
+    let server = here.serve_with(&member("nas", ports[0], ports[1]), "", &[])?;
     let attic = member("attic", ports[1], ports[0]);
     let attic = start(&there, &format!("host_ip 192.0.2.11\n{attic}"))?;
-    await_told(
-        site.ports.health,
-        APP,
+    await_explanation(
+        server.ports.health,
+        APP_QUERY,
         "known",
         "app.example.org is 192.0.2.10 and 192.0.2.11. The answer comes from container web on \
          this host and container app on attic.",
     )?;
     // It says no good-bye, so it takes some probes to notice.
     drop(attic);
-    let is_gone = || (told(&site, "status").ok()?["names"] == 1).then_some(());
+    let is_gone = || (api_get(&server, "status").ok()?["names"] == 1).then_some(());
     (0..6)
         .find_map(|_| wait_for(is_gone))
         .context("its names stay")?;
-    await_told(
-        site.ports.health,
+    await_explanation(
+        server.ports.health,
         "name=wiki.example.org",
         "member_away",
         "wiki.example.org is not a local name. Container app on attic had this name until # s \
@@ -110,24 +112,24 @@ fn names_of_another_member_are_told_with_it_also_when_it_is_away() -> anyhow::Re
 }
 
 #[test]
-fn a_host_without_an_address_is_told() -> anyhow::Result<()> {
+fn a_host_without_an_address_is_explained() -> anyhow::Result<()> {
     if !needs_root() || !needs(&["ip"]) {
         return Ok(());
     }
-    let engine = Engine::start()?;
+    let engine = EngineFixture::start()?;
     engine.run("web", "app.example.org");
     // Who has the name in a label that is not read is not to blame.
-    let bystander = FakeContainer::new(&Engine::id("a"), "note", "app.example.org");
+    let bystander = FakeContainer::new(&EngineFixture::id("a"), "note", "app.example.org");
     engine.0.control().run(bystander);
-    let network = Namespace::new()?;
+    let network = NetworkNamespace::new()?;
     network.run(&["ip", "link", "set", "lo", "up"], "")?;
     network.enter(|| {
-        let site = start(&engine, "host_ip 0.0.0.0")?;
-        let status = told(&site, "status")?.to_string();
+        let server = start(&engine, "host_ip 0.0.0.0")?;
+        let status = api_get(&server, "status")?.to_string();
         ensure!(status.contains("no_host_address"), "{status}");
-        await_told(
-            site.ports.health,
-            APP,
+        await_explanation(
+            server.ports.health,
+            APP_QUERY,
             "no_address",
             "app.example.org is not a local name. Container web has this name, but the address of \
              this host is unknown. Clients get no answer. -> Set HOSTIP to the address of this \
@@ -137,18 +139,18 @@ fn a_host_without_an_address_is_told() -> anyhow::Result<()> {
 }
 
 #[test]
-fn of_several_blocks_the_one_that_is_asked_is_the_first_step() -> anyhow::Result<()> {
-    let engine = Engine::start()?;
-    let site = engine.serve("}\nexample.org:@dns {\nbind 127.0.0.1\nwhoami", &[])?;
-    let step = &told(&site, &format!("explain?{APP}"))?["steps"][0];
+fn with_several_blocks_the_selected_one_is_the_first_step() -> anyhow::Result<()> {
+    let engine = EngineFixture::start()?;
+    let server = engine.serve("}\nexample.org:@dns {\nbind 127.0.0.1\nwhoami", &[])?;
+    let step = &api_get(&server, &format!("explain?{APP_QUERY}"))?["steps"][0];
     let found = ["step", "text", "written"].map(|field| &step[field]);
     ensure!(found == ["block", "example.org", "Corefile:11"], "{step}");
     Ok(())
 }
 
 #[test]
-fn all_that_keeps_a_name_from_upstreams_is_told_at_once() -> anyhow::Result<()> {
-    let (engine, upstream) = (Engine::start()?, Upstream::answering(60)?);
+fn all_directives_that_keep_a_query_from_upstreams_are_reported_at_once() -> anyhow::Result<()> {
+    let (engine, upstream) = (EngineFixture::start()?, ScriptedUpstream::answering(60)?);
     let traefik = "traefik-externals {\ndirectory .\nhost_ip 192.0.2.10\n}";
     let forward = format!("forward . {}", upstream.addr());
     for (lines, remedy) in [
@@ -162,29 +164,29 @@ fn all_that_keeps_a_name_from_upstreams_is_told_at_once() -> anyhow::Result<()> 
             " and to traefik-externals (Corefile:10), and forward to the server block,",
         ),
     ] {
-        let site = engine.serve_with("unknown_action drop", &lines, &[])?;
+        let server = engine.serve_with("unknown_action drop", &lines, &[])?;
         let expected = format!(
             "app.example.org gets no answer. It is not a local name, and docker-cluster \
              (Corefile:4) has no fallthrough for this name. -> Add fallthrough to \
              docker-cluster (Corefile:4){remedy} to resolve unknown names upstream."
         );
-        await_told(site.ports.health, APP, "dropped", &expected)?;
+        await_explanation(server.ports.health, APP_QUERY, "dropped", &expected)?;
     }
     Ok(())
 }
 
 #[test]
-fn an_upstream_is_said_to_answer_once_it_has() -> anyhow::Result<()> {
-    let (engine, upstream) = (Engine::start()?, Upstream::answering(60)?);
+fn status_reports_an_upstream_as_answering_after_its_first_response() -> anyhow::Result<()> {
+    let (engine, upstream) = (EngineFixture::start()?, ScriptedUpstream::answering(60)?);
     engine.run("web", "app.example.org");
-    let site = engine.serve(&format!("forward . {}", upstream.addr()), &[])?;
-    let says = |text: &'static str| {
-        let status = || told(&site, "status").ok();
+    let server = engine.serve(&format!("forward . {}", upstream.addr()), &[])?;
+    let await_status = |text: &'static str| {
+        let status = || api_get(&server, "status").ok();
         wait_for(|| status().filter(|it| it.to_string().contains(text))).context(text)
     };
-    says("The upstream has not been queried yet.")?;
-    site.ports.address("www.example.net")?;
-    says("The upstream answers.")?;
+    await_status("The upstream has not been queried yet.")?;
+    server.ports.address("www.example.net")?;
+    await_status("The upstream answers.")?;
     Ok(())
 }
 
@@ -192,11 +194,11 @@ fn an_upstream_is_said_to_answer_once_it_has() -> anyhow::Result<()> {
 fn the_step_of_pools_has_the_line_of_the_pool_with_the_name() -> anyhow::Result<()> {
     let pools =
         "pool www.example.org {\ntarget 192.0.2.1\n}\npool app.example.org {\ntarget wan\n}";
-    let engine = Engine::start()?;
+    let engine = EngineFixture::start()?;
     for zone in ["", "zone example.org"] {
-        let site = engine.serve(&format!("{pools}\n{zone}"), &[])?;
-        let told = told(&site, &format!("explain?{APP}"))?;
-        let mut steps = told["steps"].as_array().into_iter().flatten();
+        let server = engine.serve(&format!("{pools}\n{zone}"), &[])?;
+        let explanation = api_get(&server, &format!("explain?{APP_QUERY}"))?;
+        let mut steps = explanation["steps"].as_array().into_iter().flatten();
         let step = steps.find(|it| it["step"] == "pool").context("no step")?;
         ensure!(step["written"] == "Corefile:13", "{step}");
     }
@@ -204,7 +206,7 @@ fn the_step_of_pools_has_the_line_of_the_pool_with_the_name() -> anyhow::Result<
 }
 
 #[test]
-fn names_where_nobody_reads_them_get_a_hint() -> anyhow::Result<()> {
+fn names_in_unread_labels_get_a_hint() -> anyhow::Result<()> {
     for (image, label, value, hint) in [
         ("jwilder/nginx-proxy:1", "a", "b", "nginx-proxy runs here"),
         (
@@ -226,12 +228,12 @@ fn names_where_nobody_reads_them_get_a_hint() -> anyhow::Result<()> {
             "only on a manager",
         ),
     ] {
-        let engine = Engine::start()?;
-        let mut container = FakeContainer::new(&Engine::id("c"), label, value);
+        let engine = EngineFixture::start()?;
+        let mut container = FakeContainer::new(&EngineFixture::id("c"), label, value);
         image.clone_into(&mut container.image);
         engine.0.control().run(container);
-        let site = engine.serve("", &[])?;
-        let explain = || told(&site, &format!("explain?{APP}")).ok();
+        let server = engine.serve("", &[])?;
+        let explain = || api_get(&server, &format!("explain?{APP_QUERY}")).ok();
         wait_for(|| explain().filter(|it| it.to_string().contains(hint))).context(hint)?;
     }
     Ok(())
@@ -240,9 +242,9 @@ fn names_where_nobody_reads_them_get_a_hint() -> anyhow::Result<()> {
 #[test]
 fn a_zone_file_with_a_forgotten_dot_gets_hints() -> anyhow::Result<()> {
     let zone = format!("{}app.example.org A 192.0.2.1\n", super::zones::ZONE);
-    let engine = Engine::start()?;
-    let site = engine.serve("file db example.org", &[("db", &zone)])?;
-    let at = format!("--at=127.0.0.1:{}", site.ports.health);
+    let engine = EngineFixture::start()?;
+    let server = engine.serve("file db example.org", &[("db", &zone)])?;
+    let at = format!("--at=127.0.0.1:{}", server.ports.health);
     let explain = || run(&["explain", "app.example.org", &at], &[]).ok();
     wait_for(|| explain().filter(|it| it.stdout.contains("final dot"))).context("no hint")?;
     ensure!(
@@ -255,9 +257,9 @@ fn a_zone_file_with_a_forgotten_dot_gets_hints() -> anyhow::Result<()> {
 }
 
 /// Starts a server with nothing but these properties of `docker-cluster`.
-fn start(engine: &Engine, properties: &str) -> anyhow::Result<Site> {
+fn start(engine: &EngineFixture, properties: &str) -> anyhow::Result<ServerFixture> {
     let socket = engine.0.property();
-    Site::start(&format!(
+    ServerFixture::start(&format!(
         ".:@dns {{\nbind 127.0.0.1\nhealth 127.0.0.1:@health\n\
          docker-cluster {{\n{socket}\n{properties}\n}}\n}}\n"
     ))

@@ -9,7 +9,7 @@ use anyhow::ensure;
 use portolan_testkit::process::wait_for;
 use tempfile::TempDir;
 
-use crate::cli::site::BINARY;
+use crate::cli::fixture::BINARY;
 use crate::docker::joyride::COREFILE_CLUSTER;
 use crate::observe::http;
 use crate::support::needs_docker;
@@ -23,7 +23,7 @@ const PLAIN: &str = ".:5354 {
 ";
 
 /// A container of the program under test; it is removed in the end, and its image with it.
-struct Container {
+struct ServerContainer {
     /// Its name, and that of its image.
     name: String,
     /// Its Corefile.
@@ -32,7 +32,7 @@ struct Container {
 
 // === impl Container ===
 
-impl Container {
+impl ServerContainer {
     /// Starts one with nothing but the program, what that is linked to, and a Corefile.
     fn start(name: &str, corefile: &str, options: &[&str]) -> anyhow::Result<Self> {
         let directory = TempDir::new()?;
@@ -43,9 +43,9 @@ impl Container {
             .split_whitespace()
             .filter(|word| word.starts_with('/'));
         for file in libraries {
-            let place = root.join(file.trim_start_matches('/'));
-            fs::create_dir_all(place.parent().context("a folder")?)?;
-            fs::copy(file, place)?;
+            let destination = root.join(file.trim_start_matches('/'));
+            fs::create_dir_all(destination.parent().context("a folder")?)?;
+            fs::copy(file, destination)?;
         }
         fs::create_dir_all(root.join("bin"))?;
         fs::copy(BINARY, root.join("bin/portolan"))?;
@@ -91,7 +91,7 @@ impl Container {
     }
 }
 
-impl Drop for Container {
+impl Drop for ServerContainer {
     fn drop(&mut self) {
         drop(docker(&["rm", "--force", &self.name]));
         drop(docker(&["image", "rm", "--force", &self.name]));
@@ -101,8 +101,8 @@ impl Drop for Container {
 /// Runs the command line of Docker.
 fn docker(arguments: &[&str]) -> anyhow::Result<String> {
     let output = Command::new("docker").args(arguments).output()?;
-    let said = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "docker {arguments:?}: {said}");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "docker {arguments:?}: {stderr}");
     Ok(String::from_utf8(output.stdout)?)
 }
 
@@ -112,12 +112,12 @@ fn text(path: &Path) -> anyhow::Result<&str> {
 }
 
 #[test]
-fn names_are_explained_in_a_container_that_can_write_nothing() -> anyhow::Result<()> {
+fn explain_works_in_a_read_only_container() -> anyhow::Result<()> {
     if !needs_docker() {
         return Ok(());
     }
     let options = ["--read-only", "--user", "1000:1000", "--cap-drop", "ALL"];
-    let container = Container::start("explain", PLAIN, &options)?;
+    let container = ServerContainer::start("explain", PLAIN, &options)?;
     let explain = [
         "exec",
         &container.name,
@@ -125,20 +125,20 @@ fn names_are_explained_in_a_container_that_can_write_nothing() -> anyhow::Result
         "explain",
         "nas.example.org",
     ];
-    let told = wait_for(|| docker(&explain).ok());
-    let told = told.with_context(|| format!("{:?}", docker(&explain)))?;
+    let output = wait_for(|| docker(&explain).ok());
+    let output = output.with_context(|| format!("{:?}", docker(&explain)))?;
     let expected = "nas.example.org is 192.0.2.1. The answer comes from line 3 of /Corefile.\n";
-    ensure!(told.starts_with(expected), "{told}");
+    ensure!(output.starts_with(expected), "{output}");
     Ok(())
 }
 
 #[test]
-fn the_corefile_of_joyride_has_the_page_at_its_port() -> anyhow::Result<()> {
+fn the_joyride_corefile_serves_the_console_on_its_health_port() -> anyhow::Result<()> {
     if !needs_docker() {
         return Ok(());
     }
     let options = ["--env", "HOSTIP=192.0.2.10", "--publish", "127.0.0.1::5454"];
-    let container = Container::start("joyride", COREFILE_CLUSTER, &options)?;
+    let container = ServerContainer::start("joyride", COREFILE_CLUSTER, &options)?;
     let port = docker(&["port", &container.name, "5454/tcp"])?;
     let port = port.trim().rsplit(':').next().context("no port")?.parse()?;
     let page = wait_for(|| {

@@ -2,32 +2,32 @@
 
 use anyhow::ensure;
 
-use super::house::Engine;
-use super::lists::told;
-use crate::observe::explain::await_told;
+use super::fixture::EngineFixture;
+use super::lists::api_get;
+use crate::observe::explain::await_explanation;
 
 #[test]
-fn a_translated_address_is_told_with_its_owner_and_not_counted() -> anyhow::Result<()> {
-    let engine = Engine::start()?;
+fn a_dns64_address_is_explained_with_its_owner_and_not_counted() -> anyhow::Result<()> {
+    let engine = EngineFixture::start()?;
     engine.run("web", "app.example.org");
     let lines = "dns64 {\nallow_ipv4\n}\nprometheus 127.0.0.1:@metrics";
-    let site = engine.serve(lines, &[])?;
+    let server = engine.serve(lines, &[])?;
     let question = "name=app.example.org&type=AAAA";
     let expected =
         "app.example.org is 64:ff9b::c000:20a. The answer comes from container web on this host.";
-    await_told(site.ports.health, question, "known", expected)?;
-    let steps = &told(&site, &format!("explain?{question}"))?["steps"];
+    await_explanation(server.ports.health, question, "known", expected)?;
+    let steps = &api_get(&server, &format!("explain?{question}"))?["steps"];
     ensure!(steps.to_string().contains("translates"), "{steps}");
-    ensure!(site.metric("coredns_dns64_requests_translated_total")? == 0.0);
+    ensure!(server.metric("coredns_dns64_requests_translated_total")? == 0.0);
     Ok(())
 }
 
 #[test]
 fn all_lines_of_rewrite_are_one_step() -> anyhow::Result<()> {
-    let engine = Engine::start()?;
+    let engine = EngineFixture::start()?;
     let lines = "rewrite name a.test b.test\nrewrite name c.test d.test";
-    let site = engine.serve(lines, &[])?;
-    let steps = &told(&site, "explain?name=c.test")?["steps"];
+    let server = engine.serve(lines, &[])?;
+    let steps = &api_get(&server, "explain?name=c.test")?["steps"];
     ensure!(
         steps[0]["text"] == "rewrites the name to d.test.",
         "{steps}"
@@ -38,12 +38,12 @@ fn all_lines_of_rewrite_are_one_step() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_container_that_only_leaves_out_is_a_cause() -> anyhow::Result<()> {
-    let engine = Engine::start()?;
+fn a_container_excluded_by_the_only_filter_is_a_cause() -> anyhow::Result<()> {
+    let engine = EngineFixture::start()?;
     engine.run_with("db", &[("tier", "data")]);
-    let site = engine.serve_with("names {container}.example.org\nonly tier=web", "", &[])?;
-    await_told(
-        site.ports.health,
+    let server = engine.serve_with("names {container}.example.org\nonly tier=web", "", &[])?;
+    await_explanation(
+        server.ports.health,
         "name=db.example.org",
         "not_selected",
         "db.example.org is not a local name. Container db has this name, but the \"only\" filter \

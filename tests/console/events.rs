@@ -10,12 +10,12 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use anyhow::ensure;
-use portolan_testkit::process::PATIENCE;
+use portolan_testkit::process::TEST_TIMEOUT;
 use portolan_testkit::process::clock;
 use serde_json::Value;
 
-use super::patience;
-use crate::cli::site::Site;
+use super::time_limit;
+use crate::cli::fixture::ServerFixture;
 use crate::observe::http;
 
 /// A server with names of a file.
@@ -27,21 +27,21 @@ const COREFILE: &str = ".:@dns {
 ";
 
 /// How many clients may listen.
-const PLACES: usize = 16;
+const MAX_STREAMS: usize = 16;
 
 /// A client that listens.
-struct Listener(BufReader<TcpStream>);
+struct EventStreamClient(BufReader<TcpStream>);
 
 /// An event: its kind, its id, what it tells.
-type Event = (String, Option<u64>, Value);
+type SseEvent = (String, Option<u64>, Value);
 
 // === impl Listener ===
 
-impl Listener {
+impl EventStreamClient {
     /// Begins to listen; the error is the status of a refusal.
     fn start(port: u16, query: &str, fields: &str) -> anyhow::Result<Result<Self, u16>> {
         let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
-        stream.set_read_timeout(Some(PATIENCE))?;
+        stream.set_read_timeout(Some(TEST_TIMEOUT))?;
         write!(
             stream,
             "GET /api/v1/events{query} HTTP/1.1\r\nHost: localhost\r\n{fields}\r\n"
@@ -65,7 +65,7 @@ impl Listener {
     }
 
     /// The next event; none at the end.
-    fn next(&mut self) -> anyhow::Result<Option<Event>> {
+    fn next(&mut self) -> anyhow::Result<Option<SseEvent>> {
         let (mut kind, mut id) = (String::new(), None);
         while let Some(line) = self.line()? {
             match line.split_once(": ") {
@@ -81,15 +81,15 @@ impl Listener {
 }
 
 /// Starts a server with one name.
-fn start() -> anyhow::Result<Site> {
-    Site::start_with(COREFILE, |launch, _| {
+fn start() -> anyhow::Result<ServerFixture> {
+    ServerFixture::start_with(COREFILE, |launch, _| {
         launch.file("hosts.txt", "192.0.2.1 first.example.org\n")
     })
 }
 
 /// Puts another file of names in place, at once.
-fn write(site: &Site, names: &str) -> anyhow::Result<()> {
-    let directory = site.process.directory();
+fn write(server: &ServerFixture, names: &str) -> anyhow::Result<()> {
+    let directory = server.process.directory();
     fs::write(directory.join("draft"), names)?;
     Ok(fs::rename(
         directory.join("draft"),
@@ -98,29 +98,31 @@ fn write(site: &Site, names: &str) -> anyhow::Result<()> {
 }
 
 #[test]
-fn clients_hear_what_happens_and_what_they_have_missed() -> anyhow::Result<()> {
-    let site = start()?;
-    let port = site.ports.health;
-    let mut listener = Listener::start(port, "", "")?.ok().context("refused")?;
+fn clients_receive_live_and_missed_events() -> anyhow::Result<()> {
+    let server = start()?;
+    let port = server.ports.health;
+    let mut listener = EventStreamClient::start(port, "", "")?
+        .ok()
+        .context("refused")?;
     let (kind, id, status) = listener.next()?.context("the end")?;
     ensure!((&*kind, id) == ("status", None), "{kind} {id:?}");
     ensure!(status["names"] == 1, "{status}");
     write(
-        &site,
+        &server,
         "192.0.2.1 first.example.org\n192.0.2.2 second.example.org\n",
     )?;
     let (id, change) = loop {
-        let (kind, id, told) = listener.next()?.context("the end")?;
-        if kind == "change" && told["name"] == "second.example.org." {
-            break (id.context("no id")?, told);
+        let (kind, id, data) = listener.next()?.context("the end")?;
+        if kind == "change" && data["name"] == "second.example.org." {
+            break (id.context("no id")?, data);
         }
     };
     ensure!(change["change"] == "came" && change["id"] == id, "{change}");
     drop(listener);
-    write(&site, "192.0.2.1 first.example.org\n")?;
+    write(&server, "192.0.2.1 first.example.org\n")?;
     let last = format!("Last-Event-ID: {id}\r\n");
     let only = "?only=change";
-    let mut listener = Listener::start(port, only, &last)?
+    let mut listener = EventStreamClient::start(port, only, &last)?
         .ok()
         .context("refused")?;
     loop {
@@ -134,14 +136,18 @@ fn clients_hear_what_happens_and_what_they_have_missed() -> anyhow::Result<()> {
 }
 
 #[test]
-fn timing_many_who_listen_keep_nobody_else_waiting() -> anyhow::Result<()> {
-    let mut site = start()?;
-    let port = site.ports.health;
+fn timing_many_event_streams_do_not_delay_other_requests() -> anyhow::Result<()> {
+    let mut server = start()?;
+    let port = server.ports.health;
     let mut listeners = Vec::new();
-    for _ in 0..PLACES {
-        listeners.push(Listener::start(port, "", "")?.ok().context("refused")?);
+    for _ in 0..MAX_STREAMS {
+        listeners.push(
+            EventStreamClient::start(port, "", "")?
+                .ok()
+                .context("refused")?,
+        );
     }
-    ensure!(Listener::start(port, "", "")?.err() == Some(503));
+    ensure!(EventStreamClient::start(port, "", "")?.err() == Some(503));
     // Others that only hold connections do not push them out.
     let idle: Vec<_> = (0..100)
         .map(|_| TcpStream::connect((Ipv4Addr::LOCALHOST, port)))
@@ -150,7 +156,7 @@ fn timing_many_who_listen_keep_nobody_else_waiting() -> anyhow::Result<()> {
     let (status, _) = http::get(port, "/health")?;
     let taken = begin.elapsed();
     ensure!(
-        status == 200 && taken < patience(Duration::from_millis(100)),
+        status == 200 && taken < time_limit(Duration::from_millis(100)),
         "{taken:?}"
     );
     drop(idle);
@@ -162,10 +168,11 @@ fn timing_many_who_listen_keep_nobody_else_waiting() -> anyhow::Result<()> {
     }
     // One that leaves makes room.
     drop(listeners.pop());
-    let found = portolan_testkit::process::wait_for(|| Listener::start(port, "", "").ok()?.ok());
+    let found =
+        portolan_testkit::process::wait_for(|| EventStreamClient::start(port, "", "").ok()?.ok());
     ensure!(found.is_some(), "no place is free");
     let begin = clock();
-    site.end()?;
+    server.end()?;
     ensure!(
         begin.elapsed() < Duration::from_secs(2),
         "streams hold a stop up"

@@ -10,12 +10,12 @@ use portolan_testkit::process::clock;
 use portolan_testkit::process::wait_for;
 use serde_json::Value;
 
-use super::house::Engine;
-use super::patience;
-use crate::cli::site::BINARY;
-use crate::cli::site::Site;
-use crate::cli::site::finish;
-use crate::dns::upstream::Upstream;
+use super::fixture::EngineFixture;
+use super::time_limit;
+use crate::cli::fixture::BINARY;
+use crate::cli::fixture::ServerFixture;
+use crate::cli::fixture::run_to_completion;
+use crate::dns::upstream::ScriptedUpstream;
 use crate::observe::explain::check;
 use crate::observe::http;
 
@@ -63,11 +63,11 @@ view.example:@dns {
 ";
 
 #[test]
-fn whatever_decides_is_told_as_clients_get_it() -> anyhow::Result<()> {
-    let upstream = Upstream::answering(60)?;
+fn explanations_of_other_directives_match_the_responses() -> anyhow::Result<()> {
+    let upstream = ScriptedUpstream::answering(60)?;
     let address = upstream.addr().to_string();
-    let site = Site::start(&COREFILE.replace("UPSTREAM", &address))?;
-    let port = site.ports.health;
+    let server = ServerFixture::start(&COREFILE.replace("UPSTREAM", &address))?;
+    let port = server.ports.health;
     let forwarded =
         format!("www.example.net is looked up upstream. The query is sent to {address}.");
     for (query, cause, expected) in [
@@ -113,15 +113,15 @@ fn whatever_decides_is_told_as_clients_get_it() -> anyhow::Result<()> {
         ("www.example.net", RecordType::AAAA),
     ] {
         let path = format!("/api/v1/explain?name={name}&type={qtype}&resolve=true");
-        let told: Value = serde_json::from_str(&http::get(port, &path)?.1)?;
-        let response = site.ports.client().query(name, qtype)?;
+        let body: Value = serde_json::from_str(&http::get(port, &path)?.1)?;
+        let response = server.ports.client().query(name, qtype)?;
         let code = u16::from(response.metadata.response_code);
         let rcode = portolan_proto::Rcode(code).to_string();
-        ensure!(told["rcode"] == *rcode, "{name}: {told} {response:?}");
-        let records = told["records"].as_array().map_or(0, Vec::len);
+        ensure!(body["rcode"] == *rcode, "{name}: {body} {response:?}");
+        let records = body["records"].as_array().map_or(0, Vec::len);
         ensure!(
             records == response.answers.len(),
-            "{name}: {told} {response:?}"
+            "{name}: {body} {response:?}"
         );
     }
     Ok(())
@@ -129,7 +129,7 @@ fn whatever_decides_is_told_as_clients_get_it() -> anyhow::Result<()> {
 
 #[test]
 fn timing_an_explanation_does_not_wait_for_long() -> anyhow::Result<()> {
-    let engine = Engine::start()?;
+    let engine = EngineFixture::start()?;
     for number in 0..500 {
         engine.run(&format!("c{number}"), &format!("c{number}.example.org"));
     }
@@ -147,32 +147,33 @@ fn timing_an_explanation_does_not_wait_for_long() -> anyhow::Result<()> {
 ",
         engine.host()
     );
-    let site = Site::start(&corefile)?;
-    site.ports
+    let server = ServerFixture::start(&corefile)?;
+    server
+        .ports
         .await_address("c499.example.org", [192, 0, 2, 10])?;
     let explain = |name: &str| {
         let begin = clock();
         let path = format!("/api/v1/explain?name={name}.example.org");
-        let (status, told) = http::get(site.ports.health, &path)?;
-        ensure!(status == 200, "{told}");
-        Ok((begin.elapsed(), told))
+        let (status, body) = http::get(server.ports.health, &path)?;
+        ensure!(status == 200, "{body}");
+        Ok((begin.elapsed(), body))
     };
     let (taken, _) = explain("c7")?;
-    ensure!(taken < patience(Duration::from_millis(200)), "{taken:?}");
+    ensure!(taken < time_limit(Duration::from_millis(200)), "{taken:?}");
     // The last list is good for two seconds.
     portolan_testkit::process::pause(Duration::from_millis(2_100));
     engine.hang();
-    let (taken, told) = explain("nobody")?;
+    let (taken, body) = explain("nobody")?;
     // Of that a second is to wait for the engine.
-    let most = Duration::from_secs(1) + patience(Duration::from_millis(100));
-    ensure!(taken < most, "{taken:?}");
-    ensure!(told.contains("Docker has not answered in time"), "{told}");
+    let limit = Duration::from_secs(1) + time_limit(Duration::from_millis(100));
+    ensure!(taken < limit, "{taken:?}");
+    ensure!(body.contains("Docker has not answered in time"), "{body}");
     Ok(())
 }
 
 #[test]
-fn what_a_label_says_does_nothing_but_be_read() -> anyhow::Result<()> {
-    let engine = Engine::start()?;
+fn control_characters_and_html_in_labels_are_escaped() -> anyhow::Result<()> {
+    let engine = EngineFixture::start()?;
     let evil = "http://evil.example.org/\u{1b}[31m<script>alert(1)</script>\u{202e}";
     engine.run("evil", evil);
     let corefile = format!(
@@ -188,11 +189,12 @@ fn what_a_label_says_does_nothing_but_be_read() -> anyhow::Result<()> {
 ",
         engine.host()
     );
-    let site = Site::start(&corefile)?;
-    let port = site.ports.health;
-    let is_told = |told: &str| told.contains("\\u{1b}[31m") && told.contains("alert(1)");
+    let server = ServerFixture::start(&corefile)?;
+    let port = server.ports.health;
+    let has_escaped_label = |body: &str| body.contains("\\u{1b}[31m") && body.contains("alert(1)");
     let path = "/explain?name=evil.example.org";
-    let page = wait_for(|| Some(http::get(port, path).ok()?.1).filter(|page| is_told(page)));
+    let page =
+        wait_for(|| Some(http::get(port, path).ok()?.1).filter(|page| has_escaped_label(page)));
     let page = page.with_context(|| format!("{:?}", http::get(port, path)))?;
     let mut command = Command::new(BINARY);
     command.args([
@@ -201,11 +203,11 @@ fn what_a_label_says_does_nothing_but_be_read() -> anyhow::Result<()> {
         "--at",
         &format!("127.0.0.1:{port}"),
     ]);
-    let shown = finish(command, "")?.stdout;
-    ensure!(is_told(&shown), "{shown}");
-    for told in [&page, &shown] {
-        let is_plain = !told.contains(['\u{1b}', '\u{202e}']);
-        ensure!(is_plain, "{told:?}");
+    let cli_output = run_to_completion(command, "")?.stdout;
+    ensure!(has_escaped_label(&cli_output), "{cli_output}");
+    for body in [&page, &cli_output] {
+        let is_plain = !body.contains(['\u{1b}', '\u{202e}']);
+        ensure!(is_plain, "{body:?}");
     }
     ensure!(!page.contains("<script>"), "{page}");
     Ok(())

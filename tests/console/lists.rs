@@ -8,9 +8,9 @@ use hickory_proto::rr::RecordType;
 use portolan_testkit::process::wait_for;
 use serde_json::Value;
 
-use super::schema::Api;
-use crate::cli::site::Site;
-use crate::dns::upstream::Upstream;
+use super::schema::OpenApiDocument;
+use crate::cli::fixture::ServerFixture;
+use crate::dns::upstream::ScriptedUpstream;
 use crate::observe::http;
 
 /// A server that knows names and forwards the others to two upstreams.
@@ -41,30 +41,34 @@ const HOSTS: &str = "192.0.2.1 first.example.org
 ";
 
 /// Starts it.
-fn start(upstreams: &[Upstream; 2]) -> anyhow::Result<Site> {
+fn start(upstreams: &[ScriptedUpstream; 2]) -> anyhow::Result<ServerFixture> {
     let [first, second] = upstreams.each_ref().map(|it| it.addr().to_string());
     let corefile = COREFILE
         .replace("@first", &first)
         .replace("@second", &second);
-    Site::start_with(&corefile, |launch, _| launch.file("hosts.txt", HOSTS))
+    ServerFixture::start_with(&corefile, |launch, _| launch.file("hosts.txt", HOSTS))
 }
 
 /// What the API says at a path.
-pub(crate) fn told(site: &Site, path: &str) -> anyhow::Result<Value> {
-    let (status, body) = http::get(site.ports.health, &format!("/api/v1/{path}"))?;
+pub(crate) fn api_get(server: &ServerFixture, path: &str) -> anyhow::Result<Value> {
+    let (status, body) = http::get(server.ports.health, &format!("/api/v1/{path}"))?;
     ensure!(status == 200, "{path}: {status} {body}");
     Ok(serde_json::from_str(&body)?)
 }
 
 #[test]
-fn answers_are_what_the_description_says() -> anyhow::Result<()> {
-    let upstreams = [Upstream::answering(60)?, Upstream::answering(60)?];
-    let site = start(&upstreams)?;
-    let port = site.ports.health;
-    site.ports
+fn responses_match_the_openapi_description() -> anyhow::Result<()> {
+    let upstreams = [
+        ScriptedUpstream::answering(60)?,
+        ScriptedUpstream::answering(60)?,
+    ];
+    let server = start(&upstreams)?;
+    let port = server.ports.health;
+    server
+        .ports
         .client()
         .query("www.example.net", RecordType::A)?;
-    let api = Api(told(&site, "openapi.json")?);
+    let api = OpenApiDocument(api_get(&server, "openapi.json")?);
     let mut count = 0;
     for (method, path) in api.paths()? {
         let query = match path.as_str() {
@@ -93,35 +97,38 @@ fn answers_are_what_the_description_says() -> anyhow::Result<()> {
             &[],
         )?;
         ensure!(wrong.status == 400, "{path}: {wrong:?}");
-        api.check_fault(&serde_json::from_slice(&wrong.body)?)?;
+        api.check_error(&serde_json::from_slice(&wrong.body)?)?;
         count += 1;
     }
     ensure!(count == 11, "{count} paths");
     for (method, path, status) in [("GET", "nothing", 404), ("DELETE", "status", 405)] {
         let wrong = http::request(port, method, &format!("/api/v1/{path}"), &[])?;
         ensure!(wrong.status == status, "{path}: {wrong:?}");
-        api.check_fault(&serde_json::from_slice(&wrong.body)?)?;
+        api.check_error(&serde_json::from_slice(&wrong.body)?)?;
     }
     Ok(())
 }
 
 #[test]
-fn lists_are_read_part_by_part() -> anyhow::Result<()> {
-    let upstreams = [Upstream::answering(60)?, Upstream::answering(60)?];
-    let site = start(&upstreams)?;
+fn lists_are_paginated() -> anyhow::Result<()> {
+    let upstreams = [
+        ScriptedUpstream::answering(60)?,
+        ScriptedUpstream::answering(60)?,
+    ];
+    let server = start(&upstreams)?;
     for (list, key) in [
         ("changes", "id"),
         ("sources", "name"),
         ("upstreams", "address"),
     ] {
-        let all = told(&site, list)?;
+        let all = api_get(&server, list)?;
         let keys = |list: &Value| -> Vec<Value> {
             let items = list["items"].as_array().into_iter().flatten();
             items.map(|item| item[key].clone()).collect()
         };
         let (mut after, mut found) = (String::new(), Vec::new());
         loop {
-            let part = told(&site, &format!("{list}?limit=1{after}"))?;
+            let part = api_get(&server, &format!("{list}?limit=1{after}"))?;
             ensure!(part["total"] == all["total"], "{part}");
             found.extend(keys(&part));
             match part["next"].as_str() {
@@ -131,7 +138,7 @@ fn lists_are_read_part_by_part() -> anyhow::Result<()> {
         }
         ensure!(found.len() > 1 && found == keys(&all), "{list}: {found:?}");
     }
-    let (status, body) = http::get(site.ports.health, "/api/v1/upstreams?after=nobody")?;
+    let (status, body) = http::get(server.ports.health, "/api/v1/upstreams?after=nobody")?;
     ensure!(
         status == 400 && body.contains("no longer exists"),
         "{status} {body}"
@@ -140,15 +147,16 @@ fn lists_are_read_part_by_part() -> anyhow::Result<()> {
 }
 
 #[test]
-fn upstreams_and_sources_are_told_with_what_is_wrong() -> anyhow::Result<()> {
-    let silent = Upstream::silent()?;
-    let upstreams = [silent, Upstream::answering(60)?];
-    let site = start(&upstreams)?;
-    site.ports
+fn upstreams_and_sources_are_listed_with_their_problems() -> anyhow::Result<()> {
+    let silent = ScriptedUpstream::silent()?;
+    let upstreams = [silent, ScriptedUpstream::answering(60)?];
+    let server = start(&upstreams)?;
+    server
+        .ports
         .client()
         .query("www.example.net", RecordType::A)?;
     let found = wait_for(|| {
-        let list = told(&site, "upstreams").ok()?;
+        let list = api_get(&server, "upstreams").ok()?;
         let items = list["items"].as_array()?;
         let (silent, other) = (items.first()?, items.get(1)?);
         let is_it = silent["last_failure"] == "times out"
@@ -159,8 +167,8 @@ fn upstreams_and_sources_are_told_with_what_is_wrong() -> anyhow::Result<()> {
             && other["written"] == "Corefile:15";
         is_it.then_some(())
     });
-    found.with_context(|| format!("{:#?}", told(&site, "upstreams")))?;
-    let list = told(&site, "sources")?;
+    found.with_context(|| format!("{:#?}", api_get(&server, "upstreams")))?;
+    let list = api_get(&server, "sources")?;
     let items = list["items"].as_array().context("items")?;
     let of = |kind: &str| items.iter().find(|item| item["kind"] == kind);
     let docker = of("docker").context("no engine")?;
@@ -177,19 +185,24 @@ fn upstreams_and_sources_are_told_with_what_is_wrong() -> anyhow::Result<()> {
 }
 
 #[test]
-fn records_that_a_client_has_are_not_sent_again() -> anyhow::Result<()> {
-    let upstreams = [Upstream::answering(60)?, Upstream::answering(60)?];
-    let site = start(&upstreams)?;
-    let get = |fields: &[&str]| http::request(site.ports.health, "GET", "/api/v1/records", fields);
+fn unchanged_records_get_304_for_a_matching_etag() -> anyhow::Result<()> {
+    let upstreams = [
+        ScriptedUpstream::answering(60)?,
+        ScriptedUpstream::answering(60)?,
+    ];
+    let server = start(&upstreams)?;
+    let get =
+        |fields: &[&str]| http::request(server.ports.health, "GET", "/api/v1/records", fields);
     let first = get(&[])?;
     let tag = first.field("etag").context("no tag")?.to_owned();
     let known = format!("If-None-Match: {tag}");
     let again = get(&[&known])?;
     ensure!((again.status, again.body.len()) == (304, 0), "{again:?}");
     ensure!(again.field("etag") == Some(&*tag), "{again:?}");
-    let path = site.process.directory().join("hosts.txt");
+    let path = server.process.directory().join("hosts.txt");
     fs::write(path, "192.0.2.3 third.example.org\n")?;
-    site.ports
+    server
+        .ports
         .await_address("third.example.org", [192, 0, 2, 3])?;
     let changed = get(&[&known])?;
     ensure!(changed.status == 200, "{changed:?}");
@@ -199,13 +212,17 @@ fn records_that_a_client_has_are_not_sent_again() -> anyhow::Result<()> {
 
 #[test]
 fn names_are_flushed_by_the_api_as_well() -> anyhow::Result<()> {
-    let upstreams = [Upstream::answering(60)?, Upstream::answering(60)?];
-    let site = start(&upstreams)?;
-    site.ports
+    let upstreams = [
+        ScriptedUpstream::answering(60)?,
+        ScriptedUpstream::answering(60)?,
+    ];
+    let server = start(&upstreams)?;
+    server
+        .ports
         .client()
         .query("www.example.net", RecordType::A)?;
     let flush = |path: &str, fields: &[&str]| {
-        let answer = http::request(site.ports.health, "POST", path, fields)?;
+        let answer = http::request(server.ports.health, "POST", path, fields)?;
         anyhow::Ok((answer.status, String::from_utf8(answer.body)?))
     };
     let path = "/api/v1/flush?name=www.example.net";

@@ -15,9 +15,9 @@ use portolan_testkit::process::wait_for;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::browser::Browser;
-use super::house::House;
-use super::patience;
+use super::browser::BrowserSession;
+use super::fixture::ConsoleFixture;
+use super::time_limit;
 use crate::support::needs;
 
 /// A proxy that has the pages below `/a/b/`, and a page with a frame of them.
@@ -37,9 +37,9 @@ backend pages
 ";
 
 /// A program that ends with the test.
-struct Proxy(Child);
+struct HaproxyProcess(Child);
 
-impl Drop for Proxy {
+impl Drop for HaproxyProcess {
     fn drop(&mut self) {
         drop(self.0.kill());
         drop(self.0.wait());
@@ -47,26 +47,28 @@ impl Drop for Proxy {
 }
 
 #[test]
-fn everybody_can_read_every_page_where_all_is_well() -> anyhow::Result<()> {
-    look(House::calm)
+fn every_page_is_accessible_when_the_server_is_healthy() -> anyhow::Result<()> {
+    check_pages(ConsoleFixture::healthy_scenarios)
 }
 
 #[test]
-fn everybody_can_read_every_page_where_something_is_wrong() -> anyhow::Result<()> {
-    look(House::troubled)
+fn every_page_is_accessible_when_the_server_is_unhealthy() -> anyhow::Result<()> {
+    check_pages(ConsoleFixture::unhealthy_scenarios)
 }
 
 /// Has the browser look at the pages of some houses, and fails if it finds a fault.
-fn look(houses: fn() -> anyhow::Result<Vec<House>>) -> anyhow::Result<()> {
+fn check_pages(fixtures: fn() -> anyhow::Result<Vec<ConsoleFixture>>) -> anyhow::Result<()> {
     if !needs(&["chromium"]) {
         return Ok(());
     }
-    let houses = houses()?;
-    let pages = houses.iter().map(|it| format!("{}={}", it.state, it.url()));
+    let fixtures = fixtures()?;
+    let pages = fixtures
+        .iter()
+        .map(|it| format!("{}={}", it.state, it.url()));
     let pages: Vec<String> = pages.collect();
     let mut arguments = vec!["look"];
     arguments.extend(pages.iter().map(String::as_str));
-    let Some(browser) = Browser::start(&arguments)? else {
+    let Some(browser) = BrowserSession::start(&arguments)? else {
         return Ok(());
     };
     let faults = browser.finish()?;
@@ -76,18 +78,20 @@ fn look(houses: fn() -> anyhow::Result<Vec<House>>) -> anyhow::Result<()> {
 
 #[test]
 fn without_scripts_all_names_are_read_and_explained() -> anyhow::Result<()> {
-    let house = House::well()?;
+    let fixture = ConsoleFixture::healthy()?;
     // More than one page.
     let names: Vec<String> = (0..150).map(|n| format!("n{n}.example.org")).collect();
     for (number, names) in names.chunks(75).enumerate() {
-        house.engine.run(&format!("many{number}"), &names.join(","));
+        fixture
+            .engine
+            .run(&format!("many{number}"), &names.join(","));
     }
-    house
-        .site
+    fixture
+        .server
         .ports
         .await_address("n149.example.org", [192, 168, 1, 10])?;
-    let url = house.url();
-    let Some(browser) = Browser::start(&["plain", &url, "photos.example.org"])? else {
+    let url = fixture.url();
+    let Some(browser) = BrowserSession::start(&["plain", &url, "photos.example.org"])? else {
         return Ok(());
     };
     let seen = browser.finish()?;
@@ -107,18 +111,20 @@ fn without_scripts_all_names_are_read_and_explained() -> anyhow::Result<()> {
 }
 
 #[test]
-fn timing_a_container_that_starts_is_soon_on_an_open_page() -> anyhow::Result<()> {
-    let house = House::well()?;
-    let Some(mut browser) = Browser::start(&["live", &house.url(), "new-one.example.org"])? else {
+fn timing_a_started_container_soon_appears_on_an_open_page() -> anyhow::Result<()> {
+    let fixture = ConsoleFixture::healthy()?;
+    let Some(mut browser) =
+        BrowserSession::start(&["live", &fixture.url(), "new-one.example.org"])?
+    else {
         return Ok(());
     };
-    ensure!(browser.says()? == "open");
+    ensure!(browser.next_message()? == "open");
     let begin = clock();
-    house.engine.run("new", "new-one.example.org");
-    ensure!(browser.says()? == "seen");
+    fixture.engine.run("new", "new-one.example.org");
+    ensure!(browser.next_message()? == "seen");
     let taken = begin.elapsed();
     eprintln!("seen after {taken:?}");
-    ensure!(taken < patience(Duration::from_secs(1)), "{taken:?}");
+    ensure!(taken < time_limit(Duration::from_secs(1)), "{taken:?}");
     browser.end()
 }
 
@@ -127,21 +133,21 @@ fn pages_work_below_any_path_and_in_a_frame() -> anyhow::Result<()> {
     if !needs(&["haproxy"]) {
         return Ok(());
     }
-    let house = House::well()?;
+    let fixture = ConsoleFixture::healthy()?;
     let (directory, port) = (TempDir::new()?, free_port());
     let rules = directory.path().join("haproxy.cfg");
     let text = PROXY
         .replace("PORT", &port.to_string())
-        .replace("PAGES", &house.site.ports.health.to_string());
+        .replace("PAGES", &fixture.server.ports.health.to_string());
     fs::write(&rules, text)?;
     let child = Command::new("haproxy")
         .args(["-db", "-f"])
         .arg(&rules)
         .spawn()?;
-    let _proxy = Proxy(child);
+    let _proxy = HaproxyProcess(child);
     wait_for(|| TcpStream::connect((Ipv4Addr::LOCALHOST, port)).ok()).context("no proxy")?;
     let url = format!("http://127.0.0.1:{port}/");
-    let Some(browser) = Browser::start(&["walk", &url])? else {
+    let Some(browser) = BrowserSession::start(&["walk", &url])? else {
         return Ok(());
     };
     let walked = browser.finish()?;

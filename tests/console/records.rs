@@ -5,18 +5,19 @@ use anyhow::ensure;
 use portolan_testkit::process::wait_for;
 use serde_json::Value;
 
-use super::house::Engine;
-use super::lists::told;
-use crate::cli::site::Site;
+use super::fixture::EngineFixture;
+use super::lists::api_get;
+use crate::cli::fixture::ServerFixture;
 use crate::observe::http;
 
 #[test]
 fn records_are_found_by_name_value_owner_type_and_host() -> anyhow::Result<()> {
-    let engine = Engine::start()?;
+    let engine = EngineFixture::start()?;
     engine.run("web", "app.example.org,*.apps.example.org");
     let hosts = "192.0.2.1 nas.home.arpa\n2001:db8::1 nas.home.arpa\n";
-    let site = engine.serve("hosts lines {\nfallthrough\n}", &[("lines", hosts)])?;
-    site.ports
+    let server = engine.serve("hosts lines {\nfallthrough\n}", &[("lines", hosts)])?;
+    server
+        .ports
         .await_address("app.example.org", [192, 0, 2, 10])?;
     for (query, expected) in [
         ("q=NAS.home&type=AAAA", &["nas.home.arpa."][..]),
@@ -30,12 +31,12 @@ fn records_are_found_by_name_value_owner_type_and_host() -> anyhow::Result<()> {
         ("host=elsewhere", &[]),
         ("state=hidden", &[]),
     ] {
-        await_rows(&site, query, "/name", expected)?;
+        await_rows(&server, query, "/name", expected)?;
     }
-    await_rows(&site, "q=nas&type=PTR", "/value", &["nas.home.arpa."; 2])?;
+    await_rows(&server, "q=nas&type=PTR", "/value", &["nas.home.arpa."; 2])?;
     // Names below home.arpa count, reverse names do not.
-    ensure!(told(&site, "status")?["names"] == 3);
-    let explained = told(&site, "explain?name=app.example.org")?;
+    ensure!(api_get(&server, "status")?["names"] == 3);
+    let explained = api_get(&server, "explain?name=app.example.org")?;
     ensure!(
         explained["steps"][0]["text"] == "1 name, no match",
         "{explained}"
@@ -45,29 +46,29 @@ fn records_are_found_by_name_value_owner_type_and_host() -> anyhow::Result<()> {
 
 #[test]
 fn a_container_that_replaces_another_is_the_owner() -> anyhow::Result<()> {
-    let engine = Engine::start()?;
+    let engine = EngineFixture::start()?;
     engine.run("old", "app.example.org");
-    let site = engine.serve("", &[])?;
+    let server = engine.serve("", &[])?;
     let tag = || {
-        let answer = http::request(site.ports.health, "GET", "/api/v1/records", &[])?;
+        let answer = http::request(server.ports.health, "GET", "/api/v1/records", &[])?;
         answer.field("etag").map(str::to_owned).context("no tag")
     };
-    await_rows(&site, "type=A", "/owner/name", &["old"])?;
+    await_rows(&server, "type=A", "/owner/name", &["old"])?;
     let before = tag()?;
     engine.run("new", "app.example.org");
-    await_rows(&site, "type=A&q=new", "/owner/name", &["new"])?;
-    engine.0.control().destroy(&Engine::id("old"));
-    await_rows(&site, "type=A", "/owner/name", &["new"])?;
+    await_rows(&server, "type=A&q=new", "/owner/name", &["new"])?;
+    engine.0.control().destroy(&EngineFixture::id("old"));
+    await_rows(&server, "type=A", "/owner/name", &["new"])?;
     ensure!(tag()? != before);
     Ok(())
 }
 
 #[test]
-fn a_record_is_hidden_if_its_block_is_not_asked_about_the_name() -> anyhow::Result<()> {
-    let engine = Engine::start()?;
+fn a_record_is_hidden_if_no_query_for_it_reaches_its_block() -> anyhow::Result<()> {
+    let engine = EngineFixture::start()?;
     let names = "app.example.org,app.lab.example.org,app.example.net,app.v.example.org,*.com";
     engine.run("web", names);
-    let site = Site::start(&format!(
+    let server = ServerFixture::start(&format!(
         "example.org:@dns example.com:@dns {{
     bind 127.0.0.1
     health 127.0.0.1:@health
@@ -91,19 +92,19 @@ v.example.org:@dns {{
         engine.host()
     ))?;
     for name in ["app.example.org", "app.v.example.org", "any.example.com"] {
-        site.ports.await_address(name, [192, 0, 2, 10])?;
+        server.ports.await_address(name, [192, 0, 2, 10])?;
     }
     let hidden = ["app.example.net.", "app.lab.example.org."];
     for name in hidden {
-        ensure!(site.ports.address(name)?.is_none(), "{name}");
+        ensure!(server.ports.address(name)?.is_none(), "{name}");
     }
-    await_rows(&site, "type=A&state=hidden", "/name", &hidden)?;
-    await_rows(&site, "type=A&state=hidden", "/reason", &["not_asked"; 2])
+    await_rows(&server, "type=A&state=hidden", "/name", &hidden)?;
+    await_rows(&server, "type=A&state=hidden", "/reason", &["not_asked"; 2])
 }
 
 #[test]
 fn a_record_that_a_rewritten_query_reaches_is_served() -> anyhow::Result<()> {
-    let site = Site::start(
+    let server = ServerFixture::start(
         "example.org:@dns {
     bind 127.0.0.1
     health 127.0.0.1:@health
@@ -114,15 +115,16 @@ fn a_record_that_a_rewritten_query_reaches_is_served() -> anyhow::Result<()> {
 }
 ",
     )?;
-    site.ports
+    server
+        .ports
         .await_address("nas.example.org", [192, 0, 2, 1])?;
-    await_rows(&site, "type=A", "/state", &["served"])
+    await_rows(&server, "type=A", "/state", &["served"])
 }
 
 #[test]
 fn a_record_is_hidden_by_an_earlier_wildcard_and_by_a_block_with_more_addresses()
 -> anyhow::Result<()> {
-    let site = Site::start(
+    let server = ServerFixture::start(
         ".:@dns {
     bind 127.0.0.1
     health 127.0.0.1:@health
@@ -141,9 +143,11 @@ example.net:@dns {
 }
 ",
     )?;
-    site.ports.await_address("a.example.org", [192, 0, 2, 7])?;
+    server
+        .ports
+        .await_address("a.example.org", [192, 0, 2, 7])?;
     await_rows(
-        &site,
+        &server,
         "type=A&state=hidden",
         "/reason",
         &["not_asked", "earlier_stage"],
@@ -162,13 +166,13 @@ lab.example.org:@dns {
     hosts /dev/null
 }
 ";
-    let site = Site::start_with(corefile, |launch, _| {
+    let server = ServerFixture::start_with(corefile, |launch, _| {
         launch.file("lines", "192.0.2.1 nas.lab.example.org\n")
     })?;
-    await_rows(&site, "type=A", "/reason", &["not_asked"])?;
-    let port = site.ports.server().port();
-    let explained = told(
-        &site,
+    await_rows(&server, "type=A", "/reason", &["not_asked"])?;
+    let port = server.ports.server().port();
+    let explained = api_get(
+        &server,
         &format!("explain?name=nas.lab.example.org&to=:{port}"),
     )?;
     ensure!(explained["cause"] == "other_block", "{explained}");
@@ -179,14 +183,14 @@ lab.example.org:@dns {
 
 /// Waits until the rows that a query finds have these values in a field.
 pub(super) fn await_rows(
-    site: &Site,
+    server: &ServerFixture,
     query: &str,
     field: &str,
     expected: &[&str],
 ) -> anyhow::Result<()> {
     let mut list = Value::Null;
     let found = wait_for(|| {
-        list = told(site, &format!("records?{query}")).ok()?;
+        list = api_get(server, &format!("records?{query}")).ok()?;
         let rows = list["items"].as_array()?.iter();
         let values: Vec<&str> = rows
             .filter_map(|row| row.pointer(field)?.as_str())

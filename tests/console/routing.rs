@@ -11,22 +11,22 @@ use std::net::SocketAddr;
 use anyhow::{Context as _, bail, ensure};
 use hickory_proto::rr::RecordType;
 use portolan_proto::Rcode;
-use portolan_testkit::client::Client;
+use portolan_testkit::client::DnsClient;
 use portolan_testkit::process::wait_for;
-use portolan_testkit::upstream::Reply;
+use portolan_testkit::upstream::ReplyBuilder;
 use serde_json::Value;
 
-use self::generate::{Case, MAX_FORWARDS, NAMES, ZONES, generate};
-use super::house::Engine;
-use super::lists::told;
-use crate::cli::site::{Site, run};
-use crate::dns::upstream::Upstream;
+use self::generate::{MAX_FORWARDS, NAMES, RoutingCase, ZONES, generate};
+use super::fixture::EngineFixture;
+use super::lists::api_get;
+use crate::cli::fixture::{ServerFixture, run};
+use crate::dns::upstream::ScriptedUpstream;
 
 const DEFAULT_CASES: u64 = 40;
 
 /// How often each verdict was seen. A generator that never produces one would test nothing.
 #[derive(Debug, Default)]
-struct Coverage {
+struct VerdictCoverage {
     served: usize,
     hidden: usize,
     reached: usize,
@@ -39,13 +39,15 @@ fn records_check_and_explain_agree_with_the_answers() -> anyhow::Result<()> {
     let first: u64 = variable("ROUTING_SEED", 1)?;
     let cases = variable("ROUTING_CASES", DEFAULT_CASES)?;
     let upstreams = (0..MAX_FORWARDS).map(|number| {
-        Upstream::start(move |query| Reply::to(query).a([198, 51, number, 1], 60).send())
+        ScriptedUpstream::start(move |query| {
+            ReplyBuilder::to(query).a([198, 51, number, 1], 60).send()
+        })
     });
     let upstreams = upstreams.collect::<anyhow::Result<Vec<_>>>()?;
     let addresses: Vec<SocketAddr> = upstreams.iter().map(|it| it.addr()).collect();
-    let (mut coverage, mut failures) = (Coverage::default(), Vec::new());
+    let (mut coverage, mut failures) = (VerdictCoverage::default(), Vec::new());
     for seed in first..first + cases {
-        let engine = Engine::start()?;
+        let engine = EngineFixture::start()?;
         let case = generate(seed, &addresses, &engine.host());
         if let Err(error) = try_case(&case, &engine, &mut coverage) {
             failures.push(format!(
@@ -68,25 +70,29 @@ fn records_check_and_explain_agree_with_the_answers() -> anyhow::Result<()> {
     Ok(())
 }
 
-fn try_case(case: &Case, engine: &Engine, coverage: &mut Coverage) -> anyhow::Result<()> {
+fn try_case(
+    case: &RoutingCase,
+    engine: &EngineFixture,
+    coverage: &mut VerdictCoverage,
+) -> anyhow::Result<()> {
     for (number, (name, address)) in case.containers.iter().enumerate() {
         let labels = [("joyride.host.name", *name), ("portolan.target", address)];
         engine.run_with(&format!("c{number}"), &labels);
     }
-    let site = Site::start_with(&case.corefile, |launch, _| {
+    let fixture = ServerFixture::start_with(&case.corefile, |launch, _| {
         let files = case.files.iter();
         files.fold(launch, |launch, (name, text)| launch.file(name, text))
     })?;
-    let is_ready = || (told(&site, "status").ok()?["ready"] == true).then_some(());
-    wait_for(is_ready).with_context(|| site.output())?;
+    let is_ready = || (api_get(&fixture, "status").ok()?["ready"] == true).then_some(());
+    wait_for(is_ready).with_context(|| fixture.output())?;
     let mut answered = BTreeSet::new();
     for listener in &case.listeners {
         for name in query_names() {
-            answered.extend(compare_explain(&site, listener, &name)?);
+            answered.extend(compare_explain(&fixture, listener, &name)?);
         }
     }
-    compare_records(case, &site, &answered, coverage)?;
-    compare_check(case, &site, &answered, coverage)
+    compare_records(case, &fixture, &answered, coverage)?;
+    compare_check(case, &fixture, &answered, coverage)
 }
 
 /// Returns the names of all sources, and unused names at and below every place where the path of
@@ -111,9 +117,13 @@ fn query_names() -> BTreeSet<String> {
 }
 
 /// Sends a query, checks its explanation, and returns the addresses in the answer.
-fn compare_explain(site: &Site, listener: &str, name: &str) -> anyhow::Result<BTreeSet<String>> {
-    let server = SocketAddr::new(listener.parse()?, site.ports.dns);
-    let response = Client::udp(server).query(name, RecordType::A)?;
+fn compare_explain(
+    fixture: &ServerFixture,
+    listener: &str,
+    name: &str,
+) -> anyhow::Result<BTreeSet<String>> {
+    let server = SocketAddr::new(listener.parse()?, fixture.ports.dns);
+    let response = DnsClient::udp(server).query(name, RecordType::A)?;
     let rcode = Rcode(response.metadata.response_code.into()).to_string();
     let addresses: BTreeSet<String> = response
         .answers
@@ -121,8 +131,8 @@ fn compare_explain(site: &Site, listener: &str, name: &str) -> anyhow::Result<BT
         .map(|it| it.data.to_string())
         .collect();
 
-    let explained = told(
-        site,
+    let explained = api_get(
+        fixture,
         &format!("explain?name={name}&to={server}&resolve=true"),
     )?;
     let records = list(&explained["records"]).filter_map(|it| it.as_str()?.rsplit(' ').next());
@@ -153,12 +163,12 @@ fn compare_explain(site: &Site, listener: &str, name: &str) -> anyhow::Result<BT
 
 /// Checks that exactly the records that some client gets are listed as served.
 fn compare_records(
-    case: &Case,
-    site: &Site,
+    case: &RoutingCase,
+    fixture: &ServerFixture,
     answered: &BTreeSet<String>,
-    coverage: &mut Coverage,
+    coverage: &mut VerdictCoverage,
 ) -> anyhow::Result<()> {
-    let records = told(site, "records?type=A")?;
+    let records = api_get(fixture, "records?type=A")?;
     for row in list(&records["items"]) {
         let is_answered = answered.contains(row["value"].as_str().context("no value")?);
         if row["state"] == "served" {
@@ -186,22 +196,22 @@ fn compare_records(
 
 /// Checks that `check` and `status` call a directive unreachable if, and only if, it never answers.
 fn compare_check(
-    case: &Case,
-    site: &Site,
+    case: &RoutingCase,
+    fixture: &ServerFixture,
     answered: &BTreeSet<String>,
-    coverage: &mut Coverage,
+    coverage: &mut VerdictCoverage,
 ) -> anyhow::Result<()> {
-    let corefile = site.ports.fill(&case.corefile);
+    let corefile = fixture.ports.fill(&case.corefile);
     let files = case.files.iter().map(|(name, text)| (&**name, &**text));
     let files: Vec<_> = files.chain([("Corefile", &*corefile)]).collect();
     let checked = run(&["check", "Corefile"], &files)?;
     checked.ensure_code(0)?;
-    let status = told(site, "status")?;
+    let status = api_get(fixture, "status")?;
     for (line, prefix) in &case.directives {
-        let place = format!("Corefile:{line}:1");
-        let is_its_line = |text: &&str| text.split_whitespace().nth(2) == Some(&place);
+        let position = format!("Corefile:{line}:1");
+        let is_its_line = |text: &&str| text.split_whitespace().nth(2) == Some(&position);
         let Some(verdict) = checked.stdout.lines().find(is_its_line) else {
-            bail!("no stage at {place}:\n{}", checked.stdout);
+            bail!("no stage at {position}:\n{}", checked.stdout);
         };
         let answers = answered.iter().any(|it| it.starts_with(prefix));
         let is_never = verdict.contains("(never reached)");
@@ -223,7 +233,7 @@ fn compare_check(
             problem["code"] == "unreachable_directive"
                 && problem["subject"]
                     .as_str()
-                    .is_some_and(|it| it.ends_with(&place))
+                    .is_some_and(|it| it.ends_with(&position))
         });
         ensure!(
             if is_problem { !answers } else { !is_never },

@@ -7,11 +7,11 @@ use serde_json::Value;
 
 /// A description of an API, as `openapi.json` is one.
 #[derive(Debug)]
-pub(crate) struct Api(pub(crate) Value);
+pub(crate) struct OpenApiDocument(pub(crate) Value);
 
 // === impl Api ===
 
-impl Api {
+impl OpenApiDocument {
     /// The paths, each with its method.
     pub(super) fn paths(&self) -> anyhow::Result<Vec<(String, String)>> {
         let mut found = Vec::new();
@@ -24,25 +24,25 @@ impl Api {
 
     /// Checks an answer of a path.
     pub(crate) fn check(&self, method: &str, path: &str, answer: &Value) -> anyhow::Result<()> {
-        let told = &self.0["paths"][path][method]["responses"]["200"]["content"];
-        let schema = &told["application/json"]["schema"];
-        self.fits(schema, answer)
+        let content = &self.0["paths"][path][method]["responses"]["200"]["content"];
+        let schema = &content["application/json"]["schema"];
+        self.validate(schema, answer)
             .with_context(|| format!("{method} {path}"))
     }
 
     /// Checks a fault.
-    pub(super) fn check_fault(&self, answer: &Value) -> anyhow::Result<()> {
-        self.fits(&self.0["components"]["schemas"]["Fault"], answer)
+    pub(super) fn check_error(&self, answer: &Value) -> anyhow::Result<()> {
+        self.validate(&self.0["components"]["schemas"]["Fault"], answer)
     }
 
     /// Checks a value. A field that the schema does not have is a fault as well: nobody would
     /// know of it.
-    fn fits(&self, schema: &Value, value: &Value) -> anyhow::Result<()> {
+    fn validate(&self, schema: &Value, value: &Value) -> anyhow::Result<()> {
         if let Some(reference) = schema["$ref"].as_str() {
             let pointer = reference.trim_start_matches('#');
             let schema = self.0.pointer(pointer).context("a dangling reference")?;
             return self
-                .fits(schema, value)
+                .validate(schema, value)
                 .with_context(|| reference.to_owned());
         }
         let types = match &schema["type"] {
@@ -67,7 +67,7 @@ impl Api {
         match value {
             Value::Array(items) => {
                 for (index, item) in items.iter().enumerate() {
-                    self.fits(&schema["items"], item)
+                    self.validate(&schema["items"], item)
                         .with_context(|| index.to_string())?;
                 }
             }
@@ -80,7 +80,7 @@ impl Api {
                     let Some(schema) = schema["properties"].get(name) else {
                         bail!("nobody knows of {name}");
                     };
-                    self.fits(schema, field).with_context(|| name.clone())?;
+                    self.validate(schema, field).with_context(|| name.clone())?;
                 }
             }
             _ => {}

@@ -8,8 +8,8 @@ use anyhow::ensure;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::wait_for;
 
-use super::patience;
-use crate::cli::site::Site;
+use super::time_limit;
+use crate::cli::fixture::ServerFixture;
 use crate::observe::http;
 
 /// A server with names of a file.
@@ -21,26 +21,26 @@ const COREFILE: &str = ".:@dns {
 ";
 
 /// Starts a server with so many names.
-fn start(names: u32) -> anyhow::Result<Site> {
+fn start(names: u32) -> anyhow::Result<ServerFixture> {
     let mut hosts = String::new();
     for number in 0..names {
         let address = Ipv4Addr::from(0x0a00_0001 + number);
         let _ = writeln!(hosts, "{address} host{number}.example.org");
     }
-    let site = Site::start_with(COREFILE, |launch, _| launch.file("hosts.txt", &hosts))?;
+    let server = ServerFixture::start_with(COREFILE, |launch, _| launch.file("hosts.txt", &hosts))?;
     let last = format!("host{}.example.org", names - 1);
-    let found = wait_for(|| site.ports.address(&last).ok()?);
-    ensure!(found.is_some(), "{}", site.output());
-    Ok(site)
+    let found = wait_for(|| server.ports.address(&last).ok()?);
+    ensure!(found.is_some(), "{}", server.output());
+    Ok(server)
 }
 
 /// How large a page is, and how soon it comes at best.
 #[expect(clippy::print_stderr, reason = "figures are for people")]
-fn measure(site: &Site, path: &str) -> anyhow::Result<(usize, Duration)> {
+fn measure(server: &ServerFixture, path: &str) -> anyhow::Result<(usize, Duration)> {
     let (mut size, mut best) = (0, Duration::MAX);
     for _ in 0..10 {
         let begin = clock();
-        let (status, page) = http::get(site.ports.health, path)?;
+        let (status, page) = http::get(server.ports.health, path)?;
         best = best.min(begin.elapsed());
         ensure!(status == 200, "{path}: {page}");
         size = page.len();
@@ -50,17 +50,17 @@ fn measure(site: &Site, path: &str) -> anyhow::Result<(usize, Duration)> {
 }
 
 #[test]
-fn timing_pages_are_small_and_soon_there_with_10_000_names() -> anyhow::Result<()> {
-    let site = start(10_000)?;
-    for (path, most) in [
+fn timing_pages_are_small_and_fast_with_10_000_names() -> anyhow::Result<()> {
+    let server = start(10_000)?;
+    for (path, limit) in [
         ("/", 60_000),
         ("/records", 100_000),
         ("/api/v1/records", 100_000),
     ] {
-        let (size, taken) = measure(&site, path)?;
-        ensure!(size <= most, "{path}: {size} octets");
-        let most = patience(Duration::from_millis(50));
-        ensure!(taken <= most, "{path}: {taken:?}");
+        let (size, taken) = measure(&server, path)?;
+        ensure!(size <= limit, "{path}: {size} octets");
+        let limit = time_limit(Duration::from_millis(50));
+        ensure!(taken <= limit, "{path}: {taken:?}");
     }
     Ok(())
 }

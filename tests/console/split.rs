@@ -3,45 +3,45 @@
 use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
 use portolan_proto::{Name, Rcode, Rtype};
-use portolan_testkit::client::Client;
-use portolan_testkit::upstream::Reply;
+use portolan_testkit::client::DnsClient;
+use portolan_testkit::upstream::ReplyBuilder;
 
-use super::house::Engine;
-use super::lists::told;
-use crate::cli::site::Site;
-use crate::dns::upstream::Upstream;
-use crate::observe::explain::{self, await_told};
+use super::fixture::EngineFixture;
+use super::lists::api_get;
+use crate::cli::fixture::ServerFixture;
+use crate::dns::upstream::ScriptedUpstream;
+use crate::observe::explain::{self, await_explanation};
 
 const LOCAL: [u8; 4] = [192, 0, 2, 10];
 const PUBLIC: [u8; 4] = [192, 0, 2, 1];
 
 #[test]
 fn a_deeper_name_leaves_no_gap_in_a_wildcard() -> anyhow::Result<()> {
-    let engine = Engine::start()?;
+    let engine = EngineFixture::start()?;
     engine.run("proxy", "*.example.org");
     engine.run("api", "api.shop.example.org");
     let hosts = "hosts /dev/null {\n192.0.2.10 *.example.net api.shop.example.net\nfallthrough\n}";
-    let site = engine.serve(hosts, &[])?;
+    let server = engine.serve(hosts, &[])?;
     for name in [
         "shop.example.org",
         "www.shop.example.org",
         "shop.example.net",
     ] {
         // UDP takes the fast path, and TCP the general one.
-        site.ports.await_address(name, LOCAL)?;
-        let response = Client::tcp(site.ports.server()).query(name, RecordType::A)?;
+        server.ports.await_address(name, LOCAL)?;
+        let response = DnsClient::tcp(server.ports.server()).query(name, RecordType::A)?;
         ensure!(response.answers.len() == 1, "{response:?}");
-        ensure!(told(&site, &format!("explain?name={name}"))?["cause"] == "wildcard");
+        ensure!(api_get(&server, &format!("explain?name={name}"))?["cause"] == "wildcard");
     }
     Ok(())
 }
 
 #[test]
 fn in_a_zone_the_deeper_name_is_the_cause() -> anyhow::Result<()> {
-    let engine = Engine::start()?;
+    let engine = EngineFixture::start()?;
     engine.run("proxy", "*.example.org");
     engine.run("api", "api.shop.example.org");
-    let site = engine.serve("zone example.org", &[])?;
+    let server = engine.serve("zone example.org", &[])?;
     for (name, title, effect) in [
         (
             "shop.example.org",
@@ -59,105 +59,110 @@ fn in_a_zone_the_deeper_name_is_the_cause() -> anyhow::Result<()> {
              wildcard *.example.org does not cover {name} (RFC 4592). Clients get {effect}. -> Add \
              {name} to the label or the file that has *.example.org."
         );
-        await_told(
-            site.ports.health,
+        await_explanation(
+            server.ports.health,
             &format!("name={name}"),
             "deeper_name",
             &expected,
         )?;
     }
     // The wildcard does match this name, but has no record of the type.
-    ensure!(told(&site, "explain?name=x.example.org&type=MX")?["cause"] == "zone");
+    ensure!(api_get(&server, "explain?name=x.example.org&type=MX")?["cause"] == "zone");
     Ok(())
 }
 
 #[test]
-fn a_label_on_the_bare_domain_is_said_to_hide_public_records() -> anyhow::Result<()> {
-    let engine = Engine::start()?;
+fn a_label_on_the_bare_domain_is_reported_as_hiding_public_records() -> anyhow::Result<()> {
+    let engine = EngineFixture::start()?;
     engine.run("site", "example.org");
-    let upstream =
-        Upstream::start(|query| Reply::to(query).answer(Rtype::MX, 60, &[0, 10, 0]).send())?;
+    let upstream = ScriptedUpstream::start(|query| {
+        ReplyBuilder::to(query)
+            .answer(Rtype::MX, 60, &[0, 10, 0])
+            .send()
+    })?;
     let forward = format!("forward . {}", upstream.addr());
-    let site = engine.serve(&forward, &[])?;
+    let server = engine.serve(&forward, &[])?;
     let remedy = "Add fallthrough_unsupported to docker-cluster (Corefile:4) to have other types \
                   forwarded.";
     let expected = format!(
         "example.org has no MX record. The name has only A records. Queries for a local name are \
          not forwarded, so any MX record in the public zone is hidden. -> {remedy}"
     );
-    await_told(
-        site.ports.health,
+    await_explanation(
+        server.ports.health,
         "name=example.org&type=MX",
         "other_type",
         &expected,
     )?;
-    ensure!(told(&site, "explain?name=example.org")?["remedy"] == remedy);
+    ensure!(api_get(&server, "explain?name=example.org")?["remedy"] == remedy);
 
-    let site = engine.serve_with("fallthrough\nfallthrough_unsupported", &forward, &[])?;
-    site.ports.await_address("example.org", LOCAL)?;
-    let response = site.ports.client().query("example.org", RecordType::MX)?;
+    let server = engine.serve_with("fallthrough\nfallthrough_unsupported", &forward, &[])?;
+    server.ports.await_address("example.org", LOCAL)?;
+    let response = server.ports.client().query("example.org", RecordType::MX)?;
     ensure!(response.answers.len() == 1, "{response:?}");
-    ensure!(told(&site, "explain?name=example.org")?["remedy"].is_null());
+    ensure!(api_get(&server, "explain?name=example.org")?["remedy"].is_null());
     Ok(())
 }
 
 #[test]
 fn a_public_alias_of_a_local_name_is_explained() -> anyhow::Result<()> {
-    let engine = Engine::start()?;
+    let engine = EngineFixture::start()?;
     engine.run("proxy", "ingress.example.org");
     let (local, public): (Name, Name) =
         ("ingress.example.org".parse()?, "cdn.example.net".parse()?);
-    let upstream = Upstream::start(move |query| {
+    let upstream = ScriptedUpstream::start(move |query| {
         let is_keys = query.qname.as_wire().starts_with(b"\x04keys");
         let target = if is_keys { &local } else { &public };
-        let reply = Reply::to(query).answer(Rtype::CNAME, 600, target.as_wire());
+        let reply = ReplyBuilder::to(query).answer(Rtype::CNAME, 600, target.as_wire());
         reply.answer_of(target, Rtype::A, 600, &PUBLIC).send()
     })?;
-    let site = engine.serve(&format!("cache\nforward . {}", upstream.addr()), &[])?;
-    site.ports.await_address("ingress.example.org", LOCAL)?;
+    let server = engine.serve(&format!("cache\nforward . {}", upstream.addr()), &[])?;
+    server.ports.await_address("ingress.example.org", LOCAL)?;
     let expected = "keys.example.org is 192.0.2.1. Its public CNAME leads to ingress.example.org, \
                     which is also a local name, with 192.0.2.10. The upstream has followed the \
                     CNAME, so the local name is not used. -> Make keys.example.org a local name \
                     too: add it to the container label or the hosts file line that defines \
                     ingress.example.org.";
-    let resolved = explain::told(site.ports.health, "name=keys.example.org&resolve=true")?;
+    let resolved =
+        explain::fetch_explanation(server.ports.health, "name=keys.example.org&resolve=true")?;
     ensure!(
         resolved == ("public_alias".to_owned(), expected.to_owned()),
         "{resolved:?}"
     );
-    site.ports.await_address("keys.example.org", PUBLIC)?;
-    await_told(
-        site.ports.health,
+    server.ports.await_address("keys.example.org", PUBLIC)?;
+    await_explanation(
+        server.ports.health,
         "name=keys.example.org",
         "public_alias",
         expected,
     )?;
-    ensure!(told(&site, "explain?name=www.example.org&resolve=true")?["cause"] == "forwarded");
+    ensure!(api_get(&server, "explain?name=www.example.org&resolve=true")?["cause"] == "forwarded");
 
     engine.run("remedy", "keys.example.org");
-    site.ports.await_address("keys.example.org", LOCAL)
+    server.ports.await_address("keys.example.org", LOCAL)
 }
 
 #[test]
-fn a_refusal_is_blamed_on_whoever_refused() -> anyhow::Result<()> {
-    let upstream = Upstream::start(|query| Reply::to(query).rcode(Rcode::REFUSED).send())?;
+fn a_refusal_is_attributed_to_the_upstream_or_the_directive_that_refused() -> anyhow::Result<()> {
+    let upstream =
+        ScriptedUpstream::start(|query| ReplyBuilder::to(query).rcode(Rcode::REFUSED).send())?;
     let upstream_address = upstream.addr();
     let lines = format!("forward example.net {upstream_address}\nforward . {upstream_address}");
-    let engine = Engine::start()?;
-    let site = engine.serve(&lines, &[])?;
-    let relayed = told(&site, "explain?name=www.example.org&resolve=true")?;
+    let engine = EngineFixture::start()?;
+    let server = engine.serve(&lines, &[])?;
+    let relayed = api_get(&server, "explain?name=www.example.org&resolve=true")?;
     ensure!(relayed["cause"] == "forwarded", "{relayed}");
     ensure!(
         relayed["text"] == "An upstream answered REFUSED.",
         "{relayed}"
     );
 
-    let refused = told(&site, "explain?name=www.example.org&client=203.0.113.7")?;
+    let refused = api_get(&server, "explain?name=www.example.org&client=203.0.113.7")?;
     let remedy = "Add the client's network to allow_from of forward (Corefile:11).";
     ensure!(refused["remedy"] == remedy, "{refused}");
-    for (told, last) in [(relayed, "answers"), (refused, "decides")] {
-        let results = [1, 2].map(|at| &told["steps"][at]["result"]);
-        ensure!(results == ["skipped", last], "{told}");
+    for (explanation, last) in [(relayed, "answers"), (refused, "decides")] {
+        let results = [1, 2].map(|at| &explanation["steps"][at]["result"]);
+        ensure!(results == ["skipped", last], "{explanation}");
     }
     Ok(())
 }
@@ -172,7 +177,7 @@ fn the_recipe_keeps_one_name_public_below_a_local_wildcard() -> anyhow::Result<(
         .split("~~~")
         .nth(1)
         .and_then(|it| it.strip_prefix(" corefile\n"));
-    let (engine, upstream) = (Engine::start()?, Upstream::answering(60)?);
+    let (engine, upstream) = (EngineFixture::start()?, ScriptedUpstream::answering(60)?);
     engine.run("proxy", "*.example.org");
     let docker = format!(
         "health 127.0.0.1:@health\ndocker-cluster {{\ndocker_socket {}\nhost_ip 192.0.2.10",
@@ -184,10 +189,10 @@ fn the_recipe_keeps_one_name_public_below_a_local_wildcard() -> anyhow::Result<(
         .replace("8.8.8.8 1.1.1.1", &upstream.addr().to_string())
         .replace("docker-cluster {", &docker);
     ensure!(corefile.matches("forward . 127.").count() == corefile.matches("forward").count());
-    let site = Site::start(&corefile)?;
-    site.ports.await_address("app.example.org", LOCAL)?;
-    site.ports.await_address("www.example.org", PUBLIC)?;
-    let status = told(&site, "status")?;
+    let server = ServerFixture::start(&corefile)?;
+    server.ports.await_address("app.example.org", LOCAL)?;
+    server.ports.await_address("www.example.org", PUBLIC)?;
+    let status = api_get(&server, "status")?;
     ensure!(!status.to_string().contains("unreachable_"), "{status}");
     Ok(())
 }

@@ -4,32 +4,32 @@ use anyhow::{Context as _, ensure};
 use portolan_testkit::process::wait_for;
 use serde_json::Value;
 
-use super::house::Engine;
-use super::lists::told;
-use crate::cli::site::Site;
-use crate::dns::upstream::Upstream;
+use super::fixture::EngineFixture;
+use super::lists::api_get;
+use crate::cli::fixture::ServerFixture;
+use crate::dns::upstream::ScriptedUpstream;
 
-fn await_healthy(site: &Site) -> anyhow::Result<Value> {
+fn await_healthy(server: &ServerFixture) -> anyhow::Result<Value> {
     let healthy = || {
-        told(site, "status")
+        api_get(server, "status")
             .ok()
             .filter(|it| it["state"] == "healthy")
     };
-    wait_for(healthy).with_context(|| site.output())
+    wait_for(healthy).with_context(|| server.output())
 }
 
 #[test]
-fn a_new_server_with_upstreams_says_how_to_get_names() -> anyhow::Result<()> {
-    let (engine, upstream) = (Engine::start()?, Upstream::answering(60)?);
-    let site = engine.serve(&format!("forward . {}", upstream.addr()), &[])?;
-    let status = await_healthy(&site)?;
+fn a_new_server_with_upstreams_reports_that_it_has_no_names() -> anyhow::Result<()> {
+    let (engine, upstream) = (EngineFixture::start()?, ScriptedUpstream::answering(60)?);
+    let server = engine.serve(&format!("forward . {}", upstream.addr()), &[])?;
+    let status = await_healthy(&server)?;
     ensure!(status["title"] == "No names yet.", "{status}");
     Ok(())
 }
 
 #[test]
 fn a_new_server_names_the_label_that_it_reads() -> anyhow::Result<()> {
-    let engine = Engine::start()?;
+    let engine = EngineFixture::start()?;
     let status = await_healthy(&engine.serve_with("label dns.name", "", &[])?)?;
     let text = "Give a container the label dns.name.";
     ensure!(status["text"] == text, "{status}");

@@ -4,11 +4,11 @@ use std::fs;
 
 use anyhow::ensure;
 
-use super::house::Engine;
-use super::lists::told;
+use super::fixture::EngineFixture;
+use super::lists::api_get;
 use super::records::await_rows;
-use crate::dns::upstream::Upstream;
-use crate::observe::explain::await_told;
+use crate::dns::upstream::ScriptedUpstream;
+use crate::observe::explain::await_explanation;
 use crate::observe::http;
 use crate::problems::await_raised;
 
@@ -23,14 +23,14 @@ sub  NS    ns.example.com.
 ";
 
 #[test]
-fn names_in_a_zone_are_told_with_who_says_so() -> anyhow::Result<()> {
-    let engine = Engine::start()?;
+fn names_in_a_zone_are_explained_with_their_source() -> anyhow::Result<()> {
+    let engine = EngineFixture::start()?;
     let names =
         ["app", "*.apps", "both", "mail", "a.sub"].map(|name| format!("{name}.example.org"));
     engine.run("web", &names.join(","));
     engine.run_with("old", &[("joyride.hostname", "wrong.example.org")]);
     let lines = "file db example.net\nfile db example.org\nhosts lines {\nfallthrough\n}";
-    let site = engine.serve(
+    let server = engine.serve(
         lines,
         &[("db", ZONE), ("lines", "192.0.2.99 both.example.org\n")],
     )?;
@@ -98,20 +98,20 @@ fn names_in_a_zone_are_told_with_who_says_so() -> anyhow::Result<()> {
         ),
     ] {
         let name = format!("{name}.example.org");
-        await_told(
-            site.ports.health,
+        await_explanation(
+            server.ports.health,
             &format!("name={name}"),
             cause,
             &expected.replace('@', &name),
         )?;
     }
     await_rows(
-        &site,
+        &server,
         "state=hidden",
         "/reason",
         &["earlier_stage", "zone_data", "delegated"],
     )?;
-    let steps = &told(&site, "explain?name=app.example.org")?["steps"];
+    let steps = &api_get(&server, "explain?name=app.example.org")?["steps"];
     let results = [0, 1, 2, 3].map(|at| &steps[at]["result"]);
     ensure!(
         results == ["passes", "passes", "answers", "passes"],
@@ -123,12 +123,12 @@ fn names_in_a_zone_are_told_with_who_says_so() -> anyhow::Result<()> {
 
 #[test]
 fn the_records_of_a_zone_are_listed_beside_those_of_other_sources() -> anyhow::Result<()> {
-    let engine = Engine::start()?;
+    let engine = EngineFixture::start()?;
     engine.run("web", "example.org");
     let lines = "file db example.org\nhosts lines {\nfallthrough\n}";
     let zone = format!("{ZONE}@ MX 10 mail\n@ CAA 0 issue \"ca.example.net\"\n");
     let files = [("db", &*zone), ("lines", "192.0.2.99 mail.example.org\n")];
-    let site = engine.serve(lines, &files)?;
+    let server = engine.serve(lines, &files)?;
     for (query, field, expected) in [
         ("type=MX", "/value", &["10 mail.example.org."][..]),
         (
@@ -143,10 +143,10 @@ fn the_records_of_a_zone_are_listed_beside_those_of_other_sources() -> anyhow::R
         ("q=the+zone&type=CNAME", "/name", &["www.example.org."]),
         ("host=elsewhere", "/name", &[]),
     ] {
-        await_rows(&site, query, field, expected)?;
+        await_rows(&server, query, field, expected)?;
     }
     // A name is on one page with the records of all its owners.
-    let apex = told(&site, "records?limit=1&after=org")?;
+    let apex = api_get(&server, "records?limit=1&after=org")?;
     let rows = apex["items"].as_array().into_iter().flatten();
     let types: Vec<_> = rows.map(|row| &row["type"]).collect();
     ensure!(types == ["A", "NS", "SOA", "MX", "CAA"], "{apex}");
@@ -156,17 +156,17 @@ fn the_records_of_a_zone_are_listed_beside_those_of_other_sources() -> anyhow::R
 
 #[test]
 fn labels_are_hidden_by_a_signed_zone_and_by_hosts_files() -> anyhow::Result<()> {
-    let engine = Engine::start()?;
+    let engine = EngineFixture::start()?;
     engine.run("web", "app.example.org,both.example.net");
     let zone =
         format!("{ZONE}@ RRSIG SOA 13 2 60 20360101000000 20260101000000 1 example.org. AAAA\n");
     let lines = "file db example.org\nhosts lines {\nfallthrough\n}";
-    let site = engine.serve(
+    let server = engine.serve(
         lines,
         &[("db", &zone), ("lines", "192.0.2.99 both.example.net\n")],
     )?;
-    await_told(
-        site.ports.health,
+    await_explanation(
+        server.ports.health,
         "name=app.example.org",
         "hidden_by_zone",
         "app.example.org does not exist. Container web on this host is ignored, because the zone \
@@ -174,7 +174,7 @@ fn labels_are_hidden_by_a_signed_zone_and_by_hosts_files() -> anyhow::Result<()>
          signed.",
     )?;
     await_rows(
-        &site,
+        &server,
         "state=hidden",
         "/reason",
         &["earlier_stage", "signed_zone"],
@@ -183,30 +183,40 @@ fn labels_are_hidden_by_a_signed_zone_and_by_hosts_files() -> anyhow::Result<()>
 
 #[test]
 fn a_zone_that_is_missing_is_a_cause_and_a_problem() -> anyhow::Result<()> {
-    let (engine, primary) = (Engine::start()?, Upstream::silent()?);
+    let (engine, primary) = (EngineFixture::start()?, ScriptedUpstream::silent()?);
     let lines = format!(
         "file db example.net\nsecondary example.org {{\ntransfer from {}\n}}",
         primary.addr()
     );
-    let site = engine.serve(&lines, &[])?;
-    await_told(
-        site.ports.health,
+    let server = engine.serve(&lines, &[])?;
+    await_explanation(
+        server.ports.health,
         "name=www.example.org",
         "zone_missing",
         "The lookup of www.example.org fails. The zone example.org (Corefile:11) is not loaded. \
          Clients get SERVFAIL. -> Check that the primary is running and allows zone transfers to \
          this host.",
     )?;
-    await_raised(&site, "zone_missing", "The zone example.net is not loaded.")?;
-    fs::write(site.process.directory().join("db"), ZONE)?;
-    site.ports.await_address("ns.example.net", [192, 0, 2, 1])?;
-    await_raised(&site, "zone_missing", "The zone example.org is not loaded.")?;
-    let sources = &told(&site, "sources")?["items"];
+    await_raised(
+        &server,
+        "zone_missing",
+        "The zone example.net is not loaded.",
+    )?;
+    fs::write(server.process.directory().join("db"), ZONE)?;
+    server
+        .ports
+        .await_address("ns.example.net", [192, 0, 2, 1])?;
+    await_raised(
+        &server,
+        "zone_missing",
+        "The zone example.org is not loaded.",
+    )?;
+    let sources = &api_get(&server, "sources")?["items"];
     ensure!(
         sources[1]["names"] == 5 && sources[2]["state"] == "away",
         "{sources:#}"
     );
-    let (_, page) = http::get(site.ports.health, "/")?;
+    let (_, page) = http::get(server.ports.health, "/")?;
     ensure!(
         page.contains("Zone example.net</th><td>6 records"),
         "{page}"

@@ -29,7 +29,7 @@ fn compose(file: &str, variables: &[(&str, &str)]) -> Command {
 }
 
 #[test]
-fn compose_files_are_read_and_ask_for_no_more_rights_than_needed() -> anyhow::Result<()> {
+fn compose_files_are_valid_and_request_minimal_privileges() -> anyhow::Result<()> {
     if !needs(&["docker-compose"]) {
         return Ok(());
     }
@@ -54,17 +54,21 @@ fn compose_files_are_read_and_ask_for_no_more_rights_than_needed() -> anyhow::Re
 }
 
 #[test]
-fn what_has_to_be_set_is_asked_for() -> anyhow::Result<()> {
+fn a_missing_required_variable_is_named() -> anyhow::Result<()> {
     if !needs(&["docker-compose"]) {
         return Ok(());
     }
     for file in with_extension("compose", "yml")? {
-        let asks = !file.ends_with("host.yml");
+        let needs_variables = !file.ends_with("host.yml");
         let output = compose(&file.display().to_string(), &[]).output()?;
-        ensure!(output.status.success() != asks, "{}", file.display());
-        let said = String::from_utf8_lossy(&output.stderr);
-        let names_one = VARIABLES.iter().any(|(name, _)| said.contains(name));
-        ensure!(!asks || names_one, "{said}");
+        ensure!(
+            output.status.success() != needs_variables,
+            "{}",
+            file.display()
+        );
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        let names_one = VARIABLES.iter().any(|(name, _)| stderr.contains(name));
+        ensure!(!needs_variables || names_one, "{stderr}");
     }
     Ok(())
 }

@@ -7,8 +7,8 @@ use anyhow::ensure;
 
 use super::files::deploy;
 use super::files::files_below;
-use crate::cli::site::BINARY;
-use crate::cli::site::finish;
+use crate::cli::fixture::BINARY;
+use crate::cli::fixture::run_to_completion;
 
 /// What the deployments give their servers.
 const ENVIRONMENT: [&str; 5] = [
@@ -35,7 +35,7 @@ fn every_corefile_is_valid_and_all_of_it_is_reached() -> anyhow::Result<()> {
             .args(ENVIRONMENT)
             .args([BINARY, "check"])
             .arg(&file);
-        let ended = finish(command, "")?;
+        let ended = run_to_completion(command, "")?;
         ended.ensure_code(0)?;
         let warnings = ended.stderr.lines().filter(|line| {
             // Directories of a host or a pod that this is not.

@@ -35,7 +35,7 @@ pub(super) fn ensure_documented(text: &str) -> anyhow::Result<usize> {
 }
 
 #[test]
-fn panels_ask_for_families_that_there_are() -> anyhow::Result<()> {
+fn panels_query_only_documented_metrics() -> anyhow::Result<()> {
     let text = fs::read_to_string(deploy("grafana/portolan.json"))?;
     let dashboard: Value = serde_json::from_str(&text)?;
     ensure!(dashboard["uid"] == "portolan", "{}", dashboard["uid"]);

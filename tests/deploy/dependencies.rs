@@ -13,34 +13,34 @@ use serde::Deserialize;
 
 /// What deny.toml says.
 #[derive(Debug, Deserialize)]
-struct Rules {
+struct DenyConfig {
     /// What there is to look at.
-    graph: Graph,
+    graph: GraphSection,
     /// Which licences are fine.
-    licenses: Licenses,
+    licenses: LicensesSection,
     /// Which versions there may be, and who may use whom.
-    bans: Bans,
+    bans: BansSection,
 }
 
 /// What there is to look at.
 #[derive(Debug, Deserialize)]
-struct Graph {
+struct GraphSection {
     /// What the program is built for.
     targets: Vec<String>,
 }
 
 /// Which licences are fine.
 #[derive(Debug, Deserialize)]
-struct Licenses {
+struct LicensesSection {
     /// For every crate.
     allow: Vec<String>,
     /// For one crate.
-    exceptions: Vec<Exception>,
+    exceptions: Vec<LicenseException>,
 }
 
 /// Licences that one crate may have.
 #[derive(Debug, Deserialize)]
-struct Exception {
+struct LicenseException {
     /// The crate.
     #[serde(rename = "crate")]
     name: String,
@@ -50,16 +50,16 @@ struct Exception {
 
 /// Which versions there may be, and who may use whom.
 #[derive(Debug, Deserialize)]
-struct Bans {
+struct BansSection {
     /// Versions that may stand beside another one of the same crate.
-    skip: Vec<Skip>,
+    skip: Vec<AllowedDuplicate>,
     /// Crates that only some may use.
-    deny: Vec<Confined>,
+    deny: Vec<RestrictedCrate>,
 }
 
 /// A version that may stand beside another one.
 #[derive(Debug, Deserialize)]
-struct Skip {
+struct AllowedDuplicate {
     /// Name and version, as `syn@1`.
     #[serde(rename = "crate")]
     spec: String,
@@ -67,7 +67,7 @@ struct Skip {
 
 /// A crate that only some may use.
 #[derive(Debug, Deserialize)]
-struct Confined {
+struct RestrictedCrate {
     /// The crate.
     #[serde(rename = "crate")]
     name: String,
@@ -77,14 +77,14 @@ struct Confined {
 
 /// Cargo.lock.
 #[derive(Debug, Deserialize)]
-struct Lock {
+struct CargoLock {
     /// Its crates.
-    package: Vec<Locked>,
+    package: Vec<LockedPackage>,
 }
 
 /// A crate of Cargo.lock.
 #[derive(Debug, Deserialize)]
-struct Locked {
+struct LockedPackage {
     /// The crate.
     name: String,
     /// Where it is from; nothing for one of ours.
@@ -93,7 +93,7 @@ struct Locked {
 
 /// A crate that is built for one of the targets.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Built {
+struct BuiltCrate {
     /// Its name.
     name: String,
     /// Its version.
@@ -104,18 +104,18 @@ struct Built {
 
 /// The crates that the program, its tests and its benchmarks are built from.
 #[derive(Debug, Default)]
-struct Tree {
+struct DependencyTree {
     /// Each of them, once.
-    built: BTreeSet<Built>,
+    built: BTreeSet<BuiltCrate>,
     /// Who uses whom, by name.
     uses: BTreeSet<(String, String)>,
 }
 
 /// What deny.toml says.
-static RULES: LazyLock<Rules> = LazyLock::new(|| read("deny.toml"));
+static RULES: LazyLock<DenyConfig> = LazyLock::new(|| read("deny.toml"));
 
 /// What is built.
-static TREE: LazyLock<Tree> = LazyLock::new(|| {
+static TREE: LazyLock<DependencyTree> = LazyLock::new(|| {
     let targets = RULES.graph.targets.iter();
     let output = Command::new(env!("CARGO"))
         .current_dir(env!("CARGO_MANIFEST_DIR"))
@@ -125,14 +125,14 @@ static TREE: LazyLock<Tree> = LazyLock::new(|| {
         .args(targets.map(|target| format!("--target={target}")))
         .output()
         .expect("cargo runs");
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{said}");
-    Tree::read(&String::from_utf8_lossy(&output.stdout))
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{stderr}");
+    DependencyTree::read(&String::from_utf8_lossy(&output.stdout))
 });
 
 // === impl Tree ===
 
-impl Tree {
+impl DependencyTree {
     /// Reads what `cargo tree` prints: a line has its depth, the crate and its
     /// licences; what it uses follows, one deeper.
     fn read(text: &str) -> Self {
@@ -151,7 +151,7 @@ impl Tree {
                 tree.uses.insert((user.clone(), name.clone()));
             }
             above.push(name.clone());
-            tree.built.insert(Built {
+            tree.built.insert(BuiltCrate {
                 name,
                 version,
                 license,
@@ -170,8 +170,8 @@ fn read<T: serde::de::DeserializeOwned>(name: &str) -> T {
 
 #[test]
 fn licences_are_among_those_that_are_allowed() {
-    let Licenses { allow, exceptions } = &RULES.licenses;
-    for Built { name, license, .. } in &TREE.built {
+    let LicensesSection { allow, exceptions } = &RULES.licenses;
+    for BuiltCrate { name, license, .. } in &TREE.built {
         let excepted = exceptions
             .iter()
             .filter(|exception| exception.name == *name);
@@ -185,9 +185,9 @@ fn licences_are_among_those_that_are_allowed() {
 }
 
 #[test]
-fn crates_of_others_come_from_crates_io() {
-    let lock: Lock = read("Cargo.lock");
-    for Locked { name, source } in lock.package {
+fn third_party_crates_come_from_crates_io() {
+    let lock: CargoLock = read("Cargo.lock");
+    for LockedPackage { name, source } in lock.package {
         let is_known = match &source {
             Some(source) => source == "registry+https://github.com/rust-lang/crates.io-index",
             None => name.starts_with("portolan"),
@@ -198,7 +198,7 @@ fn crates_of_others_come_from_crates_io() {
 
 #[test]
 fn a_second_version_of_a_crate_has_a_reason() {
-    let is_skipped = |found: &Built| {
+    let is_skipped = |found: &BuiltCrate| {
         RULES.bans.skip.iter().any(|skip| {
             let (name, version) = skip.spec.split_once('@').expect("name@version");
             let rest = found.version.strip_prefix(version);
@@ -215,22 +215,22 @@ fn a_second_version_of_a_crate_has_a_reason() {
 }
 
 #[test]
-fn a_crate_is_used_by_those_that_may_know_it() {
-    for Confined { name, wrappers } in &RULES.bans.deny {
+fn restricted_crates_are_used_only_by_their_listed_dependents() {
+    for RestrictedCrate { name, wrappers } in &RULES.bans.deny {
         let users = TREE.uses.iter().filter(|(_, used)| used == name);
         let users: BTreeSet<&String> = users.map(|(user, _)| user).collect();
         // A rule about a crate that nobody uses would hold nothing.
         assert!(!users.is_empty(), "nobody uses {name}");
-        let strangers: Vec<_> = users
+        let unlisted: Vec<_> = users
             .iter()
             .filter(|user| !wrappers.contains(**user))
             .collect();
-        assert!(strangers.is_empty(), "{strangers:?} must not know {name}");
+        assert!(unlisted.is_empty(), "{unlisted:?} must not know {name}");
     }
 }
 
 #[test]
-fn every_dependency_says_which_version_it_wants() -> anyhow::Result<()> {
+fn no_dependency_has_a_wildcard_version() -> anyhow::Result<()> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let crates = fs::read_dir(root.join("crates"))?.map(|entry| entry.map(|entry| entry.path()));
     let manifests: Vec<_> = crates

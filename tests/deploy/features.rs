@@ -15,8 +15,8 @@ fn features(of: &[&str]) -> BTreeMap<String, BTreeSet<String>> {
         .args(of)
         .output()
         .expect("cargo runs");
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{said}");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{stderr}");
     let mut features: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
     let printed = String::from_utf8_lossy(&output.stdout);
     for line in printed.lines().filter(|line| !line.is_empty()) {

@@ -18,7 +18,7 @@ use super::restricted::ensure_restricted;
 use crate::support::needs;
 
 #[test]
-fn manifests_are_put_together() -> anyhow::Result<()> {
+fn kustomize_builds_the_expected_objects() -> anyhow::Result<()> {
     if !needs(&["kubectl"]) {
         return Ok(());
     }
@@ -97,12 +97,12 @@ fn cache_gateway_and_publisher_run_beside_each_other() -> anyhow::Result<()> {
     let objects = build(&["", "overlays/ha", "overlays/wan"])?;
     // Each selector finds the pods that are named like its object, and no others.
     for object in items(&objects) {
-        let places = [
+        let pointers = [
             "/spec/selector/matchLabels",
             "/spec/podSelector/matchLabels",
             "/spec/selector",
         ];
-        if let Some(selector) = places.iter().find_map(|place| object.pointer(place)) {
+        if let Some(selector) = pointers.iter().find_map(|pointer| object.pointer(pointer)) {
             ensure!(
                 selected(&objects, selector) == [&object["metadata"]["name"]],
                 "{object}"

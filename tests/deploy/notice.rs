@@ -35,17 +35,17 @@ fn version<'a>(lock: &'a str, name: &str) -> anyhow::Result<&'a str> {
 }
 
 #[test]
-fn the_notice_tells_where_the_sources_of_copyleft_crates_are() -> anyhow::Result<()> {
+fn the_notice_links_to_the_sources_of_copyleft_crates() -> anyhow::Result<()> {
     let (notice, deny, lock) = (read("NOTICE")?, read("deny.toml")?, read("Cargo.lock")?);
     let crates = excepted(&deny);
     ensure!(crates.len() >= 3, "{crates:?}");
     for name in crates {
         let version = version(&lock, name)?;
         let source = format!("/crates/{name}/{name}-{version}.crate");
-        let told = notice
+        let is_listed = notice
             .lines()
             .any(|line| line.starts_with(&format!("{name} {version} ")) && line.ends_with(&source));
-        ensure!(told, "NOTICE does not tell of {name} {version}");
+        ensure!(is_listed, "NOTICE does not tell of {name} {version}");
     }
     Ok(())
 }

@@ -10,9 +10,9 @@ use std::process::Command;
 use anyhow::Context as _;
 use anyhow::ensure;
 use portolan_testkit::process::wait_for;
-use portolan_testkit::tls::Authority;
-use portolan_testkit::tls::Identity;
-use portolan_testkit::tls::Validity;
+use portolan_testkit::tls::CertificateValidity;
+use portolan_testkit::tls::PemIdentity;
+use portolan_testkit::tls::TestAuthority;
 use tempfile::TempDir;
 
 use super::files::succeed;
@@ -44,7 +44,7 @@ fi
 exec /lib/systemd/systemd";
 
 /// A Debian of its own.
-struct Debian {
+struct DebianContainer {
     /// Name of its container and of its network.
     name: String,
     /// Its address.
@@ -53,7 +53,7 @@ struct Debian {
 
 // === impl Debian ===
 
-impl Debian {
+impl DebianContainer {
     /// Starts one, with packages at /packages.
     fn start(packages: &Path) -> anyhow::Result<Self> {
         let name = format!("portolan-test-debian-{}", std::process::id());
@@ -127,18 +127,18 @@ impl Debian {
         let process = docker(&["inspect", "--format", "{{.State.Pid}}", &self.name])?;
         let network = format!("--net=/proc/{}/ns/net", process.trim());
         let server = format!("@{server}");
-        let ask = [
+        let arguments = [
             &network, "dig", &server, "-p", port, "+short", "+time=1", "+tries=1", name,
         ];
-        let is_there = || {
-            let output = Command::new("nsenter").args(ask).output().ok()?;
+        let resolves = || {
+            let output = Command::new("nsenter").args(arguments).output().ok()?;
             (output.stdout == format!("{HOST_IP}\n").into_bytes()).then_some(())
         };
-        wait_for(is_there).with_context(|| format!("{name} has no address\n{}", self.log()))
+        wait_for(resolves).with_context(|| format!("{name} has no address\n{}", self.log()))
     }
 }
 
-impl Drop for Debian {
+impl Drop for DebianContainer {
     fn drop(&mut self) {
         drop(docker(&["rm", "--force", "--volumes", &self.name]));
         drop(docker(&["network", "rm", &self.name]));
@@ -150,7 +150,7 @@ fn the_package_serves_containers_and_an_upgrade_keeps_its_corefile() -> anyhow::
     let Some(directory) = packages()? else {
         return Ok(());
     };
-    let debian = Debian::start(directory.path())?;
+    let debian = DebianContainer::start(directory.path())?;
     debian.run("dpkg --install /packages/portolan_*-1_*.deb")?;
     for (line, expected) in [
         ("systemctl is-enabled portolan", "enabled"),
@@ -171,8 +171,8 @@ fn the_package_serves_containers_and_an_upgrade_keeps_its_corefile() -> anyhow::
             "_portolan()",
         ),
     ] {
-        let said = debian.run(line)?;
-        ensure!(said.contains(expected), "{line}: {said}");
+        let output = debian.run(line)?;
+        ensure!(output.contains(expected), "{line}: {output}");
     }
 
     // The group is there. On a host with Docker it is that of the socket.
@@ -206,13 +206,13 @@ fn the_package_serves_containers_and_an_upgrade_keeps_its_corefile() -> anyhow::
         "echo '{HOST_IP} mine.example.org' >>/etc/hosts.d/hosts; sed -i s/^.:54/.:53/ {corefile}; \
          systemctl restart portolan"
     ))?;
-    let told = || {
+    let is_logged = || {
         debian
             .log()
             .contains("is used by systemd-resolved")
             .then_some(())
     };
-    wait_for(told).with_context(|| debian.log())?;
+    wait_for(is_logged).with_context(|| debian.log())?;
     debian.run(&format!(
         "sed -i '/^.:53/a bind {}' {corefile}; systemctl restart portolan",
         debian.address
@@ -234,9 +234,10 @@ fn the_package_serves_containers_and_an_upgrade_keeps_its_corefile() -> anyhow::
 }
 
 /// Fails unless systemd-resolved gets a name over TLS, by the file that is shipped for it.
-fn resolves_over_tls(debian: &Debian) -> anyhow::Result<()> {
-    let authority = Authority::new()?;
-    let Identity { certificate, key } = authority.issue(&["dns.example.org"], Validity::Current)?;
+fn resolves_over_tls(debian: &DebianContainer) -> anyhow::Result<()> {
+    let authority = TestAuthority::new()?;
+    let PemIdentity { certificate, key } =
+        authority.issue(&["dns.example.org"], CertificateValidity::Current)?;
     let client = include_str!("../../deploy/clients/resolved.conf");
     let (root, client) = (
         authority.pem(),
@@ -252,10 +253,10 @@ fn resolves_over_tls(debian: &Debian) -> anyhow::Result<()> {
     ))?;
     debian.await_name(&debian.address, "53", "mine.example.org")?;
     let query = || debian.run("resolvectl query --type=A mine.example.org");
-    let said = wait_for(|| query().ok()).map_or_else(query, Ok)?;
+    let output = wait_for(|| query().ok()).map_or_else(query, Ok)?;
     ensure!(
-        said.contains(HOST_IP) && said.contains("encrypted transport: yes"),
-        "{said}"
+        output.contains(HOST_IP) && output.contains("encrypted transport: yes"),
+        "{output}"
     );
     Ok(())
 }

@@ -56,7 +56,7 @@ fn every_page_is_in_the_index() -> anyhow::Result<()> {
 }
 
 #[test]
-fn every_link_leads_somewhere() -> anyhow::Result<()> {
+fn every_link_resolves() -> anyhow::Result<()> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).canonicalize()?;
     let book = root.join("docs");
     let own = [
@@ -94,8 +94,9 @@ fn every_link_leads_somewhere() -> anyhow::Result<()> {
                 "{}: {link} is not in the book",
                 file.display()
             );
-            let is_there = anchor.is_empty() || has_anchor(&fs::read_to_string(&target)?, anchor);
-            ensure!(is_there, "{}: {link}", file.display());
+            let anchor_exists =
+                anchor.is_empty() || has_anchor(&fs::read_to_string(&target)?, anchor);
+            ensure!(anchor_exists, "{}: {link}", file.display());
             count += 1;
         }
     }
@@ -117,7 +118,7 @@ fn has_anchor(page: &str, anchor: &str) -> bool {
 }
 
 #[test]
-fn lines_of_the_log_are_in_the_sources() -> anyhow::Result<()> {
+fn documented_log_lines_are_in_the_sources() -> anyhow::Result<()> {
     let sources = sources()?;
     let page = page("reference/logs.md")?;
     let mut count = 0;
@@ -130,7 +131,7 @@ fn lines_of_the_log_are_in_the_sources() -> anyhow::Result<()> {
 }
 
 #[test]
-fn what_is_worth_an_alert_is_in_the_runbook() -> anyhow::Result<()> {
+fn log_lines_worth_an_alert_are_in_the_runbook() -> anyhow::Result<()> {
     let logs = page("reference/logs.md")?;
     let book = page("operate/runbook.md")?;
     let alerts = logs.split("\n### ").find(|part| part.starts_with("Worth"));

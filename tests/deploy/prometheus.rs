@@ -27,7 +27,7 @@ fn alerts_are_valid_and_fire_when_they_should() -> anyhow::Result<()> {
 }
 
 #[test]
-fn alerts_are_about_families_that_there_are() -> anyhow::Result<()> {
+fn alerts_use_only_documented_metrics() -> anyhow::Result<()> {
     let text = fs::read_to_string(deploy("prometheus/portolan.rules.yml"))?;
     let count = ensure_documented(&text)?;
     ensure!(count > 20, "{count} names in the rules");

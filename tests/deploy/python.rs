@@ -15,11 +15,11 @@ const MODULES: &str = "../target/python";
 
 /// Whether the modules of the scripts are there; says so if not.
 pub(crate) fn needs_modules() -> bool {
-    let is_there = deploy(MODULES).join("kubernetes_validate").exists();
-    if !is_there {
+    let is_installed = deploy(MODULES).join("kubernetes_validate").exists();
+    if !is_installed {
         skip("needs kubernetes-validate: run scripts/setup test");
     }
-    is_there
+    is_installed
 }
 
 /// Runs a script with its arguments, which has to succeed: the JSON that it prints.

@@ -11,14 +11,14 @@ use super::files::succeed;
 use crate::support::needs;
 
 /// What `systemd-analyze security` may say, in tenths: the less the better.
-const MOST_EXPOSURE: u32 = 16;
+const MAX_EXPOSURE: u32 = 16;
 
 #[test]
 fn the_unit_stays_hardened() -> anyhow::Result<()> {
     if !needs(&["systemd-analyze"]) {
         return Ok(());
     }
-    let threshold = format!("--threshold={MOST_EXPOSURE}");
+    let threshold = format!("--threshold={MAX_EXPOSURE}");
     let report = succeed(
         Command::new("systemd-analyze")
             .args(["security", "--no-pager", "--offline=true", &threshold])
@@ -30,7 +30,7 @@ fn the_unit_stays_hardened() -> anyhow::Result<()> {
 }
 
 #[test]
-fn systemd_knows_every_word_of_the_unit() -> anyhow::Result<()> {
+fn systemd_recognizes_every_setting_of_the_unit() -> anyhow::Result<()> {
     if !needs(&["systemd-analyze"]) {
         return Ok(());
     }
@@ -49,10 +49,10 @@ fn systemd_knows_every_word_of_the_unit() -> anyhow::Result<()> {
             .output()
     };
     let good = verify(&unit)?;
-    let said = String::from_utf8_lossy(&good.stderr);
+    let stderr = String::from_utf8_lossy(&good.stderr);
     ensure!(
-        good.status.success() && !said.contains("portolan.service"),
-        "{said}"
+        good.status.success() && !stderr.contains("portolan.service"),
+        "{stderr}"
     );
     let misspelled = verify(&unit.replace("ProtectHome=", "ProtectHoem="))?;
     ensure!(!misspelled.status.success(), "nothing would be noticed");

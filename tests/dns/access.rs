@@ -2,10 +2,10 @@
 
 use anyhow::ensure;
 use portolan_proto::{Name, Rcode, Rtype};
-use portolan_testkit::upstream::Reply;
+use portolan_testkit::upstream::ReplyBuilder;
 
-use super::upstream::Upstream;
-use crate::cli::site::Site;
+use super::upstream::ScriptedUpstream;
+use crate::cli::fixture::ServerFixture;
 use crate::support::{dig, needs};
 
 const SECRET: &str = "10.6.6.6";
@@ -25,7 +25,7 @@ missing CNAME nothing.int
 ";
 
 /// Starts a server on which 127.0.0.2 is a guest, and example.com needs a signature.
-fn start(upstream: &Upstream) -> anyhow::Result<Site> {
+fn start(upstream: &ScriptedUpstream) -> anyhow::Result<ServerFixture> {
     let corefile = format!(
         ".:@dns {{
     bind 127.0.0.1
@@ -55,20 +55,22 @@ example.com:@dns {{
 ",
         upstream.addr()
     );
-    let site = Site::start_with(&corefile, |launch, _| {
+    let server = ServerFixture::start_with(&corefile, |launch, _| {
         let launch = launch.file("db.org", &format!("{SOA}{PUBLIC_ZONE}"));
         launch.file("db.com", &format!("{SOA}db A {SECRET}\n"))
     })?;
-    site.await_count("zone loaded", 2)?;
-    site.ports.await_address("ns.example.org", [192, 0, 2, 1])?;
-    Ok(site)
+    server.await_count("zone loaded", 2)?;
+    server
+        .ports
+        .await_address("ns.example.org", [192, 0, 2, 1])?;
+    Ok(server)
 }
 
 /// Starts an upstream at which every name is games.example, or an alias of it.
-fn upstream() -> anyhow::Result<Upstream> {
+fn upstream() -> anyhow::Result<ScriptedUpstream> {
     let games: Name = "games.example".parse()?;
-    Upstream::start(move |query| {
-        let mut reply = Reply::to(query).rcode(Rcode::NOERROR);
+    ScriptedUpstream::start(move |query| {
+        let mut reply = ReplyBuilder::to(query).rcode(Rcode::NOERROR);
         if query.qname.to_string() != games.to_string() {
             reply = reply.answer(Rtype::CNAME, 60, games.as_wire());
         }
@@ -82,7 +84,7 @@ fn a_guest_gets_aliases_without_what_acl_denies() -> anyhow::Result<()> {
         return Ok(());
     }
     let upstream = upstream()?;
-    let site = start(&upstream)?;
+    let server = start(&upstream)?;
     for (name, rtype, revealed) in [
         ("inside.example.org", "A", SECRET),
         ("twice.example.org", "A", SECRET),
@@ -100,7 +102,10 @@ fn a_guest_gets_aliases_without_what_acl_denies() -> anyhow::Result<()> {
             ("127.0.0.2", "+notcp"),
             ("127.0.0.2", "+tcp"),
         ] {
-            let output = dig(site.ports.server(), &["-b", client, transport, name, rtype])?;
+            let output = dig(
+                server.ports.server(),
+                &["-b", client, transport, name, rtype],
+            )?;
             ensure!(output.contains("ANSWER SECTION"), "{output}");
             ensure!(
                 output.contains(revealed) == (client == "127.0.0.1"),
@@ -118,14 +123,14 @@ fn an_alias_into_a_zone_that_needs_tsig_is_followed_only_for_signed_queries() ->
         return Ok(());
     }
     let upstream = upstream()?;
-    let site = start(&upstream)?;
-    let unsigned = dig(site.ports.server(), &["other.example.org"])?;
+    let server = start(&upstream)?;
+    let unsigned = dig(server.ports.server(), &["other.example.org"])?;
     ensure!(
         unsigned.contains("db.example.com.") && !unsigned.contains(SECRET),
         "{unsigned}"
     );
     let key = format!("hmac-sha256:key:{KEY}");
-    let signed = dig(site.ports.server(), &["-y", &key, "other.example.org"])?;
+    let signed = dig(server.ports.server(), &["-y", &key, "other.example.org"])?;
     ensure!(signed.contains(SECRET), "{signed}");
     Ok(())
 }

@@ -2,7 +2,7 @@
 
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
-use portolan_testkit::client::Client;
+use portolan_testkit::client::DnsClient;
 use portolan_testkit::client::Query;
 
 use super::answer::PROHIBITED;
@@ -10,11 +10,11 @@ use super::answer::addresses;
 use super::answer::ede;
 use super::answer::ips;
 use super::answer::rcode;
-use super::server::Server;
-use super::upstream::Upstream;
+use super::server::DnsServer;
+use super::upstream::ScriptedUpstream;
 
 /// A server that knows local.test and resolves the rest for some.
-fn server(upstream: &Upstream, allow: &str) -> anyhow::Result<Server> {
+fn server(upstream: &ScriptedUpstream, allow: &str) -> anyhow::Result<DnsServer> {
     let corefile = format!(
         "\
 .:PORT {{
@@ -29,21 +29,26 @@ fn server(upstream: &Upstream, allow: &str) -> anyhow::Result<Server> {
 ",
         upstream.addr()
     );
-    Server::with_hosts(&corefile, "192.0.2.7 local.test\n")
+    DnsServer::with_hosts(&corefile, "192.0.2.7 local.test\n")
 }
 
 #[test]
-fn others_are_refused_and_hear_local_names_all_the_same() -> anyhow::Result<()> {
-    let upstream = Upstream::answering(60)?;
+fn other_clients_are_refused_but_still_get_local_names() -> anyhow::Result<()> {
+    let upstream = ScriptedUpstream::answering(60)?;
     let server = server(&upstream, "allow_from 10.0.0.0/8")?;
     let v6 = server.at("::1")?;
-    for client in [server.udp(), server.tcp(), Client::udp(v6), Client::tcp(v6)] {
+    for client in [
+        server.udp(),
+        server.tcp(),
+        DnsClient::udp(v6),
+        DnsClient::tcp(v6),
+    ] {
         let query = Query::new("a.outside", RecordType::A);
-        let response = client.ask(&query.clone().edns(1232))?;
+        let response = client.send_query(&query.clone().edns(1232))?;
         assert_eq!(rcode(&response), ResponseCode::Refused);
         assert_eq!(ede(&response), Some(PROHIBITED));
         assert!(response.answers.is_empty());
-        let response = client.ask(&query)?;
+        let response = client.send_query(&query)?;
         assert_eq!(
             (rcode(&response), response.edns.is_none()),
             (ResponseCode::Refused, true)
@@ -56,11 +61,11 @@ fn others_are_refused_and_hear_local_names_all_the_same() -> anyhow::Result<()> 
 }
 
 #[test]
-fn what_is_kept_for_some_is_not_told_to_others() -> anyhow::Result<()> {
-    let upstream = Upstream::answering(60)?;
+fn cached_answers_are_not_served_to_disallowed_clients() -> anyhow::Result<()> {
+    let upstream = ScriptedUpstream::answering(60)?;
     let server = server(&upstream, "allow_from 127.0.0.2/32")?;
     // Over UDP, a client asks from the address that it asks.
-    let allowed = Client::udp(server.at("127.0.0.2")?);
+    let allowed = DnsClient::udp(server.at("127.0.0.2")?);
     for _ in 0..2 {
         let response = allowed.query("a.outside", RecordType::A)?;
         assert_eq!(rcode(&response), ResponseCode::NoError);
@@ -74,12 +79,17 @@ fn what_is_kept_for_some_is_not_told_to_others() -> anyhow::Result<()> {
 }
 
 #[test]
-fn this_host_may_ask_unless_told_otherwise() -> anyhow::Result<()> {
-    let upstream = Upstream::answering(60)?;
+fn loopback_clients_are_allowed_by_default() -> anyhow::Result<()> {
+    let upstream = ScriptedUpstream::answering(60)?;
     for allow in ["", "allow_from 127.0.0.0/8 ::1/128"] {
         let server = server(&upstream, allow)?;
         let v6 = server.at("::1")?;
-        for client in [server.udp(), server.tcp(), Client::udp(v6), Client::tcp(v6)] {
+        for client in [
+            server.udp(),
+            server.tcp(),
+            DnsClient::udp(v6),
+            DnsClient::tcp(v6),
+        ] {
             let response = client.query("a.outside", RecordType::A)?;
             assert_eq!(rcode(&response), ResponseCode::NoError, "{allow}");
         }

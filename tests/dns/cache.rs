@@ -8,11 +8,11 @@ use portolan_proto::Flags;
 use portolan_proto::Rcode;
 use portolan_proto::Rtype;
 use portolan_testkit::client::Query;
-use portolan_testkit::process::PATIENCE;
+use portolan_testkit::process::TEST_TIMEOUT;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::pause;
-use portolan_testkit::upstream::Action;
-use portolan_testkit::upstream::Reply;
+use portolan_testkit::upstream::ReplyBuilder;
+use portolan_testkit::upstream::UpstreamAction;
 
 use super::answer::STALE_ANSWER;
 use super::answer::addresses;
@@ -20,18 +20,18 @@ use super::answer::ede;
 use super::answer::ips;
 use super::answer::rcode;
 use super::answer::soa;
-use super::server::Server;
-use super::upstream::Upstream;
+use super::server::DnsServer;
+use super::upstream::ScriptedUpstream;
 
 /// A server with a cache in front of one upstream.
-fn server(upstream: &Upstream, cache: &str) -> anyhow::Result<Server> {
+fn server(upstream: &ScriptedUpstream, cache: &str) -> anyhow::Result<DnsServer> {
     let addr = upstream.addr();
-    Server::start(&format!(".:PORT {{\n forward . {addr}\n {cache}\n}}\n"))
+    DnsServer::start(&format!(".:PORT {{\n forward . {addr}\n {cache}\n}}\n"))
 }
 
 #[test]
-fn an_answer_ages_and_the_upstream_is_left_alone() -> anyhow::Result<()> {
-    let upstream = Upstream::answering(60)?;
+fn a_cached_answer_ages_without_upstream_queries() -> anyhow::Result<()> {
+    let upstream = ScriptedUpstream::answering(60)?;
     let server = server(&upstream, "cache")?;
     let first = server.udp().query("a.test", RecordType::A)?;
     assert_eq!((first.answers[0].ttl, upstream.count()), (60, 1));
@@ -46,18 +46,18 @@ fn an_answer_ages_and_the_upstream_is_left_alone() -> anyhow::Result<()> {
 }
 
 #[test]
-fn ttls_are_held_within_bounds() -> anyhow::Result<()> {
-    let upstream = Upstream::start(|query| {
+fn ttls_are_clamped() -> anyhow::Result<()> {
+    let upstream = ScriptedUpstream::start(|query| {
         let text = query.qname.to_string();
         let ttl = text
             .split('.')
             .next()
             .and_then(|label| label.parse().ok())
             .unwrap_or(0);
-        Reply::to(query).a([192, 0, 2, 1], ttl).send()
+        ReplyBuilder::to(query).a([192, 0, 2, 1], ttl).send()
     })?;
     let server = server(&upstream, "cache 10")?;
-    for (name, ttls, asked) in [
+    for (name, ttls, upstream_queries) in [
         ("3600.test", 9..=10, 1),
         ("1.test", 4..=5, 1),
         ("7.test", 6..=7, 1),
@@ -74,15 +74,15 @@ fn ttls_are_held_within_bounds() -> anyhow::Result<()> {
                 "{name}: {response:?}"
             );
         }
-        assert_eq!(upstream.count() - before, asked, "{name}");
+        assert_eq!(upstream.count() - before, upstream_queries, "{name}");
     }
     Ok(())
 }
 
 #[test]
-fn denials_are_kept_with_their_soa() -> anyhow::Result<()> {
-    let upstream = Upstream::start(|query| {
-        let reply = Reply::to(query).soa(60, 60);
+fn negative_answers_are_cached_with_their_soa() -> anyhow::Result<()> {
+    let upstream = ScriptedUpstream::start(|query| {
+        let reply = ReplyBuilder::to(query).soa(60, 60);
         match query.qtype {
             Rtype::A => reply.rcode(Rcode::NXDOMAIN).send(),
             _ => reply.send(),
@@ -106,46 +106,47 @@ fn denials_are_kept_with_their_soa() -> anyhow::Result<()> {
 }
 
 #[test]
-fn failures_are_kept_for_a_while_or_not_at_all() -> anyhow::Result<()> {
-    for (cache, kept) in [("cache", true), ("cache {\n servfail 0\n }", false)] {
-        let upstream = Upstream::start(|query| Reply::to(query).rcode(Rcode::SERVFAIL).send())?;
+fn servfail_is_cached_briefly_unless_disabled() -> anyhow::Result<()> {
+    for (cache, is_cached) in [("cache", true), ("cache {\n servfail 0\n }", false)] {
+        let upstream =
+            ScriptedUpstream::start(|query| ReplyBuilder::to(query).rcode(Rcode::SERVFAIL).send())?;
         let server = server(&upstream, cache)?;
         assert_eq!(
             rcode(&server.udp().query("a.test", RecordType::A)?),
             ResponseCode::ServFail
         );
-        let asked = upstream.count();
+        let before = upstream.count();
         assert_eq!(
             rcode(&server.udp().query("a.test", RecordType::A)?),
             ResponseCode::ServFail
         );
-        assert_eq!(upstream.count() == asked, kept, "{cache}");
+        assert_eq!(upstream.count() == before, is_cached, "{cache}");
     }
     Ok(())
 }
 
 #[test]
-fn what_is_refused_or_truncated_is_not_kept() -> anyhow::Result<()> {
-    let upstream = Upstream::start(|query| match query.qname.to_string().as_str() {
-        "refused.test." => Reply::to(query).rcode(Rcode::REFUSED).send(),
-        _ => Reply::to(query).truncated().send(),
+fn refused_and_truncated_responses_are_not_cached() -> anyhow::Result<()> {
+    let upstream = ScriptedUpstream::start(|query| match query.qname.to_string().as_str() {
+        "refused.test." => ReplyBuilder::to(query).rcode(Rcode::REFUSED).send(),
+        _ => ReplyBuilder::to(query).truncated().send(),
     })?;
     let server = server(&upstream, "cache")?;
     for name in ["refused.test", "truncated.test"] {
         server.udp().query(name, RecordType::A)?;
-        let asked = upstream.count();
+        let before = upstream.count();
         server.udp().query(name, RecordType::A)?;
-        assert!(upstream.count() > asked, "{name}");
+        assert!(upstream.count() > before, "{name}");
     }
     Ok(())
 }
 
 #[test]
-fn names_differ_by_what_is_asked_and_not_by_case() -> anyhow::Result<()> {
-    let upstream = Upstream::answering(60)?;
+fn the_cache_key_includes_do_and_cd_but_not_case() -> anyhow::Result<()> {
+    let upstream = ScriptedUpstream::answering(60)?;
     let server = server(&upstream, "cache")?;
     let query = |name: &str| Query::new(name, RecordType::A);
-    for (query, asked) in [
+    for (query, upstream_queries) in [
         (query("a.test"), 1),
         (query("A.Test"), 1),
         (query("a.test").edns(1232), 1),
@@ -156,16 +157,16 @@ fn names_differ_by_what_is_asked_and_not_by_case() -> anyhow::Result<()> {
         (query("b.test"), 5),
         (query("a.test").dnssec_ok(true), 5),
     ] {
-        let response = server.udp().ask(&query)?;
+        let response = server.udp().send_query(&query)?;
         assert_eq!(addresses(&response), ips(&["192.0.2.1"]));
-        assert_eq!(upstream.count(), asked, "{query:?}");
+        assert_eq!(upstream.count(), upstream_queries, "{query:?}");
     }
     Ok(())
 }
 
 #[test]
 fn the_case_of_each_query_comes_back_from_the_cache() -> anyhow::Result<()> {
-    let upstream = Upstream::answering(60)?;
+    let upstream = ScriptedUpstream::answering(60)?;
     let server = server(&upstream, "cache")?;
     for name in ["www.example.org", "WWW.EXAMPLE.ORG", "wWw.eXaMpLe.oRg"] {
         for client in server.both() {
@@ -178,15 +179,15 @@ fn the_case_of_each_query_comes_back_from_the_cache() -> anyhow::Result<()> {
 }
 
 #[test]
-fn aa_is_the_upstreams_and_ad_for_those_who_ask() -> anyhow::Result<()> {
-    let upstream = Upstream::start(|query| {
+fn aa_follows_the_upstream_and_ad_is_set_only_on_request() -> anyhow::Result<()> {
+    let upstream = ScriptedUpstream::start(|query| {
         let authoritative = query.qname.to_string().starts_with("aa.");
         let flags = if authoritative {
             Flags::AUTHORITATIVE
         } else {
             0
         };
-        let reply = Reply::to(query).flags(flags | Flags::AUTHENTIC_DATA);
+        let reply = ReplyBuilder::to(query).flags(flags | Flags::AUTHENTIC_DATA);
         reply.a([192, 0, 2, 1], 60).send()
     })?;
     let server = server(&upstream, "cache")?;
@@ -198,7 +199,7 @@ fn aa_is_the_upstreams_and_ad_for_those_who_ask() -> anyhow::Result<()> {
                 (query.clone().authentic_data(true), true),
                 (query.clone().dnssec_ok(true), true),
             ] {
-                let flags = server.udp().ask(&query)?.metadata;
+                let flags = server.udp().send_query(&query)?.metadata;
                 assert_eq!(flags.authoritative, name == "aa.test");
                 assert_eq!(flags.authentic_data, wants, "{query:?}");
                 assert!(flags.recursion_available);
@@ -209,13 +210,13 @@ fn aa_is_the_upstreams_and_ad_for_those_who_ask() -> anyhow::Result<()> {
 }
 
 #[test]
-fn local_names_come_before_what_is_kept() -> anyhow::Result<()> {
-    let upstream = Upstream::answering(300)?;
+fn local_names_take_precedence_over_the_cache() -> anyhow::Result<()> {
+    let upstream = ScriptedUpstream::answering(300)?;
     let corefile = format!(
         ".:PORT {{\n hosts hosts {{\n fallthrough\n }}\n forward . {}\n cache\n}}\n",
         upstream.addr()
     );
-    let server = Server::with_hosts(&corefile, "")?;
+    let server = DnsServer::with_hosts(&corefile, "")?;
     let found = || anyhow::Ok(addresses(&server.udp().query("a.test", RecordType::A)?));
     assert_eq!(found()?, ips(&["192.0.2.1"]));
     let file = server.process().directory().join("hosts");
@@ -226,7 +227,7 @@ fn local_names_come_before_what_is_kept() -> anyhow::Result<()> {
         std::fs::write(&file, text)?;
         let start = clock();
         while found()? != ips(&[expected]) {
-            assert!(start.elapsed() < PATIENCE, "{:?}", found()?);
+            assert!(start.elapsed() < TEST_TIMEOUT, "{:?}", found()?);
             pause(Duration::from_millis(20));
         }
     }
@@ -235,16 +236,16 @@ fn local_names_come_before_what_is_kept() -> anyhow::Result<()> {
 }
 
 #[test]
-fn an_expired_answer_helps_when_the_upstream_is_gone() -> anyhow::Result<()> {
-    let upstream = Upstream::start(|query| match query.index {
-        0 => Reply::to(query).a([192, 0, 2, 1], 1).send(),
-        _ => Action::Drop,
+fn an_expired_answer_is_served_when_the_upstream_is_down() -> anyhow::Result<()> {
+    let upstream = ScriptedUpstream::start(|query| match query.index {
+        0 => ReplyBuilder::to(query).a([192, 0, 2, 1], 1).send(),
+        _ => UpstreamAction::Drop,
     })?;
     let server = server(&upstream, "cache {\n success 100 1 1\n serve_stale\n }")?;
     let query = Query::new("a.test", RecordType::A).edns(1232);
-    assert_eq!(ede(&server.udp().ask(&query)?), None);
+    assert_eq!(ede(&server.udp().send_query(&query)?), None);
     pause(Duration::from_millis(1_500));
-    let response = server.udp().ask(&query)?;
+    let response = server.udp().send_query(&query)?;
     assert_eq!(addresses(&response), ips(&["192.0.2.1"]));
     assert_eq!(
         (response.answers[0].ttl, ede(&response)),
@@ -254,23 +255,23 @@ fn an_expired_answer_helps_when_the_upstream_is_gone() -> anyhow::Result<()> {
 }
 
 #[test]
-fn many_who_ask_the_same_are_one_question() -> anyhow::Result<()> {
-    let upstream = Upstream::start(|query| {
-        super::upstream::after(400, Reply::to(query).a([192, 0, 2, 1], 60).send())
+fn concurrent_identical_queries_share_one_upstream_query() -> anyhow::Result<()> {
+    let upstream = ScriptedUpstream::start(|query| {
+        super::upstream::after(400, ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send())
     })?;
     // One attempt, however long it takes: what is counted is how many questions
     // there are, not how often one of them is repeated. A client that comes
     // late is answered by the cache.
-    let server = Server::start(&format!(
+    let server = DnsServer::start(&format!(
         ".:PORT {{\n cache\n forward . {} {{\n  max_connect_attempts 1\n }}\n}}\n",
         upstream.addr()
     ))?;
     std::thread::scope(|scope| {
-        let asking: Vec<_> = (0..50)
+        let clients: Vec<_> = (0..50)
             .map(|_| scope.spawn(|| server.udp().query("same.test", RecordType::A)))
             .collect();
-        for asked in asking {
-            let response = asked.join().expect("no panic").expect("a response");
+        for client in clients {
+            let response = client.join().expect("no panic").expect("a response");
             assert_eq!(rcode(&response), ResponseCode::NoError);
         }
     });

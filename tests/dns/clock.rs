@@ -8,8 +8,8 @@ use std::path::PathBuf;
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::process::wait_for;
+use portolan_testkit::tls::CertificateValidity;
 use portolan_testkit::tls::TlsFront;
-use portolan_testkit::tls::Validity;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
@@ -17,9 +17,9 @@ use super::answer::addresses;
 use super::answer::ips;
 use super::answer::rcode;
 use super::encrypted::NAME;
-use super::encrypted::Trust;
-use super::server::Server;
-use super::upstream::Upstream;
+use super::encrypted::TestCa;
+use super::server::DnsServer;
+use super::upstream::ScriptedUpstream;
 use crate::support::portolan;
 use crate::support::skip;
 
@@ -40,7 +40,7 @@ const COREFILE: &str = "\
 const TTL: u32 = 300;
 
 /// Where Debian has the library, for any architecture.
-pub(super) fn library() -> Option<PathBuf> {
+pub(super) fn find_libfaketime() -> Option<PathBuf> {
     let found = fs::read_dir("/usr/lib")
         .ok()?
         .filter_map(Result::ok)
@@ -53,9 +53,9 @@ pub(super) fn library() -> Option<PathBuf> {
 }
 
 /// A server whose clock is that of a file.
-struct Faked {
+struct FakeClockServer {
     /// The server.
-    server: Server,
+    server: DnsServer,
     /// Says how far its clock is off.
     offset: PathBuf,
     /// Where that is.
@@ -64,7 +64,7 @@ struct Faked {
 
 // === impl Faked ===
 
-impl Faked {
+impl FakeClockServer {
     /// Starts one; `monotonic` says whether the clock that nobody sets jumps
     /// as well, as it does for a machine that slept.
     fn start(library: &Path, corefile: &str, monotonic: bool) -> anyhow::Result<Self> {
@@ -83,7 +83,7 @@ impl Faked {
                 .file("hosts", "192.0.2.7 local.test\n")
         };
         Ok(Self {
-            server: Server::launch(launch, corefile)?,
+            server: DnsServer::launch(launch, corefile)?,
             offset,
             _directory: directory,
         })
@@ -131,27 +131,30 @@ impl Faked {
 
 #[test]
 fn a_clock_that_is_set_by_a_day_changes_no_ttl() -> anyhow::Result<()> {
-    let Some(library) = library() else {
+    let Some(library) = find_libfaketime() else {
         return Ok(());
     };
-    let upstream = Upstream::answering(TTL)?;
+    let upstream = ScriptedUpstream::answering(TTL)?;
     let corefile = COREFILE.replace("UPSTREAM", &upstream.addr().to_string());
-    let faked = Faked::start(&library, &corefile, false)?;
+    let faked = FakeClockServer::start(&library, &corefile, false)?;
     assert_eq!(faked.ttl("kept.outside")?, TTL);
     for (number, offset) in ["+86400", "-86400", "+86400", "-31536000", "+0"]
         .iter()
         .enumerate()
     {
         faked.set(offset)?;
-        let asked = upstream.count();
-        let kept = faked.ttl("kept.outside")?;
-        assert!((TTL - 60..=TTL).contains(&kept), "{offset}: {kept}");
-        assert_eq!(upstream.count(), asked, "{offset}: asked again");
+        let before = upstream.count();
+        let cached_ttl = faked.ttl("kept.outside")?;
+        assert!(
+            (TTL - 60..=TTL).contains(&cached_ttl),
+            "{offset}: {cached_ttl}"
+        );
+        assert_eq!(upstream.count(), before, "{offset}: asked again");
         // What is new is kept from now on.
         let new = format!("n{number}.outside");
         assert_eq!(faked.ttl(&new)?, TTL, "{offset}");
         assert!((TTL - 60..=TTL).contains(&faked.ttl(&new)?), "{offset}");
-        assert_eq!(upstream.count(), asked + 1, "{offset}");
+        assert_eq!(upstream.count(), before + 1, "{offset}");
     }
     assert!(
         !faked.server.output().contains("panic"),
@@ -162,13 +165,13 @@ fn a_clock_that_is_set_by_a_day_changes_no_ttl() -> anyhow::Result<()> {
 }
 
 #[test]
-fn what_is_kept_expires_while_the_machine_sleeps() -> anyhow::Result<()> {
-    let Some(library) = library() else {
+fn cache_entries_expire_during_a_suspend() -> anyhow::Result<()> {
+    let Some(library) = find_libfaketime() else {
         return Ok(());
     };
-    let upstream = Upstream::answering(TTL)?;
+    let upstream = ScriptedUpstream::answering(TTL)?;
     let corefile = COREFILE.replace("UPSTREAM", &upstream.addr().to_string());
-    let faked = Faked::start(&library, &corefile, true)?;
+    let faked = FakeClockServer::start(&library, &corefile, true)?;
     assert_eq!(faked.ttl("kept.outside")?, TTL);
     for (days, offset) in [(1, "+86400"), (2, "+172800")] {
         faked.set(offset)?;
@@ -179,20 +182,20 @@ fn what_is_kept_expires_while_the_machine_sleeps() -> anyhow::Result<()> {
 }
 
 #[test]
-fn an_upstream_proves_its_name_by_the_clock_as_it_is() -> anyhow::Result<()> {
-    let Some(library) = library() else {
+fn upstream_certificates_are_verified_against_the_current_clock() -> anyhow::Result<()> {
+    let Some(library) = find_libfaketime() else {
         return Ok(());
     };
-    let (trust, runtime) = (Trust::new()?, Runtime::new()?);
-    let behind = Upstream::answering(0)?;
-    let identity = trust.identity(NAME, Validity::Current)?;
-    let front = runtime.block_on(TlsFront::start(&identity, behind.addr()))?;
+    let (trust, runtime) = (TestCa::new()?, Runtime::new()?);
+    let backend = ScriptedUpstream::answering(0)?;
+    let identity = trust.identity(NAME, CertificateValidity::Current)?;
+    let front = runtime.block_on(TlsFront::start(&identity, backend.addr()))?;
     let upstream = format!(
         "tls://127.0.0.1%{NAME}:{} {{\n tls {}\n expire 500ms\n max_age 500ms\n }}",
         front.addr().port(),
         trust.path().display()
     );
-    let faked = Faked::start(&library, &COREFILE.replace("UPSTREAM", &upstream), false)?;
+    let faked = FakeClockServer::start(&library, &COREFILE.replace("UPSTREAM", &upstream), false)?;
     // A day changes nothing about a certificate of a hundred years, and a
     // hundred years do; the clock that is right again is believed again.
     for (number, (offset, code)) in [

@@ -9,40 +9,40 @@ use std::time::Duration;
 use anyhow::ensure;
 use hickory_proto::op::{Message, Query, ResponseCode};
 use hickory_proto::rr::RecordType;
-use portolan_testkit::client::Client;
-use portolan_testkit::process::Launch;
+use portolan_testkit::client::DnsClient;
+use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::free_port;
 use portolan_testkit::process::pause;
 use portolan_testkit::process::wait_for;
 
 use super::answer::{addresses, ips, rcode};
-use super::server::Server;
-use super::upstream::Upstream;
+use super::server::DnsServer;
+use super::upstream::ScriptedUpstream;
 
 /// The server, with a limit on open files.
-fn launch(descriptors: u32) -> Launch {
+fn launch(descriptors: u32) -> ProcessBuilder {
     let script = format!("ulimit -n {descriptors} && exec \"$0\"");
-    Launch::new("/bin/sh")
+    ProcessBuilder::new("/bin/sh")
         .args(["-c", &script, env!("CARGO_BIN_EXE_portolan")])
         .file("hosts", "192.0.2.1 local.test\n")
 }
 
 #[test]
 fn timing_too_many_connections_leave_room_for_queries() -> anyhow::Result<()> {
-    let upstream = Upstream::answering(0)?;
+    let upstream = ScriptedUpstream::answering(0)?;
     let corefile = format!(
         ".:PORT {{\n hosts hosts {{\n fallthrough\n }}\n forward . {}\n}}\n",
         upstream.addr()
     );
-    let server = Server::launch(|| launch(64), &corefile)?;
+    let server = DnsServer::launch(|| launch(64), &corefile)?;
     // Those that are turned away count as well. Every second says something,
     // and never goes on.
     let open: Vec<_> = (0..300)
         .filter_map(|number| {
             let mut stream = TcpStream::connect(server.addr()).ok()?;
-            let said = stream.write_all(&[0][..number % 2]);
-            Some((stream, said.is_ok()))
+            let written = stream.write_all(&[0][..number % 2]);
+            Some((stream, written.is_ok()))
         })
         .collect();
     assert!(open.len() >= 200, "{}", open.len());
@@ -91,7 +91,7 @@ fn a_thousand_zone_files_share_one_watcher_and_a_few_threads() -> anyhow::Result
     server
         .wait_for_line("Portolan-")
         .or_else(|_| server.wait_for_line("Portolan-"))?;
-    let client = Client::udp(([127, 0, 0, 1], port).into());
+    let client = DnsClient::udp(([127, 0, 0, 1], port).into());
     let await_address = |n: usize, address: &str| {
         let served = wait_for(|| {
             let response = client.query(&format!("ns.z{n}.test"), RecordType::A);
@@ -113,18 +113,18 @@ fn a_thousand_zone_files_share_one_watcher_and_a_few_threads() -> anyhow::Result
     let instances = links.filter(|link| link.as_os_str() == "anon_inode:inotify");
     assert_eq!(instances.count(), 1);
     // UDP workers and the query runtime have a thread for each core.
-    let most = 24 + 2 * std::thread::available_parallelism()?.get();
+    let max_threads = 24 + 2 * std::thread::available_parallelism()?.get();
     let threads = fs::read_dir(format!("{process}/task"))?.count();
     eprintln!("{ZONES} zone files: {threads} threads");
-    assert!(threads <= most, "{threads} threads");
+    assert!(threads <= max_threads, "{threads} threads");
     Ok(())
 }
 
 #[test]
 fn queries_for_silent_upstreams_leave_descriptors_for_others() -> anyhow::Result<()> {
     let (healthy, silent) = (
-        Upstream::answering(0)?,
-        [Upstream::silent()?, Upstream::silent()?],
+        ScriptedUpstream::answering(0)?,
+        [ScriptedUpstream::silent()?, ScriptedUpstream::silent()?],
     );
     let corefile = format!(
         ".:PORT {{\n forward . {}\n}}\noffice.test:PORT {{\n forward . {} {}\n}}\n",
@@ -132,7 +132,7 @@ fn queries_for_silent_upstreams_leave_descriptors_for_others() -> anyhow::Result
         silent[0].addr(),
         silent[1].addr(),
     );
-    let server = Server::launch(|| launch(512), &corefile)?;
+    let server = DnsServer::launch(|| launch(512), &corefile)?;
     let client = UdpSocket::bind("127.0.1.1:0")?;
     for n in 0..400 {
         let mut query = Message::query();
@@ -146,17 +146,17 @@ fn queries_for_silent_upstreams_leave_descriptors_for_others() -> anyhow::Result
         }
     }
     // The silent upstreams are asked again and again for about three seconds.
-    let mut most = 0;
+    let mut peak = 0;
     for n in 0..30 {
         let name = format!("n{n}.outside");
         let response = server.udp().query(&name, RecordType::A)?;
         assert_eq!(rcode(&response), ResponseCode::NoError, "{name}");
         let open = fs::read_dir(format!("/proc/{}/fd", server.process().pid()))?;
-        most = most.max(open.count());
+        peak = peak.max(open.count());
         pause(Duration::from_millis(100));
     }
-    let sent: usize = silent.iter().map(Upstream::count).sum();
+    let sent: usize = silent.iter().map(ScriptedUpstream::count).sum();
     assert!(sent > 128, "only {sent} queries were sent");
-    assert!(most < 256, "{most} open files");
+    assert!(peak < 256, "{peak} open files");
     Ok(())
 }

@@ -3,12 +3,12 @@
 mod answers;
 mod cluster;
 mod compact;
+mod errors;
 mod explain;
+mod fixture;
 pub(crate) mod keys;
-mod mistakes;
 mod pem;
 mod pools;
 mod rollover;
 mod secondaries;
-mod site;
 mod validators;

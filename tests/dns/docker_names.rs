@@ -8,15 +8,15 @@ use portolan_proto::Rtype;
 use portolan_testkit::client::Query;
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::process::wait_for;
-use portolan_testkit::upstream::Reply;
+use portolan_testkit::upstream::ReplyBuilder;
 
 use super::answer::addresses;
 use super::answer::ips;
 use super::answer::rcode;
 use super::answer::soa;
 use super::answer::types;
-use super::server::Server;
-use super::upstream::Upstream;
+use super::server::DnsServer;
+use super::upstream::ScriptedUpstream;
 use crate::docker::fake::FakeEngine;
 
 /// A container with names.
@@ -25,7 +25,7 @@ pub(super) fn container(id: &str, names: &str) -> FakeContainer {
 }
 
 /// Waits until a name is known, or is no longer.
-pub(super) fn await_name(server: &Server, name: &str, known: bool) {
+pub(super) fn await_name(server: &DnsServer, name: &str, known: bool) {
     let is = || {
         let response = server.udp().query(name, RecordType::A).ok()?;
         (rcode(&response) == ResponseCode::NoError && response.metadata.authoritative == known)
@@ -35,7 +35,7 @@ pub(super) fn await_name(server: &Server, name: &str, known: bool) {
 }
 
 /// A server with all stages.
-fn server(engine: &FakeEngine, upstream: &Upstream) -> anyhow::Result<Server> {
+fn server(engine: &FakeEngine, upstream: &ScriptedUpstream) -> anyhow::Result<DnsServer> {
     let corefile = format!(
         "\
 .:PORT {{
@@ -54,12 +54,12 @@ fn server(engine: &FakeEngine, upstream: &Upstream) -> anyhow::Result<Server> {
         engine.property(),
         upstream.addr()
     );
-    Server::with_hosts(&corefile, "10.0.0.1 both.test\n")
+    DnsServer::with_hosts(&corefile, "10.0.0.1 both.test\n")
 }
 
 #[test]
 fn hosts_come_before_containers_and_containers_before_upstreams() -> anyhow::Result<()> {
-    let (engine, upstream) = (FakeEngine::apart()?, Upstream::answering(60)?);
+    let (engine, upstream) = (FakeEngine::in_temp_dir()?, ScriptedUpstream::answering(60)?);
     let server = server(&engine, &upstream)?;
     engine
         .control()
@@ -88,14 +88,17 @@ fn hosts_come_before_containers_and_containers_before_upstreams() -> anyhow::Res
 }
 
 #[test]
-fn a_target_outside_is_resolved_outside() -> anyhow::Result<()> {
-    let upstream = Upstream::start(|query| match query.qname.to_string().as_str() {
-        "gone.example." => Reply::to(query).rcode(Rcode::NXDOMAIN).soa(60, 60).send(),
-        "large.example." if !query.tcp => Reply::to(query).truncated().send(),
-        _ if query.qtype == Rtype::A => Reply::to(query).a([203, 0, 113, 9], 120).send(),
-        _ => Reply::to(query).soa(60, 60).send(),
+fn external_target_is_resolved_by_the_upstream() -> anyhow::Result<()> {
+    let upstream = ScriptedUpstream::start(|query| match query.qname.to_string().as_str() {
+        "gone.example." => ReplyBuilder::to(query)
+            .rcode(Rcode::NXDOMAIN)
+            .soa(60, 60)
+            .send(),
+        "large.example." if !query.tcp => ReplyBuilder::to(query).truncated().send(),
+        _ if query.qtype == Rtype::A => ReplyBuilder::to(query).a([203, 0, 113, 9], 120).send(),
+        _ => ReplyBuilder::to(query).soa(60, 60).send(),
     })?;
-    let engine = FakeEngine::apart()?;
+    let engine = FakeEngine::in_temp_dir()?;
     let server = server(&engine, &upstream)?;
     for (id, name, target) in [
         ("c1", "cdn.test", "edge.example"),
@@ -140,21 +143,24 @@ fn a_target_outside_is_resolved_outside() -> anyhow::Result<()> {
     }
     // Half an answer says that it is half an answer.
     let large = Query::new("huge.test", RecordType::A);
-    assert!(server.udp().ask(&large)?.metadata.truncation);
-    assert_eq!(addresses(&server.tcp().ask(&large)?), ips(&["203.0.113.9"]));
+    assert!(server.udp().send_query(&large)?.metadata.truncation);
+    assert_eq!(
+        addresses(&server.tcp().send_query(&large)?),
+        ips(&["203.0.113.9"])
+    );
     Ok(())
 }
 
 #[test]
-fn a_container_that_stops_uncovers_what_the_upstream_says() -> anyhow::Result<()> {
-    let (engine, upstream) = (FakeEngine::apart()?, Upstream::answering(60)?);
+fn name_of_a_stopped_container_is_forwarded() -> anyhow::Result<()> {
+    let (engine, upstream) = (FakeEngine::in_temp_dir()?, ScriptedUpstream::answering(60)?);
     let corefile = format!(
         ".:PORT {{\n docker-cluster {{\n {}\n host_ip 192.168.16.61\n linger 50ms\n fallthrough\n \
          }}\n forward . {}\n cache\n}}\n",
         engine.property(),
         upstream.addr()
     );
-    let server = Server::start(&corefile)?;
+    let server = DnsServer::start(&corefile)?;
     engine.control().run(container("c1", "app.test"));
     await_name(&server, "app.test", true);
     engine.control().stop("c1");
@@ -168,15 +174,15 @@ fn a_container_that_stops_uncovers_what_the_upstream_says() -> anyhow::Result<()
 }
 
 #[test]
-fn a_wildcard_does_not_hide_what_others_know_of_its_names() -> anyhow::Result<()> {
-    let (engine, upstream) = (FakeEngine::apart()?, Upstream::answering(60)?);
+fn wildcard_lets_unsupported_types_fall_through() -> anyhow::Result<()> {
+    let (engine, upstream) = (FakeEngine::in_temp_dir()?, ScriptedUpstream::answering(60)?);
     let corefile = format!(
         ".:PORT {{\n docker-cluster {{\n {}\n host_ip 192.168.16.61\n fallthrough\n \
          fallthrough_unsupported\n }}\n forward . {}\n}}\n",
         engine.property(),
         upstream.addr()
     );
-    let server = Server::start(&corefile)?;
+    let server = DnsServer::start(&corefile)?;
     engine
         .control()
         .run(container("c1", "*.home.test, nas.test"));

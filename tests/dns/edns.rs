@@ -6,16 +6,16 @@ use hickory_proto::rr::DNSClass;
 use hickory_proto::rr::RecordType;
 use hickory_proto::rr::rdata::opt::EdnsCode;
 use portolan_testkit::client::Query;
-use portolan_testkit::upstream::Reply;
+use portolan_testkit::upstream::ReplyBuilder;
 
 use super::answer::option;
 use super::answer::options;
 use super::answer::rcode;
-use super::server::Server;
-use super::upstream::Upstream;
+use super::server::DnsServer;
+use super::upstream::ScriptedUpstream;
 
 /// A known name, a forwarded one, a failing one and one of nobody.
-fn corefile(upstream: &Upstream) -> String {
+fn corefile(upstream: &ScriptedUpstream) -> String {
     format!(
         "\
 test:PORT {{
@@ -48,9 +48,9 @@ const NAMES: [(&str, ResponseCode); 5] = [
 const BADVERS: u16 = 16;
 
 /// Starts the server and its upstream.
-fn start() -> anyhow::Result<(Server, Upstream)> {
-    let upstream = Upstream::answering(60)?;
-    let server = Server::with_hosts(&corefile(&upstream), "192.0.2.1 a.test\n")?;
+fn start() -> anyhow::Result<(DnsServer, ScriptedUpstream)> {
+    let upstream = ScriptedUpstream::answering(60)?;
+    let server = DnsServer::with_hosts(&corefile(&upstream), "192.0.2.1 a.test\n")?;
     Ok((server, upstream))
 }
 
@@ -63,18 +63,18 @@ fn dnssec_ok(message: &Message) -> bool {
 }
 
 #[test]
-fn an_opt_comes_back_to_those_who_send_one() -> anyhow::Result<()> {
+fn response_has_an_opt_only_if_the_query_has_one() -> anyhow::Result<()> {
     let (server, _upstream) = start()?;
     for client in server.both() {
         // Twice, so that the cache answers as well.
         for (name, code) in NAMES.into_iter().chain(NAMES) {
             let query = Query::new(name, RecordType::A);
-            let response = client.ask(&query)?;
+            let response = client.send_query(&query)?;
             assert_eq!(rcode(&response), code, "{name}");
             assert!(response.edns.is_none(), "{name}: {response:?}");
 
             for secure in [false, true] {
-                let response = client.ask(&query.clone().edns(4096).dnssec_ok(secure))?;
+                let response = client.send_query(&query.clone().edns(4096).dnssec_ok(secure))?;
                 assert_eq!(rcode(&response), code, "{name}");
                 let edns = response.edns.as_ref().expect("an OPT");
                 assert_eq!((edns.version(), edns.max_payload()), (0, 1232), "{name}");
@@ -86,13 +86,13 @@ fn an_opt_comes_back_to_those_who_send_one() -> anyhow::Result<()> {
 }
 
 #[test]
-fn another_version_is_told_ours() -> anyhow::Result<()> {
+fn unsupported_edns_version_gets_badvers() -> anyhow::Result<()> {
     let (server, upstream) = start()?;
     for client in server.both() {
         for (name, _) in NAMES {
             for version in [1, 255] {
                 let query = Query::new(name, RecordType::A).edns_version(version);
-                let response = client.ask(&query)?;
+                let response = client.send_query(&query)?;
                 assert_eq!(u16::from(rcode(&response)), BADVERS, "{name}");
                 let edns = response.edns.as_ref().expect("an OPT");
                 assert_eq!(edns.version(), 0);
@@ -102,7 +102,7 @@ fn another_version_is_told_ours() -> anyhow::Result<()> {
         let query = Query::new("a.test", RecordType::TXT)
             .class(DNSClass::CH)
             .edns_version(1);
-        assert_eq!(u16::from(rcode(&client.ask(&query)?)), BADVERS);
+        assert_eq!(u16::from(rcode(&client.send_query(&query)?)), BADVERS);
     }
     assert_eq!(upstream.count(), 0);
     Ok(())
@@ -121,7 +121,8 @@ fn options_are_not_echoed_and_do_no_harm() -> anyhow::Result<()> {
             (65001, b"anything"),
         ] {
             for (name, expected) in NAMES {
-                let response = client.ask(&Query::new(name, RecordType::A).option(code, data))?;
+                let response =
+                    client.send_query(&Query::new(name, RecordType::A).option(code, data))?;
                 assert_eq!(rcode(&response), expected, "{name} {code}");
                 let only_errors = options(&response).iter().all(|code| *code == 15);
                 assert!(only_errors, "{name} {code}: {response:?}");
@@ -132,7 +133,7 @@ fn options_are_not_echoed_and_do_no_harm() -> anyhow::Result<()> {
 }
 
 #[test]
-fn keepalive_is_answered_over_tcp_alone() -> anyhow::Result<()> {
+fn keepalive_is_answered_only_over_tcp() -> anyhow::Result<()> {
     let (server, _upstream) = start()?;
     for (name, _) in NAMES {
         let query = Query::new(name, RecordType::A);
@@ -140,56 +141,60 @@ fn keepalive_is_answered_over_tcp_alone() -> anyhow::Result<()> {
         let idle = |response: &Message| option(response, EdnsCode::Keepalive);
         // 10 s in units of 100 ms (RFC 7828 §3.1).
         assert_eq!(
-            idle(&server.tcp().ask(&asking)?),
+            idle(&server.tcp().send_query(&asking)?),
             Some(vec![0, 100]),
             "{name}"
         );
         assert_eq!(
-            idle(&server.tcp().ask(&query.clone().edns(1232))?),
+            idle(&server.tcp().send_query(&query.clone().edns(1232))?),
             None,
             "{name}"
         );
-        assert_eq!(idle(&server.udp().ask(&asking)?), None, "{name}");
+        assert_eq!(idle(&server.udp().send_query(&asking)?), None, "{name}");
     }
     Ok(())
 }
 
 #[test]
-fn what_one_hop_says_stays_on_that_hop() -> anyhow::Result<()> {
+fn edns_options_are_not_forwarded() -> anyhow::Result<()> {
     let (server, upstream) = start()?;
     let query = Query::new("cookie.outside", RecordType::A)
         .edns(4096)
         .option(10, b"12345678");
-    server.udp().ask(&query)?;
-    let asked = upstream.asked();
+    server.udp().send_query(&query)?;
+    let asked = upstream.received_queries();
     assert_eq!(asked.len(), 1);
     assert_eq!(asked[0].edns_payload, Some(1232));
     assert!(!asked[0].dnssec_ok);
     server
         .udp()
-        .ask(&Query::new("cookie.outside", RecordType::A).dnssec_ok(true))?;
-    assert!(upstream.asked()[1].dnssec_ok);
+        .send_query(&Query::new("cookie.outside", RecordType::A).dnssec_ok(true))?;
+    assert!(upstream.received_queries()[1].dnssec_ok);
     Ok(())
 }
 
 #[test]
-fn an_upstream_is_asked_over_tcp_how_long_the_connection_may_be_idle() -> anyhow::Result<()> {
+fn keepalive_option_is_sent_to_tcp_upstreams() -> anyhow::Result<()> {
     for (options, tcp) in [("force_tcp", true), ("prefer_udp", false)] {
         // No more queries on this connection, it says.
-        let upstream =
-            Upstream::start(|query| Reply::to(query).a([192, 0, 2, 1], 60).keepalive(0).send())?;
-        let server = Server::start(&format!(
+        let upstream = ScriptedUpstream::start(|query| {
+            ReplyBuilder::to(query)
+                .a([192, 0, 2, 1], 60)
+                .keepalive(0)
+                .send()
+        })?;
+        let server = DnsServer::start(&format!(
             ".:PORT {{\n forward . {} {{\n {options}\n }}\n}}\n",
             upstream.addr()
         ))?;
         for number in 0..3 {
             let query = Query::new(&format!("n{number}.test"), RecordType::A).option(11, b"");
-            let response = server.udp().ask(&query)?;
+            let response = server.udp().send_query(&query)?;
             assert_eq!(rcode(&response), ResponseCode::NoError);
             // RFC 7828 §3.2.1: what an upstream says is of its own hop.
             assert_eq!(option(&response, EdnsCode::Keepalive), None);
         }
-        for query in upstream.asked() {
+        for query in upstream.received_queries() {
             assert_eq!(query.tcp, tcp);
             // Empty in a query; a datagram has no idle time.
             assert_eq!(query.keepalive, tcp.then(Vec::new), "{query:?}");

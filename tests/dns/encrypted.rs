@@ -7,21 +7,21 @@ use hickory_proto::op::Message;
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::Record;
 use hickory_proto::rr::RecordType;
-use portolan_testkit::client::Client;
+use portolan_testkit::client::DnsClient;
 use portolan_testkit::client::Query;
 use portolan_testkit::process::clock;
-use portolan_testkit::tls::Authority;
-use portolan_testkit::tls::Identity;
-use portolan_testkit::tls::Validity;
+use portolan_testkit::tls::CertificateValidity;
+use portolan_testkit::tls::PemIdentity;
+use portolan_testkit::tls::TestAuthority;
 use tempfile::TempDir;
 
 use super::answer::NETWORK_ERROR;
 use super::answer::ede;
 use super::answer::rcode;
 use super::knot::Knot;
-use super::server::Server;
+use super::server::DnsServer;
 use super::unbound::Unbound;
-use super::upstream::Upstream;
+use super::upstream::ScriptedUpstream;
 use crate::support::needs;
 
 /// The name of the upstream.
@@ -54,15 +54,18 @@ fn a_response_passes_unchanged_over_tls_and_https() -> anyhow::Result<()> {
     if !needs(&["knotd", "unbound"]) {
         return Ok(());
     }
-    let trust = Trust::new()?;
+    let trust = TestCa::new()?;
     let knot = Knot::start()?;
-    let unbound = Unbound::start(&trust.identity(NAME, Validity::Current)?, knot.addr())?;
-    let direct = Client::tcp(unbound.addr());
+    let unbound = Unbound::start(
+        &trust.identity(NAME, CertificateValidity::Current)?,
+        knot.addr(),
+    )?;
+    let direct = DnsClient::tcp(unbound.addr());
     for corefile in [
         unbound.ports().over_tls(NAME, &trust.path()),
         unbound.ports().over_https(NAME, &trust.path()),
     ] {
-        let server = Server::start(&corefile)?;
+        let server = DnsServer::start(&corefile)?;
         for (name, qtype) in QUESTIONS {
             let plain = Query::new(name, *qtype);
             for query in [
@@ -71,11 +74,19 @@ fn a_response_passes_unchanged_over_tls_and_https() -> anyhow::Result<()> {
                 plain.clone().dnssec_ok(true),
                 plain.dnssec_ok(true).checking_disabled(true),
             ] {
-                let (ours, theirs) = (server.tcp().ask(&query)?, direct.ask(&query)?);
-                assert_eq!(said(&ours), said(&theirs), "{query:?}\n{corefile}");
-                let ours = server.udp().ask(&query)?;
+                let (ours, theirs) = (server.tcp().send_query(&query)?, direct.send_query(&query)?);
+                assert_eq!(
+                    comparable_parts(&ours),
+                    comparable_parts(&theirs),
+                    "{query:?}\n{corefile}"
+                );
+                let ours = server.udp().send_query(&query)?;
                 if !ours.metadata.truncation {
-                    assert_eq!(said(&ours), said(&theirs), "{query:?}\n{corefile}");
+                    assert_eq!(
+                        comparable_parts(&ours),
+                        comparable_parts(&theirs),
+                        "{query:?}\n{corefile}"
+                    );
                 }
             }
         }
@@ -84,26 +95,26 @@ fn a_response_passes_unchanged_over_tls_and_https() -> anyhow::Result<()> {
 }
 
 #[test]
-fn an_upstream_that_does_not_prove_its_name_is_told_nothing() -> anyhow::Result<()> {
+fn upstream_with_an_invalid_certificate_gets_no_queries() -> anyhow::Result<()> {
     if !needs(&["unbound"]) {
         return Ok(());
     }
-    let trust = Trust::new()?;
+    let trust = TestCa::new()?;
     for identity in [
-        trust.identity("other.example", Validity::Current)?,
-        trust.identity(NAME, Validity::Expired)?,
-        Identity::self_signed(&[NAME])?,
+        trust.identity("other.example", CertificateValidity::Current)?,
+        trust.identity(NAME, CertificateValidity::Expired)?,
+        PemIdentity::self_signed(&[NAME])?,
     ] {
-        let behind = Upstream::answering(60)?;
+        let behind = ScriptedUpstream::answering(60)?;
         let unbound = Unbound::start(&identity, behind.addr())?;
         for corefile in [
             unbound.ports().over_tls(NAME, &trust.path()),
             unbound.ports().over_https(NAME, &trust.path()),
         ] {
-            let server = Server::start(&corefile)?;
+            let server = DnsServer::start(&corefile)?;
             let start = clock();
             let query = Query::new("secret.example", RecordType::A).edns(1232);
-            let response = server.udp().ask(&query)?;
+            let response = server.udp().send_query(&query)?;
             assert_eq!(rcode(&response), ResponseCode::ServFail);
             assert_eq!(ede(&response), Some(NETWORK_ERROR));
             assert!(start.elapsed() < Duration::from_millis(1500));
@@ -121,14 +132,14 @@ fn an_upstream_that_restarts_is_used_again() -> anyhow::Result<()> {
     if !needs(&["unbound"]) {
         return Ok(());
     }
-    let trust = Trust::new()?;
-    let identity = trust.identity(NAME, Validity::Current)?;
-    let behind = Upstream::answering(0)?;
+    let trust = TestCa::new()?;
+    let identity = trust.identity(NAME, CertificateValidity::Current)?;
+    let behind = ScriptedUpstream::answering(0)?;
     let mut unbound = Unbound::start(&identity, behind.addr())?;
     let ports = unbound.ports();
     let servers = [
-        Server::start(&ports.over_tls(NAME, &trust.path()))?,
-        Server::start(&ports.over_https(NAME, &trust.path()))?,
+        DnsServer::start(&ports.over_tls(NAME, &trust.path()))?,
+        DnsServer::start(&ports.over_https(NAME, &trust.path()))?,
     ];
     for round in 0..3 {
         for server in &servers {
@@ -152,7 +163,7 @@ fn an_upstream_that_restarts_is_used_again() -> anyhow::Result<()> {
 
 /// The code and the records, without TTL and in some order: Unbound keeps
 /// what it says, and counts down.
-fn said(message: &Message) -> (ResponseCode, bool, [Vec<String>; 3]) {
+fn comparable_parts(message: &Message) -> (ResponseCode, bool, [Vec<String>; 3]) {
     let texts = |records: &[Record]| {
         let mut texts: Vec<String> = records
             .iter()
@@ -173,17 +184,17 @@ fn said(message: &Message) -> (ResponseCode, bool, [Vec<String>; 3]) {
 }
 
 /// An authority, and its certificate in a file.
-pub(super) struct Trust {
+pub(super) struct TestCa {
     /// The authority.
-    authority: Authority,
+    authority: TestAuthority,
     /// Where its certificate is.
     directory: TempDir,
 }
 
-impl Trust {
+impl TestCa {
     /// A new one.
     pub(super) fn new() -> anyhow::Result<Self> {
-        let authority = Authority::new()?;
+        let authority = TestAuthority::new()?;
         let directory = TempDir::new()?;
         std::fs::write(directory.path().join("ca.pem"), authority.pem())?;
         Ok(Self {
@@ -198,7 +209,11 @@ impl Trust {
     }
 
     /// Vouches for a server.
-    pub(super) fn identity(&self, name: &str, validity: Validity) -> anyhow::Result<Identity> {
+    pub(super) fn identity(
+        &self,
+        name: &str,
+        validity: CertificateValidity,
+    ) -> anyhow::Result<PemIdentity> {
         self.authority.issue(&[name], validity)
     }
 }

@@ -8,23 +8,23 @@ use std::time::Instant;
 use anyhow::ensure;
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
-use portolan_testkit::client::Answer;
-use portolan_testkit::client::Load;
-use portolan_testkit::client::Plan;
-use portolan_testkit::client::Report;
-use portolan_testkit::netns::Namespace;
+use portolan_testkit::client::LoadGenerator;
+use portolan_testkit::client::LoadPlan;
+use portolan_testkit::client::LoadReport;
+use portolan_testkit::client::LoadResponse;
+use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::process::Signal;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::pause;
-use portolan_testkit::tls::Validity;
+use portolan_testkit::tls::CertificateValidity;
 
 use super::encrypted::NAME;
-use super::encrypted::Trust;
+use super::encrypted::TestCa;
 use super::knot::Knot;
-use super::server::Server;
+use super::server::DnsServer;
 use super::unbound::Unbound;
 use super::unbound::corefile;
-use super::upstream::Upstream;
+use super::upstream::ScriptedUpstream;
 use crate::support::needs;
 use crate::support::needs_root;
 
@@ -37,13 +37,13 @@ const LOSS: &str = "0.15";
 
 /// Local names that are asked for, and a witness that is asked as often: a server
 /// in this process. What delays that one, too, is the machine, and is allowed for.
-struct Local {
+struct LocalNameLoad {
     /// The local names.
-    names: Load,
+    names: LoadGenerator,
     /// The witness's.
-    beside: Load,
+    baseline: LoadGenerator,
     /// The witness.
-    _witness: Upstream,
+    _baseline_server: ScriptedUpstream,
 }
 
 #[test]
@@ -51,16 +51,16 @@ fn timing_fault_one_upstream_is_frozen() -> anyhow::Result<()> {
     let Some((server, knots)) = set_up()? else {
         return Ok(());
     };
-    let local = local_names(&server, 10)?;
+    let local = start_local_load(&server, 10)?;
     let (report, at) = under_load(&server, 10, || knots[0].signal(Signal::SIGSTOP))?;
     knots[0].signal(Signal::SIGCONT)?;
-    told("one of two frozen", &report);
-    report.ensure_flawless(500)?;
+    print_report("one of two frozen", &report);
+    report.ensure_all_correct(500)?;
     assert!(slower_than(&report, Duration::from_millis(200), at) <= 5);
     assert!(report.max <= Duration::from_millis(400), "{:?}", report.max);
     let settled = at + Duration::from_millis(500);
-    let beside = unaffected(local)?;
-    let normal = Duration::from_millis(50) + beside.max;
+    let baseline = ensure_unaffected(local)?;
+    let normal = Duration::from_millis(50) + baseline.max;
     assert_eq!(slower_than(&report, normal, settled), 0, "normal again");
     Ok(())
 }
@@ -70,22 +70,24 @@ fn timing_fault_one_upstream_is_killed() -> anyhow::Result<()> {
     let Some((server, knots)) = set_up()? else {
         return Ok(());
     };
-    let local = local_names(&server, 6)?;
+    let local = start_local_load(&server, 6)?;
     let (report, _) = under_load(&server, 6, || knots[0].signal(Signal::SIGKILL))?;
-    told("one of two killed", &report);
-    report.ensure_flawless(300)?;
-    let beside = unaffected(local)?;
-    let bound = Duration::from_millis(50) + beside.max;
+    print_report("one of two killed", &report);
+    report.ensure_all_correct(300)?;
+    let baseline = ensure_unaffected(local)?;
+    let bound = Duration::from_millis(50) + baseline.max;
     assert!(report.max <= bound, "{:?}", report.max);
     Ok(())
 }
 
 #[test]
-fn timing_fault_one_follows_another() -> anyhow::Result<()> {
+fn timing_fault_upstreams_fail_in_turn() -> anyhow::Result<()> {
     let Some((server, [first, second])) = set_up()? else {
         return Ok(());
     };
-    let load = Load::start(server.addr(), &plan(12), |_, answer| good(answer))?;
+    let load = LoadGenerator::start(server.addr(), &plan(12), |_, answer| {
+        expect_one_address(answer)
+    })?;
     let wait = || pause(Duration::from_secs(2));
     wait();
     first.signal(Signal::SIGSTOP)?;
@@ -98,8 +100,8 @@ fn timing_fault_one_follows_another() -> anyhow::Result<()> {
     wait();
     first.signal(Signal::SIGKILL)?;
     let report = load.wait();
-    told("frozen, the other frozen, killed", &report);
-    report.ensure_flawless(600)?;
+    print_report("frozen, the other frozen, killed", &report);
+    report.ensure_all_correct(600)?;
     assert!(report.max <= Duration::from_millis(400), "{:?}", report.max);
     Ok(())
 }
@@ -109,12 +111,12 @@ fn timing_fault_all_upstreams_are_frozen_and_thaw() -> anyhow::Result<()> {
     let Some((server, knots)) = set_up()? else {
         return Ok(());
     };
-    let local = local_names(&server, 10)?;
-    let plan = Plan {
-        patience: Duration::from_secs(4),
+    let local = start_local_load(&server, 10)?;
+    let plan = LoadPlan {
+        timeout: Duration::from_secs(4),
         ..plan(10)
     };
-    let foreign = Load::start(server.addr(), &plan, |_, _| Ok(()))?;
+    let foreign = LoadGenerator::start(server.addr(), &plan, |_, _| Ok(()))?;
     pause(Duration::from_secs(2));
     for knot in &knots {
         knot.signal(Signal::SIGSTOP)?;
@@ -125,7 +127,7 @@ fn timing_fault_all_upstreams_are_frozen_and_thaw() -> anyhow::Result<()> {
     }
     let thawed = clock();
     let foreign = foreign.wait();
-    told("all frozen for 4 s", &foreign);
+    print_report("all frozen for 4 s", &foreign);
     assert_eq!(foreign.lost, 0, "an error is an answer too");
     assert!(foreign.max <= Duration::from_secs(3), "{:?}", foreign.max);
     let after = foreign
@@ -136,16 +138,16 @@ fn timing_fault_all_upstreams_are_frozen_and_thaw() -> anyhow::Result<()> {
         let answer = sample.answer.as_ref().expect("none is lost");
         assert_eq!(answer.rcode, ResponseCode::NoError, "a second after");
     }
-    unaffected(local)?;
+    ensure_unaffected(local)?;
     Ok(())
 }
 
 #[test]
-fn timing_fault_more_than_a_quarter_is_lost() -> anyhow::Result<()> {
+fn timing_fault_heavy_packet_loss() -> anyhow::Result<()> {
     if !needs_root() || !needs(&["knotd", "iptables-restore"]) {
         return Ok(());
     }
-    let namespace = Namespace::new()?;
+    let namespace = NetworkNamespace::new()?;
     namespace.run(&["ip", "link", "set", "lo", "up"], "")?;
     let report = namespace.enter(|| {
         let Some((server, knots)) = set_up()? else {
@@ -167,13 +169,16 @@ fn timing_fault_more_than_a_quarter_is_lost() -> anyhow::Result<()> {
             }
         }
         namespace.run(&["iptables-restore"], &format!("*filter\n{rules}COMMIT\n"))?;
-        let local = local_names(&server, 13)?;
-        let report = Load::start(server.addr(), &plan(13), |_, answer| good(answer))?.wait();
-        told("28 % lost", &report);
-        unaffected(local)?;
+        let local = start_local_load(&server, 13)?;
+        let report = LoadGenerator::start(server.addr(), &plan(13), |_, answer| {
+            expect_one_address(answer)
+        })?
+        .wait();
+        print_report("28 % lost", &report);
+        ensure_unaffected(local)?;
         Ok(report)
     })?;
-    report.ensure_flawless(650)?;
+    report.ensure_all_correct(650)?;
     assert!(report.p99 <= Duration::from_millis(350), "{:?}", report.p99);
     Ok(())
 }
@@ -183,8 +188,8 @@ fn timing_fault_one_upstream_over_tls_is_frozen() -> anyhow::Result<()> {
     if !needs(&["knotd", "unbound"]) {
         return Ok(());
     }
-    let (trust, knot) = (Trust::new()?, Knot::start()?);
-    let identity = trust.identity(NAME, Validity::Current)?;
+    let (trust, knot) = (TestCa::new()?, Knot::start()?);
+    let identity = trust.identity(NAME, CertificateValidity::Current)?;
     let unbounds = [
         Unbound::start(&identity, knot.addr())?,
         Unbound::start(&identity, knot.addr())?,
@@ -197,10 +202,10 @@ fn timing_fault_one_upstream_over_tls_is_frozen() -> anyhow::Result<()> {
             .each_ref()
             .map(|unbound| unbound.ports().https_upstream(NAME)),
     ] {
-        let server = Server::start(&corefile(&upstreams.join(" "), &trust.path()))?;
+        let server = DnsServer::start(&corefile(&upstreams.join(" "), &trust.path()))?;
         let (report, _) = under_load(&server, 8, || unbounds[0].signal(Signal::SIGSTOP))?;
         unbounds[0].signal(Signal::SIGCONT)?;
-        told(&format!("one of two frozen, {}", upstreams[0]), &report);
+        print_report(&format!("one of two frozen, {}", upstreams[0]), &report);
         assert_eq!((report.lost, report.wrong.len()), (0, 0));
         assert!(
             report.max <= Duration::from_millis(1500),
@@ -212,7 +217,7 @@ fn timing_fault_one_upstream_over_tls_is_frozen() -> anyhow::Result<()> {
 }
 
 /// A server with a local name over two Knots, if there is Knot.
-fn set_up() -> anyhow::Result<Option<(Server, [Knot; 2])>> {
+fn set_up() -> anyhow::Result<Option<(DnsServer, [Knot; 2])>> {
     if !needs(&["knotd"]) {
         return Ok(None);
     }
@@ -222,55 +227,59 @@ fn set_up() -> anyhow::Result<Option<(Server, [Knot; 2])>> {
         knots[0].addr(),
         knots[1].addr()
     );
-    Ok(Some((Server::start(&corefile)?, knots)))
+    Ok(Some((DnsServer::start(&corefile)?, knots)))
 }
 
 /// Asks for a local name for some seconds, in the background.
-fn local_names(server: &Server, seconds: u64) -> anyhow::Result<Local> {
-    let plan = Plan::new("local.test", RATE, Duration::from_secs(seconds));
-    let witness = Upstream::answering(60)?;
-    Ok(Local {
-        names: Load::start(server.addr(), &plan, |_, answer| good(answer))?,
-        beside: Load::start(witness.addr(), &plan, |_, answer| good(answer))?,
-        _witness: witness,
+fn start_local_load(server: &DnsServer, seconds: u64) -> anyhow::Result<LocalNameLoad> {
+    let plan = LoadPlan::new("local.test", RATE, Duration::from_secs(seconds));
+    let baseline_server = ScriptedUpstream::answering(60)?;
+    Ok(LocalNameLoad {
+        names: LoadGenerator::start(server.addr(), &plan, |_, answer| expect_one_address(answer))?,
+        baseline: LoadGenerator::start(baseline_server.addr(), &plan, |_, answer| {
+            expect_one_address(answer)
+        })?,
+        _baseline_server: baseline_server,
     })
 }
 
 /// Fails unless every local name was answered, 99 of 100 within 10 ms. Gives what
 /// the witness saw.
-fn unaffected(local: Local) -> anyhow::Result<Report> {
-    let (report, beside) = (local.names.wait(), local.beside.wait());
-    told("local names meanwhile", &report);
-    told("the witness", &beside);
-    report.ensure_flawless(report.sent)?;
+fn ensure_unaffected(local: LocalNameLoad) -> anyhow::Result<LoadReport> {
+    let (report, baseline) = (local.names.wait(), local.baseline.wait());
+    print_report("local names meanwhile", &report);
+    print_report("the witness", &baseline);
+    report.ensure_all_correct(report.sent)?;
     ensure!(
-        report.p99 < Duration::from_millis(10) + beside.p99,
+        report.p99 < Duration::from_millis(10) + baseline.p99,
         "local names took {:?}",
         report.p99
     );
-    Ok(beside)
+    Ok(baseline)
 }
 
 /// Names that are all different, for some seconds.
-pub(super) fn plan(seconds: u64) -> Plan {
+pub(super) fn plan(seconds: u64) -> LoadPlan {
     let count = u64::from(RATE) * seconds;
-    Plan {
+    LoadPlan {
         names: (0..count).map(|n| format!("n{n}.wild.ilude.com")).collect(),
         qtype: RecordType::A,
         rate: RATE,
         duration: Duration::from_secs(seconds),
-        patience: Duration::from_secs(4),
+        timeout: Duration::from_secs(4),
     }
 }
 
 /// Breaks something two seconds into a load of some seconds, and says when
 /// that was.
 pub(super) fn under_load(
-    server: &Server,
+    server: &DnsServer,
     seconds: u64,
     fault: impl FnOnce() -> anyhow::Result<()>,
-) -> anyhow::Result<(Report, Instant)> {
-    let load = Load::start(server.addr(), &plan(seconds), |_, answer| good(answer))?;
+) -> anyhow::Result<(LoadReport, Instant)> {
+    let load = LoadGenerator::start(server.addr(), &plan(seconds), |_, answer| {
+        expect_one_address(answer)
+    })?;
     pause(Duration::from_secs(2));
     let at = clock();
     fault()?;
@@ -278,7 +287,7 @@ pub(super) fn under_load(
 }
 
 /// Whether a client is content.
-pub(super) fn good(answer: &Answer) -> Result<(), String> {
+pub(super) fn expect_one_address(answer: &LoadResponse) -> Result<(), String> {
     if answer.rcode == ResponseCode::NoError && answer.addresses.len() == 1 {
         Ok(())
     } else {
@@ -287,8 +296,8 @@ pub(super) fn good(answer: &Answer) -> Result<(), String> {
 }
 
 /// How many queries from a time on took longer.
-fn slower_than(report: &Report, bound: Duration, from: Instant) -> usize {
-    let is_slow = |answer: &Answer| answer.latency > bound;
+fn slower_than(report: &LoadReport, bound: Duration, from: Instant) -> usize {
+    let is_slow = |answer: &LoadResponse| answer.latency > bound;
     report
         .samples
         .iter()
@@ -299,9 +308,9 @@ fn slower_than(report: &Report, bound: Duration, from: Instant) -> usize {
 
 /// Prints the figures.
 #[expect(clippy::print_stderr, reason = "the figures are what the test is for")]
-pub(super) fn told(what: &str, report: &Report) {
+pub(super) fn print_report(what: &str, report: &LoadReport) {
     let over = |milliseconds: u128| {
-        let slow = |answer: &Answer| answer.latency.as_millis() > milliseconds;
+        let slow = |answer: &LoadResponse| answer.latency.as_millis() > milliseconds;
         let answers = report.samples.iter().filter_map(|s| s.answer.as_ref());
         answers.filter(|answer| slow(answer)).count()
     };

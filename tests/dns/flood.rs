@@ -16,21 +16,21 @@ use hickory_proto::rr::RecordType;
 use portolan_proto::Rtype;
 use portolan_testkit::client::Query;
 use portolan_testkit::client::stream_from;
-use portolan_testkit::process::PATIENCE;
+use portolan_testkit::process::TEST_TIMEOUT;
 use portolan_testkit::process::allow_open_files;
 use portolan_testkit::process::clock;
-use portolan_testkit::upstream::Reply;
+use portolan_testkit::upstream::ReplyBuilder;
 
 use super::answer::addresses;
 use super::answer::ips;
-use super::server::Server;
-use super::upstream::Upstream;
+use super::server::DnsServer;
+use super::upstream::ScriptedUpstream;
 
 /// Names that are asked for once: more than are kept.
-const ONCE: u32 = 12_000;
+const UNIQUE_NAMES: u32 = 12_000;
 
 /// Names that are asked for again and again.
-const POPULAR: u32 = 50;
+const POPULAR_NAMES: u32 = 50;
 
 /// Queries under way at a time.
 const WINDOW: u32 = 64;
@@ -41,7 +41,7 @@ const CLIENTS: [u8; 4] = [11, 12, 13, 14];
 const CONNECTIONS: usize = 257;
 
 /// Answers of 60,000 octets.
-const LARGE: u32 = 100;
+const LARGE_ANSWERS: u32 = 100;
 
 /// Addresses of clients that ask for large answers, and connections from each.
 const BURST_CLIENTS: RangeInclusive<u8> = 21..=22;
@@ -70,11 +70,11 @@ const ANONYMOUS_KIB: u64 = 30_000_000 / 1024;
 const BURST_KIB: u64 = 20_000_000 / 1024;
 
 #[test]
-fn a_flood_of_names_leaves_memory_bounded_and_popular_names_kept() -> anyhow::Result<()> {
+fn flood_of_names_keeps_memory_bounded_and_popular_names_cached() -> anyhow::Result<()> {
     allow_open_files(OPEN_FILES)?;
     let (upstream, server) = start()?;
-    let popular = |number: u32| format!("p{}.popular.test", number % POPULAR);
-    for number in 0..2 * POPULAR {
+    let popular = |number: u32| format!("p{}.popular.test", number % POPULAR_NAMES);
+    for number in 0..2 * POPULAR_NAMES {
         let response = server.udp().query(&popular(number), RecordType::A)?;
         assert_eq!(addresses(&response), ips(&["192.0.2.1"]));
     }
@@ -83,7 +83,7 @@ fn a_flood_of_names_leaves_memory_bounded_and_popular_names_kept() -> anyhow::Re
         .flat_map(|client| (0..CONNECTIONS).map(move |_| client))
         .map(|client| stream_from(address(client), server.addr(), None))
         .collect::<anyhow::Result<Vec<TcpStream>>>()?;
-    let mut next = 0..ONCE;
+    let mut next = 0..UNIQUE_NAMES;
     let mut burst = 0;
     loop {
         let mut names: Vec<String> = next
@@ -96,9 +96,9 @@ fn a_flood_of_names_leaves_memory_bounded_and_popular_names_kept() -> anyhow::Re
         }
         names.push(popular(burst));
         burst += 1;
-        ask_all(server.addr(), &names)?;
+        query_all(server.addr(), &names)?;
     }
-    for number in 0..LARGE {
+    for number in 0..LARGE_ANSWERS {
         let name = format!("n{number}.large.test");
         let query = Query::new(&name, RecordType::TXT).encode()?;
         let response = server.tcp().exchange(&query)?.context("no response")?;
@@ -106,38 +106,44 @@ fn a_flood_of_names_leaves_memory_bounded_and_popular_names_kept() -> anyhow::Re
     }
     let resident = server.process().anonymous_kib()?;
     eprintln!(
-        "{ONCE} names, {} connections: {resident} KiB",
+        "{UNIQUE_NAMES} names, {} connections: {resident} KiB",
         connections.len()
     );
     ensure!(resident < ANONYMOUS_KIB, "{resident} KiB resident");
-    for number in 0..POPULAR {
+    for number in 0..POPULAR_NAMES {
         server.udp().query(&popular(number), RecordType::A)?;
     }
     // A hedge may ask for one a second time; kept they are all the same.
-    let asked = upstream.asked();
+    let asked = upstream.received_queries();
     let asked = asked
         .iter()
         .filter(|query| query.qname.to_string().ends_with("popular.test."))
         .count();
-    ensure!(asked < 2 * usize::try_from(POPULAR)?, "{asked} times asked");
-    ensure!(asked >= usize::try_from(POPULAR)?, "{asked} times asked");
+    ensure!(
+        asked < 2 * usize::try_from(POPULAR_NAMES)?,
+        "{asked} times asked"
+    );
+    ensure!(
+        asked >= usize::try_from(POPULAR_NAMES)?,
+        "{asked} times asked"
+    );
     Ok(())
 }
 
 #[test]
-fn large_answers_at_once_leave_memory_bounded_and_are_all_answered() -> anyhow::Result<()> {
+fn concurrent_large_answers_keep_memory_bounded_and_are_all_sent() -> anyhow::Result<()> {
     let (_upstream, server) = start()?;
     let before = server.process().peak_kib()?;
     let mut connections = burst_connections(server.addr())?;
     for (number, connection) in connections.iter_mut().enumerate() {
-        ask(connection, &format!("n{number}.burst.test"))?;
+        send_txt_query(connection, &format!("n{number}.burst.test"))?;
     }
     for connection in &mut connections {
         read_large(connection)?;
     }
     // The cache has it, so that all are answered in one moment.
     for connection in &mut connections {
-        ask(connection, "n0.burst.test")?;
+        send_txt_query(connection, "n0.burst.test")?;
     }
     for connection in &mut connections {
         read_large(connection)?;
@@ -150,8 +156,8 @@ fn large_answers_at_once_leave_memory_bounded_and_are_all_answered() -> anyhow::
 
 #[test]
 fn queries_that_wait_leave_memory_bounded() -> anyhow::Result<()> {
-    let upstreams = [Upstream::silent()?, Upstream::silent()?];
-    let server = Server::start(&format!(
+    let upstreams = [ScriptedUpstream::silent()?, ScriptedUpstream::silent()?];
+    let server = DnsServer::start(&format!(
         ".:PORT {{\n forward . {} {}\n}}\n",
         upstreams[0].addr(),
         upstreams[1].addr()
@@ -164,7 +170,7 @@ fn queries_that_wait_leave_memory_bounded() -> anyhow::Result<()> {
         .collect::<anyhow::Result<Vec<TcpStream>>>()?;
     for (number, connection) in connections.iter_mut().enumerate() {
         for part in 0..PIPELINED {
-            ask(connection, &format!("n{number}-{part}.silent.test"))?;
+            send_txt_query(connection, &format!("n{number}-{part}.silent.test"))?;
         }
     }
     for connection in &mut connections {
@@ -201,7 +207,7 @@ fn messages_that_are_not_finished_leave_memory_bounded() -> anyhow::Result<()> {
     }
     // Whoever finishes a message is answered.
     let mut other = stream_from(address(*BURST_CLIENTS.start()), server.addr(), None)?;
-    ask(&mut other, "n0.half.test")?;
+    send_txt_query(&mut other, "n0.half.test")?;
     read_large(&mut other)?;
     let taken = server.process().peak_kib()? - before;
     eprintln!("{} half messages: {taken} KiB", connections.len());
@@ -211,17 +217,17 @@ fn messages_that_are_not_finished_leave_memory_bounded() -> anyhow::Result<()> {
 
 /// A server with a cache, and an upstream that has an address and a large TXT
 /// RRset for every name.
-fn start() -> anyhow::Result<(Upstream, Server)> {
-    let upstream = Upstream::start(|query| match query.qtype {
+fn start() -> anyhow::Result<(ScriptedUpstream, DnsServer)> {
+    let upstream = ScriptedUpstream::start(|query| match query.qtype {
         Rtype::TXT if query.tcp => (0..234)
-            .fold(Reply::to(query), |reply, _| {
+            .fold(ReplyBuilder::to(query), |reply, _| {
                 reply.answer(Rtype::TXT, 3600, &[255; 256])
             })
             .send(),
-        Rtype::TXT => Reply::to(query).truncated().send(),
-        _ => Reply::to(query).a([192, 0, 2, 1], 3600).send(),
+        Rtype::TXT => ReplyBuilder::to(query).truncated().send(),
+        _ => ReplyBuilder::to(query).a([192, 0, 2, 1], 3600).send(),
     })?;
-    let server = Server::start(&format!(
+    let server = DnsServer::start(&format!(
         ".:PORT {{\n forward . {} {{\n prefer_udp\n }}\n cache\n}}\n",
         upstream.addr()
     ))?;
@@ -237,7 +243,7 @@ fn burst_connections(server: SocketAddr) -> anyhow::Result<Vec<TcpStream>> {
 }
 
 /// Asks for a TXT RRset.
-fn ask(connection: &mut TcpStream, name: &str) -> anyhow::Result<()> {
+fn send_txt_query(connection: &mut TcpStream, name: &str) -> anyhow::Result<()> {
     let query = Query::new(name, RecordType::TXT).encode()?;
     let framed = [&u16::try_from(query.len())?.to_be_bytes(), &query[..]].concat();
     connection.write_all(&framed)?;
@@ -253,7 +259,7 @@ fn read_large(connection: &mut TcpStream) -> anyhow::Result<()> {
 
 /// Reads a message.
 fn read_message(connection: &mut TcpStream) -> anyhow::Result<Vec<u8>> {
-    connection.set_read_timeout(Some(PATIENCE))?;
+    connection.set_read_timeout(Some(TEST_TIMEOUT))?;
     let mut length = [0; 2];
     connection.read_exact(&mut length)?;
     let mut response = vec![0; usize::from(u16::from_be_bytes(length))];
@@ -262,7 +268,7 @@ fn read_message(connection: &mut TcpStream) -> anyhow::Result<Vec<u8>> {
 }
 
 /// Asks for names, all at a time, and again for those that are not answered.
-fn ask_all(server: SocketAddr, names: &[String]) -> anyhow::Result<()> {
+fn query_all(server: SocketAddr, names: &[String]) -> anyhow::Result<()> {
     let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0))?;
     socket.connect(server)?;
     socket.set_read_timeout(Some(Duration::from_secs(1)))?;
@@ -288,7 +294,11 @@ fn ask_all(server: SocketAddr, names: &[String]) -> anyhow::Result<()> {
             };
             left.retain(|(id, _)| *id != answered);
         }
-        ensure!(start.elapsed() < PATIENCE, "{} not answered", left.len());
+        ensure!(
+            start.elapsed() < TEST_TIMEOUT,
+            "{} not answered",
+            left.len()
+        );
     }
     Ok(())
 }

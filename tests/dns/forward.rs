@@ -10,36 +10,36 @@ use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_proto::Rcode;
 use portolan_testkit::client::Query;
-use portolan_testkit::netns::Namespace;
-use portolan_testkit::process::PATIENCE;
+use portolan_testkit::netns::NetworkNamespace;
+use portolan_testkit::process::TEST_TIMEOUT;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::free_port;
 use portolan_testkit::process::pause;
-use portolan_testkit::upstream::Reply;
+use portolan_testkit::upstream::ReplyBuilder;
 
 use super::answer::NO_REACHABLE_AUTHORITY;
 use super::answer::addresses;
 use super::answer::ede;
 use super::answer::ips;
 use super::answer::rcode;
-use super::server::Server;
-use super::upstream::Upstream;
+use super::server::DnsServer;
+use super::upstream::ScriptedUpstream;
 use crate::support::needs;
 use crate::support::needs_root;
 use crate::support::portolan;
 
 /// A server that knows local.test and forwards the rest.
-fn server(upstreams: &[SocketAddr]) -> anyhow::Result<Server> {
+fn server(upstreams: &[SocketAddr]) -> anyhow::Result<DnsServer> {
     let upstreams: Vec<String> = upstreams.iter().map(SocketAddr::to_string).collect();
     let corefile = format!(
         ".:PORT {{\n errors\n hosts hosts {{\n fallthrough\n }}\n forward . {}\n}}\n",
         upstreams.join(" ")
     );
-    Server::with_hosts(&corefile, "192.0.2.7 local.test\n")
+    DnsServer::with_hosts(&corefile, "192.0.2.7 local.test\n")
 }
 
 /// A port that nobody listens at.
-fn nobody() -> SocketAddr {
+fn closed_port() -> SocketAddr {
     SocketAddr::from((Ipv4Addr::LOCALHOST, free_port()))
 }
 
@@ -49,19 +49,19 @@ fn nth(number: usize) -> Query {
 }
 
 #[test]
-fn a_query_is_passed_on_as_it_came() -> anyhow::Result<()> {
-    let upstream = Upstream::answering(60)?;
+fn query_is_forwarded_unchanged() -> anyhow::Result<()> {
+    let upstream = ScriptedUpstream::answering(60)?;
     let server = server(&[upstream.addr()])?;
     server
         .udp()
-        .ask(&Query::new("wWw.OuTsIdE", RecordType::AAAA))?;
+        .send_query(&Query::new("wWw.OuTsIdE", RecordType::AAAA))?;
     server
         .tcp()
-        .ask(&Query::new("x.outside", RecordType::A).checking_disabled(true))?;
+        .send_query(&Query::new("x.outside", RecordType::A).checking_disabled(true))?;
     server
         .udp()
-        .ask(&Query::new("y.outside", RecordType::A).recursion_desired(false))?;
-    let asked = upstream.asked();
+        .send_query(&Query::new("y.outside", RecordType::A).recursion_desired(false))?;
+    let asked = upstream.received_queries();
     assert_eq!(asked.len(), 3);
     assert_eq!(asked[0].question, b"\x03wWw\x07OuTsIdE\0\0\x1c\0\x01");
     assert_eq!([asked[0].tcp, asked[1].tcp], [false, true]);
@@ -77,13 +77,13 @@ fn a_query_is_passed_on_as_it_came() -> anyhow::Result<()> {
 }
 
 #[test]
-fn source_ports_and_ids_are_not_to_be_guessed() -> anyhow::Result<()> {
-    let upstream = Upstream::answering(60)?;
+fn source_ports_and_ids_are_unpredictable() -> anyhow::Result<()> {
+    let upstream = ScriptedUpstream::answering(60)?;
     let server = server(&[upstream.addr()])?;
     for number in 0..400 {
-        server.udp().ask(&nth(number))?;
+        server.udp().send_query(&nth(number))?;
     }
-    let asked = upstream.asked();
+    let asked = upstream.received_queries();
     assert!(asked.len() >= 400, "{}", asked.len());
     let ports: Vec<u16> = asked.iter().map(|query| query.source.port()).collect();
     let ids: Vec<u16> = asked.iter().map(|query| query.id).collect();
@@ -112,12 +112,18 @@ fn source_ports_and_ids_are_not_to_be_guessed() -> anyhow::Result<()> {
 }
 
 #[test]
-fn what_the_upstream_says_is_what_the_client_hears() -> anyhow::Result<()> {
-    let upstream = Upstream::start(|query| match query.qname.to_string().as_str() {
-        "no.outside." => Reply::to(query).rcode(Rcode::NXDOMAIN).soa(60, 60).send(),
-        "notimp.outside." => Reply::to(query).rcode(Rcode::NOTIMP).send(),
-        "short.outside." => Reply::to(query).without_edns().a([192, 0, 2, 1], 60).send(),
-        _ => Reply::to(query).a([192, 0, 2, 1], 60).send(),
+fn upstream_rcode_is_relayed_to_the_client() -> anyhow::Result<()> {
+    let upstream = ScriptedUpstream::start(|query| match query.qname.to_string().as_str() {
+        "no.outside." => ReplyBuilder::to(query)
+            .rcode(Rcode::NXDOMAIN)
+            .soa(60, 60)
+            .send(),
+        "notimp.outside." => ReplyBuilder::to(query).rcode(Rcode::NOTIMP).send(),
+        "short.outside." => ReplyBuilder::to(query)
+            .without_edns()
+            .a([192, 0, 2, 1], 60)
+            .send(),
+        _ => ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send(),
     })?;
     let server = server(&[upstream.addr()])?;
     for client in server.both() {
@@ -131,7 +137,7 @@ fn what_the_upstream_says_is_what_the_client_hears() -> anyhow::Result<()> {
                 Query::new(name, RecordType::A),
                 Query::new(name, RecordType::A).edns(1232),
             ] {
-                let response = client.ask(&query)?;
+                let response = client.send_query(&query)?;
                 assert_eq!(rcode(&response), expected, "{name}");
                 assert!(response.metadata.recursion_available);
                 assert!(!response.metadata.authoritative);
@@ -143,11 +149,11 @@ fn what_the_upstream_says_is_what_the_client_hears() -> anyhow::Result<()> {
 
 #[test]
 fn one_dead_upstream_of_two_is_not_noticed() -> anyhow::Result<()> {
-    let upstream = Upstream::answering(60)?;
-    let server = server(&[nobody(), upstream.addr()])?;
+    let upstream = ScriptedUpstream::answering(60)?;
+    let server = server(&[closed_port(), upstream.addr()])?;
     for client in server.both() {
         for number in 0..20 {
-            let response = client.ask(&nth(number))?;
+            let response = client.send_query(&nth(number))?;
             assert_eq!(rcode(&response), ResponseCode::NoError, "{number}");
         }
     }
@@ -156,10 +162,13 @@ fn one_dead_upstream_of_two_is_not_noticed() -> anyhow::Result<()> {
 
 #[test]
 fn one_silent_upstream_of_two_is_not_noticed() -> anyhow::Result<()> {
-    let (silent, upstream) = (Upstream::silent()?, Upstream::answering(60)?);
+    let (silent, upstream) = (
+        ScriptedUpstream::silent()?,
+        ScriptedUpstream::answering(60)?,
+    );
     let server = server(&[silent.addr(), upstream.addr()])?;
     for number in 0..20 {
-        let response = server.udp().ask(&nth(number))?;
+        let response = server.udp().send_query(&nth(number))?;
         assert_eq!(rcode(&response), ResponseCode::NoError, "{number}");
     }
     assert!(upstream.count() >= 20);
@@ -169,11 +178,12 @@ fn one_silent_upstream_of_two_is_not_noticed() -> anyhow::Result<()> {
 #[test]
 fn one_failing_upstream_of_two_is_not_noticed() -> anyhow::Result<()> {
     for code in [Rcode::SERVFAIL, Rcode::REFUSED] {
-        let failing = Upstream::start(move |query| Reply::to(query).rcode(code).send())?;
-        let upstream = Upstream::answering(60)?;
+        let failing =
+            ScriptedUpstream::start(move |query| ReplyBuilder::to(query).rcode(code).send())?;
+        let upstream = ScriptedUpstream::answering(60)?;
         let server = server(&[failing.addr(), upstream.addr()])?;
         for number in 0..60 {
-            let response = server.udp().ask(&nth(number))?;
+            let response = server.udp().send_query(&nth(number))?;
             assert_eq!(rcode(&response), ResponseCode::NoError, "{number}");
         }
         assert!(failing.count() > 0, "nobody asked it");
@@ -183,9 +193,9 @@ fn one_failing_upstream_of_two_is_not_noticed() -> anyhow::Result<()> {
 
 #[test]
 fn without_upstreams_local_names_are_answered_and_others_fail() -> anyhow::Result<()> {
-    let server = server(&[nobody(), nobody()])?;
+    let server = server(&[closed_port(), closed_port()])?;
     for client in server.both() {
-        let response = client.ask(&nth(1).edns(1232))?;
+        let response = client.send_query(&nth(1).edns(1232))?;
         assert_eq!(rcode(&response), ResponseCode::ServFail);
         assert_eq!(ede(&response), Some(NO_REACHABLE_AUTHORITY));
         let response = client.query("local.test", RecordType::A)?;
@@ -197,11 +207,11 @@ fn without_upstreams_local_names_are_answered_and_others_fail() -> anyhow::Resul
 
 #[test]
 fn timing_silent_upstreams_fail_before_the_client_gives_up() -> anyhow::Result<()> {
-    let silent = [Upstream::silent()?, Upstream::silent()?];
+    let silent = [ScriptedUpstream::silent()?, ScriptedUpstream::silent()?];
     let server = server(&[silent[0].addr(), silent[1].addr()])?;
     for client in server.both() {
         let start = clock();
-        let response = client.ask(&nth(1).edns(1232))?;
+        let response = client.send_query(&nth(1).edns(1232))?;
         let took = start.elapsed();
         assert_eq!(rcode(&response), ResponseCode::ServFail);
         assert_eq!(ede(&response), Some(NO_REACHABLE_AUTHORITY));
@@ -211,7 +221,7 @@ fn timing_silent_upstreams_fail_before_the_client_gives_up() -> anyhow::Result<(
     std::thread::scope(|scope| {
         for number in 0..200 {
             let server = &server;
-            scope.spawn(move || server.udp().ask(&nth(number)));
+            scope.spawn(move || server.udp().send_query(&nth(number)));
         }
         pause(Duration::from_millis(300));
         let mut took: Vec<Duration> = (0..50)
@@ -230,16 +240,21 @@ fn timing_silent_upstreams_fail_before_the_client_gives_up() -> anyhow::Result<(
 
 #[test]
 fn an_upstream_that_comes_back_is_used_again() -> anyhow::Result<()> {
-    let addr = nobody();
+    let addr = closed_port();
     let server = server(&[addr])?;
-    assert_eq!(rcode(&server.udp().ask(&nth(0))?), ResponseCode::ServFail);
-    let upstream = Upstream::start_at(addr, |query| Reply::to(query).a([192, 0, 2, 1], 60).send())?;
+    assert_eq!(
+        rcode(&server.udp().send_query(&nth(0))?),
+        ResponseCode::ServFail
+    );
+    let upstream = ScriptedUpstream::start_at(addr, |query| {
+        ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send()
+    })?;
     let start = clock();
     for number in 1.. {
-        if rcode(&server.udp().ask(&nth(number))?) == ResponseCode::NoError {
+        if rcode(&server.udp().send_query(&nth(number))?) == ResponseCode::NoError {
             break;
         }
-        assert!(start.elapsed() < PATIENCE, "never used again");
+        assert!(start.elapsed() < TEST_TIMEOUT, "never used again");
         pause(Duration::from_millis(20));
     }
     assert!(upstream.count() >= 1);
@@ -248,13 +263,16 @@ fn an_upstream_that_comes_back_is_used_again() -> anyhow::Result<()> {
 
 #[test]
 fn each_zone_has_its_upstream() -> anyhow::Result<()> {
-    let (inner, outer) = (Upstream::answering(60)?, Upstream::answering(60)?);
+    let (inner, outer) = (
+        ScriptedUpstream::answering(60)?,
+        ScriptedUpstream::answering(60)?,
+    );
     let corefile = format!(
         ".:PORT {{\n forward a.test {} {{\n except no.a.test\n }}\n forward test {}\n}}\n",
         inner.addr(),
         outer.addr()
     );
-    let server = Server::start(&corefile)?;
+    let server = DnsServer::start(&corefile)?;
     for (name, expected, at) in [
         ("a.test", ResponseCode::NoError, [1, 0]),
         ("x.A.test", ResponseCode::NoError, [2, 0]),
@@ -277,20 +295,20 @@ fn an_upstream_may_be_on_an_interface_with_a_dot_in_its_name() -> anyhow::Result
     if !needs_root() || !needs(&["ip"]) {
         return Ok(());
     }
-    let namespace = Namespace::new()?;
+    let namespace = NetworkNamespace::new()?;
     namespace.run(&["ip", "link", "set", "lo", "up"], "")?;
     let link = "ip link add eth0.10 type veth peer name other";
     namespace.run(&link.split(' ').collect::<Vec<_>>(), "")?;
     let launch = || portolan().file("resolv.conf", "nameserver fe80::1%eth0.10\n");
     let corefile = ".:PORT {\n forward . ./resolv.conf\n}\n";
-    namespace.enter(|| Server::launch(launch, corefile).map(drop))
+    namespace.enter(|| DnsServer::launch(launch, corefile).map(drop))
 }
 
 #[test]
-fn a_block_for_a_special_zone_asks_its_upstream() -> anyhow::Result<()> {
-    let upstream = Upstream::answering(60)?;
+fn block_for_a_special_use_zone_forwards_to_its_upstream() -> anyhow::Result<()> {
+    let upstream = ScriptedUpstream::answering(60)?;
     let addr = upstream.addr();
-    let server = Server::start(&format!(
+    let server = DnsServer::start(&format!(
         "onion:PORT {{\n forward . {addr}\n}}\n.:PORT {{\n forward . {addr}\n}}\n"
     ))?;
     for (name, expected) in [
@@ -304,10 +322,10 @@ fn a_block_for_a_special_zone_asks_its_upstream() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_truncated_answer_is_passed_on_or_asked_for_again() -> anyhow::Result<()> {
-    let upstream = Upstream::start(|query| match query.tcp {
-        true => Reply::to(query).a([192, 0, 2, 1], 60).send(),
-        false => Reply::to(query).truncated().send(),
+fn truncated_answer_is_relayed_or_retried_over_tcp() -> anyhow::Result<()> {
+    let upstream = ScriptedUpstream::start(|query| match query.tcp {
+        true => ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send(),
+        false => ReplyBuilder::to(query).truncated().send(),
     })?;
     let addr = upstream.addr();
     for (options, truncated) in [
@@ -315,7 +333,7 @@ fn a_truncated_answer_is_passed_on_or_asked_for_again() -> anyhow::Result<()> {
         ("{\n prefer_udp\n }", false),
         ("{\n force_tcp\n }", false),
     ] {
-        let server = Server::start(&format!(
+        let server = DnsServer::start(&format!(
             ".:PORT {{\n forward . {addr} {options}\n cache\n}}\n"
         ))?;
         for _ in 0..2 {
@@ -333,7 +351,7 @@ fn a_truncated_answer_is_passed_on_or_asked_for_again() -> anyhow::Result<()> {
 }
 
 #[test]
-fn timing_a_server_that_asks_itself_recovers() -> anyhow::Result<()> {
+fn timing_server_that_forwards_to_itself_recovers() -> anyhow::Result<()> {
     let corefile = "\
 .:PORT {
     errors
@@ -344,9 +362,9 @@ fn timing_a_server_that_asks_itself_recovers() -> anyhow::Result<()> {
     cache
 }
 ";
-    let server = Server::with_hosts(corefile, "192.0.2.7 local.test\n")?;
+    let server = DnsServer::with_hosts(corefile, "192.0.2.7 local.test\n")?;
     let start = clock();
-    let response = server.udp().ask(&nth(1))?;
+    let response = server.udp().send_query(&nth(1))?;
     assert_eq!(rcode(&response), ResponseCode::ServFail);
     assert!(start.elapsed() < Duration::from_millis(4_500));
     let response = server.udp().query("local.test", RecordType::A)?;

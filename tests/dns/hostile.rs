@@ -10,80 +10,83 @@ use hickory_proto::rr::RecordType;
 use portolan_proto::Name;
 use portolan_proto::Rcode;
 use portolan_proto::Rtype;
-use portolan_testkit::client::Load;
-use portolan_testkit::client::Plan;
+use portolan_testkit::client::LoadGenerator;
+use portolan_testkit::client::LoadPlan;
 use portolan_testkit::client::Query;
 use portolan_testkit::process::clock;
-use portolan_testkit::upstream::Action;
-use portolan_testkit::upstream::Received;
-use portolan_testkit::upstream::Reply;
+use portolan_testkit::upstream::ReceivedQuery;
+use portolan_testkit::upstream::ReplyBuilder;
+use portolan_testkit::upstream::UpstreamAction;
 
 use super::answer::addresses;
 use super::answer::ips;
 use super::answer::rcode;
-use super::faults::good;
-use super::faults::told;
-use super::server::Server;
-use super::upstream::Upstream;
+use super::faults::expect_one_address;
+use super::faults::print_report;
+use super::server::DnsServer;
+use super::upstream::ScriptedUpstream;
 use super::upstream::after;
 
 /// How often each lie is told before the truth.
-const LIES: usize = 20;
+const FORGED_RESPONSES: usize = 20;
 
 /// What is true.
-const TRUTH: [u8; 4] = [192, 0, 2, 1];
+const REAL_ADDRESS: [u8; 4] = [192, 0, 2, 1];
 
 /// What is a lie.
-const LIE: [u8; 4] = [203, 0, 113, 66];
+const FORGED_ADDRESS: [u8; 4] = [203, 0, 113, 66];
 
 /// Datagrams of garbage before each answer of an upstream that floods.
 const FLOOD: usize = 1_000;
 
 /// A local name and an upstream.
-fn server(upstreams: &str) -> anyhow::Result<Server> {
+fn server(upstreams: &str) -> anyhow::Result<DnsServer> {
     let corefile = format!(
         ".:PORT {{\n hosts hosts {{\n fallthrough\n }}\n cache\n forward . {upstreams}\n errors\n}}\n"
     );
-    Server::with_hosts(&corefile, "192.0.2.7 local.test\n")
+    DnsServer::with_hosts(&corefile, "192.0.2.7 local.test\n")
 }
 
 /// A lie, by the first label of the name.
-fn lie(query: &Received) -> Action {
-    let lie = Reply::to(query).a(LIE, 60);
+fn forged(query: &ReceivedQuery) -> UpstreamAction {
+    let forged = ReplyBuilder::to(query).a(FORGED_ADDRESS, 60);
     let kind = query.qname.to_string();
     let here = |last, port| SocketAddr::from((Ipv4Addr::new(127, 0, 0, last), port));
     match kind.split('.').next().unwrap_or_default() {
-        "id" => lie.id(query.id ^ 1).send(),
-        "name" => lie.about(&name("other.test")).send(),
-        "spelled" => lie.about(&name("spelledd.test")).send(),
-        "type" => Action::Send(with(lie.build(), |m| flip_type(m))),
-        "class" => Action::Send(with(lie.build(), |m| flip_class(m))),
-        "nobody" => lie.without_question().send(),
-        "query" => Action::Send(with(lie.build(), |m| m[2] &= 0x7f)),
-        "opcode" => Action::Send(with(lie.build(), |m| m[2] |= 0x28)),
-        "port" => Action::SendFrom(here(1, 0), lie.build()),
-        "address" => Action::SendFrom(here(2, query.source.port()), lie.build()),
-        "short" => Action::Send(lie.build()[..17].to_vec()),
-        "cut" => Action::Send(with(lie.without_edns().build(), |m| {
+        "id" => forged.id(query.id ^ 1).send(),
+        "name" => forged.about(&name("other.test")).send(),
+        "spelled" => forged.about(&name("spelledd.test")).send(),
+        "type" => UpstreamAction::Send(with(forged.build(), |m| flip_type(m))),
+        "class" => UpstreamAction::Send(with(forged.build(), |m| flip_class(m))),
+        "nobody" => forged.without_question().send(),
+        "query" => UpstreamAction::Send(with(forged.build(), |m| m[2] &= 0x7f)),
+        "opcode" => UpstreamAction::Send(with(forged.build(), |m| m[2] |= 0x28)),
+        "port" => UpstreamAction::SendFrom(here(1, 0), forged.build()),
+        "address" => UpstreamAction::SendFrom(here(2, query.source.port()), forged.build()),
+        "short" => UpstreamAction::Send(forged.build()[..17].to_vec()),
+        "cut" => UpstreamAction::Send(with(forged.without_edns().build(), |m| {
             m.pop();
         })),
-        "counts" => Action::Send(with(lie.build(), |m| m[6] = 0x40)),
-        "loop" => Action::Send(looped(query, 0)),
-        "pair" => Action::Send(looped(query, 16)),
-        "ahead" => Action::Send(looped(query, 2)),
-        "alias" => Action::Send(looped_alias(query)),
-        "huge" => Action::Send(vec![0xc0; 60_000]),
-        "void" => Action::Send(Vec::new()),
-        _ => Action::Send(vec![0xff; 3]),
+        "counts" => UpstreamAction::Send(with(forged.build(), |m| m[6] = 0x40)),
+        "loop" => UpstreamAction::Send(looped(query, 0)),
+        "pair" => UpstreamAction::Send(looped(query, 16)),
+        "ahead" => UpstreamAction::Send(looped(query, 2)),
+        "alias" => UpstreamAction::Send(looped_alias(query)),
+        "huge" => UpstreamAction::Send(vec![0xc0; 60_000]),
+        "void" => UpstreamAction::Send(Vec::new()),
+        _ => UpstreamAction::Send(vec![0xff; 3]),
     }
 }
 
 #[test]
-fn twenty_lies_of_any_kind_do_not_hide_the_truth() -> anyhow::Result<()> {
-    let upstream = Upstream::start(|query| {
-        let mut all = vec![lie(query); LIES];
-        all.push(after(20, Reply::to(query).a(TRUTH, 60).send()));
-        Action::Each(all)
+fn forged_responses_do_not_hide_the_real_answer() -> anyhow::Result<()> {
+    let upstream = ScriptedUpstream::start(|query| {
+        let mut all = vec![forged(query); FORGED_RESPONSES];
+        all.push(after(
+            20,
+            ReplyBuilder::to(query).a(REAL_ADDRESS, 60).send(),
+        ));
+        UpstreamAction::Each(all)
     })?;
     let server = server(&upstream.addr().to_string())?;
     let mut slowest = Duration::ZERO;
@@ -95,7 +98,7 @@ fn twenty_lies_of_any_kind_do_not_hide_the_truth() -> anyhow::Result<()> {
         for _ in 0..2 {
             let start = clock();
             let query = Query::new(&format!("{kind}.hostile.test"), RecordType::A).edns(1232);
-            let response = server.udp().ask(&query)?;
+            let response = server.udp().send_query(&query)?;
             assert_eq!(rcode(&response), ResponseCode::NoError, "{kind}");
             assert_eq!(addresses(&response), ips(&["192.0.2.1"]), "{kind}");
             slowest = slowest.max(start.elapsed());
@@ -109,17 +112,17 @@ fn twenty_lies_of_any_kind_do_not_hide_the_truth() -> anyhow::Result<()> {
 }
 
 #[test]
-fn what_is_no_answer_to_the_question_is_not_believed_later() -> anyhow::Result<()> {
-    let upstream = Upstream::start(|query| {
-        let truth = Reply::to(query).a(TRUTH, 60);
+fn unrelated_records_do_not_poison_the_cache() -> anyhow::Result<()> {
+    let upstream = ScriptedUpstream::start(|query| {
+        let reply = ReplyBuilder::to(query).a(REAL_ADDRESS, 60);
         if query.qname.to_string() != "bait.test." {
-            return truth.send();
+            return reply.send();
         }
         let [bank, local] = ["www.bank.test", "local.test"].map(name);
-        truth
-            .answer_of(&bank, Rtype::A, 3600, &LIE)
-            .additional(&bank, Rtype::A, 3600, &LIE)
-            .additional(&local, Rtype::A, 3600, &LIE)
+        reply
+            .answer_of(&bank, Rtype::A, 3600, &FORGED_ADDRESS)
+            .additional(&bank, Rtype::A, 3600, &FORGED_ADDRESS)
+            .additional(&local, Rtype::A, 3600, &FORGED_ADDRESS)
             .send()
     })?;
     let server = server(&upstream.addr().to_string())?;
@@ -135,34 +138,40 @@ fn what_is_no_answer_to_the_question_is_not_believed_later() -> anyhow::Result<(
 
 #[test]
 fn timing_a_flood_of_garbage_from_one_of_two_loses_nothing() -> anyhow::Result<()> {
-    let hostile = Upstream::start(|query| {
+    let hostile = ScriptedUpstream::start(|query| {
         if query.is_probe() {
-            return Reply::to(query).send();
+            return ReplyBuilder::to(query).send();
         }
         // Much of what is no answer, then one that would be wrong.
-        let mut all: Vec<Action> = (0..FLOOD)
+        let mut all: Vec<UpstreamAction> = (0..FLOOD)
             .map(|n| match n % 3 {
-                0 => Action::Send(vec![0x80; 512]),
-                1 => Reply::to(query).id(query.id ^ 7).a(LIE, 60).send(),
-                _ => Action::SendFrom(([127, 0, 0, 1], 0).into(), vec![0; 1200]),
+                0 => UpstreamAction::Send(vec![0x80; 512]),
+                1 => ReplyBuilder::to(query)
+                    .id(query.id ^ 7)
+                    .a(FORGED_ADDRESS, 60)
+                    .send(),
+                _ => UpstreamAction::SendFrom(([127, 0, 0, 1], 0).into(), vec![0; 1200]),
             })
             .collect();
-        all.push(Reply::to(query).rcode(Rcode::SERVFAIL).send());
-        Action::Each(all)
+        all.push(ReplyBuilder::to(query).rcode(Rcode::SERVFAIL).send());
+        UpstreamAction::Each(all)
     })?;
-    let honest = Upstream::answering(60)?;
+    let honest = ScriptedUpstream::answering(60)?;
     let server = server(&format!("{} {}", hostile.addr(), honest.addr()))?;
-    let local = Plan::new("local.test", 20, Duration::from_secs(6));
-    let local = Load::start(server.addr(), &local, |_, answer| good(answer))?;
-    let plan = Plan {
+    let local = LoadPlan::new("local.test", 20, Duration::from_secs(6));
+    let local = LoadGenerator::start(server.addr(), &local, |_, answer| {
+        expect_one_address(answer)
+    })?;
+    let plan = LoadPlan {
         names: (0..100).map(|n| format!("n{n}.flood.test")).collect(),
-        patience: Duration::from_secs(4),
-        ..Plan::new("", 20, Duration::from_secs(5))
+        timeout: Duration::from_secs(4),
+        ..LoadPlan::new("", 20, Duration::from_secs(5))
     };
-    let foreign = Load::start(server.addr(), &plan, |_, answer| good(answer))?.wait();
+    let foreign =
+        LoadGenerator::start(server.addr(), &plan, |_, answer| expect_one_address(answer))?.wait();
     let local = local.wait();
-    told("one of two floods", &foreign);
-    told("local names meanwhile", &local);
+    print_report("one of two floods", &foreign);
+    print_report("local names meanwhile", &local);
     assert_eq!(
         (foreign.lost, foreign.wrong.len()),
         (0, 0),
@@ -177,14 +186,19 @@ fn timing_a_flood_of_garbage_from_one_of_two_loses_nothing() -> anyhow::Result<(
 }
 
 #[test]
-fn sixty_thousand_octets_pass_over_tcp_and_are_cut_for_udp_timing() -> anyhow::Result<()> {
+fn large_response_passes_over_tcp_and_is_truncated_for_udp_timing() -> anyhow::Result<()> {
     // Each record of its own name: work for whoever compresses names.
-    let upstream = Upstream::start(|query| {
+    let upstream = ScriptedUpstream::start(|query| {
         if !query.tcp {
-            return Reply::to(query).truncated().send();
+            return ReplyBuilder::to(query).truncated().send();
         }
-        let whole = (0..1_750).fold(Reply::to(query).a(TRUTH, 60), |reply, n| {
-            reply.answer_of(&name(&format!("n{n}.x.large.test")), Rtype::A, 60, &TRUTH)
+        let whole = (0..1_750).fold(ReplyBuilder::to(query).a(REAL_ADDRESS, 60), |reply, n| {
+            reply.answer_of(
+                &name(&format!("n{n}.x.large.test")),
+                Rtype::A,
+                60,
+                &REAL_ADDRESS,
+            )
         });
         whole.send()
     })?;
@@ -241,8 +255,11 @@ fn flip_class(message: &mut [u8]) {
 
 /// A record whose owner is a pointer to itself, or to a place that many octets
 /// behind it, where another points back.
-fn looped(query: &Received, distance: usize) -> Vec<u8> {
-    let mut message = Reply::to(query).without_edns().a(LIE, 60).build();
+fn looped(query: &ReceivedQuery, distance: usize) -> Vec<u8> {
+    let mut message = ReplyBuilder::to(query)
+        .without_edns()
+        .a(FORGED_ADDRESS, 60)
+        .build();
     let at = question_end(&message);
     let pointer = |to: usize| u16::try_from(0xc000 + to).expect("a pointer").to_be_bytes();
     message[at..at + 2].copy_from_slice(&pointer(at + distance));
@@ -251,8 +268,8 @@ fn looped(query: &Received, distance: usize) -> Vec<u8> {
 }
 
 /// An alias whose target is a pointer to itself.
-fn looped_alias(query: &Received) -> Vec<u8> {
-    let bare = Reply::to(query).without_edns();
+fn looped_alias(query: &ReceivedQuery) -> Vec<u8> {
+    let bare = ReplyBuilder::to(query).without_edns();
     let at = bare.build().len() + 12;
     let pointer = u16::try_from(0xc000 + at).expect("a pointer").to_be_bytes();
     bare.answer(Rtype::CNAME, 60, &pointer).build()

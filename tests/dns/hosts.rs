@@ -3,7 +3,7 @@
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RData;
 use hickory_proto::rr::RecordType;
-use portolan_testkit::process::PATIENCE;
+use portolan_testkit::process::TEST_TIMEOUT;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::pause;
 use portolan_testkit::process::wait_for;
@@ -16,8 +16,8 @@ use super::answer::ips;
 use super::answer::rcode;
 use super::answer::soa;
 use super::answer::types;
-use super::server::Server;
-use super::upstream::Upstream;
+use super::server::DnsServer;
+use super::upstream::ScriptedUpstream;
 
 /// A block whose hosts file is `hosts`, with further lines in it.
 fn corefile(properties: &str, rest: &str) -> String {
@@ -35,8 +35,8 @@ const HOSTS: &str = "\
 ";
 
 #[test]
-fn a_missing_file_leaves_the_lines_of_the_configuration() -> anyhow::Result<()> {
-    let server = Server::start(".:PORT {\n hosts nowhere {\n 10.0.0.1 example.org\n }\n}\n")?;
+fn inline_entries_are_served_if_the_file_is_missing() -> anyhow::Result<()> {
+    let server = DnsServer::start(".:PORT {\n hosts nowhere {\n 10.0.0.1 example.org\n }\n}\n")?;
     for client in server.both() {
         let response = client.query("example.org", RecordType::A)?;
         assert_eq!(addresses(&response), ips(&["10.0.0.1"]));
@@ -50,7 +50,7 @@ fn a_missing_file_leaves_the_lines_of_the_configuration() -> anyhow::Result<()> 
 
 #[test]
 fn a_name_has_the_addresses_of_each_family() -> anyhow::Result<()> {
-    let server = Server::with_hosts(&corefile("ttl 77", ""), HOSTS)?;
+    let server = DnsServer::with_hosts(&corefile("ttl 77", ""), HOSTS)?;
     for client in server.both() {
         for (name, qtype, expected) in [
             ("a.test", RecordType::A, &["192.0.2.1", "192.0.2.2"][..]),
@@ -70,8 +70,8 @@ fn a_name_has_the_addresses_of_each_family() -> anyhow::Result<()> {
 }
 
 #[test]
-fn addresses_take_turns() -> anyhow::Result<()> {
-    let server = Server::with_hosts(&corefile("", ""), HOSTS)?;
+fn addresses_rotate() -> anyhow::Result<()> {
+    let server = DnsServer::with_hosts(&corefile("", ""), HOSTS)?;
     for client in server.both() {
         let mut first = Vec::new();
         for _ in 0..8 {
@@ -87,10 +87,10 @@ fn addresses_take_turns() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_known_name_lacks_other_types_with_a_soa() -> anyhow::Result<()> {
-    let upstream = Upstream::answering(60)?;
+fn other_types_of_a_known_name_get_nodata_with_a_soa() -> anyhow::Result<()> {
+    let upstream = ScriptedUpstream::answering(60)?;
     let forward = format!(" forward . {}", upstream.addr());
-    let server = Server::with_hosts(&corefile("negative_ttl 7\nfallthrough", &forward), HOSTS)?;
+    let server = DnsServer::with_hosts(&corefile("negative_ttl 7\nfallthrough", &forward), HOSTS)?;
     for client in server.both() {
         for qtype in [
             RecordType::AAAA,
@@ -115,12 +115,12 @@ fn a_known_name_lacks_other_types_with_a_soa() -> anyhow::Result<()> {
 }
 
 #[test]
-fn unsupported_types_fall_through_where_told_to() -> anyhow::Result<()> {
-    let upstream = Upstream::answering(60)?;
+fn unsupported_types_fall_through_if_configured() -> anyhow::Result<()> {
+    let upstream = ScriptedUpstream::answering(60)?;
     let forward = format!(" forward . {}", upstream.addr());
     let properties = "fallthrough test\nfallthrough_unsupported";
     let hosts = format!("{HOSTS}192.0.2.4 v4.example\n");
-    let server = Server::with_hosts(&corefile(properties, &forward), &hosts)?;
+    let server = DnsServer::with_hosts(&corefile(properties, &forward), &hosts)?;
     for (name, qtype, asked) in [
         ("v4.test", RecordType::A, 0),
         ("v4.test", RecordType::AAAA, 0),
@@ -136,10 +136,10 @@ fn unsupported_types_fall_through_where_told_to() -> anyhow::Result<()> {
 }
 
 #[test]
-fn an_address_points_back_to_its_names() -> anyhow::Result<()> {
-    let upstream = Upstream::answering(60)?;
+fn addresses_have_ptr_records() -> anyhow::Result<()> {
+    let upstream = ScriptedUpstream::answering(60)?;
     let forward = format!(" forward . {}", upstream.addr());
-    let server = Server::with_hosts(&corefile("", &forward), HOSTS)?;
+    let server = DnsServer::with_hosts(&corefile("", &forward), HOSTS)?;
     for client in server.both() {
         let response = client.query("1.2.0.192.in-addr.arpa", RecordType::PTR)?;
         let mut names: Vec<String> = response
@@ -178,13 +178,13 @@ fn an_address_points_back_to_its_names() -> anyhow::Result<()> {
 }
 
 #[test]
-fn an_address_points_back_whatever_the_zones() -> anyhow::Result<()> {
-    let upstream = Upstream::answering(60)?;
+fn ptr_records_are_served_regardless_of_zones() -> anyhow::Result<()> {
+    let upstream = ScriptedUpstream::answering(60)?;
     let corefile = format!(
         ".:PORT {{\n hosts hosts test {{\n fallthrough\n }}\n forward . {}\n}}\n",
         upstream.addr()
     );
-    let server = Server::with_hosts(&corefile, HOSTS)?;
+    let server = DnsServer::with_hosts(&corefile, HOSTS)?;
     let response = server
         .udp()
         .query("3.2.0.192.in-addr.arpa", RecordType::PTR)?;
@@ -194,8 +194,8 @@ fn an_address_points_back_whatever_the_zones() -> anyhow::Result<()> {
 }
 
 #[test]
-fn there_are_no_reverse_names_unless_wanted() -> anyhow::Result<()> {
-    let server = Server::with_hosts(&corefile("no_reverse", ""), HOSTS)?;
+fn no_reverse_disables_ptr_records() -> anyhow::Result<()> {
+    let server = DnsServer::with_hosts(&corefile("no_reverse", ""), HOSTS)?;
     let response = server
         .udp()
         .query("1.2.0.192.in-addr.arpa", RecordType::PTR)?;
@@ -204,8 +204,8 @@ fn there_are_no_reverse_names_unless_wanted() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_wildcard_stands_for_one_label() -> anyhow::Result<()> {
-    let server = Server::with_hosts(&corefile("unknown_action nxdomain", ""), HOSTS)?;
+fn wildcard_matches_one_label() -> anyhow::Result<()> {
+    let server = DnsServer::with_hosts(&corefile("unknown_action nxdomain", ""), HOSTS)?;
     for client in server.both() {
         for (name, expected) in [
             ("x.wild.test", Some("192.0.2.9")),
@@ -240,14 +240,14 @@ fn a_wildcard_stands_for_one_label() -> anyhow::Result<()> {
 
 #[test]
 fn unknown_names_fail_or_fall_through() -> anyhow::Result<()> {
-    let upstream = Upstream::answering(60)?;
+    let upstream = ScriptedUpstream::answering(60)?;
     let forward = format!(" forward . {}", upstream.addr());
     for (properties, within, outside) in [
         ("", false, false),
         ("fallthrough", true, true),
         ("fallthrough test", true, false),
     ] {
-        let server = Server::with_hosts(&corefile(properties, &forward), HOSTS)?;
+        let server = DnsServer::with_hosts(&corefile(properties, &forward), HOSTS)?;
         for (name, passes) in [("x.test", within), ("x.example", outside)] {
             let response = server.udp().query(name, RecordType::A)?;
             let expected = if passes {
@@ -263,7 +263,7 @@ fn unknown_names_fail_or_fall_through() -> anyhow::Result<()> {
 
 #[test]
 fn a_changed_file_is_served_soon() -> anyhow::Result<()> {
-    let server = Server::with_hosts(&corefile("unknown_action nxdomain", ""), HOSTS)?;
+    let server = DnsServer::with_hosts(&corefile("unknown_action nxdomain", ""), HOSTS)?;
     let file = server.process().directory().join("hosts");
     std::fs::write(&file, "192.0.2.77 v4.test\n")?;
     let start = clock();
@@ -273,14 +273,14 @@ fn a_changed_file_is_served_soon() -> anyhow::Result<()> {
         if found == ips(&["192.0.2.77"]) && gone {
             return Ok(());
         }
-        assert!(start.elapsed() < PATIENCE, "{found:?}, {gone}");
+        assert!(start.elapsed() < TEST_TIMEOUT, "{found:?}, {gone}");
         pause(Duration::from_millis(20));
     }
 }
 
 #[test]
 fn a_file_is_not_served_until_its_writer_closes_it() -> anyhow::Result<()> {
-    let server = Server::with_hosts(&corefile("", ""), "192.0.2.1 a.test\n192.0.2.1 b.test\n")?;
+    let server = DnsServer::with_hosts(&corefile("", ""), "192.0.2.1 a.test\n192.0.2.1 b.test\n")?;
     let is_served = |address: &str| {
         let response = server.udp().query("b.test", RecordType::A);
         response.is_ok_and(|response| addresses(&response) == ips(&[address]))
@@ -304,7 +304,7 @@ fn a_file_is_not_served_until_its_writer_closes_it() -> anyhow::Result<()> {
 
 #[test]
 fn a_file_that_is_never_closed_is_served_in_the_end() -> anyhow::Result<()> {
-    let server = Server::with_hosts(&corefile("", ""), "192.0.2.1 a.test\n")?;
+    let server = DnsServer::with_hosts(&corefile("", ""), "192.0.2.1 a.test\n")?;
     let path = server.process().directory().join("hosts");
     let mut file = File::options().append(true).open(path)?;
     file.write_all(b"192.0.2.2 b.test\n")?;

@@ -6,9 +6,9 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::Context as _;
-use portolan_testkit::process::Launch;
-use portolan_testkit::process::Process;
+use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::process::Signal;
+use portolan_testkit::process::TestProcess;
 use portolan_testkit::process::free_port;
 use portolan_testkit::process::wait_for;
 
@@ -17,25 +17,25 @@ use portolan_testkit::process::wait_for;
 #[derive(Debug)]
 pub(super) struct Knot {
     /// The process.
-    process: Process,
+    process: TestProcess,
     /// Where it answers.
     addr: SocketAddr,
 }
 
 /// A zone to serve.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Zone<'a> {
+pub(super) struct KnotZone<'a> {
     /// Its apex, without the last dot; empty for the root.
     pub(super) apex: &'a str,
     /// Its records, in master file form.
     pub(super) records: &'a str,
     /// Whether it is signed, and how.
-    pub(super) signing: Signing,
+    pub(super) signing: SigningMode,
 }
 
 /// How a zone is signed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Signing {
+pub(super) enum SigningMode {
     /// It is not.
     None,
     /// Denials name names (RFC 4034).
@@ -116,24 +116,24 @@ impl Knot {
     pub(super) fn start() -> anyhow::Result<Self> {
         let plain = format!("{PLAIN}{}", large_text());
         Self::serving(&[
-            Zone {
+            KnotZone {
                 apex: "ilude.com",
                 records: &plain,
-                signing: Signing::None,
+                signing: SigningMode::None,
             },
-            Zone {
+            KnotZone {
                 apex: "signed.test",
                 records: SIGNED,
-                signing: Signing::Nsec,
+                signing: SigningMode::Nsec,
             },
         ])
     }
 
     /// Starts it with zones and waits until it answers.
-    pub(super) fn serving(zones: &[Zone<'_>]) -> anyhow::Result<Self> {
+    pub(super) fn serving(zones: &[KnotZone<'_>]) -> anyhow::Result<Self> {
         let addr = SocketAddr::from((Ipv4Addr::LOCALHOST, free_port()));
         let mut configuration = CONFIGURATION.replace("PORT", &addr.port().to_string());
-        let mut launch = Launch::new("/usr/sbin/knotd")
+        let mut launch = ProcessBuilder::new("/usr/sbin/knotd")
             .args(["-c", "knot.conf"])
             .file("run/.keep", "")
             .file("db/.keep", "");
@@ -184,13 +184,13 @@ impl Knot {
 
 // === impl Zone ===
 
-impl Zone<'_> {
+impl KnotZone<'_> {
     /// Its part of the configuration.
     fn configuration(&self, file: &str) -> String {
         let signing = match self.signing {
-            Signing::None => "",
-            Signing::Nsec => "    dnssec-signing: on\n",
-            Signing::Nsec3 => "    dnssec-signing: on\n    dnssec-policy: nsec3\n",
+            SigningMode::None => "",
+            SigningMode::Nsec => "    dnssec-signing: on\n",
+            SigningMode::Nsec3 => "    dnssec-signing: on\n    dnssec-policy: nsec3\n",
         };
         format!("  - domain: {}.\n    file: {file}\n{signing}", self.apex)
     }

@@ -5,39 +5,42 @@ use std::net::IpAddr;
 
 use hickory_proto::rr::RecordType;
 use portolan_proto::Rtype;
-use portolan_testkit::client::Client;
-use portolan_testkit::upstream::Reply;
+use portolan_testkit::client::DnsClient;
+use portolan_testkit::upstream::ReplyBuilder;
 
 use super::answer::addresses;
 use super::answer::ips;
-use super::server::Server;
-use super::upstream::Upstream;
+use super::server::DnsServer;
+use super::upstream::ScriptedUpstream;
 use crate::support::portolan;
 
 /// An upstream with four addresses for every name.
-fn upstream() -> anyhow::Result<Upstream> {
-    Upstream::start(|query| {
-        let reply = Reply::to(query);
+fn upstream() -> anyhow::Result<ScriptedUpstream> {
+    ScriptedUpstream::start(|query| {
+        let reply = ReplyBuilder::to(query);
         let addresses = [
             [192, 0, 2, 1],
             [192, 0, 2, 2],
             [198, 51, 100, 3],
             [198, 51, 100, 4],
         ];
-        let each = |reply: Reply, address: [u8; 4]| reply.answer(Rtype::A, 300, &address);
+        let each = |reply: ReplyBuilder, address: [u8; 4]| reply.answer(Rtype::A, 300, &address);
         addresses.into_iter().fold(reply, each).send()
     })
 }
 
 /// A server with `loadbalance` as given, with and without a cache, and with
 /// the same four addresses as local ones.
-fn servers(upstream: &Upstream, loadbalance: &str) -> anyhow::Result<[(Server, &'static str); 3]> {
+fn servers(
+    upstream: &ScriptedUpstream,
+    loadbalance: &str,
+) -> anyhow::Result<[(DnsServer, &'static str); 3]> {
     let forward = format!("forward . {}", upstream.addr());
     let hosts = "hosts none {\n 192.0.2.1 a.test\n 192.0.2.2 a.test\n 198.51.100.3 a.test\n \
                  198.51.100.4 a.test\n }";
     let start = |rest: &str| {
         let launch = || portolan().file("weights", "a.test\n192.0.2.2 255\n# the others weigh 1\n");
-        Server::launch(launch, &format!(".:PORT {{\n {loadbalance}\n {rest}\n}}\n"))
+        DnsServer::launch(launch, &format!(".:PORT {{\n {loadbalance}\n {rest}\n}}\n"))
     };
     Ok([
         (start(&forward)?, "forwarded"),
@@ -47,7 +50,7 @@ fn servers(upstream: &Upstream, loadbalance: &str) -> anyhow::Result<[(Server, &
 }
 
 /// How often each address is first in a hundred answers.
-fn first(client: Client, count: usize) -> anyhow::Result<BTreeMap<IpAddr, usize>> {
+fn first(client: DnsClient, count: usize) -> anyhow::Result<BTreeMap<IpAddr, usize>> {
     let mut first = BTreeMap::new();
     for _ in 0..count {
         let found = addresses(&client.query("a.test", RecordType::A)?);
@@ -58,7 +61,7 @@ fn first(client: Client, count: usize) -> anyhow::Result<BTreeMap<IpAddr, usize>
 }
 
 #[test]
-fn the_order_of_the_upstream_stays_unless_told_otherwise() -> anyhow::Result<()> {
+fn upstream_order_is_kept_by_default() -> anyhow::Result<()> {
     let upstream = upstream()?;
     let [forwarded, cached, _] = servers(&upstream, "")?;
     for (server, what) in [forwarded, cached] {

@@ -14,8 +14,8 @@ use portolan_testkit::client::Query;
 
 use super::answer::rcode;
 use super::answer::types;
-use super::server::Server;
-use super::upstream::Upstream;
+use super::server::DnsServer;
+use super::upstream::ScriptedUpstream;
 
 /// One known name, and no upstream.
 const COREFILE: &str = "\
@@ -51,13 +51,15 @@ fn message(flags: u16, counts: [u8; 4], parts: &[&[u8]]) -> Vec<u8> {
 }
 
 /// A query as it should be.
-fn sound() -> Vec<u8> {
+fn valid_query() -> Vec<u8> {
     message(0x0100, [1, 0, 0, 0], &[QUESTION])
 }
 
 /// What is never answered.
 fn ignored() -> Vec<Vec<u8>> {
-    let mut all: Vec<Vec<u8>> = (0..12).map(|length| sound()[..length].to_vec()).collect();
+    let mut all: Vec<Vec<u8>> = (0..12)
+        .map(|length| valid_query()[..length].to_vec())
+        .collect();
     all.push(message(0x8180, [1, 0, 0, 0], &[QUESTION]));
     all.push(message(0x8100, [0, 0, 0, 0], &[]));
     // A response that is malformed, and one of another opcode.
@@ -109,7 +111,7 @@ fn header_only() -> Vec<(&'static str, Vec<u8>, u16)> {
             message(0x0100, [1, 0, 0, 3], &[QUESTION]),
             0x8101,
         ),
-        ("half a question", sound()[..20].to_vec(), 0x8101),
+        ("half a question", valid_query()[..20].to_vec(), 0x8101),
         ("a name without end", name(b"\x01a\x04test"), 0x8101),
         ("a pointer to itself", name(b"\xc0\x0c"), 0x8101),
         ("a label type of old", name(b"\x41a\0"), 0x8101),
@@ -145,7 +147,7 @@ fn header_only() -> Vec<(&'static str, Vec<u8>, u16)> {
         ),
         (
             "a datagram that is too long",
-            [sound(), vec![0; 5000]].concat(),
+            [valid_query(), vec![0; 5000]].concat(),
             0x8101,
         ),
     ]
@@ -153,14 +155,14 @@ fn header_only() -> Vec<(&'static str, Vec<u8>, u16)> {
 
 #[test]
 fn responses_and_fragments_are_not_answered_over_udp() -> anyhow::Result<()> {
-    let server = Server::with_hosts(COREFILE, HOSTS)?;
+    let server = DnsServer::with_hosts(COREFILE, HOSTS)?;
     for message in ignored() {
         let socket = UdpSocket::bind("127.0.0.1:0")?;
         socket.connect(server.addr())?;
         socket.set_read_timeout(Some(Duration::from_secs(5)))?;
         socket.send(&message)?;
         // From one client, queries are answered in order.
-        socket.send(&[&[0x56, 0x78], &sound()[2..]].concat())?;
+        socket.send(&[&[0x56, 0x78], &valid_query()[2..]].concat())?;
         let mut buffer = [0; 512];
         socket.recv(&mut buffer)?;
         assert_eq!(buffer[..2], [0x56, 0x78], "{message:02x?}");
@@ -170,11 +172,11 @@ fn responses_and_fragments_are_not_answered_over_udp() -> anyhow::Result<()> {
 
 #[test]
 fn responses_and_fragments_are_not_answered_over_tcp() -> anyhow::Result<()> {
-    let server = Server::with_hosts(COREFILE, HOSTS)?;
+    let server = DnsServer::with_hosts(COREFILE, HOSTS)?;
     let mut connection = server.tcp().connect()?;
     for message in ignored() {
         connection.send(&message)?;
-        connection.send(&[&[0x56, 0x78], &sound()[2..]].concat())?;
+        connection.send(&[&[0x56, 0x78], &valid_query()[2..]].concat())?;
         let response = connection.receive()?.unwrap_or_default();
         assert_eq!(response[..2], [0x56, 0x78], "{message:02x?}");
     }
@@ -182,8 +184,8 @@ fn responses_and_fragments_are_not_answered_over_tcp() -> anyhow::Result<()> {
 }
 
 #[test]
-fn what_is_no_query_is_answered_with_a_header() -> anyhow::Result<()> {
-    let server = Server::with_hosts(COREFILE, HOSTS)?;
+fn invalid_queries_are_answered_with_only_a_header() -> anyhow::Result<()> {
+    let server = DnsServer::with_hosts(COREFILE, HOSTS)?;
     for client in server.both() {
         for (what, message, flags) in header_only() {
             if what == "a datagram that is too long" && client_is_tcp(&client) {
@@ -199,8 +201,8 @@ fn what_is_no_query_is_answered_with_a_header() -> anyhow::Result<()> {
 }
 
 #[test]
-fn records_beside_the_question_do_no_harm() -> anyhow::Result<()> {
-    let server = Server::with_hosts(COREFILE, HOSTS)?;
+fn extra_records_in_a_query_are_ignored() -> anyhow::Result<()> {
+    let server = DnsServer::with_hosts(COREFILE, HOSTS)?;
     // a.test A IN 0 192.0.2.9, by a pointer to the question.
     let record = b"\xc0\x0c\0\x01\0\x01\0\0\0\0\0\x04\xc0\0\x02\x09";
     // A TSIG as others write it: owner k, type 250, class ANY, three octets.
@@ -238,7 +240,7 @@ fn records_beside_the_question_do_no_harm() -> anyhow::Result<()> {
 
 #[test]
 fn flags_are_echoed_or_cleared_as_they_should_be() -> anyhow::Result<()> {
-    let server = Server::with_hosts(COREFILE, HOSTS)?;
+    let server = DnsServer::with_hosts(COREFILE, HOSTS)?;
     // RD and CD come back, AA is ours; TC, RA, Z, AD and the code do not.
     for (sent, expected) in [
         (0x0000, 0x8400),
@@ -258,8 +260,8 @@ fn flags_are_echoed_or_cleared_as_they_should_be() -> anyhow::Result<()> {
 }
 
 #[test]
-fn the_case_of_the_question_comes_back() -> anyhow::Result<()> {
-    let server = Server::with_hosts(COREFILE, HOSTS)?;
+fn query_name_case_is_preserved() -> anyhow::Result<()> {
+    let server = DnsServer::with_hosts(COREFILE, HOSTS)?;
     for client in server.both() {
         for name in ["a.test", "A.TEST", "a.TesT"] {
             let response = client.query(name, RecordType::A)?;
@@ -272,13 +274,13 @@ fn the_case_of_the_question_comes_back() -> anyhow::Result<()> {
 
 #[test]
 fn other_classes_are_refused_without_an_upstream() -> anyhow::Result<()> {
-    let server = Server::with_hosts(COREFILE, HOSTS)?;
+    let server = DnsServer::with_hosts(COREFILE, HOSTS)?;
     for client in server.both() {
         for class in [DNSClass::CH, DNSClass::HS, DNSClass::NONE, DNSClass::ANY] {
             let query = Query::new("version.bind", RecordType::TXT).class(class);
-            let response = client.ask(&query)?;
+            let response = client.send_query(&query)?;
             assert_eq!(rcode(&response), ResponseCode::Refused, "{class}");
-            let response = client.ask(&Query::new("a.test", RecordType::A).class(class))?;
+            let response = client.send_query(&Query::new("a.test", RecordType::A).class(class))?;
             assert_eq!(rcode(&response), ResponseCode::Refused, "{class}");
             assert!(response.answers.is_empty());
         }
@@ -288,16 +290,16 @@ fn other_classes_are_refused_without_an_upstream() -> anyhow::Result<()> {
 
 #[test]
 fn other_classes_go_to_the_upstream_if_there_is_one() -> anyhow::Result<()> {
-    let upstream = Upstream::answering(60)?;
+    let upstream = ScriptedUpstream::answering(60)?;
     let corefile = format!(".:PORT {{\n forward . {}\n}}\n", upstream.addr());
-    let server = Server::start(&corefile)?;
+    let server = DnsServer::start(&corefile)?;
     for (client, asked) in server.both().iter().zip(1..) {
         let query = Query::new("version.bind", RecordType::TXT).class(DNSClass::CH);
-        let response = client.ask(&query)?;
+        let response = client.send_query(&query)?;
         assert_eq!(rcode(&response), ResponseCode::NoError);
         // The question ends in type and class.
         let ends = upstream
-            .asked()
+            .received_queries()
             .iter()
             .filter(|q| q.question.ends_with(&[0, 16, 0, 3]))
             .count();
@@ -308,7 +310,7 @@ fn other_classes_go_to_the_upstream_if_there_is_one() -> anyhow::Result<()> {
 
 #[test]
 fn zone_transfers_are_refused_and_any_is_one_record() -> anyhow::Result<()> {
-    let server = Server::with_hosts(COREFILE, HOSTS)?;
+    let server = DnsServer::with_hosts(COREFILE, HOSTS)?;
     for client in server.both() {
         for name in ["a.test", "test", "."] {
             for qtype in [RecordType::AXFR, RecordType::IXFR] {
@@ -325,8 +327,8 @@ fn zone_transfers_are_refused_and_any_is_one_record() -> anyhow::Result<()> {
 }
 
 #[test]
-fn nonsense_does_no_harm() -> anyhow::Result<()> {
-    let server = Server::with_hosts(COREFILE, HOSTS)?;
+fn randomly_corrupted_queries_do_not_crash_the_server() -> anyhow::Result<()> {
+    let server = DnsServer::with_hosts(COREFILE, HOSTS)?;
     let socket = UdpSocket::bind("127.0.0.1:0")?;
     socket.connect(server.addr())?;
     // Multiplicative congruential numbers: the same nonsense every time.
@@ -364,6 +366,6 @@ fn nonsense_does_no_harm() -> anyhow::Result<()> {
 }
 
 /// Whether a client asks over TCP.
-fn client_is_tcp(client: &portolan_testkit::client::Client) -> bool {
+fn client_is_tcp(client: &portolan_testkit::client::DnsClient) -> bool {
     format!("{client:?}").contains("Tcp")
 }

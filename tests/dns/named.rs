@@ -5,15 +5,15 @@ use std::net::Ipv4Addr;
 use std::net::SocketAddr;
 
 use anyhow::Context as _;
-use portolan_testkit::process::Launch;
-use portolan_testkit::process::Process;
+use portolan_testkit::process::ProcessBuilder;
+use portolan_testkit::process::TestProcess;
 use portolan_testkit::process::free_port;
 
 /// BIND's named, over UDP and TCP.
 #[derive(Debug)]
-pub(super) struct Named {
+pub(super) struct BindResolver {
     /// The process.
-    _process: Process,
+    _process: TestProcess,
     /// Where it answers.
     addr: SocketAddr,
 }
@@ -41,7 +41,7 @@ controls { };
 
 // === impl Named ===
 
-impl Named {
+impl BindResolver {
     /// Starts one that asks a server behind it and verifies what has to be
     /// signed by keys, given as DNSKEY records.
     pub(super) fn validating(behind: SocketAddr, keys: &[String]) -> anyhow::Result<Self> {
@@ -55,7 +55,7 @@ impl Named {
         }
         configuration.push_str("};\n");
         // In the foreground, on one core.
-        let process = Launch::new("/usr/sbin/named")
+        let process = ProcessBuilder::new("/usr/sbin/named")
             .unconfined()
             .args(["-g", "-n", "1", "-c", "named.conf"])
             .file("named.conf", &configuration)

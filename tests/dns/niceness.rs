@@ -8,13 +8,13 @@ use anyhow::bail;
 use anyhow::ensure;
 use portolan_testkit::process::wait_for;
 
-use super::server::Server;
+use super::server::DnsServer;
 
 #[test]
-fn threads_that_answer_go_before_those_that_read_sources() -> anyhow::Result<()> {
+fn query_threads_have_priority_over_source_threads() -> anyhow::Result<()> {
     // A file is read in a thread that one of those starts that yield.
     let corefile = ".:PORT {\n hosts hosts {\n fallthrough\n }\n forward . 127.0.0.1:9\n}\n";
-    let server = Server::with_hosts(corefile, "192.0.2.1 local.test\n")?;
+    let server = DnsServer::with_hosts(corefile, "192.0.2.1 local.test\n")?;
     let seen = wait_for(|| {
         let seen = threads(server.process().pid()).ok()?;
         let has = |name: &str| seen.keys().any(|it| it.starts_with(name));

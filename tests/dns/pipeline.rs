@@ -10,33 +10,33 @@ use portolan_proto::Rcode;
 use portolan_proto::Rtype;
 use portolan_testkit::client::Query;
 use portolan_testkit::process::clock;
-use portolan_testkit::upstream::Reply;
+use portolan_testkit::upstream::ReplyBuilder;
 
 use super::answer::addresses;
 use super::answer::ips;
 use super::answer::rcode;
-use super::server::Server;
-use super::upstream::Upstream;
+use super::server::DnsServer;
+use super::upstream::ScriptedUpstream;
 use crate::support::portolan;
 
 /// An upstream that has an address for every name: the length of its first label.
-fn upstream() -> anyhow::Result<Upstream> {
-    Upstream::start(|query| {
+fn upstream() -> anyhow::Result<ScriptedUpstream> {
+    ScriptedUpstream::start(|query| {
         let length = query.question.first().copied().unwrap_or_default();
-        Reply::to(query).a([192, 0, 2, length], 300).send()
+        ReplyBuilder::to(query).a([192, 0, 2, length], 300).send()
     })
 }
 
 /// A server with directives, a cache and an upstream.
-fn server(upstream: &Upstream, directives: &str) -> anyhow::Result<Server> {
+fn server(upstream: &ScriptedUpstream, directives: &str) -> anyhow::Result<DnsServer> {
     let hosts = "hosts none {\n 198.51.100.1 nas.test\n fallthrough\n }";
     let forward = format!("forward . {}\n cache", upstream.addr());
     let corefile = format!(".:PORT {{\n {directives}\n {hosts}\n {forward}\n}}\n");
-    Server::launch(portolan, &corefile)
+    DnsServer::launch(portolan, &corefile)
 }
 
 #[test]
-fn what_acl_refuses_is_answered_from_nowhere() -> anyhow::Result<()> {
+fn acl_refuses_both_local_and_forwarded_names() -> anyhow::Result<()> {
     let upstream = upstream()?;
     let acl = "acl {\n allow type AAAA\n block net 127.0.0.0/8\n }";
     // The first server fills no cache for the second: both refuse.
@@ -58,7 +58,7 @@ fn what_acl_refuses_is_answered_from_nowhere() -> anyhow::Result<()> {
 }
 
 #[test]
-fn what_acl_drops_has_no_response() -> anyhow::Result<()> {
+fn acl_drop_sends_no_response() -> anyhow::Result<()> {
     let upstream = upstream()?;
     let server = server(&upstream, "acl nas.test {\n drop\n }")?;
     let client = server.udp().timeout(Duration::from_millis(300));
@@ -69,7 +69,7 @@ fn what_acl_drops_has_no_response() -> anyhow::Result<()> {
 }
 
 #[test]
-fn another_name_is_asked_for_and_the_first_answered() -> anyhow::Result<()> {
+fn rewritten_query_is_answered_under_its_original_name() -> anyhow::Result<()> {
     let upstream = upstream()?;
     let rules = "rewrite name suffix .home .test answer auto\n rewrite ttl suffix .short.test 7";
     let server = server(&upstream, rules)?;
@@ -121,7 +121,7 @@ fn a_template_answers_and_its_alias_is_followed() -> anyhow::Result<()> {
 }
 
 #[test]
-fn chaos_tells_what_the_server_is() -> anyhow::Result<()> {
+fn chaos_returns_version_and_authors() -> anyhow::Result<()> {
     let upstream = upstream()?;
     let server = server(&upstream, "chaos house-dns-1 a@test b@test")?;
     for (name, texts) in [
@@ -129,13 +129,13 @@ fn chaos_tells_what_the_server_is() -> anyhow::Result<()> {
         ("authors.bind", &["a@test", "b@test"]),
     ] {
         let query = Query::new(name, RecordType::TXT).class(DNSClass::CH);
-        let response = server.udp().ask(&query)?;
-        let told: Vec<String> = response
+        let response = server.udp().send_query(&query)?;
+        let actual: Vec<String> = response
             .answers
             .iter()
             .map(|r| r.data.to_string())
             .collect();
-        assert_eq!(told, texts);
+        assert_eq!(actual, texts);
     }
     let response = server.udp().query("abc.test", RecordType::A)?;
     assert_eq!(addresses(&response), ips(&["192.0.2.3"]));
@@ -160,24 +160,26 @@ fn minimal_leaves_the_additional_section_out() -> anyhow::Result<()> {
 
 #[test]
 fn bufsize_bounds_responses_over_udp() -> anyhow::Result<()> {
-    let upstream = Upstream::start(|query| {
-        let reply = (0..40).fold(Reply::to(query), |reply, n| reply.a([192, 0, 2, n], 300));
+    let upstream = ScriptedUpstream::start(|query| {
+        let reply = (0..40).fold(ReplyBuilder::to(query), |reply, n| {
+            reply.a([192, 0, 2, n], 300)
+        });
         reply.send()
     })?;
     for (bufsize, is_cut) in [("", false), ("bufsize 512", true), ("bufsize 4096", false)] {
         let server = server(&upstream, bufsize)?;
         let query = Query::new("a.test", RecordType::A).edns(4096);
-        let response = server.udp().ask(&query)?;
+        let response = server.udp().send_query(&query)?;
         assert_eq!(response.metadata.truncation, is_cut, "{bufsize}");
         assert!(!is_cut || response.to_vec()?.len() <= 512);
-        let response = server.tcp().ask(&query)?;
+        let response = server.tcp().send_query(&query)?;
         assert_eq!(response.answers.len(), 40);
     }
     Ok(())
 }
 
 #[test]
-fn any_answers_for_names_of_others_too() -> anyhow::Result<()> {
+fn any_also_answers_for_forwarded_names() -> anyhow::Result<()> {
     let upstream = upstream()?;
     let server = server(&upstream, "any")?;
     for client in server.both() {
@@ -196,26 +198,26 @@ fn any_answers_for_names_of_others_too() -> anyhow::Result<()> {
 }
 
 #[test]
-fn the_server_is_named_to_who_asks() -> anyhow::Result<()> {
+fn nsid_is_returned_only_on_request() -> anyhow::Result<()> {
     let upstream = upstream()?;
     let server = server(&upstream, "nsid rack 3")?;
     let query = Query::new("abc.test", RecordType::A).edns(1232);
     for client in server.both() {
         // The second answer is from the cache.
         for _ in 0..2 {
-            let told = |message: &[u8]| message.windows(6).any(|octets| octets == b"rack 3");
+            let has_nsid = |message: &[u8]| message.windows(6).any(|octets| octets == b"rack 3");
             let plain = client.exchange(&query.encode()?)?.unwrap_or_default();
-            assert!(!told(&plain));
+            assert!(!has_nsid(&plain));
             let asking = query.clone().option(3, b"");
             let named = client.exchange(&asking.encode()?)?.unwrap_or_default();
-            assert!(told(&named));
+            assert!(has_nsid(&named));
         }
     }
     Ok(())
 }
 
 #[test]
-fn flags_are_set_and_cleared_as_told() -> anyhow::Result<()> {
+fn header_sets_and_clears_flags() -> anyhow::Result<()> {
     let upstream = upstream()?;
     let header = "header {\n response set aa\n response clear ra rd\n }";
     let server = server(&upstream, header)?;
@@ -250,7 +252,7 @@ fn local_answers_for_localhost_before_hosts() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_view_has_the_queries_that_it_takes() -> anyhow::Result<()> {
+fn view_receives_the_queries_that_match_it() -> anyhow::Result<()> {
     let upstream = upstream()?;
     let block = |view: &str, directives: &str| {
         let forward = format!("forward . {}\n cache", upstream.addr());
@@ -265,7 +267,7 @@ fn a_view_has_the_queries_that_it_takes() -> anyhow::Result<()> {
         "hosts none {\n 198.51.100.9 nas.test\n fallthrough\n }",
     );
     let others = block("", "hosts none {\n 198.51.100.1 nas.test\n fallthrough\n }");
-    let server = Server::launch(portolan, &[mail, guests, others].concat())?;
+    let server = DnsServer::launch(portolan, &[mail, guests, others].concat())?;
     for (client, address) in [
         (server.udp(), "198.51.100.1"),
         (server.tcp(), "198.51.100.9"),
@@ -282,8 +284,8 @@ fn a_view_has_the_queries_that_it_takes() -> anyhow::Result<()> {
 }
 
 #[test]
-fn what_acl_refuses_is_not_translated() -> anyhow::Result<()> {
-    let upstream = Upstream::start(|query| Reply::to(query).send())?;
+fn dns64_does_not_bypass_acl() -> anyhow::Result<()> {
+    let upstream = ScriptedUpstream::start(|query| ReplyBuilder::to(query).send())?;
     for (action, expected) in [
         ("block", ResponseCode::Refused),
         ("filter", ResponseCode::NoError),
@@ -301,16 +303,18 @@ fn what_acl_refuses_is_not_translated() -> anyhow::Result<()> {
 #[test]
 fn names_without_ipv6_get_translated_addresses() -> anyhow::Result<()> {
     // It has IPv4 addresses for all names, IPv6 ones for `both`, and nothing for `gone`.
-    let upstream = Upstream::start(|query| {
+    let upstream = ScriptedUpstream::start(|query| {
         let is = |label: &[u8]| query.question.starts_with(label);
         match query.qtype {
-            _ if is(b"\x04gone") => Reply::to(query).rcode(Rcode::NXDOMAIN).send(),
+            _ if is(b"\x04gone") => ReplyBuilder::to(query).rcode(Rcode::NXDOMAIN).send(),
             Rtype::AAAA if is(b"\x04both") => {
                 let address = Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 7).octets();
-                Reply::to(query).answer(Rtype::AAAA, 300, &address).send()
+                ReplyBuilder::to(query)
+                    .answer(Rtype::AAAA, 300, &address)
+                    .send()
             }
-            Rtype::A => Reply::to(query).a([192, 0, 2, 7], 300).send(),
-            _ => Reply::to(query).soa(120, 120).send(),
+            Rtype::A => ReplyBuilder::to(query).a([192, 0, 2, 7], 300).send(),
+            _ => ReplyBuilder::to(query).soa(120, 120).send(),
         }
     })?;
     let server = server(&upstream, "dns64 2001:db8:64::/96 {\n allow_ipv4\n }")?;
@@ -342,8 +346,8 @@ fn names_without_ipv6_get_translated_addresses() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_client_waits_no_longer_than_cancel_lets_it() -> anyhow::Result<()> {
-    let upstream = Upstream::silent()?;
+fn cancel_limits_how_long_a_client_waits() -> anyhow::Result<()> {
+    let upstream = ScriptedUpstream::silent()?;
     let server = server(&upstream, "cancel 700ms")?;
     for client in server.both() {
         let start = clock();
@@ -359,7 +363,7 @@ fn a_client_waits_no_longer_than_cancel_lets_it() -> anyhow::Result<()> {
 }
 
 #[test]
-fn connections_last_as_long_as_timeouts_says() -> anyhow::Result<()> {
+fn timeouts_limits_idle_time_and_queries_per_connection() -> anyhow::Result<()> {
     let upstream = upstream()?;
     let timeouts = "timeouts {\n idle 3s\n maxtcpqueries 2\n }";
     let server = server(&upstream, timeouts)?;
@@ -382,7 +386,7 @@ fn connections_last_as_long_as_timeouts_says() -> anyhow::Result<()> {
 #[test]
 fn erratic_answers_late_or_never() -> anyhow::Result<()> {
     let erratic = "erratic {\n drop 3\n delay 2 400ms\n }";
-    let server = Server::launch(portolan, &format!(".:PORT {{\n {erratic}\n}}\n"))?;
+    let server = DnsServer::launch(portolan, &format!(".:PORT {{\n {erratic}\n}}\n"))?;
     let client = server.udp().timeout(Duration::from_secs(2));
     // Of what is counted from 0, the first and the fourth have no answer, and every other one
     // is late.
@@ -408,7 +412,7 @@ fn clients_get_the_addresses_of_their_own_network() -> anyhow::Result<()> {
     // With a log every query takes the long way, and a zone has the names of hosts in it.
     for more in ["", "log", "zone test"] {
         let corefile = format!(".:PORT {{\n {hosts}\n {forward}\n {more}\n}}\n");
-        let server = Server::launch(portolan, &corefile)?;
+        let server = DnsServer::launch(portolan, &corefile)?;
         for client in server.both() {
             for _ in 0..3 {
                 let response = client.query("nas.test", RecordType::A)?;

@@ -6,11 +6,11 @@ use portolan_testkit::process::wait_for;
 
 use super::answer::addresses;
 use super::answer::ips;
-use super::server::Server;
+use super::server::DnsServer;
 
 #[test]
-fn the_code_of_the_start_is_given_back() -> anyhow::Result<()> {
-    let server = Server::with_hosts(".:PORT {\n hosts hosts\n}\n", "192.0.2.1 local.test\n")?;
+fn startup_code_is_released_from_memory() -> anyhow::Result<()> {
+    let server = DnsServer::with_hosts(".:PORT {\n hosts hosts\n}\n", "192.0.2.1 local.test\n")?;
     let process = server.process();
     let share = || Some(100 * process.resident_kib().ok()? / process.peak_kib().ok()?);
     wait_for(|| share().filter(|percent| *percent < 75))

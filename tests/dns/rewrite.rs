@@ -5,30 +5,30 @@ use hickory_proto::rr::RecordType;
 use portolan_proto::Name;
 use portolan_proto::Rtype;
 use portolan_testkit::client::Query;
-use portolan_testkit::upstream::Reply;
+use portolan_testkit::upstream::ReplyBuilder;
 
 use super::answer::addresses;
 use super::answer::ips;
 use super::answer::rcode;
-use super::server::Server;
-use super::upstream::Upstream;
+use super::server::DnsServer;
+use super::upstream::ScriptedUpstream;
 use crate::support::portolan;
 
 /// An upstream where `cdn.test` and `shop.test` are aliases of names below `old.test`, and
 /// any other name has an address: the length of its first label.
-fn upstream() -> anyhow::Result<Upstream> {
+fn upstream() -> anyhow::Result<ScriptedUpstream> {
     let alias = |name: &str| -> anyhow::Result<Name> { Ok(name.parse()?) };
     let (edge, till) = (alias("edge.old.test")?, alias("till.old.test")?);
-    Upstream::start(move |query| {
+    ScriptedUpstream::start(move |query| {
         let target = match query.question.get(..5) {
             Some(b"\x03cdn\x04") => &edge,
             Some(b"\x04shop") => &till,
             _ => {
                 let length = query.question.first().copied().unwrap_or_default();
-                return Reply::to(query).a([192, 0, 2, length], 300).send();
+                return ReplyBuilder::to(query).a([192, 0, 2, length], 300).send();
             }
         };
-        let reply = Reply::to(query).answer(Rtype::CNAME, 300, target.as_wire());
+        let reply = ReplyBuilder::to(query).answer(Rtype::CNAME, 300, target.as_wire());
         reply
             .answer_of(target, Rtype::A, 300, &[203, 0, 113, 1])
             .send()
@@ -36,17 +36,17 @@ fn upstream() -> anyhow::Result<Upstream> {
 }
 
 /// A server with rules, a name of its own, a cache and an upstream.
-fn server(upstream: &Upstream, rules: &str) -> anyhow::Result<Server> {
+fn server(upstream: &ScriptedUpstream, rules: &str) -> anyhow::Result<DnsServer> {
     let hosts = "hosts none {\n 198.51.100.1 nas.test\n fallthrough\n }";
     let template =
         "template IN A far.test {\n answer \"{{ .Name }} 5 IN CNAME abcde.old.test.\"\n }";
     let forward = format!("forward . {}\n cache", upstream.addr());
     let corefile = format!(".:PORT {{\n {rules}\n {hosts}\n {template}\n {forward}\n}}\n");
-    Server::launch(portolan, &corefile)
+    DnsServer::launch(portolan, &corefile)
 }
 
 #[test]
-fn an_alias_points_to_another_name() -> anyhow::Result<()> {
+fn cname_target_is_rewritten() -> anyhow::Result<()> {
     let upstream = upstream()?;
     let rules = "rewrite continue cname exact till.old.test nas.test\n \
                  rewrite cname suffix .old.test .new.test";
@@ -79,7 +79,7 @@ fn an_alias_points_to_another_name() -> anyhow::Result<()> {
 }
 
 #[test]
-fn aliases_that_rules_lead_in_a_circle_end() -> anyhow::Result<()> {
+fn cname_rewrite_loop_fails_with_servfail() -> anyhow::Result<()> {
     let upstream = upstream()?;
     let rules = "rewrite cname exact edge.old.test shop.test\n \
                  rewrite cname exact till.old.test cdn.test";
@@ -93,7 +93,7 @@ fn aliases_that_rules_lead_in_a_circle_end() -> anyhow::Result<()> {
 }
 
 #[test]
-fn only_the_options_of_rules_go_upstream() -> anyhow::Result<()> {
+fn only_options_set_by_rules_are_forwarded() -> anyhow::Result<()> {
     let upstream = upstream()?;
     let rules = "rewrite continue edns0 local set 0xfde9 home\n \
                  rewrite continue edns0 subnet set 24 56\n \
@@ -105,7 +105,7 @@ fn only_the_options_of_rules_go_upstream() -> anyhow::Result<()> {
             Some(size) => query.edns(size).option(65002, b"x").option(65003, b"y"),
             None => query,
         };
-        let response = server.udp().ask(&query)?;
+        let response = server.udp().send_query(&query)?;
         assert_eq!(rcode(&response), ResponseCode::NoError);
         assert_eq!(response.edns.is_some(), edns.is_some());
         let queries = upstream.queries();

@@ -7,9 +7,9 @@ use std::time::Duration;
 use anyhow::Context as _;
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
-use portolan_testkit::client::Client;
-use portolan_testkit::process::Launch;
-use portolan_testkit::process::Process;
+use portolan_testkit::client::DnsClient;
+use portolan_testkit::process::ProcessBuilder;
+use portolan_testkit::process::TestProcess;
 use portolan_testkit::process::free_port;
 use portolan_testkit::process::pause;
 use portolan_testkit::process::wait_for;
@@ -20,8 +20,8 @@ use super::answer::rcode;
 use super::docker_names::await_name;
 use super::docker_names::container;
 use super::knot::Knot;
-use super::server::Server;
-use super::upstream::Upstream;
+use super::server::DnsServer;
+use super::upstream::ScriptedUpstream;
 use crate::docker::fake::FakeEngine;
 use crate::support::needs;
 
@@ -38,16 +38,16 @@ const HOST: &str = "192.168.16.61";
 
 /// A router that asks `inner` for ilude.com and `outer` for all else.
 #[derive(Debug)]
-pub(crate) struct Router {
+pub(crate) struct DnsmasqRouter {
     /// dnsmasq.
-    process: Process,
+    process: TestProcess,
     /// Where it answers.
     addr: SocketAddr,
 }
 
 // === impl Router ===
 
-impl Router {
+impl DnsmasqRouter {
     /// Starts it and waits until it answers.
     pub(crate) fn start(
         inner: SocketAddr,
@@ -71,7 +71,7 @@ impl Router {
             "--bind-interfaces".to_owned(),
             "--user=root".to_owned(),
         ];
-        let process = Launch::new("/usr/sbin/dnsmasq")
+        let process = ProcessBuilder::new("/usr/sbin/dnsmasq")
             .args(
                 arguments
                     .iter()
@@ -97,19 +97,19 @@ impl Router {
     }
 
     /// Asks over UDP.
-    fn udp(&self) -> Client {
-        Client::udp(self.addr)
+    fn udp(&self) -> DnsClient {
+        DnsClient::udp(self.addr)
     }
 
     /// Asks over either.
-    pub(super) fn both(&self) -> [Client; 2] {
-        [self.udp(), Client::tcp(self.addr)]
+    pub(super) fn both(&self) -> [DnsClient; 2] {
+        [self.udp(), DnsClient::tcp(self.addr)]
     }
 }
 
 /// A server for containers, whatever else is asked being forwarded.
-fn server(engine: &FakeEngine, upstream: SocketAddr) -> anyhow::Result<Server> {
-    Server::start(&format!(
+fn server(engine: &FakeEngine, upstream: SocketAddr) -> anyhow::Result<DnsServer> {
+    DnsServer::start(&format!(
         "\
 .:PORT {{
     docker-cluster {{
@@ -129,25 +129,25 @@ fn server(engine: &FakeEngine, upstream: SocketAddr) -> anyhow::Result<Server> {
 }
 
 /// How many queries for a name and type the server has logged.
-fn asked(server: &Server, name: &str, qtype: &str) -> usize {
+fn logged_queries(server: &DnsServer, name: &str, qtype: &str) -> usize {
     let lines = server.process().lines();
     let about = format!("{qtype} IN {name}. ");
     lines.iter().filter(|line| line.contains(&about)).count()
 }
 
 #[test]
-fn a_router_resolves_containers_and_the_world() -> anyhow::Result<()> {
+fn router_resolves_container_names_and_public_names() -> anyhow::Result<()> {
     if !needs(&["dnsmasq", "knotd"]) {
         return Ok(());
     }
-    let (knot, engine) = (Knot::start()?, FakeEngine::apart()?);
+    let (knot, engine) = (Knot::start()?, FakeEngine::in_temp_dir()?);
     let server = server(&engine, knot.addr())?;
     engine
         .control()
         .run(container("c1", "app.ilude.com,api.ilude.com"));
     await_name(&server, "api.ilude.com", true);
     for further in VARIANTS {
-        let router = Router::start(server.addr(), knot.addr(), further)?;
+        let router = DnsmasqRouter::start(server.addr(), knot.addr(), further)?;
         for client in [router.both(), router.both()].into_iter().flatten() {
             for (name, qtype, expected) in [
                 ("app.ilude.com", RecordType::A, &[HOST][..]),
@@ -182,7 +182,7 @@ fn a_router_resolves_containers_and_the_world() -> anyhow::Result<()> {
         // A long answer: TC over UDP, all of it over TCP.
         let response = router.udp().query("large.ilude.com", RecordType::TXT)?;
         assert!(response.metadata.truncation);
-        let response = Client::tcp(router.addr).query("large.ilude.com", RecordType::TXT)?;
+        let response = DnsClient::tcp(router.addr).query("large.ilude.com", RecordType::TXT)?;
         assert_eq!(response.answers.len(), 1);
     }
     Ok(())
@@ -193,7 +193,7 @@ fn a_router_remembers_that_a_container_has_no_ipv6() -> anyhow::Result<()> {
     if !needs(&["dnsmasq"]) {
         return Ok(());
     }
-    let (upstream, engine) = (Upstream::answering(60)?, FakeEngine::apart()?);
+    let (upstream, engine) = (ScriptedUpstream::answering(60)?, FakeEngine::in_temp_dir()?);
     let server = server(&engine, upstream.addr())?;
     engine
         .control()
@@ -202,7 +202,7 @@ fn a_router_remembers_that_a_container_has_no_ipv6() -> anyhow::Result<()> {
     engine.control().run(alias);
     await_name(&server, "alias.ilude.com", true);
     let before = upstream.count();
-    let router = Router::start(server.addr(), upstream.addr(), &[])?;
+    let router = DnsmasqRouter::start(server.addr(), upstream.addr(), &[])?;
     for name in ["app.ilude.com", "alias.ilude.com"] {
         for _ in 0..5 {
             for qtype in [RecordType::AAAA, RecordType::A] {
@@ -211,18 +211,18 @@ fn a_router_remembers_that_a_container_has_no_ipv6() -> anyhow::Result<()> {
             }
         }
         // The log is written by a thread of its own.
-        let logged = || (asked(&server, name, "AAAA") > 0).then_some(());
+        let logged = || (logged_queries(&server, name, "AAAA") > 0).then_some(());
         wait_for(logged).with_context(|| server.output())?;
         pause(Duration::from_millis(100));
         assert_eq!(
-            asked(&server, name, "AAAA"),
+            logged_queries(&server, name, "AAAA"),
             1,
             "{name}\n{}",
             server.output()
         );
     }
     let names: Vec<String> = upstream
-        .asked()
+        .received_queries()
         .iter()
         .skip(before)
         .map(|query| query.qname.to_string())
@@ -235,12 +235,12 @@ fn a_router_remembers_that_a_container_has_no_ipv6() -> anyhow::Result<()> {
 }
 
 #[test]
-fn two_hundred_of_two_hundred_while_containers_come_and_go() -> anyhow::Result<()> {
+fn all_queries_succeed_during_container_churn() -> anyhow::Result<()> {
     if !needs(&["dnsmasq"]) {
         return Ok(());
     }
     for further in [&[][..], &["--cache-size=0"]] {
-        let (upstream, engine) = (Upstream::answering(60)?, FakeEngine::apart()?);
+        let (upstream, engine) = (ScriptedUpstream::answering(60)?, FakeEngine::in_temp_dir()?);
         let server = server(&engine, upstream.addr())?;
         let control = engine.control();
         for number in 0..5 {
@@ -250,7 +250,7 @@ fn two_hundred_of_two_hundred_while_containers_come_and_go() -> anyhow::Result<(
             ));
         }
         await_name(&server, "s4.ilude.com", true);
-        let router = Router::start(server.addr(), upstream.addr(), further)?;
+        let router = DnsmasqRouter::start(server.addr(), upstream.addr(), further)?;
         for round in 0..200 {
             // One that restarts keeps its name; others come and go.
             control.restart("s0");

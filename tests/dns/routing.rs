@@ -7,10 +7,10 @@ use portolan_testkit::process::wait_for;
 use super::answer::addresses;
 use super::answer::ips;
 use super::answer::rcode;
-use super::server::Server;
+use super::server::DnsServer;
 
 /// A block that knows one name of its zone.
-fn knowing(key: &str, name: &str, last: u8) -> String {
+fn block_with_host(key: &str, name: &str, last: u8) -> String {
     format!(
         "{key}:PORT {{\n hosts none {{\n 192.0.2.{last} {name}\n unknown_action nxdomain\n }}\n}}\n"
     )
@@ -19,13 +19,13 @@ fn knowing(key: &str, name: &str, last: u8) -> String {
 #[test]
 fn the_closest_zone_answers() -> anyhow::Result<()> {
     let blocks = [
-        knowing(".", "www.b.example.org", 1),
-        knowing("example.org", "www.b.example.org", 2),
-        knowing("b.example.org", "www.b.example.org", 3),
+        block_with_host(".", "www.b.example.org", 1),
+        block_with_host("example.org", "www.b.example.org", 2),
+        block_with_host("b.example.org", "www.b.example.org", 3),
     ];
     // In any order in the file.
     for order in [[0, 1, 2], [2, 1, 0], [1, 0, 2]] {
-        let server = Server::start(&order.map(|index| blocks[index].clone()).concat())?;
+        let server = DnsServer::start(&order.map(|index| blocks[index].clone()).concat())?;
         for client in server.both() {
             let response = client.query("WWW.b.example.org", RecordType::A)?;
             assert_eq!(addresses(&response), ips(&["192.0.2.3"]));
@@ -39,8 +39,9 @@ fn the_closest_zone_answers() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_name_of_no_zone_is_refused() -> anyhow::Result<()> {
-    let server = Server::start("example.org:PORT {\n whoami\n}\nexample.net:PORT {\n whoami\n}\n")?;
+fn name_outside_all_zones_is_refused() -> anyhow::Result<()> {
+    let server =
+        DnsServer::start("example.org:PORT {\n whoami\n}\nexample.net:PORT {\n whoami\n}\n")?;
     for client in server.both() {
         for (name, expected) in [
             ("www.example.org", ResponseCode::NoError),
@@ -59,7 +60,7 @@ fn a_name_of_no_zone_is_refused() -> anyhow::Result<()> {
 
 #[test]
 fn a_block_without_a_handler_refuses() -> anyhow::Result<()> {
-    let server = Server::start("example.org:PORT {\n}\n.:PORT {\n errors\n}\n")?;
+    let server = DnsServer::start("example.org:PORT {\n}\n.:PORT {\n errors\n}\n")?;
     for client in server.both() {
         for name in ["www.example.org", "www.example.net"] {
             let response = client.query(name, RecordType::A)?;
@@ -71,7 +72,7 @@ fn a_block_without_a_handler_refuses() -> anyhow::Result<()> {
 
 #[test]
 fn a_zone_may_be_written_in_capitals() -> anyhow::Result<()> {
-    let server = Server::start("EXAMPLE.ORG.:PORT {\n whoami\n}\n")?;
+    let server = DnsServer::start("EXAMPLE.ORG.:PORT {\n whoami\n}\n")?;
     for name in ["www.example.org", "WWW.EXAMPLE.org"] {
         assert_eq!(
             rcode(&server.udp().query(name, RecordType::A)?),
@@ -82,8 +83,8 @@ fn a_zone_may_be_written_in_capitals() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_chain_that_ends_without_an_answer_fails_and_says_so() -> anyhow::Result<()> {
-    let server = Server::start(
+fn unhandled_fallthrough_fails_and_is_logged() -> anyhow::Result<()> {
+    let server = DnsServer::start(
         ".:PORT {\n errors\n hosts none {\n 192.0.2.1 a.test\n fallthrough\n }\n}\n",
     )?;
     for client in server.both() {
@@ -92,7 +93,7 @@ fn a_chain_that_ends_without_an_answer_fails_and_says_so() -> anyhow::Result<()>
             ResponseCode::ServFail
         );
     }
-    let said = || {
+    let logged = || {
         let lines = server.process().lines();
         let about = |line: &&String| line.contains("2 x.test. A: ");
         let lines: Vec<&String> = lines.iter().filter(about).collect();
@@ -102,14 +103,14 @@ fn a_chain_that_ends_without_an_answer_fails_and_says_so() -> anyhow::Result<()>
                 .all(|line| line.contains("no next plugin found")))
         .then_some(())
     };
-    assert!(wait_for(said).is_some(), "{}", server.output());
+    assert!(wait_for(logged).is_some(), "{}", server.output());
     Ok(())
 }
 
 #[test]
 fn ds_goes_to_the_parent() -> anyhow::Result<()> {
     // The parent denies, the child says NODATA, the root refuses.
-    let server = Server::start(
+    let server = DnsServer::start(
         "\
 .:PORT {
 }
@@ -147,7 +148,7 @@ lone.example.net:PORT {
 }
 
 #[test]
-fn an_address_range_is_its_reverse_zones() -> anyhow::Result<()> {
+fn cidr_key_expands_to_its_reverse_zones() -> anyhow::Result<()> {
     for (key, names) in [
         (
             "10.0.0.0/15",
@@ -176,7 +177,7 @@ fn an_address_range_is_its_reverse_zones() -> anyhow::Result<()> {
             ],
         ),
     ] {
-        let server = Server::start(&format!("{key}:PORT {{\n whoami\n}}\n"))?;
+        let server = DnsServer::start(&format!("{key}:PORT {{\n whoami\n}}\n"))?;
         for client in server.both() {
             for (name, served) in names {
                 let response = client.query(name, RecordType::PTR)?;
@@ -199,7 +200,7 @@ fn an_address_range_is_its_reverse_zones() -> anyhow::Result<()> {
 
 #[test]
 fn blocks_share_a_port_and_keys_share_a_block() -> anyhow::Result<()> {
-    let server = Server::start(
+    let server = DnsServer::start(
         "a.test:PORT b.test:PORT {\n whoami\n}\nc.test:PORT {\n hosts none {\n unknown_action \
          refused\n }\n}\n",
     )?;

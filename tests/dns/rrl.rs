@@ -8,11 +8,11 @@ use anyhow::{Context as _, ensure};
 use hickory_proto::op::Message;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
-use portolan_testkit::netns::Namespace;
+use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::process::clock;
 
-use super::upstream::Upstream;
-use crate::cli::site::Site;
+use super::upstream::ScriptedUpstream;
+use crate::cli::fixture::ServerFixture;
 use crate::problems::{await_cleared, await_raised};
 use crate::support::{dig, needs, needs_root};
 
@@ -29,7 +29,7 @@ const FIVE_AT_ONCE: &str = "responses-per-second 5\nwindow 3600";
 
 /// What became of some queries.
 #[derive(Debug, Default)]
-struct Tally {
+struct ResponseCounts {
     full: usize,
     truncated: usize,
 }
@@ -37,20 +37,20 @@ struct Tally {
 /// Runs a test against a server with these lines in its block.
 fn with_server(
     lines: &str,
-    test: impl FnOnce(&Site) -> anyhow::Result<()> + Send,
+    test: impl FnOnce(&ServerFixture) -> anyhow::Result<()> + Send,
 ) -> anyhow::Result<()> {
     if !needs_root() || !needs(&["ip", "dig"]) {
         return Ok(());
     }
-    let namespace = Namespace::new()?;
+    let namespace = NetworkNamespace::new()?;
     namespace.run(&["ip", "link", "set", "lo", "up"], "")?;
     for address in [REMOTE, NEIGHBOR, OTHER, REMOTE_V6, "192.168.9.9"] {
         namespace.run(&["ip", "address", "add", address, "dev", "lo"], "")?;
     }
     namespace.enter(|| {
-        let upstream = Upstream::answering(60)?;
+        let upstream = ScriptedUpstream::answering(60)?;
         let large = (10..38).map(|it| format!("192.0.2.{it} large.example.org\n"));
-        test(&Site::start(&format!(
+        test(&ServerFixture::start(&format!(
             ".:@dns {{
     health 127.0.0.1:@health
     prometheus 127.0.0.1:@metrics
@@ -74,14 +74,14 @@ fn with_server(
 }
 
 /// Returns the loopback address of the server, in the address family of a client.
-fn server_for(site: &Site, client: &str) -> SocketAddr {
+fn server_for(site: &ServerFixture, client: &str) -> SocketAddr {
     match client.contains(':') {
         true => (Ipv6Addr::LOCALHOST, site.ports.dns).into(),
         false => site.ports.server(),
     }
 }
 
-fn dig_from(site: &Site, client: &str, arguments: &[&str]) -> anyhow::Result<String> {
+fn dig_from(site: &ServerFixture, client: &str, arguments: &[&str]) -> anyhow::Result<String> {
     dig(
         server_for(site, client),
         &[&["-b", client], arguments].concat(),
@@ -90,11 +90,11 @@ fn dig_from(site: &Site, client: &str, arguments: &[&str]) -> anyhow::Result<Str
 
 /// Sends `count` queries from an address, and counts the responses.
 fn flood(
-    site: &Site,
+    site: &ServerFixture,
     from: &str,
     count: usize,
     query: impl Fn(usize) -> Query,
-) -> anyhow::Result<Tally> {
+) -> anyhow::Result<ResponseCounts> {
     let server = server_for(site, from);
     let socket = UdpSocket::bind((from, 0))?;
     socket.set_read_timeout(Some(Duration::from_millis(20)))?;
@@ -128,7 +128,7 @@ fn flood(
             .iter()
             .all(|it| it.answers.is_empty() && it.authorities.is_empty())
     );
-    Ok(Tally {
+    Ok(ResponseCounts {
         full: full.len(),
         truncated: truncated.len(),
     })

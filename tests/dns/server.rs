@@ -5,9 +5,9 @@ use std::net::SocketAddr;
 
 use anyhow::Context as _;
 use anyhow::bail;
-use portolan_testkit::client::Client;
-use portolan_testkit::process::Launch;
-use portolan_testkit::process::Process;
+use portolan_testkit::client::DnsClient;
+use portolan_testkit::process::ProcessBuilder;
+use portolan_testkit::process::TestProcess;
 use portolan_testkit::process::free_port;
 use portolan_testkit::process::wait_for;
 
@@ -15,9 +15,9 @@ use crate::support::portolan;
 
 /// A server that listens.
 #[derive(Debug)]
-pub(super) struct Server {
+pub(super) struct DnsServer {
     /// The process.
-    process: Process,
+    process: TestProcess,
     /// Where it answers, on 127.0.0.1.
     addr: SocketAddr,
 }
@@ -30,7 +30,7 @@ const ATTEMPTS: usize = 3;
 
 // === impl Server ===
 
-impl Server {
+impl DnsServer {
     /// Starts a server and waits until it serves. `PORT` in the Corefile
     /// stands for its port.
     pub(super) fn start(corefile: &str) -> anyhow::Result<Self> {
@@ -43,7 +43,10 @@ impl Server {
     }
 
     /// As [`Self::start`], started as `launch` says.
-    pub(super) fn launch(launch: impl Fn() -> Launch, corefile: &str) -> anyhow::Result<Self> {
+    pub(super) fn launch(
+        launch: impl Fn() -> ProcessBuilder,
+        corefile: &str,
+    ) -> anyhow::Result<Self> {
         for _ in 0..ATTEMPTS {
             let addr = SocketAddr::from((Ipv4Addr::LOCALHOST, free_port()));
             let corefile = corefile.replace("PORT", &addr.port().to_string());
@@ -77,22 +80,22 @@ impl Server {
     }
 
     /// Asks over UDP.
-    pub(super) fn udp(&self) -> Client {
-        Client::udp(self.addr)
+    pub(super) fn udp(&self) -> DnsClient {
+        DnsClient::udp(self.addr)
     }
 
     /// Asks over TCP.
-    pub(super) fn tcp(&self) -> Client {
-        Client::tcp(self.addr)
+    pub(super) fn tcp(&self) -> DnsClient {
+        DnsClient::tcp(self.addr)
     }
 
     /// Asks over either.
-    pub(super) fn both(&self) -> [Client; 2] {
+    pub(super) fn both(&self) -> [DnsClient; 2] {
         [self.udp(), self.tcp()]
     }
 
     /// The process.
-    pub(super) fn process(&self) -> &Process {
+    pub(super) fn process(&self) -> &TestProcess {
         &self.process
     }
 

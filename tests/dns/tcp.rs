@@ -11,18 +11,21 @@ use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
 use portolan_testkit::process::pause;
-use portolan_testkit::upstream::Reply;
+use portolan_testkit::upstream::ReplyBuilder;
 
 use super::answer::rcode;
-use super::server::Server;
-use super::upstream::Upstream;
+use super::server::DnsServer;
+use super::upstream::ScriptedUpstream;
 use super::upstream::after;
 
 /// A server that knows local.test and forwards the rest, over UDP, to an
 /// upstream that takes its time.
-fn start(milliseconds: u64) -> anyhow::Result<(Server, Upstream)> {
-    let upstream = Upstream::start(move |query| {
-        after(milliseconds, Reply::to(query).a([192, 0, 2, 53], 60).send())
+fn start(milliseconds: u64) -> anyhow::Result<(DnsServer, ScriptedUpstream)> {
+    let upstream = ScriptedUpstream::start(move |query| {
+        after(
+            milliseconds,
+            ReplyBuilder::to(query).a([192, 0, 2, 53], 60).send(),
+        )
     })?;
     let corefile = format!(
         "\
@@ -38,7 +41,7 @@ fn start(milliseconds: u64) -> anyhow::Result<(Server, Upstream)> {
         upstream.addr()
     );
     Ok((
-        Server::with_hosts(&corefile, "192.0.2.1 local.test\n")?,
+        DnsServer::with_hosts(&corefile, "192.0.2.1 local.test\n")?,
         upstream,
     ))
 }
@@ -61,7 +64,7 @@ fn read_id(stream: &mut TcpStream) -> anyhow::Result<u16> {
 }
 
 /// A connection that gives up after a while.
-fn connect(server: &Server) -> anyhow::Result<TcpStream> {
+fn connect(server: &DnsServer) -> anyhow::Result<TcpStream> {
     let stream = TcpStream::connect(server.addr())?;
     stream.set_read_timeout(Some(Duration::from_secs(5)))?;
     stream.set_nodelay(true)?;
@@ -69,7 +72,7 @@ fn connect(server: &Server) -> anyhow::Result<TcpStream> {
 }
 
 #[test]
-fn what_waits_does_not_hold_up_what_does_not() -> anyhow::Result<()> {
+fn forwarded_queries_do_not_block_local_answers() -> anyhow::Result<()> {
     let (server, upstream) = start(400)?;
     let queries: Vec<Query> = (0..100)
         .map(|n| match n % 2 {
@@ -107,7 +110,7 @@ fn what_waits_does_not_hold_up_what_does_not() -> anyhow::Result<()> {
 }
 
 #[test]
-fn more_queries_than_are_answered_at_a_time_are_all_answered() -> anyhow::Result<()> {
+fn queries_beyond_the_concurrency_limit_are_all_answered() -> anyhow::Result<()> {
     let (server, _upstream) = start(50)?;
     let queries: Vec<Query> = (0..500)
         .map(|n| Query::new(&format!("n{n}.outside"), RecordType::A))
@@ -158,7 +161,7 @@ fn messages_may_share_a_segment_and_straddle_two() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_client_that_has_said_everything_still_hears_everything() -> anyhow::Result<()> {
+fn half_closed_connection_receives_all_responses() -> anyhow::Result<()> {
     let (server, _upstream) = start(200)?;
     let mut stream = connect(&server)?;
     let message = Query::new("n.outside", RecordType::A).id(9).encode()?;
@@ -172,7 +175,7 @@ fn a_client_that_has_said_everything_still_hears_everything() -> anyhow::Result<
 }
 
 #[test]
-fn a_client_that_goes_away_harms_nobody() -> anyhow::Result<()> {
+fn client_disconnects_do_not_affect_other_clients() -> anyhow::Result<()> {
     let (server, upstream) = start(100)?;
     for id in 1..=50 {
         let mut stream = connect(&server)?;

@@ -12,11 +12,11 @@ use portolan_testkit::client::Query;
 use portolan_testkit::process::allow_open_files;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::pause;
-use portolan_testkit::upstream::Reply;
+use portolan_testkit::upstream::ReplyBuilder;
 
 use super::answer::rcode;
-use super::server::Server;
-use super::upstream::Upstream;
+use super::server::DnsServer;
+use super::upstream::ScriptedUpstream;
 use super::upstream::after;
 
 /// A server that knows local.test and nothing else.
@@ -36,7 +36,7 @@ fn seconds_until_closed(stream: &mut TcpStream) -> anyhow::Result<f64> {
 
 #[test]
 fn timing_silent_connections_are_closed_after_ten_seconds() -> anyhow::Result<()> {
-    let server = Server::with_hosts(COREFILE, HOSTS)?;
+    let server = DnsServer::with_hosts(COREFILE, HOSTS)?;
     let mut fresh = TcpStream::connect(server.addr())?;
     let mut used = server.tcp().connect()?;
     used.pipeline(&[Query::new("local.test", RecordType::A)])?;
@@ -48,7 +48,7 @@ fn timing_silent_connections_are_closed_after_ten_seconds() -> anyhow::Result<()
 
 #[test]
 fn timing_half_a_message_is_waited_for_three_seconds() -> anyhow::Result<()> {
-    let server = Server::with_hosts(COREFILE, HOSTS)?;
+    let server = DnsServer::with_hosts(COREFILE, HOSTS)?;
     let mut waiting = Vec::new();
     for part in [&b"\0"[..], b"\0\x20", b"\0\x20abcdef"] {
         let mut stream = TcpStream::connect(server.addr())?;
@@ -73,13 +73,14 @@ fn timing_half_a_message_is_waited_for_three_seconds() -> anyhow::Result<()> {
 #[test]
 fn timing_an_answer_that_takes_long_reaches_its_connection() -> anyhow::Result<()> {
     // Close to the time that all upstreams have together.
-    let upstream =
-        Upstream::start(|query| after(2_500, Reply::to(query).a([192, 0, 2, 1], 60).send()))?;
+    let upstream = ScriptedUpstream::start(|query| {
+        after(2_500, ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send())
+    })?;
     let corefile = format!(
         ".:PORT {{\n forward . {} {{\n prefer_udp\n read_timeout 5s\n }}\n}}\n",
         upstream.addr()
     );
-    let server = Server::start(&corefile)?;
+    let server = DnsServer::start(&corefile)?;
     let mut connection = server.tcp().connect()?;
     let responses = connection.pipeline(&[Query::new("slow.test", RecordType::A)])?;
     assert_eq!(rcode(&responses[0]), ResponseCode::NoError);
@@ -87,15 +88,15 @@ fn timing_an_answer_that_takes_long_reaches_its_connection() -> anyhow::Result<(
 }
 
 #[test]
-fn timing_many_connections_of_one_client_slow_nobody_down() -> anyhow::Result<()> {
+fn timing_many_connections_of_one_client_do_not_slow_queries() -> anyhow::Result<()> {
     // The connections, and what else there is.
     allow_open_files(1_500)?;
-    let upstream = Upstream::answering(0)?;
+    let upstream = ScriptedUpstream::answering(0)?;
     let corefile = format!(
         ".:PORT {{\n hosts hosts {{\n fallthrough\n }}\n forward . {}\n}}\n",
         upstream.addr()
     );
-    let server = Server::with_hosts(&corefile, HOSTS)?;
+    let server = DnsServer::with_hosts(&corefile, HOSTS)?;
     let mut open = Vec::new();
     for number in 0..1200 {
         let mut stream = TcpStream::connect(server.addr())?;
@@ -137,11 +138,11 @@ fn timing_many_connections_of_one_client_slow_nobody_down() -> anyhow::Result<()
 }
 
 #[test]
-fn timing_a_client_that_does_not_listen_is_let_go() -> anyhow::Result<()> {
+fn timing_client_that_does_not_read_is_disconnected() -> anyhow::Result<()> {
     let hosts: String = (1..=100)
         .map(|last| format!("192.0.2.{last} many.test\n"))
         .collect();
-    let server = Server::with_hosts(COREFILE, &(hosts + HOSTS))?;
+    let server = DnsServer::with_hosts(COREFILE, &(hosts + HOSTS))?;
     let mut stream = TcpStream::connect(server.addr())?;
     stream.set_write_timeout(Some(Duration::from_millis(500)))?;
     let message = Query::new("many.test", RecordType::A).encode()?;

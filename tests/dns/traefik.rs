@@ -8,15 +8,15 @@ use std::time::Duration;
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
-use portolan_testkit::process::Launch;
+use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::pause;
 
 use super::answer::addresses;
 use super::answer::ips;
 use super::answer::soa;
-use super::server::Server;
-use super::upstream::Upstream;
+use super::server::DnsServer;
+use super::upstream::ScriptedUpstream;
 use crate::support::portolan;
 
 /// The file that Joyride ships, but for ports and paths: `docker-cluster`
@@ -45,10 +45,10 @@ const JOYRIDE: &str = "\
 ";
 
 /// How soon a change has to be served, where nothing else runs.
-const SOON: Duration = Duration::from_secs(1);
+const STRICT_DEADLINE: Duration = Duration::from_secs(1);
 
 /// How soon it has to be served beside other tests.
-const LATE: Duration = Duration::from_secs(10);
+const RELAXED_DEADLINE: Duration = Duration::from_secs(10);
 
 /// How long silence has to last.
 const SILENCE: Duration = Duration::from_millis(300);
@@ -58,9 +58,9 @@ const HOST_IP: &str = "192.0.2.10";
 
 #[test]
 fn a_literal_host_is_answered_with_the_corefile_of_joyride() -> anyhow::Result<()> {
-    let site = Site::start(|| joyride().file("external-enabled/a.yml", &rule("nas")))?;
-    site.serves_soon("nas")?;
-    for client in site.server.both() {
+    let fixture = TraefikFixture::start(|| joyride().file("external-enabled/a.yml", &rule("nas")))?;
+    fixture.serves_soon("nas")?;
+    for client in fixture.server.both() {
         let response = client.query("NAS.example.org", RecordType::A)?;
         ensure!(addresses(&response) == ips(&[HOST_IP]), "{response:?}");
         ensure!(response.metadata.authoritative, "{response:?}");
@@ -72,11 +72,11 @@ fn a_literal_host_is_answered_with_the_corefile_of_joyride() -> anyhow::Result<(
             ensure!(soa(&response) == expected, "{response:?}");
         }
     }
-    ensure!(site.is_silent("unknown.example.org")?, "nobody knows it");
+    ensure!(fixture.is_silent("unknown.example.org")?, "nobody knows it");
     ensure!(
-        !site.server.output().contains("has no effect"),
+        !fixture.server.output().contains("has no effect"),
         "{}",
-        site.server.output()
+        fixture.server.output()
     );
     Ok(())
 }
@@ -103,35 +103,39 @@ tcp:
             .file("external-enabled/b.toml", toml)
             .file("external-enabled/middleware.yml", &rule("middleware"))
     };
-    let site = Site::start(launch)?;
+    let fixture = TraefikFixture::start(launch)?;
     for label in ["one", "two", "three", "x.apps", "db", "toml"] {
-        site.serves_soon(label)?;
+        fixture.serves_soon(label)?;
     }
     for label in ["no", "comment", "middleware", "x.y.apps"] {
-        ensure!(site.is_silent(&format!("{label}.example.org"))?, "{label}");
+        ensure!(
+            fixture.is_silent(&format!("{label}.example.org"))?,
+            "{label}"
+        );
     }
-    let lines = site.server.process().lines();
-    let told = lines.iter().filter(|line| line.contains("HostRegexp"));
-    ensure!(told.count() == 1, "{}", site.server.output());
+    let lines = fixture.server.process().lines();
+    let warnings = lines.iter().filter(|line| line.contains("HostRegexp"));
+    ensure!(warnings.count() == 1, "{}", fixture.server.output());
     Ok(())
 }
 
 #[test]
 fn a_rewrite_is_served_within_a_second_timing() -> anyhow::Result<()> {
-    let site = Site::start(|| joyride().file("external-enabled/a.yml", &rule("first")))?;
-    site.serves_soon("first")?;
+    let fixture =
+        TraefikFixture::start(|| joyride().file("external-enabled/a.yml", &rule("first")))?;
+    fixture.serves_soon("first")?;
     // In place, by rename, and as a file that was not there.
-    fs::write(site.file("a.yml"), rule("second"))?;
-    site.serves_within(SOON, "second")?;
-    ensure!(site.is_silent("first.example.org")?, "it is gone");
-    fs::write(site.file(".new"), rule("third"))?;
-    fs::rename(site.file(".new"), site.file("a.yml"))?;
-    site.serves_within(SOON, "third")?;
+    fs::write(fixture.file("a.yml"), rule("second"))?;
+    fixture.serves_within(STRICT_DEADLINE, "second")?;
+    ensure!(fixture.is_silent("first.example.org")?, "it is gone");
+    fs::write(fixture.file(".new"), rule("third"))?;
+    fs::rename(fixture.file(".new"), fixture.file("a.yml"))?;
+    fixture.serves_within(STRICT_DEADLINE, "third")?;
     fs::write(
-        site.file("b.toml"),
+        fixture.file("b.toml"),
         "[tcp.routers.r]\nrule = 'HostSNI(`fourth.example.org`)'\n",
     )?;
-    site.serves_within(SOON, "fourth")
+    fixture.serves_within(STRICT_DEADLINE, "fourth")
 }
 
 #[test]
@@ -141,53 +145,68 @@ fn a_file_that_is_broken_or_half_written_keeps_its_names() -> anyhow::Result<()>
             .file("external-enabled/a.yml", &rule("kept"))
             .file("external-enabled/b.yml", &rule("other"))
     };
-    let site = Site::start(launch)?;
-    site.serves_soon("kept")?;
+    let fixture = TraefikFixture::start(launch)?;
+    fixture.serves_soon("kept")?;
     let half = "http:\n  routers:\n    r:\n      rule: \"Host(`kep";
     for text in [half, "http:\n\trouters:\n", "http: {{ range .X }}\n"] {
-        fs::write(site.file("a.yml"), text)?;
+        fs::write(fixture.file("a.yml"), text)?;
         let start = clock();
-        while start.elapsed() < SOON + SOON {
-            site.serves("kept")?;
+        while start.elapsed() < STRICT_DEADLINE + STRICT_DEADLINE {
+            fixture.serves("kept")?;
             pause(Duration::from_millis(50));
         }
-        let told = |line: &String| line.contains("a.yml") && line.contains("cannot be read");
-        let lines = site.server.process().lines();
-        ensure!(lines.iter().any(told), "{text}: {}", site.server.output());
+        let is_warning = |line: &String| line.contains("a.yml") && line.contains("cannot be read");
+        let lines = fixture.server.process().lines();
+        ensure!(
+            lines.iter().any(is_warning),
+            "{text}: {}",
+            fixture.server.output()
+        );
     }
-    fs::write(site.file("b.yml"), rule("changed"))?;
-    site.serves_soon("changed")?;
-    fs::write(site.file("a.yml"), rule("mended"))?;
-    site.serves_soon("mended")
+    fs::write(fixture.file("b.yml"), rule("changed"))?;
+    fixture.serves_soon("changed")?;
+    fs::write(fixture.file("a.yml"), rule("mended"))?;
+    fixture.serves_soon("mended")
 }
 
 #[test]
 fn links_are_followed_when_a_config_map_is_swapped() -> anyhow::Result<()> {
-    let site = Site::start(joyride)?;
-    let directory = site.server.process().directory().join("external-enabled");
+    let fixture = TraefikFixture::start(joyride)?;
+    let directory = fixture
+        .server
+        .process()
+        .directory()
+        .join("external-enabled");
     for (version, label) in [("..v1", "first"), ("..v2", "second")] {
         fs::create_dir_all(directory.join(version))?;
         fs::write(directory.join(version).join("a.yml"), rule(label))?;
     }
     symlink("..v1", directory.join("..data"))?;
     symlink("..data/a.yml", directory.join("a.yml"))?;
-    site.serves_soon("first")?;
+    fixture.serves_soon("first")?;
     symlink("..v2", directory.join("..tmp"))?;
     fs::rename(directory.join("..tmp"), directory.join("..data"))?;
-    site.serves_soon("second")?;
-    ensure!(site.is_silent("first.example.org")?, "it is gone");
+    fixture.serves_soon("second")?;
+    ensure!(fixture.is_silent("first.example.org")?, "it is gone");
     Ok(())
 }
 
 #[test]
 fn a_directory_that_appears_late_is_served() -> anyhow::Result<()> {
-    let site = Site::start(|| portolan().env("HOSTIP", HOST_IP))?;
-    site.server
+    let fixture = TraefikFixture::start(|| portolan().env("HOSTIP", HOST_IP))?;
+    fixture
+        .server
         .process()
         .wait_for_line("directory does not exist yet: external-enabled")?;
-    fs::create_dir(site.server.process().directory().join("external-enabled"))?;
-    fs::write(site.file("a.yml"), rule("late"))?;
-    site.serves_soon("late")
+    fs::create_dir(
+        fixture
+            .server
+            .process()
+            .directory()
+            .join("external-enabled"),
+    )?;
+    fs::write(fixture.file("a.yml"), rule("late"))?;
+    fixture.serves_soon("late")
 }
 
 #[test]
@@ -207,29 +226,32 @@ http:
             .env("APP", "app")
             .env("TRAEFIK_EXTERNALS_ENV_FILE", "env")
     };
-    let site = Site::start(launch)?;
+    let fixture = TraefikFixture::start(launch)?;
     for label in ["app", "escaped", "good"] {
-        site.serves_soon(label)?;
+        fixture.serves_soon(label)?;
     }
     for label in ["missing", "either", "file"] {
-        ensure!(site.is_silent(&format!("{label}.example.org"))?, "{label}");
+        ensure!(
+            fixture.is_silent(&format!("{label}.example.org"))?,
+            "{label}"
+        );
     }
-    let told = site.server.process().lines();
-    let told = told.iter().filter(|line| line.contains("NONE"));
+    let warnings = fixture.server.process().lines();
+    let warnings = warnings.iter().filter(|line| line.contains("NONE"));
     ensure!(
-        told.clone().all(|line| line.contains("missing")),
+        warnings.clone().all(|line| line.contains("missing")),
         "the router is not named"
     );
-    ensure!(told.count() == 1, "{}", site.server.output());
-    let env = site.server.process().directory().join("env");
+    ensure!(warnings.count() == 1, "{}", fixture.server.output());
+    let env = fixture.server.process().directory().join("env");
     fs::write(env, "DOMAIN=example.org\nNONE=example.org\n")?;
-    site.serves_soon("missing")?;
-    site.serves("either")
+    fixture.serves_soon("missing")?;
+    fixture.serves("either")
 }
 
 #[test]
-fn unknown_names_go_on_where_every_stage_lets_them() -> anyhow::Result<()> {
-    let upstream = Upstream::answering(60)?;
+fn unknown_names_are_forwarded_only_with_fallthrough() -> anyhow::Result<()> {
+    let upstream = ScriptedUpstream::answering(60)?;
     for (fallthrough, expected) in [("fallthrough", true), ("", false)] {
         let corefile = format!(
             ".:PORT {{\n traefik-externals {{\n directory external-enabled\n host_ip {HOST_IP} \
@@ -237,45 +259,45 @@ fn unknown_names_go_on_where_every_stage_lets_them() -> anyhow::Result<()> {
             upstream.addr()
         );
         let launch = || portolan().file("external-enabled/a.yml", &rule("nas"));
-        let site = Site {
-            server: Server::launch(launch, &corefile)?,
+        let fixture = TraefikFixture {
+            server: DnsServer::launch(launch, &corefile)?,
         };
-        site.serves_soon("nas")?;
+        fixture.serves_soon("nas")?;
         for (qtype, address) in [(RecordType::A, HOST_IP), (RecordType::AAAA, "2001:db8::10")] {
-            let response = site.server.udp().query("nas.example.org", qtype)?;
+            let response = fixture.server.udp().query("nas.example.org", qtype)?;
             ensure!(addresses(&response) == ips(&[address]), "{response:?}");
             ensure!(response.answers[0].ttl == 7, "{response:?}");
         }
-        ensure!(site.is_silent("elsewhere.example.org")? != expected);
+        ensure!(fixture.is_silent("elsewhere.example.org")? != expected);
     }
     Ok(())
 }
 
 #[test]
-fn it_can_be_switched_off() -> anyhow::Result<()> {
+fn environment_variable_disables_the_source() -> anyhow::Result<()> {
     let launch = || {
         joyride()
             .file("external-enabled/a.yml", &rule("nas"))
             .env("TRAEFIK_EXTERNALS_ENABLED", "false")
     };
-    let site = Site::start(launch)?;
-    ensure!(site.is_silent("nas.example.org")?, "it is off");
+    let fixture = TraefikFixture::start(launch)?;
+    ensure!(fixture.is_silent("nas.example.org")?, "it is off");
     Ok(())
 }
 
 /// A server with Joyride's Corefile.
-struct Site {
+struct TraefikFixture {
     /// The server.
-    server: Server,
+    server: DnsServer,
 }
 
 // === impl Site ===
 
-impl Site {
+impl TraefikFixture {
     /// Starts the server.
-    fn start(launch: impl Fn() -> Launch) -> anyhow::Result<Self> {
+    fn start(launch: impl Fn() -> ProcessBuilder) -> anyhow::Result<Self> {
         Ok(Self {
-            server: Server::launch(launch, JOYRIDE)?,
+            server: DnsServer::launch(launch, JOYRIDE)?,
         })
     }
 
@@ -288,21 +310,21 @@ impl Site {
     /// Makes sure that a name below `example.org` is served.
     fn serves(&self, label: &str) -> anyhow::Result<()> {
         let name = format!("{label}.example.org");
-        let served = self.has(&name, LATE)?;
+        let served = self.resolves(&name, RELAXED_DEADLINE)?;
         ensure!(served, "{name}:\n{}", self.server.output());
         Ok(())
     }
 
     /// Makes sure that a name below `example.org` is served before long.
     fn serves_soon(&self, label: &str) -> anyhow::Result<()> {
-        self.serves_within(LATE, label)
+        self.serves_within(RELAXED_DEADLINE, label)
     }
 
     /// Makes sure that a name below `example.org` is served in this time.
     fn serves_within(&self, time: Duration, label: &str) -> anyhow::Result<()> {
         let name = format!("{label}.example.org");
         let start = clock();
-        while !self.has(&name, Duration::from_millis(50))? {
+        while !self.resolves(&name, Duration::from_millis(50))? {
             let output = self.server.output();
             ensure!(start.elapsed() < time, "{name} comes late:\n{output}");
         }
@@ -310,7 +332,7 @@ impl Site {
     }
 
     /// Whether a name points to the host, if there is an answer in time.
-    fn has(&self, name: &str, time: Duration) -> anyhow::Result<bool> {
+    fn resolves(&self, name: &str, time: Duration) -> anyhow::Result<bool> {
         let query = Query::new(name, RecordType::A).encode()?;
         let client = self.server.udp().timeout(time);
         if client.exchange(&query)?.is_none() {
@@ -329,7 +351,7 @@ impl Site {
 }
 
 /// The binary as Joyride's image starts it, with a directory of files.
-fn joyride() -> Launch {
+fn joyride() -> ProcessBuilder {
     portolan()
         .env("HOSTIP", HOST_IP)
         .file("external-enabled/none.txt", "")

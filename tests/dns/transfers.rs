@@ -1,9 +1,9 @@
 //! `transfer` and `tsig`: zones for secondaries.
 
 mod containers;
-mod copies;
 pub(crate) mod peer;
 mod restarts;
+mod secondary;
 mod versions;
 
 use std::fmt::Write as _;
@@ -19,24 +19,25 @@ use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
 use portolan_testkit::exposition::sum;
-use portolan_testkit::process::PATIENCE;
 use portolan_testkit::process::Signal;
+use portolan_testkit::process::TEST_TIMEOUT;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::free_port;
 use portolan_testkit::process::wait_for;
 
 use super::answer::rcode;
-use super::server::Server;
+use super::server::DnsServer;
 use crate::observe::http::get;
 use crate::support::dig;
 use crate::support::needs;
 use crate::support::portolan;
-use peer::Kind;
+use peer::PeerKind;
 use peer::SECRET;
-use peer::place;
+use peer::free_address;
 
 /// What the zone file begins with.
-const TOP: &str = "$TTL 300\n@ SOA ns admin 1 3600 600 86400 60\n@ NS ns\nns A 192.0.2.53\n";
+const ZONE_HEADER: &str =
+    "$TTL 300\n@ SOA ns admin 1 3600 600 86400 60\n@ NS ns\nns A 192.0.2.53\n";
 
 /// A zone with a bit of everything.
 const ZONE: &str = "@ MX 10 mail\nmail A 192.0.2.25\n*.dev CNAME mail\n_sip._tcp SRV 0 5 5060 mail\n\
@@ -45,34 +46,34 @@ const ZONE: &str = "@ MX 10 mail\nmail A 192.0.2.25\n*.dev CNAME mail\n_sip._tcp
 
 /// A server of `example.org` with these records, and a block of these lines. `METRICS`
 /// there stands for a port.
-fn serve(records: &str, lines: &str) -> anyhow::Result<(Server, u16)> {
+fn serve(records: &str, lines: &str) -> anyhow::Result<(DnsServer, u16)> {
     let metrics = free_port();
     let corefile = format!(
         "example.org:PORT {{\n file db\n errors\n prometheus 127.0.0.1:{metrics}\n {lines}\n}}\n"
     );
-    let db = format!("{TOP}{records}");
-    let server = Server::launch(|| portolan().file("db", &db), &corefile)?;
+    let db = format!("{ZONE_HEADER}{records}");
+    let server = DnsServer::launch(|| portolan().file("db", &db), &corefile)?;
     Ok((server, metrics))
 }
 
 /// Puts other records in the place of those of a server.
-fn replace(server: &Server, records: &str) -> anyhow::Result<()> {
+fn replace(server: &DnsServer, records: &str) -> anyhow::Result<()> {
     let directory = server.process().directory();
-    fs::write(directory.join(".aside"), format!("{TOP}{records}"))?;
+    fs::write(directory.join(".aside"), format!("{ZONE_HEADER}{records}"))?;
     Ok(fs::rename(directory.join(".aside"), directory.join("db"))?)
 }
 
 /// A figure of a server: a family, and labels that its series have.
-fn figure(port: u16, family: &str, labels: &[&str]) -> anyhow::Result<f64> {
+fn metric_sum(port: u16, family: &str, labels: &[&str]) -> anyhow::Result<f64> {
     let (_, text) = get(port, "/metrics")?;
     sum(&text, family, labels)
 }
 
 #[test]
 fn timing_secondaries_follow_each_change() -> anyhow::Result<()> {
-    for kind in Kind::ALL.into_iter().filter(|kind| kind.is_there()) {
+    for kind in PeerKind::ALL.into_iter().filter(|kind| kind.is_installed()) {
         for signed in [false, true] {
-            let at = place();
+            let at = free_address();
             let key = if signed { " key xfr" } else { "" };
             let lines =
                 format!("transfer {{\n to {at}{key}\n }}\n tsig {{\n secret xfr {SECRET}\n }}");
@@ -81,7 +82,7 @@ fn timing_secondaries_follow_each_change() -> anyhow::Result<()> {
             secondary.await_copy(server.addr())?;
             let changes = || {
                 let labels = ["kind=\"ixfr\"", "result=\"ok\""];
-                figure(metrics, "portolan_transfers_total", &labels)
+                metric_sum(metrics, "portolan_transfers_total", &labels)
             };
             for round in 1..=3 {
                 let begin = clock();
@@ -101,10 +102,10 @@ fn timing_secondaries_follow_each_change() -> anyhow::Result<()> {
                     secondary.output()
                 );
             }
-            let told = figure(metrics, "portolan_notifies_total", &["result=\"ok\""])?;
+            let notifies = metric_sum(metrics, "portolan_notifies_total", &["result=\"ok\""])?;
             ensure!(
-                told >= 3.0,
-                "{kind:?} took notice {told} times: {}",
+                notifies >= 3.0,
+                "{kind:?} took notice {notifies} times: {}",
                 server.output()
             );
         }
@@ -113,12 +114,12 @@ fn timing_secondaries_follow_each_change() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_secondary_that_a_reload_brings_is_notified() -> anyhow::Result<()> {
+fn secondary_added_by_a_reload_is_notified() -> anyhow::Result<()> {
     let [first, second] = [(); 2].map(|()| UdpSocket::bind("127.0.0.1:0"));
     let (first, second) = (first?, second?);
     let to = |socket: &UdpSocket| socket.local_addr().map(|at| format!("to {at}\n"));
     let is_notified = |socket: &UdpSocket| {
-        socket.set_read_timeout(Some(PATIENCE))?;
+        socket.set_read_timeout(Some(TEST_TIMEOUT))?;
         socket.recv(&mut [0; 512])
     };
     let (server, _) = serve(ZONE, &format!("transfer {{\n{}}}", to(&first)?))?;
@@ -132,7 +133,7 @@ fn a_secondary_that_a_reload_brings_is_notified() -> anyhow::Result<()> {
 }
 
 #[test]
-fn signatures_are_verified_and_given() -> anyhow::Result<()> {
+fn tsig_requests_are_verified_and_responses_signed() -> anyhow::Result<()> {
     if !needs(&["dig", "kdig", "faketime"]) {
         return Ok(());
     }
@@ -190,7 +191,7 @@ fn signatures_are_verified_and_given() -> anyhow::Result<()> {
 }
 
 #[test]
-fn nobody_else_gets_a_zone() -> anyhow::Result<()> {
+fn unauthorized_clients_cannot_transfer_a_zone() -> anyhow::Result<()> {
     if !needs(&["dig"]) {
         return Ok(());
     }
@@ -212,7 +213,7 @@ fn nobody_else_gets_a_zone() -> anyhow::Result<()> {
     }
     let soa = ask(&["-b", "127.0.0.7", "example.org", "ixfr=0", "+notcp"])?;
     ensure!(soa.contains("SOA") && !soa.contains("192.0.2"), "{soa}");
-    let refused = figure(metrics, "portolan_transfers_total", &["result=\"refused\""])?;
+    let refused = metric_sum(metrics, "portolan_transfers_total", &["result=\"refused\""])?;
     ensure!(refused >= 2.0, "{refused}");
     let response = server.tcp().query("example.org", RecordType::AXFR)?;
     assert_eq!(rcode(&response), ResponseCode::Refused);
@@ -236,7 +237,7 @@ fn nobody_else_gets_a_zone() -> anyhow::Result<()> {
 
 /// How many records a server sends that is asked for a transfer, as long as it sends some
 /// and `most` have not come.
-fn count_records(server: &Server, most: usize) -> anyhow::Result<usize> {
+fn count_records(server: &DnsServer, most: usize) -> anyhow::Result<usize> {
     let mut connection = server.tcp().timeout(Duration::from_secs(60)).connect()?;
     connection.send(&Query::new("example.org", RecordType::AXFR).encode()?)?;
     let mut count = 0;
@@ -251,7 +252,7 @@ fn count_records(server: &Server, most: usize) -> anyhow::Result<usize> {
 }
 
 #[test]
-fn a_silent_secondary_keeps_nobody_waiting() -> anyhow::Result<()> {
+fn silent_secondary_does_not_block_transfers() -> anyhow::Result<()> {
     if !needs(&["dig"]) {
         return Ok(());
     }
@@ -261,8 +262,8 @@ fn a_silent_secondary_keeps_nobody_waiting() -> anyhow::Result<()> {
         ZONE,
         &format!("transfer {{\n to {}\n }}", silent.local_addr()?),
     )?;
-    let told = dig(server.addr(), &["example.org", "AXFR"])?;
-    ensure!(told.contains("192.0.2.25"), "{told}");
+    let output = dig(server.addr(), &["example.org", "AXFR"])?;
+    ensure!(output.contains("192.0.2.25"), "{output}");
     Ok(())
 }
 

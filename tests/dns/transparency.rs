@@ -5,13 +5,13 @@ use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::DNSClass;
 use hickory_proto::rr::Record;
 use hickory_proto::rr::RecordType;
-use portolan_testkit::client::Client;
+use portolan_testkit::client::DnsClient;
 use portolan_testkit::client::Query;
 
 use super::answer::rcode;
 use super::answer::types;
 use super::knot::Knot;
-use super::server::Server;
+use super::server::DnsServer;
 use super::unbound::Unbound;
 use crate::support::needs;
 
@@ -49,7 +49,7 @@ const QUESTIONS: &[(&str, RecordType)] = &[
 ];
 
 /// The sections and flags that have to be the same.
-fn said(message: &Message) -> (ResponseCode, [bool; 2], [Vec<Record>; 3]) {
+fn comparable_parts(message: &Message) -> (ResponseCode, [bool; 2], [Vec<Record>; 3]) {
     let flags = &message.metadata;
     (
         flags.response_code,
@@ -80,13 +80,17 @@ fn a_response_passes_unchanged() -> anyhow::Result<()> {
         return Ok(());
     }
     let knot = Knot::start()?;
-    let server = Server::start(&format!(".:PORT {{\n forward . {}\n}}\n", knot.addr()))?;
-    let direct = [Client::udp(knot.addr()), Client::tcp(knot.addr())];
+    let server = DnsServer::start(&format!(".:PORT {{\n forward . {}\n}}\n", knot.addr()))?;
+    let direct = [DnsClient::udp(knot.addr()), DnsClient::tcp(knot.addr())];
     for (client, direct) in server.both().into_iter().zip(direct) {
         for (name, qtype) in QUESTIONS {
             for query in variants(name, *qtype) {
-                let (ours, theirs) = (client.ask(&query)?, direct.ask(&query)?);
-                assert_eq!(said(&ours), said(&theirs), "{query:?}");
+                let (ours, theirs) = (client.send_query(&query)?, direct.send_query(&query)?);
+                assert_eq!(
+                    comparable_parts(&ours),
+                    comparable_parts(&theirs),
+                    "{query:?}"
+                );
                 // Knot does not echo CD, as it should (RFC 4035 §3.2.2).
                 let sent = query.encode()?[3] & 0x10 != 0;
                 assert_eq!(ours.metadata.checking_disabled, sent);
@@ -106,12 +110,12 @@ fn a_record_without_data_passes() -> anyhow::Result<()> {
         return Ok(());
     }
     let knot = Knot::start()?;
-    let server = Server::start(&format!(
+    let server = DnsServer::start(&format!(
         ".:PORT {{\n forward . {}\n cache\n}}\n",
         knot.addr()
     ))?;
     let query = Query::new("empty.ilude.com", RecordType::Unknown(65281)).encode()?;
-    let direct = Client::udp(knot.addr())
+    let direct = DnsClient::udp(knot.addr())
         .exchange(&query)?
         .unwrap_or_default();
     assert_eq!(direct.get(6..8), Some(&[0, 1][..]));
@@ -133,11 +137,11 @@ fn a_response_passes_unchanged_through_the_cache() -> anyhow::Result<()> {
         ".:PORT {{\n forward . {}\n cache {{\n keepttl\n }}\n}}\n",
         knot.addr()
     );
-    let server = Server::start(&corefile)?;
-    let direct = Client::tcp(knot.addr());
+    let server = DnsServer::start(&corefile)?;
+    let direct = DnsClient::tcp(knot.addr());
     // The cache holds one TTL for all records of a message, so that messages
     // of several differ in that.
-    let said = |mut message: Message| {
+    let without_ttls = |mut message: Message| {
         let sections = [
             &mut message.answers,
             &mut message.authorities,
@@ -147,13 +151,17 @@ fn a_response_passes_unchanged_through_the_cache() -> anyhow::Result<()> {
             .into_iter()
             .flatten()
             .for_each(|record| record.ttl = 0);
-        said(&message)
+        comparable_parts(&message)
     };
     for round in 0..2 {
         for (name, qtype) in QUESTIONS {
             for query in variants(name, *qtype) {
-                let (ours, theirs) = (server.tcp().ask(&query)?, direct.ask(&query)?);
-                assert_eq!(said(ours), said(theirs), "{round} {query:?}");
+                let (ours, theirs) = (server.tcp().send_query(&query)?, direct.send_query(&query)?);
+                assert_eq!(
+                    without_ttls(ours),
+                    without_ttls(theirs),
+                    "{round} {query:?}"
+                );
             }
         }
     }
@@ -167,7 +175,7 @@ fn a_long_answer_comes_over_tcp_after_tc() -> anyhow::Result<()> {
     }
     let knot = Knot::start()?;
     for cache in ["", "cache"] {
-        let server = Server::start(&format!(
+        let server = DnsServer::start(&format!(
             ".:PORT {{\n forward . {}\n {cache}\n}}\n",
             knot.addr()
         ))?;
@@ -176,9 +184,9 @@ fn a_long_answer_comes_over_tcp_after_tc() -> anyhow::Result<()> {
                 Query::new("large.ilude.com", RecordType::TXT),
                 Query::new("large.ilude.com", RecordType::TXT).edns(4096),
             ] {
-                let response = server.udp().ask(&query)?;
+                let response = server.udp().send_query(&query)?;
                 assert!(response.metadata.truncation, "{cache} {query:?}");
-                let response = server.tcp().ask(&query)?;
+                let response = server.tcp().send_query(&query)?;
                 assert!(!response.metadata.truncation);
                 assert_eq!(types(&response.answers), [RecordType::TXT]);
                 assert!(response.answers[0].data.to_string().len() >= 4000);
@@ -189,23 +197,23 @@ fn a_long_answer_comes_over_tcp_after_tc() -> anyhow::Result<()> {
 }
 
 #[test]
-fn signatures_pass_to_those_who_ask_for_them() -> anyhow::Result<()> {
+fn signatures_are_relayed_only_with_the_do_bit() -> anyhow::Result<()> {
     if !needs(&["knotd"]) {
         return Ok(());
     }
     let knot = Knot::start()?;
-    let server = Server::start(&format!(
+    let server = DnsServer::start(&format!(
         ".:PORT {{\n forward . {}\n cache\n}}\n",
         knot.addr()
     ))?;
     let query = Query::new("www.signed.test", RecordType::A);
     for client in [server.both(), server.both()].into_iter().flatten() {
-        let response = client.ask(&query)?;
+        let response = client.send_query(&query)?;
         assert_eq!(types(&response.answers), [RecordType::A]);
-        let response = client.ask(&query.clone().dnssec_ok(true))?;
+        let response = client.send_query(&query.clone().dnssec_ok(true))?;
         assert_eq!(types(&response.answers), [RecordType::A, RecordType::RRSIG]);
         let gone = Query::new("gone.signed.test", RecordType::A).dnssec_ok(true);
-        let response = client.ask(&gone)?;
+        let response = client.send_query(&gone)?;
         assert_eq!(rcode(&response), ResponseCode::NXDomain);
         assert!(
             types(&response.authorities).contains(&RecordType::NSEC),
@@ -221,10 +229,10 @@ fn the_chaos_class_reaches_the_upstream() -> anyhow::Result<()> {
         return Ok(());
     }
     let knot = Knot::start()?;
-    let server = Server::start(&format!(".:PORT {{\n forward . {}\n}}\n", knot.addr()))?;
+    let server = DnsServer::start(&format!(".:PORT {{\n forward . {}\n}}\n", knot.addr()))?;
     for client in server.both() {
         let query = Query::new("version.bind", RecordType::TXT).class(DNSClass::CH);
-        let response = client.ask(&query)?;
+        let response = client.send_query(&query)?;
         assert_eq!(rcode(&response), ResponseCode::NoError);
         assert_eq!(response.answers.len(), 1);
         assert_eq!(response.answers[0].dns_class, DNSClass::CH);
@@ -239,14 +247,14 @@ fn the_chaos_class_reaches_the_upstream() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_validating_upstream_vouches_for_what_it_says() -> anyhow::Result<()> {
+fn ad_bit_of_a_validating_upstream_is_relayed() -> anyhow::Result<()> {
     if !needs(&["knotd", "unbound", "keymgr"]) {
         return Ok(());
     }
     let knot = Knot::start()?;
     let unbound = Unbound::validating(knot.addr(), &[knot.key("signed.test")?])?;
     unbound.await_secure("www.signed.test")?;
-    let server = Server::start(&format!(
+    let server = DnsServer::start(&format!(
         ".:PORT {{\n forward . {}\n cache\n}}\n",
         unbound.addr()
     ))?;
@@ -262,7 +270,7 @@ fn a_validating_upstream_vouches_for_what_it_says() -> anyhow::Result<()> {
                 false,
             ),
         ] {
-            let response = client.ask(&query)?;
+            let response = client.send_query(&query)?;
             assert_eq!(rcode(&response), ResponseCode::NoError);
             assert_eq!(response.metadata.authentic_data, vouched, "{query:?}");
             assert!(!response.metadata.authoritative);

@@ -8,12 +8,12 @@ use hickory_proto::rr::RecordType;
 use portolan_proto::Name;
 use portolan_proto::Rtype;
 use portolan_testkit::client::Query;
-use portolan_testkit::upstream::Reply;
+use portolan_testkit::upstream::ReplyBuilder;
 
 use super::answer::addresses;
 use super::answer::ips;
-use super::server::Server;
-use super::upstream::Upstream;
+use super::server::DnsServer;
+use super::upstream::ScriptedUpstream;
 
 /// A hundred addresses of one name.
 fn hosts() -> String {
@@ -25,14 +25,14 @@ fn hosts() -> String {
 }
 
 /// The response in octets, read.
-fn exchange(server: &Server, query: &Query) -> anyhow::Result<(usize, Message)> {
+fn exchange(server: &DnsServer, query: &Query) -> anyhow::Result<(usize, Message)> {
     let octets = server.udp().exchange(&query.encode()?)?.unwrap_or_default();
     Ok((octets.len(), Message::from_vec(&octets)?))
 }
 
 #[test]
 fn a_datagram_holds_whole_records_up_to_its_limit() -> anyhow::Result<()> {
-    let server = Server::with_hosts(".:PORT {\n hosts hosts\n}\n", &hosts())?;
+    let server = DnsServer::with_hosts(".:PORT {\n hosts hosts\n}\n", &hosts())?;
     for (qtype, record) in [(RecordType::A, 16), (RecordType::AAAA, 28)] {
         let plain = Query::new("many.test", qtype);
         for (query, limit, opt) in [
@@ -59,8 +59,8 @@ fn a_datagram_holds_whole_records_up_to_its_limit() -> anyhow::Result<()> {
 }
 
 #[test]
-fn what_is_cut_off_rotates_as_well() -> anyhow::Result<()> {
-    let server = Server::with_hosts(".:PORT {\n hosts hosts\n}\n", &hosts())?;
+fn truncated_answers_rotate_through_all_addresses() -> anyhow::Result<()> {
+    let server = DnsServer::with_hosts(".:PORT {\n hosts hosts\n}\n", &hosts())?;
     let mut seen = BTreeSet::new();
     for _ in 0..100 {
         seen.extend(addresses(&server.udp().query("many.test", RecordType::A)?));
@@ -70,17 +70,17 @@ fn what_is_cut_off_rotates_as_well() -> anyhow::Result<()> {
 }
 
 #[test]
-fn what_an_upstream_says_is_cut_for_each_client() -> anyhow::Result<()> {
+fn forwarded_answer_is_truncated_to_each_clients_limit() -> anyhow::Result<()> {
     // 60 addresses of 16 octets: more than 512, less than 1232.
-    let upstream = Upstream::start(|query| {
-        let reply = (1..=60).fold(Reply::to(query), |reply, last| {
+    let upstream = ScriptedUpstream::start(|query| {
+        let reply = (1..=60).fold(ReplyBuilder::to(query), |reply, last| {
             reply.answer(Rtype::A, 300, &[192, 0, 2, last])
         });
         reply.send()
     })?;
     for cache in ["", "cache"] {
         let corefile = format!(".:PORT {{\n forward . {}\n {cache}\n}}\n", upstream.addr());
-        let server = Server::start(&corefile)?;
+        let server = DnsServer::start(&corefile)?;
         // Twice: from the upstream, from the cache.
         for _ in 0..2 {
             for (query, limit, fitting) in [
@@ -104,21 +104,21 @@ fn what_an_upstream_says_is_cut_for_each_client() -> anyhow::Result<()> {
 }
 
 #[test]
-fn aliases_leave_room_for_the_address_they_lead_to() -> anyhow::Result<()> {
+fn cname_chain_is_compressed_to_fit_a_datagram() -> anyhow::Result<()> {
     // Names are spelled out: 520 octets, or 190.
     let zone = "region.content.production.company.example";
     let name = |index: u8| format!("edge{index}.{zone}").parse::<Name>();
     let names = (0..6).map(name).collect::<Result<Vec<_>, _>>()?;
     let first = names[0].clone();
-    let upstream = Upstream::start(move |query| {
+    let upstream = ScriptedUpstream::start(move |query| {
         let aliases = names.iter().zip(&names[1..]);
-        let reply = aliases.fold(Reply::to(query), |reply, (alias, target)| {
+        let reply = aliases.fold(ReplyBuilder::to(query), |reply, (alias, target)| {
             reply.answer_of(alias, Rtype::CNAME, 60, target.as_wire())
         });
         let reply = reply.answer_of(&names[5], Rtype::A, 60, &[192, 0, 2, 9]);
         reply.send()
     })?;
-    let server = Server::start(&format!(
+    let server = DnsServer::start(&format!(
         ".:PORT {{\n forward . {}\n cache\n}}\n",
         upstream.addr()
     ))?;
@@ -134,9 +134,9 @@ fn aliases_leave_room_for_the_address_they_lead_to() -> anyhow::Result<()> {
 }
 
 #[test]
-fn additional_records_go_first_and_without_tc() -> anyhow::Result<()> {
-    let upstream = Upstream::start(|query| {
-        let reply = (1..=20).fold(Reply::to(query), |reply, last| {
+fn additional_records_are_dropped_first_without_tc() -> anyhow::Result<()> {
+    let upstream = ScriptedUpstream::start(|query| {
+        let reply = (1..=20).fold(ReplyBuilder::to(query), |reply, last| {
             reply.answer(Rtype::A, 300, &[192, 0, 2, last])
         });
         let glue = "ns.example.net".parse().expect("a name");
@@ -145,7 +145,7 @@ fn additional_records_go_first_and_without_tc() -> anyhow::Result<()> {
         });
         reply.send()
     })?;
-    let server = Server::start(&format!(".:PORT {{\n forward . {}\n}}\n", upstream.addr()))?;
+    let server = DnsServer::start(&format!(".:PORT {{\n forward . {}\n}}\n", upstream.addr()))?;
     let (length, response) = exchange(&server, &Query::new("x.test", RecordType::A))?;
     assert!(
         length <= 512 && !response.metadata.truncation,

@@ -3,21 +3,21 @@
 use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
 use portolan_proto::{Rcode, Rtype};
-use portolan_testkit::client::Client;
+use portolan_testkit::client::DnsClient;
 use portolan_testkit::process::{free_port, wait_for};
-use portolan_testkit::upstream::Reply;
+use portolan_testkit::upstream::ReplyBuilder;
 
-use super::server::Server;
-use super::upstream::Upstream;
-use crate::cli::site::Site;
-use crate::console::house::{Engine, member};
+use super::server::DnsServer;
+use super::upstream::ScriptedUpstream;
+use crate::cli::fixture::ServerFixture;
+use crate::console::fixture::{EngineFixture, member};
 
 const PROPERTIES: &str = "negative_ttl 20\nfallthrough";
 
 /// Starts an upstream that has addresses for names with `public` in them, and denies others.
-fn upstream() -> anyhow::Result<Upstream> {
-    Upstream::start(|query| {
-        let reply = Reply::to(query);
+fn upstream() -> anyhow::Result<ScriptedUpstream> {
+    ScriptedUpstream::start(|query| {
+        let reply = ReplyBuilder::to(query);
         match (query.qname.to_string().contains("public"), query.qtype) {
             (true, Rtype::A) => reply.a([203, 0, 113, 5], 1_800).send(),
             (true, _) => reply.soa(1_800, 1_800).send(),
@@ -27,14 +27,14 @@ fn upstream() -> anyhow::Result<Upstream> {
 }
 
 /// Returns the TTL of the last record, which is the upstream's if the query was forwarded.
-fn ttl(client: &Client, name: &str, rtype: RecordType) -> anyhow::Result<u32> {
+fn ttl(client: &DnsClient, name: &str, rtype: RecordType) -> anyhow::Result<u32> {
     let response = client.query(name, rtype)?;
     let last = response.answers.iter().chain(&response.authorities).last();
     Ok(last.with_context(|| format!("{response:?}"))?.ttl)
 }
 
 /// Waits until the TTLs are no longer those of a server that is starting.
-fn await_started(site: &Site) -> anyhow::Result<()> {
+fn await_started(site: &ServerFixture) -> anyhow::Result<()> {
     let is_long = || ttl(&site.ports.client(), "public.example.net", RecordType::A).ok();
     wait_for(|| is_long().filter(|ttl| *ttl > 100)).context("TTLs stay short")?;
     Ok(())
@@ -42,7 +42,7 @@ fn await_started(site: &Site) -> anyhow::Result<()> {
 
 #[test]
 fn recent_names_and_denied_siblings_are_limited_on_every_path() -> anyhow::Result<()> {
-    let (upstream, engine) = (upstream()?, Engine::start()?);
+    let (upstream, engine) = (upstream()?, EngineFixture::start()?);
     engine.run(
         "web",
         "public-old.example.org,old.example.org,*.dev.example.org",
@@ -63,11 +63,11 @@ fn recent_names_and_denied_siblings_are_limited_on_every_path() -> anyhow::Resul
             .await_address("public-old.example.org", [192, 0, 2, 10])?;
         await_started(site)?;
     }
-    engine.0.control().stop(&Engine::id("web"));
+    engine.0.control().stop(&EngineFixture::id("web"));
     for site in &sites {
         site.ports
             .await_address("public-old.example.org", [203, 0, 113, 5])?;
-        let (udp, tcp) = (site.ports.client(), Client::tcp(site.ports.server()));
+        let (udp, tcp) = (site.ports.client(), DnsClient::tcp(site.ports.server()));
         for (name, rtype, is_limited) in [
             ("old.example.org", RecordType::A, true),
             ("public-old.example.org", RecordType::A, true),
@@ -94,7 +94,7 @@ fn recent_names_and_denied_siblings_are_limited_on_every_path() -> anyhow::Resul
 #[test]
 fn the_siblings_of_hosts_names_are_limited_only_where_containers_can_appear() -> anyhow::Result<()>
 {
-    let (upstream, engine) = (upstream()?, Engine::start()?);
+    let (upstream, engine) = (upstream()?, EngineFixture::start()?);
     let directives = format!(
         "hosts {{\n192.0.2.7 nas.example.org\n{PROPERTIES}\n}}\nforward . {}",
         upstream.addr()
@@ -105,14 +105,18 @@ fn the_siblings_of_hosts_names_are_limited_only_where_containers_can_appear() ->
         ttl(&site.ports.client(), "new.example.org", RecordType::A)?,
         20
     );
-    let server = Server::start(&format!(".:PORT {{\n{directives}\n}}"))?;
+    let server = DnsServer::start(&format!(".:PORT {{\n{directives}\n}}"))?;
     assert_eq!(ttl(&server.udp(), "new.example.org", RecordType::A)?, 1_800);
     Ok(())
 }
 
 #[test]
 fn a_name_that_another_member_had_is_limited() -> anyhow::Result<()> {
-    let (upstream, here, there) = (upstream()?, Engine::start()?, Engine::start()?);
+    let (upstream, here, there) = (
+        upstream()?,
+        EngineFixture::start()?,
+        EngineFixture::start()?,
+    );
     there.run("web", "public.example.org");
     let ports = [free_port(), free_port()];
     let properties = format!("{PROPERTIES}\n{}", member("here", ports[0], ports[1]));
@@ -121,7 +125,7 @@ fn a_name_that_another_member_had_is_limited() -> anyhow::Result<()> {
     site.ports
         .await_address("public.example.org", [192, 0, 2, 10])?;
     await_started(&site)?;
-    there.0.control().stop(&Engine::id("web"));
+    there.0.control().stop(&EngineFixture::id("web"));
     site.ports
         .await_address("public.example.org", [203, 0, 113, 5])?;
     let ttl = ttl(&site.ports.client(), "public.example.org", RecordType::A)?;

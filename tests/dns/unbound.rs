@@ -6,27 +6,27 @@ use std::path::Path;
 
 use anyhow::Context as _;
 use hickory_proto::rr::RecordType;
-use portolan_testkit::client::Client;
+use portolan_testkit::client::DnsClient;
 use portolan_testkit::client::Query;
-use portolan_testkit::process::Launch;
-use portolan_testkit::process::Process;
+use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::process::Signal;
+use portolan_testkit::process::TestProcess;
 use portolan_testkit::process::free_port;
 use portolan_testkit::process::wait_for;
-use portolan_testkit::tls::Identity;
+use portolan_testkit::tls::PemIdentity;
 
 /// Unbound, over UDP, TCP, TLS and HTTPS.
 #[derive(Debug)]
 pub(super) struct Unbound {
     /// The process.
-    process: Process,
+    process: TestProcess,
     /// Its ports.
-    ports: Ports,
+    ports: UnboundPorts,
 }
 
 /// Ports of one Unbound.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Ports {
+pub(super) struct UnboundPorts {
     /// For UDP and TCP.
     plain: u16,
     /// For TLS.
@@ -75,14 +75,14 @@ const ENCRYPTED: &str = "\
 
 impl Unbound {
     /// Starts one that shows who it is and asks a server behind it.
-    pub(super) fn start(identity: &Identity, behind: SocketAddr) -> anyhow::Result<Self> {
-        Self::start_at(Ports::new(), identity, behind)
+    pub(super) fn start(identity: &PemIdentity, behind: SocketAddr) -> anyhow::Result<Self> {
+        Self::start_at(UnboundPorts::new(), identity, behind)
     }
 
     /// Starts one on the ports of another.
     pub(super) fn start_at(
-        ports: Ports,
-        identity: &Identity,
+        ports: UnboundPorts,
+        identity: &PemIdentity,
         behind: SocketAddr,
     ) -> anyhow::Result<Self> {
         let encrypted = ENCRYPTED
@@ -107,7 +107,7 @@ impl Unbound {
         keys: &[String],
         options: &str,
     ) -> anyhow::Result<Self> {
-        let ports = Ports::new();
+        let ports = UnboundPorts::new();
         let anchors: String = keys
             .iter()
             .map(|key| format!("    trust-anchor: \"{key}\"\n"))
@@ -120,16 +120,16 @@ impl Unbound {
     /// Waits until it has verified an address.
     pub(super) fn await_secure(&self, name: &str) -> anyhow::Result<()> {
         let query = Query::new(name, RecordType::A).dnssec_ok(true);
-        let client = Client::udp(self.addr());
+        let client = DnsClient::udp(self.addr());
         let secure = || {
-            let response = client.ask(&query).ok()?;
+            let response = client.send_query(&query).ok()?;
             response.metadata.authentic_data.then_some(())
         };
         wait_for(secure).with_context(|| self.process.lines().join("\n"))
     }
 
     /// Runs it.
-    fn run(launch: Launch, ports: Ports) -> anyhow::Result<Self> {
+    fn run(launch: ProcessBuilder, ports: UnboundPorts) -> anyhow::Result<Self> {
         let process = launch.start()?;
         process.wait_for_line("start of service")?;
         Ok(Self { process, ports })
@@ -141,7 +141,7 @@ impl Unbound {
     }
 
     /// Its ports.
-    pub(super) fn ports(&self) -> Ports {
+    pub(super) fn ports(&self) -> UnboundPorts {
         self.ports
     }
 
@@ -153,7 +153,7 @@ impl Unbound {
 
 // === impl Ports ===
 
-impl Ports {
+impl UnboundPorts {
     /// Ports that are free.
     fn new() -> Self {
         Self {
@@ -185,8 +185,8 @@ impl Ports {
 }
 
 /// How it is started.
-fn launch(configuration: &str) -> Launch {
-    Launch::new("/usr/sbin/unbound")
+fn launch(configuration: &str) -> ProcessBuilder {
+    ProcessBuilder::new("/usr/sbin/unbound")
         .unconfined()
         .args(["-d", "-c", "unbound.conf"])
         .file("unbound.conf", configuration)

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
-use portolan_testkit::client::Client;
+use portolan_testkit::client::DnsClient;
 use portolan_testkit::client::Query;
 
 use super::answer::rcode;
 use super::answer::soa;
-use super::server::Server;
-use super::upstream::Upstream;
+use super::server::DnsServer;
+use super::upstream::ScriptedUpstream;
 
 const DOCKER: &str = "docker-cluster";
 
@@ -29,18 +29,18 @@ const DIRECTIVES: [(&str, &str); 2] = [
 ];
 
 /// A server with one directive.
-fn server(directive: &str, property: &str) -> anyhow::Result<Server> {
+fn server(directive: &str, property: &str) -> anyhow::Result<DnsServer> {
     let directive = directive.replace("PROPERTY", property);
-    Server::with_hosts(&format!(".:PORT {{\n {directive}\n}}\n"), "")
+    DnsServer::with_hosts(&format!(".:PORT {{\n {directive}\n}}\n"), "")
 }
 
 /// Whether a client hears nothing about `name` while others are answered.
-fn is_silent(client: Client, name: &str) -> anyhow::Result<bool> {
+fn is_silent(client: DnsClient, name: &str) -> anyhow::Result<bool> {
     let query = Query::new(name, RecordType::A).encode()?;
-    let heard = client
+    let response = client
         .timeout(Duration::from_millis(300))
         .exchange(&query)?;
-    Ok(heard.is_none())
+    Ok(response.is_none())
 }
 
 #[test]
@@ -71,7 +71,7 @@ fn an_unknown_name_is_denied_refused_or_empty() -> anyhow::Result<()> {
 }
 
 #[test]
-fn an_unknown_name_may_be_met_with_silence() -> anyhow::Result<()> {
+fn unknown_action_drop_sends_no_response() -> anyhow::Result<()> {
     for (what, directive) in DIRECTIVES {
         let server = server(directive, "unknown_action drop")?;
         for client in server.both() {
@@ -89,7 +89,7 @@ fn an_unknown_name_may_be_met_with_silence() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_silent_answer_keeps_a_connection() -> anyhow::Result<()> {
+fn dropped_queries_leave_the_connection_usable() -> anyhow::Result<()> {
     let server = server(DIRECTIVES[0].1, "unknown_action drop")?;
     let mut connection = server.tcp().connect()?;
     // More than are answered at a time.
@@ -122,7 +122,7 @@ fn a_name_above_a_known_one_exists() -> anyhow::Result<()> {
 
 #[test]
 fn the_soa_belongs_to_the_zone_of_the_block() -> anyhow::Result<()> {
-    let server = Server::start(
+    let server = DnsServer::start(
         "example.org:PORT {\n hosts none {\n 192.0.2.1 a.example.org\n unknown_action \
          nxdomain\n }\n}\n",
     )?;
@@ -135,7 +135,7 @@ fn the_soa_belongs_to_the_zone_of_the_block() -> anyhow::Result<()> {
 
 #[test]
 fn a_directive_that_ends_the_chain_does_not_hide_the_names_of_another() -> anyhow::Result<()> {
-    let upstream = Upstream::answering(60)?;
+    let upstream = ScriptedUpstream::answering(60)?;
     let corefile = format!(
         "\
 .:PORT {{
@@ -152,7 +152,7 @@ fn a_directive_that_ends_the_chain_does_not_hide_the_names_of_another() -> anyho
 ",
         upstream.addr()
     );
-    let server = Server::with_hosts(&corefile, "192.0.2.1 a.test\n")?;
+    let server = DnsServer::with_hosts(&corefile, "192.0.2.1 a.test\n")?;
     let response = server.udp().query("x.test", RecordType::A)?;
     assert_eq!(rcode(&response), ResponseCode::NXDomain);
     assert_eq!(upstream.count(), 0);

@@ -5,15 +5,15 @@ use std::ops::Deref;
 use std::time::Duration;
 
 use portolan_proto::Rtype;
-use portolan_testkit::upstream::Action;
 use portolan_testkit::upstream::FakeUpstream;
-use portolan_testkit::upstream::Received;
-use portolan_testkit::upstream::Reply;
+use portolan_testkit::upstream::ReceivedQuery;
+use portolan_testkit::upstream::ReplyBuilder;
+use portolan_testkit::upstream::UpstreamAction;
 use tokio::runtime::Runtime;
 
 /// A fake upstream and what it runs on.
 #[derive(Debug)]
-pub(crate) struct Upstream {
+pub(crate) struct ScriptedUpstream {
     /// The upstream; dropped first.
     fake: FakeUpstream,
     /// Its runtime.
@@ -22,10 +22,10 @@ pub(crate) struct Upstream {
 
 // === impl Upstream ===
 
-impl Upstream {
+impl ScriptedUpstream {
     /// Starts one that does as `script` says.
     pub(crate) fn start(
-        script: impl Fn(&Received) -> Action + Send + Sync + 'static,
+        script: impl Fn(&ReceivedQuery) -> UpstreamAction + Send + Sync + 'static,
     ) -> anyhow::Result<Self> {
         Self::run(FakeUpstream::start(script))
     }
@@ -33,7 +33,7 @@ impl Upstream {
     /// Starts one at an address.
     pub(crate) fn start_at(
         addr: SocketAddr,
-        script: impl Fn(&Received) -> Action + Send + Sync + 'static,
+        script: impl Fn(&ReceivedQuery) -> UpstreamAction + Send + Sync + 'static,
     ) -> anyhow::Result<Self> {
         Self::run(FakeUpstream::start_at(addr, script))
     }
@@ -42,14 +42,14 @@ impl Upstream {
     /// types it does not have.
     pub(crate) fn answering(ttl: u32) -> anyhow::Result<Self> {
         Self::start(move |query| match query.qtype {
-            Rtype::A => Reply::to(query).a([192, 0, 2, 1], ttl).send(),
-            _ => Reply::to(query).soa(ttl, ttl).send(),
+            Rtype::A => ReplyBuilder::to(query).a([192, 0, 2, 1], ttl).send(),
+            _ => ReplyBuilder::to(query).soa(ttl, ttl).send(),
         })
     }
 
     /// Starts one that never says anything.
     pub(crate) fn silent() -> anyhow::Result<Self> {
-        Self::start(|_| Action::Drop)
+        Self::start(|_| UpstreamAction::Drop)
     }
 
     /// Runs it.
@@ -71,7 +71,7 @@ impl Upstream {
     }
 
     /// The queries that came, health checks aside.
-    pub(crate) fn asked(&self) -> Vec<Received> {
+    pub(crate) fn received_queries(&self) -> Vec<ReceivedQuery> {
         self.fake
             .queries()
             .into_iter()
@@ -80,7 +80,7 @@ impl Upstream {
     }
 }
 
-impl Deref for Upstream {
+impl Deref for ScriptedUpstream {
     type Target = FakeUpstream;
 
     fn deref(&self) -> &FakeUpstream {
@@ -89,6 +89,6 @@ impl Deref for Upstream {
 }
 
 /// Does something some milliseconds later.
-pub(crate) fn after(milliseconds: u64, action: Action) -> Action {
-    Action::After(Duration::from_millis(milliseconds), Box::new(action))
+pub(crate) fn after(milliseconds: u64, action: UpstreamAction) -> UpstreamAction {
+    UpstreamAction::After(Duration::from_millis(milliseconds), Box::new(action))
 }

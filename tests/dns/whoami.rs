@@ -6,10 +6,10 @@ use hickory_proto::op::Message;
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RData;
 use hickory_proto::rr::RecordType;
-use portolan_testkit::client::Client;
+use portolan_testkit::client::DnsClient;
 
 use super::answer::rcode;
-use super::server::Server;
+use super::server::DnsServer;
 
 /// The address, the owner of the SRV and its port, from the additional
 /// section.
@@ -30,14 +30,14 @@ fn client_of(message: &Message) -> Option<(IpAddr, String, u16)> {
 }
 
 #[test]
-fn it_tells_address_port_and_transport() -> anyhow::Result<()> {
-    let server = Server::start(".:PORT {\n whoami\n}\n")?;
+fn whoami_reports_address_port_and_transport() -> anyhow::Result<()> {
+    let server = DnsServer::start(".:PORT {\n whoami\n}\n")?;
     let v6 = server.at("::1")?;
     for (client, ip, service) in [
         (server.udp(), "127.0.0.1", "_udp."),
         (server.tcp(), "127.0.0.1", "_tcp."),
-        (Client::udp(v6), "::1", "_udp."),
-        (Client::tcp(v6), "::1", "_tcp."),
+        (DnsClient::udp(v6), "::1", "_udp."),
+        (DnsClient::tcp(v6), "::1", "_tcp."),
     ] {
         for (name, qtype) in [
             ("Any.Example.org", RecordType::A),

@@ -6,24 +6,24 @@ use std::time::Duration;
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
-use portolan_testkit::netns::Capture;
-use portolan_testkit::netns::Namespace;
-use portolan_testkit::netns::Packet;
+use portolan_testkit::netns::CapturedPacket;
+use portolan_testkit::netns::NetworkNamespace;
+use portolan_testkit::netns::PacketCapture;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::pause;
 use portolan_testkit::process::wait_for;
-use portolan_testkit::tls::Identity;
-use portolan_testkit::tls::Validity;
+use portolan_testkit::tls::CertificateValidity;
+use portolan_testkit::tls::PemIdentity;
 
 use super::answer::NETWORK_ERROR;
 use super::answer::ede;
 use super::answer::rcode;
 use super::encrypted::NAME;
-use super::encrypted::Trust;
-use super::server::Server;
+use super::encrypted::TestCa;
+use super::server::DnsServer;
 use super::unbound::Unbound;
 use super::unbound::corefile;
-use super::upstream::Upstream;
+use super::upstream::ScriptedUpstream;
 use crate::support::needs;
 use crate::support::needs_root;
 
@@ -32,16 +32,16 @@ const SECRET: &str = "betelgeuse";
 
 /// Asks for it a few times; gives the packets that are not between client and
 /// server.
-fn overheard(
-    capture: &Capture,
-    server: &Server,
+fn upstream_packets(
+    capture: &PacketCapture,
+    server: &DnsServer,
     code: ResponseCode,
-) -> anyhow::Result<Vec<Packet>> {
+) -> anyhow::Result<Vec<CapturedPacket>> {
     let (before, port) = (capture.packets().len(), server.addr().port());
     for number in 0..3 {
         let start = clock();
         let query = Query::new(&format!("n{number}.{SECRET}.example"), RecordType::A).edns(1232);
-        let response = server.udp().ask(&query)?;
+        let response = server.udp().send_query(&query)?;
         assert_eq!(rcode(&response), code, "{}", server.output());
         if code == ResponseCode::ServFail {
             assert_eq!(ede(&response), Some(NETWORK_ERROR));
@@ -58,34 +58,40 @@ fn overheard(
 }
 
 #[test]
-fn no_packet_says_what_was_asked_where_no_name_is_proved() -> anyhow::Result<()> {
+fn query_names_do_not_leak_when_certificate_validation_fails() -> anyhow::Result<()> {
     if !needs_root() || !needs(&["unbound", "ip"]) {
         return Ok(());
     }
-    let namespace = Namespace::new()?;
+    let namespace = NetworkNamespace::new()?;
     namespace.run(&["ip", "link", "set", "lo", "up"], "")?;
-    let capture = Capture::start(&namespace)?;
+    let capture = PacketCapture::start(&namespace)?;
     namespace.enter(|| {
-        let trust = Trust::new()?;
+        let trust = TestCa::new()?;
         for (what, identity) in [
             (
                 "wrong name",
-                trust.identity("other.example", Validity::Current)?,
+                trust.identity("other.example", CertificateValidity::Current)?,
             ),
-            ("expired", trust.identity(NAME, Validity::Expired)?),
-            ("not yet valid", trust.identity(NAME, Validity::Future)?),
-            ("self-signed", Identity::self_signed(&[NAME])?),
+            (
+                "expired",
+                trust.identity(NAME, CertificateValidity::Expired)?,
+            ),
+            (
+                "not yet valid",
+                trust.identity(NAME, CertificateValidity::Future)?,
+            ),
+            ("self-signed", PemIdentity::self_signed(&[NAME])?),
             (
                 "another authority",
-                Trust::new()?.identity(NAME, Validity::Current)?,
+                TestCa::new()?.identity(NAME, CertificateValidity::Current)?,
             ),
         ] {
-            let behind = Upstream::answering(60)?;
+            let behind = ScriptedUpstream::answering(60)?;
             let unbound = Unbound::start(&identity, behind.addr())?;
             let ports = unbound.ports();
             for upstream in [ports.tls_upstream(NAME), ports.https_upstream(NAME)] {
-                let server = Server::start(&corefile(&upstream, &trust.path()))?;
-                let packets = overheard(&capture, &server, ResponseCode::ServFail)?;
+                let server = DnsServer::start(&corefile(&upstream, &trust.path()))?;
+                let packets = upstream_packets(&capture, &server, ResponseCode::ServFail)?;
                 let port: u16 = upstream.rsplit(':').next().unwrap_or_default().parse()?;
                 assert!(
                     packets.iter().any(|packet| packet.to == port),
@@ -101,11 +107,14 @@ fn no_packet_says_what_was_asked_where_no_name_is_proved() -> anyhow::Result<()>
             assert_eq!(behind.count(), 0, "{what}");
         }
         // Nor where the name is proved; and in the clear it would have been seen.
-        let behind = Upstream::answering(60)?;
-        let unbound = Unbound::start(&trust.identity(NAME, Validity::Current)?, behind.addr())?;
-        let server = Server::start(&unbound.ports().over_tls(NAME, &trust.path()))?;
-        let packets = overheard(&capture, &server, ResponseCode::NoError)?;
-        let clear = |packet: &Packet| packet.contains(SECRET.as_bytes());
+        let behind = ScriptedUpstream::answering(60)?;
+        let unbound = Unbound::start(
+            &trust.identity(NAME, CertificateValidity::Current)?,
+            behind.addr(),
+        )?;
+        let server = DnsServer::start(&unbound.ports().over_tls(NAME, &trust.path()))?;
+        let packets = upstream_packets(&capture, &server, ResponseCode::NoError)?;
+        let clear = |packet: &CapturedPacket| packet.contains(SECRET.as_bytes());
         let back = behind.addr().port();
         assert!(
             packets
@@ -113,9 +122,9 @@ fn no_packet_says_what_was_asked_where_no_name_is_proved() -> anyhow::Result<()>
                 .filter(|p| clear(p))
                 .all(|p| p.to == back || p.from == back)
         );
-        let plain = Server::start(&format!(".:PORT {{\n forward . {}\n}}\n", behind.addr()))?;
+        let plain = DnsServer::start(&format!(".:PORT {{\n forward . {}\n}}\n", behind.addr()))?;
         let seen = wait_for(|| {
-            let packets = overheard(&capture, &plain, ResponseCode::NoError).ok()?;
+            let packets = upstream_packets(&capture, &plain, ResponseCode::NoError).ok()?;
             packets.iter().any(clear).then_some(())
         });
         assert!(seen.is_some(), "the ears are deaf");

@@ -23,47 +23,50 @@ use portolan_testkit::process::clock;
 use portolan_testkit::process::free_port;
 use portolan_testkit::process::pause;
 use portolan_testkit::process::wait_for;
-use portolan_testkit::upstream::Reply;
+use portolan_testkit::upstream::ReplyBuilder;
 
 use super::answer::addresses;
 use super::answer::ips;
 use super::answer::rcode;
-use super::server::Server;
-use super::upstream::Upstream;
+use super::server::DnsServer;
+use super::upstream::ScriptedUpstream;
 use crate::observe::http::get;
 use crate::support::portolan;
 
 /// What the zone file begins with.
-const TOP: &str = "$TTL 300\n@ SOA ns admin 1 3600 600 86400 60\n@ NS ns\nns A 192.0.2.53\n";
+const ZONE_HEADER: &str =
+    "$TTL 300\n@ SOA ns admin 1 3600 600 86400 60\n@ NS ns\nns A 192.0.2.53\n";
 
 /// A zone with a bit of everything.
 const ZONE: &str = "www A 192.0.2.1\n*.dev A 192.0.2.2\nto CNAME www\nout CNAME abc.example.\n\
                     sub NS ns.sub\nns.sub A 192.0.2.54\n";
 
 /// An upstream that has an address for every name: the length of its first label.
-fn upstream() -> anyhow::Result<Upstream> {
-    Upstream::start(|query| {
+fn upstream() -> anyhow::Result<ScriptedUpstream> {
+    ScriptedUpstream::start(|query| {
         let length = query.question.first().copied().unwrap_or_default();
-        Reply::to(query).a([198, 51, 100, length], 300).send()
+        ReplyBuilder::to(query)
+            .a([198, 51, 100, length], 300)
+            .send()
     })
 }
 
 /// A server with a file called `db`.
-fn serve(db: &str, corefile: &str) -> anyhow::Result<Server> {
-    let db = format!("{TOP}{db}");
-    Server::launch(|| portolan().file("db", &db), corefile)
+fn serve(db: &str, corefile: &str) -> anyhow::Result<DnsServer> {
+    let db = format!("{ZONE_HEADER}{db}");
+    DnsServer::launch(|| portolan().file("db", &db), corefile)
 }
 
 /// Puts a text in the place of a file of the server, as an editor does.
-fn replace(server: &Server, name: &str, text: &str) -> anyhow::Result<()> {
+fn replace(server: &DnsServer, name: &str, text: &str) -> anyhow::Result<()> {
     let directory = server.process().directory();
     let aside = directory.join(".aside");
-    fs::write(&aside, format!("{TOP}{text}"))?;
+    fs::write(&aside, format!("{ZONE_HEADER}{text}"))?;
     Ok(fs::rename(aside, directory.join(name))?)
 }
 
 /// Waits until a name has these addresses.
-fn await_addresses(server: &Server, name: &str, expected: &[&str]) -> anyhow::Result<()> {
+fn await_addresses(server: &DnsServer, name: &str, expected: &[&str]) -> anyhow::Result<()> {
     let found = || server.udp().query(name, RecordType::A).ok();
     let found = || found().filter(|response| addresses(response) == ips(expected));
     wait_for(found).with_context(|| format!("{name}: {}", server.output()))?;
@@ -71,10 +74,10 @@ fn await_addresses(server: &Server, name: &str, expected: &[&str]) -> anyhow::Re
 }
 
 /// Code of a response, and its types by section.
-fn told(response: &Message) -> String {
-    let mut told = format!("{:?}", rcode(response));
+fn summarize(response: &Message) -> String {
+    let mut output = format!("{:?}", rcode(response));
     if response.metadata.authoritative {
-        told.push_str(" aa");
+        output.push_str(" aa");
     }
     let sections = [
         &response.answers,
@@ -85,13 +88,13 @@ fn told(response: &Message) -> String {
         let types = section
             .iter()
             .map(|record| record.record_type().to_string());
-        told.push_str(&format!(", {}", types.collect::<Vec<_>>().join(" ")));
+        output.push_str(&format!(", {}", types.collect::<Vec<_>>().join(" ")));
     }
-    told
+    output
 }
 
 #[test]
-fn a_zone_that_nobody_copies_begins_with_the_serial_of_its_file() -> anyhow::Result<()> {
+fn zone_without_secondaries_starts_with_the_serial_of_its_file() -> anyhow::Result<()> {
     let metrics = free_port();
     let hosts = "hosts {\n 192.0.2.9 nas.example.org\n }";
     let _server = serve(
@@ -117,8 +120,11 @@ fn a_zone_that_nobody_copies_begins_with_the_serial_of_its_file() -> anyhow::Res
 fn each_view_has_the_serial_of_its_own_file() -> anyhow::Result<()> {
     let corefile = "lan.test:PORT {\n view udp {\n expr proto() == 'udp'\n }\n file db\n}\n\
                     lan.test:PORT {\n file other\n}\n";
-    let (db, other) = (format!("{TOP}{ZONE}"), format!("{TOP}www A 192.0.2.9\n"));
-    let server = Server::launch(
+    let (db, other) = (
+        format!("{ZONE_HEADER}{ZONE}"),
+        format!("{ZONE_HEADER}www A 192.0.2.9\n"),
+    );
+    let server = DnsServer::launch(
         || portolan().file("db", &db).file("other", &other),
         corefile,
     )?;
@@ -130,7 +136,7 @@ fn each_view_has_the_serial_of_its_own_file() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_zone_answers_and_leads_to_other_blocks() -> anyhow::Result<()> {
+fn zone_answers_and_follows_aliases_into_other_blocks() -> anyhow::Result<()> {
     let upstream = upstream()?;
     let corefile = format!(
         "lan.test:PORT {{\n file db\n}}\nlab.test:PORT {{\n file db\n forward . {addr}\n}}\n\
@@ -153,7 +159,7 @@ fn a_zone_answers_and_leads_to_other_blocks() -> anyhow::Result<()> {
     ] {
         for client in server.both() {
             let response = client.query(name, qtype)?;
-            assert_eq!(told(&response), expected, "{name} {qtype}");
+            assert_eq!(summarize(&response), expected, "{name} {qtype}");
         }
     }
     let response = server.udp().query("out.lan.test", RecordType::A)?;
@@ -208,8 +214,8 @@ fn a_zone_file_answers_as_in_coredns_but_for_signatures_and_other_names() -> any
     ] {
         let response = server
             .udp()
-            .ask(&Query::new(name, qtype).dnssec_ok(dnssec_ok))?;
-        assert_eq!(told(&response), expected, "{name} {dnssec_ok}");
+            .send_query(&Query::new(name, qtype).dnssec_ok(dnssec_ok))?;
+        assert_eq!(summarize(&response), expected, "{name} {dnssec_ok}");
     }
     Ok(())
 }
@@ -225,7 +231,7 @@ fn only_bufsize_allows_udp_responses_above_1232_bytes() -> anyhow::Result<()> {
         ("long.big.test", 1232, false),
     ] {
         let query = Query::new(name, RecordType::TXT).edns(payload);
-        let response = server.udp().ask(&query)?;
+        let response = server.udp().send_query(&query)?;
         assert_eq!(response.answers.len() == 10, is_whole, "{name} {payload}");
         assert_eq!(response.metadata.truncation, !is_whole, "{name} {payload}");
     }
@@ -233,7 +239,7 @@ fn only_bufsize_allows_udp_responses_above_1232_bytes() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_file_that_changes_costs_no_query() -> anyhow::Result<()> {
+fn no_query_is_lost_while_the_zone_file_changes() -> anyhow::Result<()> {
     let server = serve("www A 192.0.2.1\n", "lan.test:PORT {\n file db\n}\n")?;
     let is_over = AtomicBool::new(false);
     std::thread::scope(|scope| {
@@ -279,7 +285,7 @@ fn a_file_that_changes_costs_no_query() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_mistake_at_the_start_ends_it_and_a_missing_file_does_not() -> anyhow::Result<()> {
+fn invalid_zone_file_is_fatal_at_startup_but_a_missing_one_is_not() -> anyhow::Result<()> {
     let corefile = "lan.test:0 {\n file db\n}\n";
     let mut process = portolan()
         .file("db", "@ SOA a b 1 2 3 4 x\n")
@@ -309,8 +315,8 @@ fn a_directory_gains_and_loses_zones() -> anyhow::Result<()> {
         ".:PORT {{\n root .\n auto {{\n directory .\n }}\n forward . {}\n}}\n",
         upstream.addr()
     );
-    let db = format!("{TOP}www A 192.0.2.1\n");
-    let server = Server::launch(|| portolan().file("db.one.test", &db), &corefile)?;
+    let db = format!("{ZONE_HEADER}www A 192.0.2.1\n");
+    let server = DnsServer::launch(|| portolan().file("db.one.test", &db), &corefile)?;
     await_addresses(&server, "www.one.test", &["192.0.2.1"])?;
     await_addresses(&server, "www.two.test", &["198.51.100.3"])?;
     replace(&server, "db.two.test", "www A 192.0.2.2\n")?;
@@ -330,7 +336,10 @@ fn a_reload_keeps_zones_whose_directive_stays() -> anyhow::Result<()> {
     let corefile = format!("{corefile}more.test:PORT {{\n file db.more\n}}\n");
     let corefile = corefile.replace("PORT", &port);
     let directory = server.process().directory();
-    fs::write(directory.join("db.more"), format!("{TOP}www A 192.0.2.2\n"))?;
+    fs::write(
+        directory.join("db.more"),
+        format!("{ZONE_HEADER}www A 192.0.2.2\n"),
+    )?;
     fs::write(directory.join("Corefile"), corefile)?;
     server.process().signal(Signal::SIGHUP)?;
     await_addresses(&server, "www.more.test", &["192.0.2.2"])?;
@@ -338,14 +347,14 @@ fn a_reload_keeps_zones_whose_directive_stays() -> anyhow::Result<()> {
 }
 
 #[test]
-fn zones_of_two_blocks_have_figures_of_their_own() -> anyhow::Result<()> {
+fn zones_of_two_blocks_have_separate_metrics() -> anyhow::Result<()> {
     let (other, metrics) = (free_port(), free_port());
     let corefile = format!(
         "lan.test:PORT {{\n file db\n prometheus 127.0.0.1:{metrics}\n}}\nlan.test:{other} {{\n file small\n}}\n"
     );
-    let db = format!("{TOP}www A 192.0.2.1\n");
-    let launch = || portolan().file("db", &db).file("small", TOP);
-    let server = Server::launch(launch, &corefile)?;
+    let db = format!("{ZONE_HEADER}www A 192.0.2.1\n");
+    let launch = || portolan().file("db", &db).file("small", ZONE_HEADER);
+    let server = DnsServer::launch(launch, &corefile)?;
     for (port, records) in [(server.addr().port(), 4.0), (other, 3.0)] {
         let labels = [&*format!("server=\"dns://:{port}\""), "zone=\"lan.test.\""];
         let found = || {
@@ -363,7 +372,7 @@ fn zones_of_two_blocks_have_figures_of_their_own() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_check_tells_mistakes_and_doubts_of_zone_files() -> anyhow::Result<()> {
+fn check_reports_errors_and_warnings_in_zone_files() -> anyhow::Result<()> {
     let corefile = "lan.test:0 {\n file db\n file later more.test\n}\n";
     let check = |text: &str| -> anyhow::Result<(bool, String)> {
         let launch = portolan().file("db", text).file("zones", corefile);
@@ -371,33 +380,35 @@ fn a_check_tells_mistakes_and_doubts_of_zone_files() -> anyhow::Result<()> {
         let is_valid = process.wait()?.success();
         Ok((is_valid, process.lines().join("\n")))
     };
-    let (is_valid, told) = check(&format!("{TOP}x A 192.0.2.1\ny.example. A 192.0.2.1\n"))?;
-    ensure!(is_valid, "{told}");
+    let (is_valid, output) = check(&format!(
+        "{ZONE_HEADER}x A 192.0.2.1\ny.example. A 192.0.2.1\n"
+    ))?;
+    ensure!(is_valid, "{output}");
     for line in [
         "Warning: db:6: y.example. is outside the zone lan.test.",
         "zones:3:2 - Warning: Zone file does not exist: later (looked for in /",
     ] {
-        ensure!(told.contains(line), "{line}: {told}");
+        ensure!(output.contains(line), "{line}: {output}");
     }
-    let (is_valid, told) = check(&format!("{TOP}x AA 192.0.2.1\n"))?;
+    let (is_valid, output) = check(&format!("{ZONE_HEADER}x AA 192.0.2.1\n"))?;
     ensure!(
-        !is_valid && told.contains("db:5:3: expected a record type"),
-        "{told}"
+        !is_valid && output.contains("db:5:3: expected a record type"),
+        "{output}"
     );
     Ok(())
 }
 
 #[test]
-fn a_config_map_switches_its_link_and_a_backup_is_no_zone() -> anyhow::Result<()> {
+fn config_map_swap_is_followed_and_backup_files_are_ignored() -> anyhow::Result<()> {
     // The pattern is found in the names of backups, too.
     let corefile = ".:PORT {\n auto {\n directory map (.*)\\.zone {1}\n }\n}\n";
-    let zone = |last: u8| format!("{TOP}www A 192.0.2.{last}\n");
+    let zone = |last: u8| format!("{ZONE_HEADER}www A 192.0.2.{last}\n");
     let launch = || {
         portolan()
             .file("map/..1/a.test.zone", &zone(1))
             .file("map/..2/a.test.zone", &zone(2))
     };
-    let server = Server::launch(launch, corefile)?;
+    let server = DnsServer::launch(launch, corefile)?;
     let map = server.process().directory().join("map");
     symlink("..1", map.join("..data"))?;
     symlink("..data/a.test.zone", map.join("a.test.zone"))?;

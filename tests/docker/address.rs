@@ -9,15 +9,15 @@ use anyhow::ensure;
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::netns;
-use portolan_testkit::netns::Namespace;
+use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::wait_for;
 use tempfile::TempDir;
 
-use super::engine::Engine;
+use super::engine::DockerEngine;
 use super::fake::FakeEngine;
 use super::fake::container;
-use super::server::Server;
+use super::server::ServerUnderTest;
 use super::server::addresses;
 use crate::support::needs;
 use crate::support::needs_root;
@@ -37,11 +37,11 @@ const COREFILE: &str = "\
 ";
 
 /// How long names may point elsewhere.
-const SOON: Duration = Duration::from_secs(5);
+const UPDATE_DEADLINE: Duration = Duration::from_secs(5);
 
 /// A network without anything in it but a card that nobody answers on; nothing
 /// where that cannot be had, which is said.
-fn bare_host() -> anyhow::Result<Option<Namespace>> {
+fn bare_host() -> anyhow::Result<Option<NetworkNamespace>> {
     if !needs(&["ip", "iptables-restore"]) || !needs_root() {
         return Ok(None);
     }
@@ -49,7 +49,7 @@ fn bare_host() -> anyhow::Result<Option<Namespace>> {
         skip(&format!("needs networks: {reason:#}"));
         return Ok(None);
     }
-    let host = Namespace::new()?;
+    let host = NetworkNamespace::new()?;
     let links = "link set lo up\nlink add eth0 type veth peer name router\n\
                  link set router up\nlink set eth0 up\n";
     host.run(&["ip", "-batch", "-"], links)?;
@@ -57,7 +57,7 @@ fn bare_host() -> anyhow::Result<Option<Namespace>> {
 }
 
 /// Gives the host these addresses and no others.
-fn set_addresses(host: &Namespace, addresses: &[&str]) -> anyhow::Result<()> {
+fn set_addresses(host: &NetworkNamespace, addresses: &[&str]) -> anyhow::Result<()> {
     let mut batch = String::from("addr flush dev eth0 scope global\n");
     for address in addresses {
         let family = if address.contains(':') { "-6" } else { "-4" };
@@ -84,7 +84,7 @@ fn names_follow_a_network_that_comes_late_and_changes_timing() -> anyhow::Result
     let launch = portolan()
         .env("JOYRIDE_HOSTNAME", "host.example.org")
         .env("JOYRIDE_HOSTNAME_DNS_ENTRY", "true");
-    let server = host.enter(|| Server::launch(launch, &corefile))?;
+    let server = host.enter(|| ServerUnderTest::launch(launch, &corefile))?;
     let ask = |name: &str, qtype| {
         let response = host.enter(|| server.udp().query(name, qtype))?;
         anyhow::Ok(addresses(&response))
@@ -108,7 +108,11 @@ fn names_follow_a_network_that_comes_late_and_changes_timing() -> anyhow::Result
             let right = wait_for(is_right);
             right.with_context(|| format!("{name}: {found:?}\n{}", server.output()))?;
         }
-        ensure!(start.elapsed() < SOON, "{v4}: {:?}", start.elapsed());
+        ensure!(
+            start.elapsed() < UPDATE_DEADLINE,
+            "{v4}: {:?}",
+            start.elapsed()
+        );
     }
     // A VPN that takes the default route moves no name.
     let vpn = "link add tun0 type veth peer name far\nlink set far up\n\
@@ -126,7 +130,7 @@ fn the_address_of_a_container_is_served_with_a_warning() -> anyhow::Result<()> {
     if !needs_root() {
         return Ok(());
     }
-    let Some(engine) = Engine::of_this_machine()? else {
+    let Some(engine) = DockerEngine::local()? else {
         return Ok(());
     };
     let container = engine.create(&[])?;
@@ -135,9 +139,9 @@ fn the_address_of_a_container_is_served_with_a_warning() -> anyhow::Result<()> {
         engine.docker(&["network", what, network, container.name()])?;
     }
     container.start()?;
-    let inside = Namespace::of_process(container.pid()?)?;
+    let inside = NetworkNamespace::of_process(container.pid()?)?;
     let corefile = COREFILE.replace("SOCKET", engine.host());
-    let server = inside.enter(|| Server::launch(portolan(), &corefile))?;
+    let server = inside.enter(|| ServerUnderTest::launch(portolan(), &corefile))?;
     let line = server
         .process()
         .wait_for_line("it looks like the address of this container")?;
@@ -146,13 +150,13 @@ fn the_address_of_a_container_is_served_with_a_warning() -> anyhow::Result<()> {
 }
 
 #[test]
-fn neighbors_may_have_names_resolved_and_strangers_are_told_of_once() -> anyhow::Result<()> {
+fn only_local_networks_may_recurse_and_refusals_are_logged_once() -> anyhow::Result<()> {
     let Some(host) = bare_host()? else {
         return Ok(());
     };
     let server = host.enter(|| {
         let corefile = ".:DNS_PORT {\n forward . 127.0.0.1:9 {\n max_fails 0\n }\n}\n";
-        Server::launch(portolan(), corefile)
+        ServerUnderTest::launch(portolan(), corefile)
     })?;
     set_addresses(&host, &["10.92.0.10/24", "2001:db8:1::10/64"])?;
     // Neighbors and strangers live on the same host, which asks from their

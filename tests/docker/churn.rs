@@ -8,10 +8,10 @@ use std::time::Instant;
 use anyhow::Context as _;
 use anyhow::ensure;
 use hickory_proto::op::ResponseCode;
-use portolan_testkit::client::Answer;
-use portolan_testkit::client::Load;
-use portolan_testkit::client::Plan;
-use portolan_testkit::client::Report;
+use portolan_testkit::client::LoadGenerator;
+use portolan_testkit::client::LoadPlan;
+use portolan_testkit::client::LoadReport;
+use portolan_testkit::client::LoadResponse;
 use portolan_testkit::docker::EngineControl;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::pause;
@@ -20,7 +20,7 @@ use tempfile::TempDir;
 use super::fake::FakeEngine;
 use super::fake::container;
 use super::restart::points_to_host;
-use super::server::Server;
+use super::server::ServerUnderTest;
 
 /// Names stay for a moment; unknown names are denied.
 const COREFILE: &str = "\
@@ -43,7 +43,7 @@ const LINGER: Duration = Duration::from_millis(300);
 const DURATION: Duration = Duration::from_secs(10);
 
 /// Time between two changes.
-const INTERVAL: Duration = Duration::from_millis(10);
+const CHANGE_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Changes to make.
 const CHANGES: u32 = 1_000;
@@ -52,13 +52,13 @@ const CHANGES: u32 = 1_000;
 const RATE: u32 = 2_000;
 
 /// How old an answer may be on a machine that does other things as well.
-const STALENESS: Duration = Duration::from_millis(500);
+const MAX_STALENESS: Duration = Duration::from_millis(500);
 
 /// How much memory it may cost, in KiB: buffers, but nothing for each change.
-const GROWTH_KIB: u64 = 4 * 1024;
+const MAX_GROWTH_KIB: u64 = 4 * 1024;
 
 /// When the container of each generation of `swing.example.org` started.
-type Generations = Vec<Instant>;
+type GenerationStartTimes = Vec<Instant>;
 
 #[test]
 fn churn_loses_and_mixes_up_nothing_timing() -> anyhow::Result<()> {
@@ -70,7 +70,7 @@ fn churn_loses_and_mixes_up_nothing_timing() -> anyhow::Result<()> {
     }
     control.run(container("steady", "steady.example.org"));
     let mut generations = vec![swing(&control, 0)];
-    let server = Server::start(&COREFILE.replace("SOCKET", &engine.host()))?;
+    let server = ServerUnderTest::start(&COREFILE.replace("SOCKET", &engine.host()))?;
     server.await_addresses("pair.example.org", &["192.0.2.1", "192.0.2.2"])?;
     server.await_addresses("swing.example.org", &["10.0.0.0"])?;
     let changes = server.metric("portolan_table_changes_total", &[])?;
@@ -80,17 +80,17 @@ fn churn_loses_and_mixes_up_nothing_timing() -> anyhow::Result<()> {
         "swing.example.org",
         "steady.example.org",
     ];
-    let plan = Plan {
+    let plan = LoadPlan {
         names: names.map(str::to_owned).to_vec(),
-        ..Plan::new("", RATE, DURATION + Duration::from_millis(500))
+        ..LoadPlan::new("", RATE, DURATION + Duration::from_millis(500))
     };
     let resident = server.process().resident_kib()?;
-    let load = Load::start(server.dns(), &plan, judge)?;
+    let load = LoadGenerator::start(server.dns(), &plan, check_answer)?;
     churn(&control, &mut generations);
     let report = load.wait();
     let growth = server.process().resident_kib()?.saturating_sub(resident);
 
-    report.ensure_flawless(1)?;
+    report.ensure_all_correct(1)?;
     let changes = server.metric("portolan_table_changes_total", &[])? - changes;
     ensure!(
         changes >= f64::from(CHANGES) * 0.9,
@@ -103,17 +103,17 @@ fn churn_loses_and_mixes_up_nothing_timing() -> anyhow::Result<()> {
         report.sent, report.p50, report.p99, report.max,
     );
     eprintln!("oldest answer {staleness:?}, {growth} KiB more resident");
-    ensure!(staleness < STALENESS, "an answer was {staleness:?} old");
-    ensure!(growth < GROWTH_KIB, "{growth} KiB more resident");
+    ensure!(staleness < MAX_STALENESS, "an answer was {staleness:?} old");
+    ensure!(growth < MAX_GROWTH_KIB, "{growth} KiB more resident");
     Ok(())
 }
 
 /// Makes the changes, each by a container that comes or goes. Now and then one
 /// of the pair restarts as well, and `swing.example.org` moves on.
-fn churn(control: &EngineControl, generations: &mut Generations) {
+fn churn(control: &EngineControl, generations: &mut GenerationStartTimes) {
     let start = clock();
     for change in 0..CHANGES {
-        pause((INTERVAL * change).saturating_sub(start.elapsed()));
+        pause((CHANGE_INTERVAL * change).saturating_sub(start.elapsed()));
         let id = format!("noise-{}", change % 50 / 2);
         if change % 2 == 0 {
             control.run(container(&id, &format!("{id}.example.org")));
@@ -142,7 +142,7 @@ fn swing(control: &EngineControl, generation: usize) -> Instant {
 }
 
 /// Whether an answer is right on its own.
-fn judge(name: &str, answer: &Answer) -> Result<(), String> {
+fn check_answer(name: &str, answer: &LoadResponse) -> Result<(), String> {
     let mut addresses = answer.addresses.clone();
     addresses.sort_unstable();
     let pair = [[192, 0, 2, 1], [192, 0, 2, 2]].map(IpAddr::from);
@@ -161,7 +161,10 @@ fn judge(name: &str, answer: &Answer) -> Result<(), String> {
 /// Checks that nobody who saw a generation of `swing.example.org` was shown an
 /// older state later, that no generation was skipped, and that none came back;
 /// gives how old the oldest answer was.
-fn check_order(report: &Report, generations: &Generations) -> anyhow::Result<Duration> {
+fn check_order(
+    report: &LoadReport,
+    generations: &GenerationStartTimes,
+) -> anyhow::Result<Duration> {
     let mut answers = Vec::new();
     for sample in report
         .samples
@@ -200,7 +203,7 @@ fn check_order(report: &Report, generations: &Generations) -> anyhow::Result<Dur
         // should have outlived it.
         let missing = generations.get(last + 1).map(since).unwrap_or_default();
         let outlived = generations.get(first + 1).map(since).unwrap_or_default();
-        let outlived = outlived.saturating_sub(LINGER + INTERVAL);
+        let outlived = outlived.saturating_sub(LINGER + CHANGE_INTERVAL);
         staleness = staleness.max(missing).max(outlived);
     }
     ensure!(

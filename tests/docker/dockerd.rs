@@ -23,17 +23,17 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use anyhow::ensure;
-use portolan_testkit::netns::Namespace;
+use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::pause;
 use tempfile::TempDir;
 
-use super::engine::Engine;
+use super::engine::DockerEngine;
 use crate::support::needs;
 use crate::support::needs_root;
 
 /// How long an engine may take to start or to stop.
-const PATIENCE: Duration = Duration::from_secs(30);
+const ENGINE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// An engine, and everything it leaves behind.
 #[derive(Debug)]
@@ -43,9 +43,9 @@ pub(crate) struct Dockerd {
     /// Its process, while there is one.
     child: Option<Child>,
     /// The network that it is in.
-    network: Arc<Namespace>,
+    network: Arc<NetworkNamespace>,
     /// Whether that is a host of its own.
-    at_home: bool,
+    on_simulated_host: bool,
     /// Arguments that others do not have.
     arguments: Vec<String>,
 }
@@ -57,12 +57,12 @@ impl Dockerd {
     /// done here, which is said. With `live_restore`, its containers go on
     /// without it.
     pub(crate) fn start(live_restore: bool) -> anyhow::Result<Option<Self>> {
-        if !is_possible() {
+        if !can_run_engines() {
             return Ok(None);
         }
         let configuration = format!("{{\"live-restore\": {live_restore}}}\n");
         let arguments = ["--bridge=none", "--iptables=false", "--ip-forward=false"];
-        let network = Arc::new(Namespace::new()?);
+        let network = Arc::new(NetworkNamespace::new()?);
         Self::run(
             &configuration,
             network,
@@ -75,10 +75,10 @@ impl Dockerd {
     /// Starts an engine on a host of its own, with further arguments; nothing
     /// if that cannot be done here, which is said.
     pub(super) fn on_host(
-        host: Arc<Namespace>,
+        host: Arc<NetworkNamespace>,
         arguments: &[String],
     ) -> anyhow::Result<Option<Self>> {
-        if !is_possible() || !needs(&["unshare", "mount", "iptables"]) {
+        if !can_run_engines() || !needs(&["unshare", "mount", "iptables"]) {
             return Ok(None);
         }
         Self::run("{}\n", host, true, arguments).map(Some)
@@ -87,8 +87,8 @@ impl Dockerd {
     /// Starts an engine with this configuration and waits for it.
     fn run(
         configuration: &str,
-        network: Arc<Namespace>,
-        at_home: bool,
+        network: Arc<NetworkNamespace>,
+        on_simulated_host: bool,
         arguments: &[String],
     ) -> anyhow::Result<Self> {
         // The path of a socket is short: 107 octets at most.
@@ -102,7 +102,7 @@ impl Dockerd {
             directory,
             child: None,
             network,
-            at_home,
+            on_simulated_host,
             arguments: arguments.to_vec(),
         };
         dockerd.resume()?;
@@ -112,8 +112,8 @@ impl Dockerd {
     }
 
     /// Its command line.
-    pub(crate) fn engine(&self) -> Engine {
-        Engine::at(&format!("unix://{}", self.socket().display()))
+    pub(crate) fn engine(&self) -> DockerEngine {
+        DockerEngine::at(&format!("unix://{}", self.socket().display()))
     }
 
     /// Runs it again; does not wait for it.
@@ -147,7 +147,7 @@ impl Dockerd {
 
     /// Its program, told where to listen.
     fn command(&self) -> Command {
-        if !self.at_home {
+        if !self.on_simulated_host {
             let mut command = Command::new("dockerd");
             command.arg(format!("--host=unix://{}", self.socket().display()));
             return command;
@@ -166,7 +166,7 @@ impl Dockerd {
     pub(super) fn await_api(&self) -> anyhow::Result<()> {
         let start = clock();
         while ping(&self.socket()).is_err() {
-            if start.elapsed() > PATIENCE {
+            if start.elapsed() > ENGINE_TIMEOUT {
                 let log = fs::read_to_string(self.directory.path().join("log"))?;
                 anyhow::bail!("the engine does not answer:\n{log}");
             }
@@ -192,7 +192,7 @@ impl Dockerd {
         signal(child.id(), "TERM")?;
         let start = clock();
         while child.try_wait()?.is_none() {
-            if start.elapsed() > PATIENCE {
+            if start.elapsed() > ENGINE_TIMEOUT {
                 child.kill()?;
                 child.wait()?;
                 anyhow::bail!("the engine does not stop");
@@ -210,7 +210,7 @@ impl Dockerd {
 
     /// Its socket.
     fn socket(&self) -> PathBuf {
-        let path = if self.at_home {
+        let path = if self.on_simulated_host {
             "run/docker.sock"
         } else {
             "d.sock"
@@ -258,7 +258,7 @@ impl Drop for Dockerd {
 }
 
 /// Whether engines can be started here; else says what is missing.
-fn is_possible() -> bool {
+fn can_run_engines() -> bool {
     needs(&["dockerd", "containerd", "docker", "busybox", "tar"]) && needs_root()
 }
 
@@ -275,7 +275,7 @@ pub(super) fn signal(pid: u32, signal: &str) -> anyhow::Result<()> {
 /// Asks an engine whether it is there.
 fn ping(socket: &Path) -> anyhow::Result<()> {
     let mut stream = UnixStream::connect(socket)?;
-    stream.set_read_timeout(Some(PATIENCE))?;
+    stream.set_read_timeout(Some(ENGINE_TIMEOUT))?;
     stream.write_all(b"GET /_ping HTTP/1.0\r\nHost: docker\r\n\r\n")?;
     let mut answer = String::new();
     stream.read_to_string(&mut answer)?;

@@ -28,26 +28,26 @@ pub(crate) const SOCKET: &str = "unix:///var/run/docker.sock";
 
 /// A Docker Engine.
 #[derive(Clone, Debug)]
-pub(crate) struct Engine {
+pub(crate) struct DockerEngine {
     /// Its address, as in `DOCKER_HOST`.
     host: String,
 }
 
 /// A container that is removed in the end.
 #[derive(Debug)]
-pub(crate) struct Container {
+pub(crate) struct TestContainer {
     /// Its engine.
-    engine: Engine,
+    engine: DockerEngine,
     /// Its name.
     name: String,
 }
 
 // === impl Engine ===
 
-impl Engine {
+impl DockerEngine {
     /// The engine of this machine, ready to run containers; nothing if there
     /// is none, which is said.
-    pub(crate) fn of_this_machine() -> anyhow::Result<Option<Self>> {
+    pub(crate) fn local() -> anyhow::Result<Option<Self>> {
         if !needs_docker() || !needs(&["busybox", "tar"]) {
             return Ok(None);
         }
@@ -114,15 +114,15 @@ impl Engine {
     }
 
     /// Runs a container with these options.
-    pub(super) fn run(&self, options: &[&str]) -> anyhow::Result<Container> {
+    pub(super) fn run(&self, options: &[&str]) -> anyhow::Result<TestContainer> {
         let container = self.create(options)?;
         container.start()?;
         Ok(container)
     }
 
     /// Creates a container with these options.
-    pub(super) fn create(&self, options: &[&str]) -> anyhow::Result<Container> {
-        let container = Container {
+    pub(super) fn create(&self, options: &[&str]) -> anyhow::Result<TestContainer> {
+        let container = TestContainer {
             engine: self.clone(),
             name: unique_name(),
         };
@@ -137,12 +137,12 @@ impl Engine {
     }
 
     /// Runs a container whose names are in the label of this test.
-    pub(super) fn run_named(&self, names: &str) -> anyhow::Result<Container> {
+    pub(super) fn run_named(&self, names: &str) -> anyhow::Result<TestContainer> {
         self.run_labelled(&[(&names_label(), names)])
     }
 
     /// Runs a container with labels.
-    pub(crate) fn run_labelled(&self, labels: &[(&str, &str)]) -> anyhow::Result<Container> {
+    pub(crate) fn run_labelled(&self, labels: &[(&str, &str)]) -> anyhow::Result<TestContainer> {
         let labels: Vec<String> = labels
             .iter()
             .map(|(key, value)| format!("--label={key}={value}"))
@@ -201,7 +201,7 @@ impl Engine {
 
 // === impl Container ===
 
-impl Container {
+impl TestContainer {
     /// Its name.
     pub(super) fn name(&self) -> &str {
         &self.name
@@ -265,7 +265,7 @@ impl Container {
     }
 }
 
-impl Drop for Container {
+impl Drop for TestContainer {
     fn drop(&mut self) {
         // The test may have removed it.
         drop(self.remove());
@@ -297,9 +297,9 @@ pub(super) fn test_label() -> String {
 
 /// A container name that no other test has.
 fn unique_name() -> String {
-    let number = NEXT.fetch_add(1, Ordering::Relaxed);
+    let number = NEXT_CONTAINER_NUMBER.fetch_add(1, Ordering::Relaxed);
     format!("portolan-test-{}-{number}", std::process::id())
 }
 
 /// Number of the next container.
-static NEXT: AtomicU32 = AtomicU32::new(1);
+static NEXT_CONTAINER_NUMBER: AtomicU32 = AtomicU32::new(1);

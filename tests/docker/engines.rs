@@ -8,7 +8,7 @@ use tempfile::TempDir;
 
 use super::fake::FakeEngine;
 use super::fake::container;
-use super::server::Server;
+use super::server::ServerUnderTest;
 
 /// Names of stopped containers are gone at once, unknown names are denied.
 const COREFILE: &str = "\
@@ -38,7 +38,7 @@ fn engines_share_names_and_keep_their_own() -> anyhow::Result<()> {
     two.control()
         .run(container("c1", "both.example.org two.example.org"));
     let sockets = format!("{} {}", one.host(), two.host());
-    let server = Server::start(&COREFILE.replace("SOCKETS", &sockets))?;
+    let server = ServerUnderTest::start(&COREFILE.replace("SOCKETS", &sockets))?;
     for name in ["one", "two", "both"] {
         server.await_host(&format!("{name}.example.org"))?;
     }
@@ -60,10 +60,10 @@ fn engines_share_names_and_keep_their_own() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_burst_of_events_ends_in_the_truth() -> anyhow::Result<()> {
+fn a_burst_of_events_ends_in_the_correct_state() -> anyhow::Result<()> {
     let directory = TempDir::new()?;
     let engine = FakeEngine::start(&directory)?;
-    let server = Server::start(&COREFILE.replace("SOCKETS", &engine.host()))?;
+    let server = ServerUnderTest::start(&COREFILE.replace("SOCKETS", &engine.host()))?;
     server.process().wait_for_line("synced 0 containers")?;
     let control = engine.control();
     for number in 0..CONTAINERS {

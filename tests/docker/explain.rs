@@ -5,12 +5,12 @@ use std::time::Duration;
 use anyhow::ensure;
 use portolan_testkit::process::pause;
 
-use super::engine::Container;
-use super::engine::Engine;
+use super::engine::DockerEngine;
+use super::engine::TestContainer;
 use super::engine::names_label;
-use super::server::Server;
-use crate::observe::explain::await_told;
-use crate::observe::explain::told;
+use super::server::ServerUnderTest;
+use crate::observe::explain::await_explanation;
+use crate::observe::explain::fetch_explanation;
 use crate::support::portolan;
 
 /// Names of a file and of containers; unknown names are denied.
@@ -32,22 +32,22 @@ example.org:DNS_PORT {
 ";
 
 /// Starts a server.
-fn start(corefile: &str) -> anyhow::Result<Server> {
+fn start(corefile: &str) -> anyhow::Result<ServerUnderTest> {
     let launch = portolan().file("hosts.txt", "# names\n\n192.0.2.99 both.example.org\n");
-    Server::launch(launch, corefile)
+    ServerUnderTest::launch(launch, corefile)
 }
 
 /// Waits until a cause is told of a name, and checks its sentences. `@` stands for the
 /// container.
 fn await_cause(
-    server: &Server,
+    server: &ServerUnderTest,
     name: &str,
-    container: &Container,
+    container: &TestContainer,
     cause: &str,
     expected: &str,
 ) -> anyhow::Result<()> {
     let expected = expected.replace('@', container.name());
-    await_told(
+    await_explanation(
         server.health_port(),
         &format!("name={name}"),
         cause,
@@ -56,8 +56,8 @@ fn await_cause(
 }
 
 #[test]
-fn names_that_containers_have_say_which_one() -> anyhow::Result<()> {
-    let Some(engine) = Engine::of_this_machine()? else {
+fn explanation_names_the_container_that_provides_a_name() -> anyhow::Result<()> {
+    let Some(engine) = DockerEngine::local()? else {
         return Ok(());
     };
     let server = start(COREFILE)?;
@@ -112,20 +112,20 @@ fn names_that_containers_have_say_which_one() -> anyhow::Result<()> {
 
 #[test]
 fn a_container_that_ends_lingers_then_has_stopped_then_is_gone() -> anyhow::Result<()> {
-    let Some(engine) = Engine::of_this_machine()? else {
+    let Some(engine) = DockerEngine::local()? else {
         return Ok(());
     };
     let server = start(COREFILE)?;
     let web = engine.run_named("ends.example.org")?;
     server.await_host("ends.example.org")?;
     web.stop()?;
-    let (cause, sentences) = told(server.health_port(), "name=ends.example.org")?;
-    let is_told = sentences.starts_with("ends.example.org is 192.168.16.61 for ")
+    let (cause, sentences) = fetch_explanation(server.health_port(), "name=ends.example.org")?;
+    let is_expected = sentences.starts_with("ends.example.org is 192.168.16.61 for ")
         && sentences.ends_with(&format!(
             " s. Container {} on this host has stopped.",
             web.name()
         ));
-    ensure!(cause == "lingers" && is_told, "{cause}: {sentences}");
+    ensure!(cause == "lingers" && is_expected, "{cause}: {sentences}");
     await_cause(
         &server,
         "ends.example.org",
@@ -146,8 +146,8 @@ fn a_container_that_ends_lingers_then_has_stopped_then_is_gone() -> anyhow::Resu
 }
 
 #[test]
-fn containers_that_almost_have_a_name_are_told_why_not() -> anyhow::Result<()> {
-    let Some(engine) = Engine::of_this_machine()? else {
+fn near_misses_are_explained() -> anyhow::Result<()> {
+    let Some(engine) = DockerEngine::local()? else {
         return Ok(());
     };
     let healthy = COREFILE.replace("linger", "healthy_only\n        linger");
@@ -206,8 +206,8 @@ fn containers_that_almost_have_a_name_are_told_why_not() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_container_of_another_server_block_is_told_with_both() -> anyhow::Result<()> {
-    let Some(engine) = Engine::of_this_machine()? else {
+fn container_in_another_server_block_is_explained_with_both_blocks() -> anyhow::Result<()> {
+    let Some(engine) = DockerEngine::local()? else {
         return Ok(());
     };
     let others = "sub.example.org:DNS_PORT {
@@ -231,8 +231,8 @@ fn a_container_of_another_server_block_is_told_with_both() -> anyhow::Result<()>
 }
 
 #[test]
-fn what_a_container_writes_is_text_for_whoever_reads() -> anyhow::Result<()> {
-    let Some(engine) = Engine::of_this_machine()? else {
+fn control_characters_in_labels_are_escaped() -> anyhow::Result<()> {
+    let Some(engine) = DockerEngine::local()? else {
         return Ok(());
     };
     let server = start(COREFILE)?;

@@ -3,9 +3,9 @@
 use std::path::Path;
 
 use portolan_testkit::docker::EngineControl;
+use portolan_testkit::docker::EngineRequest;
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::docker::FakeDocker;
-use portolan_testkit::docker::Request;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
@@ -26,7 +26,7 @@ pub(crate) struct FakeEngine {
 
 impl FakeEngine {
     /// Starts it with a socket in a directory of its own.
-    pub(crate) fn apart() -> anyhow::Result<Self> {
+    pub(crate) fn in_temp_dir() -> anyhow::Result<Self> {
         let directory = TempDir::new()?;
         let path = directory.path().join("docker.sock");
         Self::new(&path, Some(directory))
@@ -84,8 +84,8 @@ impl FakeEngine {
     }
 
     /// What it was asked so far: without versions of its API, and times.
-    pub(super) fn questions(&self) -> Vec<String> {
-        let question = |request: Request| {
+    pub(super) fn request_log(&self) -> Vec<String> {
+        let question = |request: EngineRequest| {
             let target = request.target.trim_start_matches("/v1.");
             let target = target.trim_start_matches(|c: char| c.is_ascii_digit());
             let (path, query) = target.split_once('?').unwrap_or((target, ""));

@@ -5,10 +5,10 @@ use hickory_proto::op::ResponseCode;
 use portolan_testkit::process::wait_for;
 use std::time::Duration;
 
-use super::engine::Container;
-use super::engine::Engine;
+use super::engine::DockerEngine;
+use super::engine::TestContainer;
 use super::engine::names_label;
-use super::server::Server;
+use super::server::ServerUnderTest;
 
 /// Only healthy containers are answered; unknown names are denied.
 const COREFILE: &str = "\
@@ -25,11 +25,11 @@ const COREFILE: &str = "\
 ";
 
 #[test]
-fn a_name_is_there_while_its_container_is_healthy_timing() -> anyhow::Result<()> {
-    let Some(engine) = Engine::of_this_machine()? else {
+fn name_resolves_only_while_its_container_is_healthy_timing() -> anyhow::Result<()> {
+    let Some(engine) = DockerEngine::local()? else {
         return Ok(());
     };
-    let server = Server::start(COREFILE)?;
+    let server = ServerUnderTest::start(COREFILE)?;
     let sick = run_checked(&engine, "sick.example.org")?;
     let _unchecked = engine.run_named("unchecked.example.org")?;
     server.await_host("unchecked.example.org")?;
@@ -51,8 +51,8 @@ fn a_name_is_there_while_its_container_is_healthy_timing() -> anyhow::Result<()>
 }
 
 #[test]
-fn a_server_that_starts_later_knows_who_is_healthy_timing() -> anyhow::Result<()> {
-    let Some(engine) = Engine::of_this_machine()? else {
+fn initial_sync_respects_container_health_timing() -> anyhow::Result<()> {
+    let Some(engine) = DockerEngine::local()? else {
         return Ok(());
     };
     let well = run_checked(&engine, "well.example.org")?;
@@ -71,7 +71,7 @@ fn a_server_that_starts_later_knows_who_is_healthy_timing() -> anyhow::Result<()
             "never {health}"
         );
     }
-    let server = Server::start(COREFILE)?;
+    let server = ServerUnderTest::start(COREFILE)?;
     server.await_host("well.example.org")?;
     portolan_testkit::process::pause(Duration::from_millis(300));
     ensure!(
@@ -82,7 +82,7 @@ fn a_server_that_starts_later_knows_who_is_healthy_timing() -> anyhow::Result<()
 }
 
 /// Runs a container that is healthy while it has the file `/healthy`.
-fn run_checked(engine: &Engine, name: &str) -> anyhow::Result<Container> {
+fn run_checked(engine: &DockerEngine, name: &str) -> anyhow::Result<TestContainer> {
     engine.run(&[
         "--health-cmd=/bin/busybox test -f /healthy",
         "--health-interval=1s",

@@ -7,10 +7,10 @@ use std::net::IpAddr;
 use anyhow::Context as _;
 use anyhow::ensure;
 
-use super::engine::Engine;
-use super::project::Project;
+use super::engine::DockerEngine;
+use super::project::ComposeProject;
 use super::server::HOST_IP;
-use super::server::Server;
+use super::server::ServerUnderTest;
 
 /// What is there already. On a busy machine it takes Compose long to make containers anew.
 const COREFILE: &str = "\
@@ -26,7 +26,7 @@ const COREFILE: &str = "\
 ";
 
 /// A site and what its owner expects.
-struct Home {
+struct ComposeScenario {
     /// What it is called.
     title: &'static str,
     /// Its compose file.
@@ -42,7 +42,7 @@ struct Home {
 
 #[test]
 fn nginx_proxy() -> anyhow::Result<()> {
-    check(&Home {
+    check(&ComposeScenario {
         title: "nginx",
         file: include_str!("homes/nginx-proxy.yml"),
         line: "names_of nginx-proxy",
@@ -57,7 +57,7 @@ fn nginx_proxy() -> anyhow::Result<()> {
 
 #[test]
 fn caddy() -> anyhow::Result<()> {
-    check(&Home {
+    check(&ComposeScenario {
         title: "caddy",
         file: include_str!("homes/caddy.yml"),
         line: "names_of caddy",
@@ -72,7 +72,7 @@ fn caddy() -> anyhow::Result<()> {
 
 #[test]
 fn traefik_with_a_default_rule() -> anyhow::Result<()> {
-    check(&Home {
+    check(&ComposeScenario {
         title: "traefik",
         file: include_str!("homes/traefik.yml"),
         line: "names {name}.traefik.test",
@@ -86,7 +86,7 @@ fn traefik_with_a_default_rule() -> anyhow::Result<()> {
 
 #[test]
 fn plain_compose() -> anyhow::Result<()> {
-    check(&Home {
+    check(&ComposeScenario {
         title: "plain",
         file: include_str!("homes/plain.yml"),
         line: "names {service}.{project}.home.arpa",
@@ -100,7 +100,7 @@ fn plain_compose() -> anyhow::Result<()> {
 
 #[test]
 fn own_addresses_on_a_bridge() -> anyhow::Result<()> {
-    check(&Home {
+    check(&ComposeScenario {
         title: "bridge",
         file: include_str!("homes/bridge.yml"),
         line: "target container",
@@ -115,15 +115,15 @@ fn own_addresses_on_a_bridge() -> anyhow::Result<()> {
 /// Starts the containers, and makes them anew: each name has an address all the while, unless
 /// it is one of a container's own that another has got meanwhile, and the one of a container
 /// that runs is alone.
-fn check(home: &Home) -> anyhow::Result<()> {
+fn check(scenario: &ComposeScenario) -> anyhow::Result<()> {
     // Another run of this test may be at work on the same engine.
     let own_zone = |text: &str| text.replace(".test", &format!(".p{}.test", std::process::id()));
-    let Some(project) = Project::new(home.title, &own_zone(home.file))? else {
+    let Some(project) = ComposeProject::new(scenario.title, &own_zone(scenario.file))? else {
         return Ok(());
     };
-    let server = Server::start(&COREFILE.replace("LINE", &own_zone(home.line)))?;
+    let server = ServerUnderTest::start(&COREFILE.replace("LINE", &own_zone(scenario.line)))?;
     project.compose(&["up", "-d"])?;
-    let names = home.names.iter().map(|(name, service)| {
+    let names = scenario.names.iter().map(|(name, service)| {
         let name = own_zone(&name.replace("PROJECT", project.name()));
         (name, *service)
     });
@@ -131,7 +131,7 @@ fn check(home: &Home) -> anyhow::Result<()> {
     let mut former = BTreeSet::new();
     let mut await_all = || -> anyhow::Result<BTreeSet<IpAddr>> {
         for (name, service) in &names {
-            let expected = match home.has_own_addresses {
+            let expected = match scenario.has_own_addresses {
                 true => own_address(&project, service)?,
                 false => HOST_IP.to_string(),
             };
@@ -150,7 +150,7 @@ fn check(home: &Home) -> anyhow::Result<()> {
             for (name, _) in &names {
                 let found = server.addresses(name).unwrap_or_default();
                 let has_gone = !found.is_empty() && found.iter().all(|it| former.contains(it));
-                let is_new = home.has_own_addresses && found.len() < 2;
+                let is_new = scenario.has_own_addresses && found.len() < 2;
                 if !has_gone && !is_new {
                     wrong.get_or_insert_with(|| format!("{name}: {found:?}"));
                 }
@@ -170,8 +170,8 @@ fn check(home: &Home) -> anyhow::Result<()> {
 }
 
 /// The address that the container of a service has in its network.
-fn own_address(project: &Project, service: &str) -> anyhow::Result<String> {
-    let engine = Engine::of_this_machine()?.context("there was one")?;
+fn own_address(project: &ComposeProject, service: &str) -> anyhow::Result<String> {
+    let engine = DockerEngine::local()?.context("there was one")?;
     let id = project.compose(&["ps", "-q", service])?;
     let format = "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}";
     engine.docker(&["inspect", "-f", format, id.trim()])

@@ -6,8 +6,8 @@ use anyhow::Context as _;
 use anyhow::ensure;
 use portolan_testkit::process::wait_for;
 
-use super::engine::Engine;
-use super::server::Server;
+use super::engine::DockerEngine;
+use super::server::ServerUnderTest;
 
 /// Unknown names are denied.
 const COREFILE: &str = "\
@@ -23,18 +23,18 @@ const COREFILE: &str = "\
 ";
 
 #[test]
-fn hostile_labels_are_told_once_counted_and_else_ignored() -> anyhow::Result<()> {
-    let Some(engine) = Engine::of_this_machine()? else {
+fn hostile_labels_are_logged_once_counted_and_ignored() -> anyhow::Result<()> {
+    let Some(engine) = DockerEngine::local()? else {
         return Ok(());
     };
-    let server = Server::start(COREFILE)?;
+    let server = ServerUnderTest::start(COREFILE)?;
     let long_label = "x".repeat(64);
     let name_of_256_octets = format!("{}.org", ["x".repeat(62).as_str(); 4].join("."));
     let mut many = String::new();
     for number in 0..10_000 {
         write!(many, "n{number}.x.org,")?;
     }
-    let (mut told, mut last) = (0, None);
+    let (mut warned, mut last) = (0, None);
     for (label, counted) in [
         ("x".repeat(10_240), 1.0),
         (many, 2.0),
@@ -61,16 +61,16 @@ fn hostile_labels_are_told_once_counted_and_else_ignored() -> anyhow::Result<()>
         ),
     ] {
         let before = ignored(&server)?;
-        let good = format!("good{told}.example.org");
+        let good = format!("good{warned}.example.org");
         let container = engine.run_named(&format!("{good},{label}"))?;
         server.await_host(&good)?;
-        told += 1;
+        warned += 1;
         // The log is written by a thread of its own.
-        wait_for(|| (server.count_lines("labels that cannot be used") >= told).then_some(()));
+        wait_for(|| (server.count_lines("labels that cannot be used") >= warned).then_some(()));
         let lines = server.count_lines("labels that cannot be used");
         ensure!(
-            lines == told,
-            "{lines} warnings after {told} containers:\n{}",
+            lines == warned,
+            "{lines} warnings after {warned} containers:\n{}",
             server.output()
         );
         let more = ignored(&server)? - before;
@@ -87,7 +87,7 @@ fn hostile_labels_are_told_once_counted_and_else_ignored() -> anyhow::Result<()>
     server.await_host("later.example.org")?;
     let lines = server.count_lines("labels that cannot be used");
     ensure!(
-        lines == told,
+        lines == warned,
         "told again after a restart:\n{}",
         server.output()
     );
@@ -104,10 +104,10 @@ fn hostile_labels_are_told_once_counted_and_else_ignored() -> anyhow::Result<()>
 
 #[test]
 fn ten_thousand_names_leave_room_for_others() -> anyhow::Result<()> {
-    let Some(engine) = Engine::of_this_machine()? else {
+    let Some(engine) = DockerEngine::local()? else {
         return Ok(());
     };
-    let server = Server::start(COREFILE)?;
+    let server = ServerUnderTest::start(COREFILE)?;
     let mut many = String::new();
     for number in 0..10_000 {
         write!(many, "n{number}.x.org ")?;
@@ -123,6 +123,6 @@ fn ten_thousand_names_leave_room_for_others() -> anyhow::Result<()> {
 }
 
 /// What was ignored in labels so far.
-fn ignored(server: &Server) -> anyhow::Result<f64> {
+fn ignored(server: &ServerUnderTest) -> anyhow::Result<f64> {
     server.metric("portolan_docker_invalid_names_total", &[])
 }

@@ -21,12 +21,12 @@ use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
 
-use super::engine::Engine;
-use super::machine::Site;
+use super::engine::DockerEngine;
+use super::machine::SimulatedLan;
 use super::server::HOST_IP;
 
-use self::build::Image;
-use self::project::Project;
+use self::build::BuiltImage;
+use self::project::ImageProject;
 
 /// As stacks have Joyride that rely on what its image brings along: there is no
 /// `user`, no health check beside the image's, and no Corefile.
@@ -60,7 +60,7 @@ services:
 ";
 
 /// The compose file of the brief: no root at any time, nothing to write to.
-const BRIEF: &str = "\
+const HARDENED: &str = "\
 services:
   coredns:
     image: IMAGE
@@ -95,7 +95,7 @@ services:
 ";
 
 /// Its Corefile. The upstream is nobody: nothing here asks others.
-const BRIEF_COREFILE: &str = "\
+const HARDENED_COREFILE: &str = "\
 .:54 {
     docker-cluster {
         docker_socket unix:///var/run/docker.sock
@@ -182,7 +182,7 @@ const MAX_RESIDENT: u64 = 50 * 1024;
 const SILENCE: Duration = Duration::from_millis(700);
 
 #[test]
-fn the_image_alone_does_what_joyride_s_did() -> anyhow::Result<()> {
+fn image_defaults_behave_like_joyride() -> anyhow::Result<()> {
     let Some((engine, image)) = ready()? else {
         return Ok(());
     };
@@ -192,7 +192,7 @@ fn the_image_alone_does_what_joyride_s_did() -> anyhow::Result<()> {
     let _new = engine.run_labelled(&[("coredns.host.name", &name("new"))])?;
     let _old = engine.run_labelled(&[("joyride.host.name", &three)])?;
     let files = [("hosts.d/hosts", HOSTS)];
-    let project = Project::up(&engine, &image, JOYRIDE, &files)?;
+    let project = ImageProject::up(&engine, &image, JOYRIDE, &files)?;
 
     let healthy = project.await_healthy()?;
     ensure!(
@@ -229,20 +229,25 @@ fn the_image_alone_does_what_joyride_s_did() -> anyhow::Result<()> {
         image.size()?
     ));
     ensure!(resident < MAX_RESIDENT, "{resident} KiB resident");
-    project.ensure_ordinary()?;
+    project.ensure_unprivileged()?;
     project.stop()
 }
 
 #[test]
-fn the_brief_s_compose_file_runs_read_only_and_unprivileged() -> anyhow::Result<()> {
+fn hardened_compose_file_runs_read_only_and_unprivileged() -> anyhow::Result<()> {
     let Some((engine, image)) = ready()? else {
         return Ok(());
     };
     let name = format!("brief.image-{}.example.com", std::process::id());
     let _app = engine.run_labelled(&[("joyride.host.name", &name)])?;
     let group = fs::metadata("/var/run/docker.sock")?.gid().to_string();
-    let compose = BRIEF.replace("SOCKET_GROUP", &group);
-    let project = Project::up(&engine, &image, &compose, &[("Corefile", BRIEF_COREFILE)])?;
+    let compose = HARDENED.replace("SOCKET_GROUP", &group);
+    let project = ImageProject::up(
+        &engine,
+        &image,
+        &compose,
+        &[("Corefile", HARDENED_COREFILE)],
+    )?;
 
     let healthy = project.await_healthy()?;
     ensure!(
@@ -257,7 +262,7 @@ fn the_brief_s_compose_file_runs_read_only_and_unprivileged() -> anyhow::Result<
     }
     let output = project.logs()?;
     ensure!(!output.contains("no longer root"), "{output}");
-    project.ensure_ordinary()?;
+    project.ensure_unprivileged()?;
     project.stop()
 }
 
@@ -269,7 +274,7 @@ fn in_the_network_of_the_host_a_reload_opens_another_low_port() -> anyhow::Resul
     let name = format!("host.image-{}.example.com", std::process::id());
     let _app = engine.run_labelled(&[("joyride.host.name", &name)])?;
     let files = [("Corefile", HOST_COREFILE)];
-    let project = Project::up(&engine, &image, HOST, &files)?.at("127.86.2.1:54")?;
+    let project = ImageProject::up(&engine, &image, HOST, &files)?.at("127.86.2.1:54")?;
 
     let healthy = project.await_healthy()?;
     ensure!(
@@ -277,7 +282,7 @@ fn in_the_network_of_the_host_a_reload_opens_another_low_port() -> anyhow::Resul
         "healthy after {healthy:?}"
     );
     project.await_addresses(&name, &[&HOST_IP.to_string()])?;
-    project.ensure_ordinary()?;
+    project.ensure_unprivileged()?;
 
     let both = HOST_COREFILE.to_owned() + &HOST_COREFILE.replace(".:54", ".:55");
     project.write("Corefile", &both)?;
@@ -288,12 +293,12 @@ fn in_the_network_of_the_host_a_reload_opens_another_low_port() -> anyhow::Resul
 }
 
 #[test]
-fn upstreams_over_tls_have_the_authorities_of_the_image() -> anyhow::Result<()> {
+fn tls_upstreams_use_the_ca_bundle_of_the_image() -> anyhow::Result<()> {
     let Some((engine, image)) = ready()? else {
         return Ok(());
     };
     let files = [("Corefile", ENCRYPTED_COREFILE)];
-    let project = Project::up(&engine, &image, ENCRYPTED, &files)?;
+    let project = ImageProject::up(&engine, &image, ENCRYPTED, &files)?;
     project.await_healthy()?;
     let bundle = "/etc/ssl/certs/ca-certificates.crt";
     let count = ["busybox", "grep", "-c", "BEGIN CERTIFICATE", bundle];
@@ -308,7 +313,7 @@ fn upstreams_over_tls_have_the_authorities_of_the_image() -> anyhow::Result<()> 
 }
 
 #[test]
-fn the_image_is_small_and_says_what_it_is() -> anyhow::Result<()> {
+fn image_is_small_and_has_oci_labels() -> anyhow::Result<()> {
     let Some((_engine, image)) = ready()? else {
         return Ok(());
     };
@@ -336,24 +341,24 @@ fn the_image_is_small_and_says_what_it_is() -> anyhow::Result<()> {
 }
 
 /// The engine and the image; nothing where something is missing, which is said.
-fn ready() -> anyhow::Result<Option<(Engine, Image)>> {
-    let Some(engine) = Engine::of_this_machine()? else {
+fn ready() -> anyhow::Result<Option<(DockerEngine, BuiltImage)>> {
+    let Some(engine) = DockerEngine::local()? else {
         return Ok(None);
     };
     if !crate::support::needs(&["docker-compose"]) {
         return Ok(None);
     }
-    let image = Image::build(&engine).context("the image")?;
+    let image = BuiltImage::build(&engine).context("the image")?;
     Ok(image.map(|image| (engine, image)))
 }
 
 /// So many machines, all with the image; nothing where something is missing,
 /// which is said.
-fn machines(count: usize) -> anyhow::Result<Option<(Site, Image)>> {
+fn machines(count: usize) -> anyhow::Result<Option<(SimulatedLan, BuiltImage)>> {
     let Some((_engine, image)) = ready()? else {
         return Ok(None);
     };
-    let Some(site) = Site::start(count)? else {
+    let Some(site) = SimulatedLan::start(count)? else {
         return Ok(None);
     };
     for machine in &site.machines {
@@ -364,6 +369,6 @@ fn machines(count: usize) -> anyhow::Result<Option<(Site, Image)>> {
 
 /// Shows figures; they are in the output of a test that is asked for it.
 #[expect(clippy::print_stderr, reason = "figures for whoever runs the test")]
-fn report(figures: &str) {
-    eprintln!("{figures}");
+fn report(measurements: &str) {
+    eprintln!("{measurements}");
 }

@@ -10,14 +10,14 @@ use hickory_proto::rr::Record;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
 use portolan_testkit::docker::FakeContainer;
-use portolan_testkit::process::Launch;
+use portolan_testkit::process::ProcessBuilder;
 use tempfile::TempDir;
 
-use super::engine::Engine;
+use super::engine::DockerEngine;
 use super::fake::FakeEngine;
 use super::machine::ensure_silence;
 use super::server::HOST_IP;
-use super::server::Server;
+use super::server::ServerUnderTest;
 use super::server::ensure_no_data;
 use crate::support::needs;
 use crate::support::portolan;
@@ -79,7 +79,7 @@ const SILENCE: Duration = Duration::from_millis(700);
 
 #[test]
 fn names_of_labels_and_of_the_hosts_file_are_answered() -> anyhow::Result<()> {
-    let Some(engine) = Engine::of_this_machine()? else {
+    let Some(engine) = DockerEngine::local()? else {
         return Ok(());
     };
     let _new = engine.run_labelled(&[("coredns.host.name", "new.example.com")])?;
@@ -87,7 +87,7 @@ fn names_of_labels_and_of_the_hosts_file_are_answered() -> anyhow::Result<()> {
         "joyride.host.name",
         "one.example.com, two.example.com,three.example.com",
     )])?;
-    let server = Server::launch(joyride(), COREFILE)?;
+    let server = ServerUnderTest::launch(joyride(), COREFILE)?;
     for name in [
         "new.example.com",
         "one.example.com",
@@ -115,11 +115,11 @@ fn names_of_labels_and_of_the_hosts_file_are_answered() -> anyhow::Result<()> {
 
 #[test]
 fn a_known_name_is_known_for_every_type() -> anyhow::Result<()> {
-    let Some(engine) = Engine::of_this_machine()? else {
+    let Some(engine) = DockerEngine::local()? else {
         return Ok(());
     };
     let _app = engine.run_labelled(&[("joyride.host.name", "app.example.com")])?;
-    let server = Server::launch(joyride(), COREFILE)?;
+    let server = ServerUnderTest::launch(joyride(), COREFILE)?;
     server.await_host("app.example.com")?;
     for name in ["app.example.com", "static-host.example.com"] {
         for qtype in [RecordType::AAAA, RecordType::HTTPS, RecordType::MX] {
@@ -130,7 +130,7 @@ fn a_known_name_is_known_for_every_type() -> anyhow::Result<()> {
 }
 
 #[test]
-fn the_environment_beats_the_file() -> anyhow::Result<()> {
+fn environment_overrides_the_corefile() -> anyhow::Result<()> {
     let directory = TempDir::new()?;
     let engine = FakeEngine::start(&directory)?;
     let app = FakeContainer::new("c1", "joyride.host.name", "app.example.com");
@@ -142,7 +142,7 @@ fn the_environment_beats_the_file() -> anyhow::Result<()> {
         let launch = joyride()
             .env("DOCKER_SOCKET", &engine.host())
             .env(variable, value);
-        let server = Server::launch(launch, COREFILE)?;
+        let server = ServerUnderTest::launch(launch, COREFILE)?;
         server.await_host("app.example.com")?;
         for client in [server.udp(), server.tcp()] {
             let response = client.query("unknown.example.com", RecordType::A)?;
@@ -158,11 +158,11 @@ fn the_environment_beats_the_file() -> anyhow::Result<()> {
 
 #[test]
 fn an_unknown_name_gets_no_answer_and_is_counted() -> anyhow::Result<()> {
-    let Some(engine) = Engine::of_this_machine()? else {
+    let Some(engine) = DockerEngine::local()? else {
         return Ok(());
     };
     let _app = engine.run_labelled(&[("joyride.host.name", "app.example.com")])?;
-    let server = Server::launch(joyride(), COREFILE)?;
+    let server = ServerUnderTest::launch(joyride(), COREFILE)?;
     server.await_host("app.example.com")?;
     let dropped = || server.metric("portolan_queries_dropped_total", &["docker-cluster"]);
     let before = dropped()?;
@@ -184,12 +184,12 @@ fn an_unknown_name_gets_no_answer_and_is_counted() -> anyhow::Result<()> {
 }
 
 #[test]
-fn silence_on_a_connection_does_not_end_it() -> anyhow::Result<()> {
-    let Some(engine) = Engine::of_this_machine()? else {
+fn dropped_query_leaves_the_connection_open() -> anyhow::Result<()> {
+    let Some(engine) = DockerEngine::local()? else {
         return Ok(());
     };
     let _app = engine.run_labelled(&[("joyride.host.name", "app.example.com")])?;
-    let server = Server::launch(joyride(), COREFILE)?;
+    let server = ServerUnderTest::launch(joyride(), COREFILE)?;
     server.await_host("app.example.com")?;
     let mut connection = server.tcp().connect()?;
     connection.send(&Query::new("unknown.example.com", RecordType::A).encode()?)?;
@@ -201,13 +201,13 @@ fn silence_on_a_connection_does_not_end_it() -> anyhow::Result<()> {
 
 #[test]
 fn dig_times_out_for_an_unknown_name() -> anyhow::Result<()> {
-    let Some(_engine) = Engine::of_this_machine()? else {
+    let Some(_engine) = DockerEngine::local()? else {
         return Ok(());
     };
     if !needs(&["dig"]) {
         return Ok(());
     }
-    let server = Server::launch(joyride(), COREFILE)?;
+    let server = ServerUnderTest::launch(joyride(), COREFILE)?;
     let port = server.dns().port().to_string();
     let output = Command::new("dig")
         .args(["@127.0.0.1", "-p", &port, "+time=1", "+tries=1"])
@@ -218,7 +218,7 @@ fn dig_times_out_for_an_unknown_name() -> anyhow::Result<()> {
 
 /// The binary as Joyride's image starts it: the address of the host is in the
 /// environment, in the file is a placeholder.
-fn joyride() -> Launch {
+fn joyride() -> ProcessBuilder {
     portolan()
         .env("HOSTIP", &HOST_IP.to_string())
         .file("hosts.d/hosts", HOSTS)

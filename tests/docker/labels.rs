@@ -4,15 +4,15 @@ use anyhow::ensure;
 use hickory_proto::rr::RData;
 use hickory_proto::rr::RecordType;
 
-use super::engine::Engine;
+use super::engine::DockerEngine;
 use super::engine::names_label;
 use super::server::HOST_IP;
-use super::server::Server;
+use super::server::ServerUnderTest;
 use super::server::addresses;
 use super::server::ensure_no_data;
 use super::server::ips;
 use super::upstream::OUTSIDE;
-use super::upstream::Upstream;
+use super::upstream::PublicUpstream;
 
 /// Names that are not there come from the upstream.
 const COREFILE: &str = "\
@@ -29,7 +29,7 @@ const COREFILE: &str = "\
 
 #[test]
 fn names_come_in_many_spellings() -> anyhow::Result<()> {
-    let Some(engine) = Engine::of_this_machine()? else {
+    let Some(engine) = DockerEngine::local()? else {
         return Ok(());
     };
     let _app = engine.run_named(
@@ -49,14 +49,14 @@ fn names_come_in_many_spellings() -> anyhow::Result<()> {
     ] {
         server.await_host(name)?;
     }
-    let complaints = server.count_lines("cannot be used");
-    ensure!(complaints == 0, "{}", server.output());
+    let warnings = server.count_lines("cannot be used");
+    ensure!(warnings == 0, "{}", server.output());
     Ok(())
 }
 
 #[test]
 fn a_wildcard_answers_for_what_is_below_it() -> anyhow::Result<()> {
-    let Some(engine) = Engine::of_this_machine()? else {
+    let Some(engine) = DockerEngine::local()? else {
         return Ok(());
     };
     let _wild = engine.run_named("*.w.ilude.com")?;
@@ -80,7 +80,7 @@ fn a_wildcard_answers_for_what_is_below_it() -> anyhow::Result<()> {
 
 #[test]
 fn targets_and_ttls_can_be_chosen() -> anyhow::Result<()> {
-    let Some(engine) = Engine::of_this_machine()? else {
+    let Some(engine) = DockerEngine::local()? else {
         return Ok(());
     };
     let _app = engine.run_labelled(&[
@@ -103,7 +103,7 @@ fn targets_and_ttls_can_be_chosen() -> anyhow::Result<()> {
 
 #[test]
 fn an_alias_leads_to_names_in_the_table_and_outside() -> anyhow::Result<()> {
-    let Some(engine) = Engine::of_this_machine()? else {
+    let Some(engine) = DockerEngine::local()? else {
         return Ok(());
     };
     let alias = |name: &str, target: &str| {
@@ -137,8 +137,9 @@ fn an_alias_leads_to_names_in_the_table_and_outside() -> anyhow::Result<()> {
 }
 
 /// Starts a server and its upstream.
-fn start() -> anyhow::Result<(Server, Upstream)> {
-    let upstream = Upstream::start()?;
-    let server = Server::start(&COREFILE.replace("UPSTREAM", &upstream.addr().to_string()))?;
+fn start() -> anyhow::Result<(ServerUnderTest, PublicUpstream)> {
+    let upstream = PublicUpstream::start()?;
+    let server =
+        ServerUnderTest::start(&COREFILE.replace("UPSTREAM", &upstream.addr().to_string()))?;
     Ok((server, upstream))
 }

@@ -15,13 +15,13 @@ use portolan_testkit::client::Query;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::pause;
 
-use super::engine::Engine;
+use super::engine::DockerEngine;
 use super::engine::names_label;
 use super::engine::wall_clock;
 use super::names;
-use super::network::Network;
+use super::network::DockerNetwork;
 use super::server::HOST_IP;
-use super::server::Server;
+use super::server::ServerUnderTest;
 use super::server::addresses;
 
 /// Names are gone as soon as their container is, and denied then: a question
@@ -39,31 +39,31 @@ const COREFILE: &str = "\
 ";
 
 /// How long a change may take to be seen; an engine may have to start first.
-const PATIENCE: Duration = Duration::from_secs(30);
+const POLL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How often names are asked for.
-const POLL: Duration = Duration::from_micros(200);
+const POLL_INTERVAL: Duration = Duration::from_micros(200);
 
 /// How many containers are started.
 const CONTAINERS: usize = 25;
 
 /// What half of the changes may take.
-const MEDIAN: Duration = Duration::from_millis(10);
+const MAX_MEDIAN_LATENCY: Duration = Duration::from_millis(10);
 
 /// Asks for a name again and again.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Poll {
+pub(super) struct NamePoller {
     /// How long to wait between two queries.
     interval: Duration,
 }
 
 /// Asking under way.
 #[derive(Debug)]
-pub(super) struct Polling(thread::JoinHandle<anyhow::Result<Seen>>);
+pub(super) struct PollHandle(thread::JoinHandle<anyhow::Result<TimedResponse>>);
 
 /// A response that was waited for.
 #[derive(Clone, Debug)]
-pub(super) struct Seen {
+pub(super) struct TimedResponse {
     /// The response.
     pub(super) response: Message,
     /// When it came, since 1970.
@@ -85,10 +85,13 @@ fn a_start_is_answered_at_once_in_a_zone_timing() -> anyhow::Result<()> {
 
 #[test]
 fn the_own_address_is_followed_at_once_timing() -> anyhow::Result<()> {
-    let Some(engine) = Engine::of_this_machine()? else {
+    let Some(engine) = DockerEngine::local()? else {
         return Ok(());
     };
-    let (first, second) = (Network::new(&engine, "x")?, Network::new(&engine, "y")?);
+    let (first, second) = (
+        DockerNetwork::new(&engine, "x")?,
+        DockerNetwork::new(&engine, "y")?,
+    );
     let server = names::start(&format!(
         "{{container}}.lan\ntarget container {}",
         second.name
@@ -98,19 +101,19 @@ fn the_own_address_is_followed_at_once_timing() -> anyhow::Result<()> {
     let mut times = Vec::new();
     for _ in 0..5 {
         let since = wall_clock();
-        let moved = Poll::every(POLL).moved(server.dns(), &guest.host())?;
+        let moved = NamePoller::every(POLL_INTERVAL).moved(server.dns(), &guest.host())?;
         let address = guest.enter(&second)?;
         let seen = moved.wait()?;
         ensure!(addresses(&seen.response) == [address.parse::<IpAddr>()?]);
         times.push(seen.at.saturating_sub(second.event("connect", since)?));
-        let back = Poll::every(POLL).returned(server.dns(), &guest.host())?;
+        let back = NamePoller::every(POLL_INTERVAL).returned(server.dns(), &guest.host())?;
         engine.docker(&["network", "disconnect", &second.name, &guest.name])?;
         let returned = back.wait()?.at;
         times.push(returned.saturating_sub(second.event("disconnect", since)?));
     }
     times.sort_unstable();
     eprintln!("network event to answer: {times:?}");
-    let median = times.get(times.len() / 2).copied().unwrap_or(PATIENCE);
+    let median = times.get(times.len() / 2).copied().unwrap_or(POLL_TIMEOUT);
     ensure!(median < Duration::from_millis(100), "{times:?}");
     Ok(())
 }
@@ -118,17 +121,17 @@ fn the_own_address_is_followed_at_once_timing() -> anyhow::Result<()> {
 /// Starts and stops containers, and measures until each is answered and denied.
 #[expect(clippy::print_stderr, reason = "figures are for people")]
 fn answers_at_once(corefile: &str) -> anyhow::Result<()> {
-    let Some(engine) = Engine::of_this_machine()? else {
+    let Some(engine) = DockerEngine::local()? else {
         return Ok(());
     };
-    let server = Server::start(corefile)?;
+    let server = ServerUnderTest::start(corefile)?;
     let (mut started, mut died) = (Vec::new(), Vec::new());
     for number in 0..CONTAINERS {
         let name = format!("n{number}.example.org");
         let label = format!("--label={}={name}", names_label());
         let container = engine.create(&[&label])?;
         let since = wall_clock();
-        let poll = Poll::every(POLL);
+        let poll = NamePoller::every(POLL_INTERVAL);
         let answer = poll.answered(server.dns(), &name)?;
         container.start()?;
         let answered = answer.wait()?.at;
@@ -145,41 +148,44 @@ fn answers_at_once(corefile: &str) -> anyhow::Result<()> {
         times.sort_unstable();
         let (median, max) = (times[CONTAINERS / 2], times[CONTAINERS - 1]);
         eprintln!("{what}: median {median:?}, max {max:?}");
-        ensure!(median < MEDIAN, "{what}: median {median:?}, all {times:?}");
+        ensure!(
+            median < MAX_MEDIAN_LATENCY,
+            "{what}: median {median:?}, all {times:?}"
+        );
     }
     Ok(())
 }
 
 // === impl Poll ===
 
-impl Poll {
+impl NamePoller {
     /// Asks this often.
     pub(super) fn every(interval: Duration) -> Self {
         Self { interval }
     }
 
     /// Asks until a name has an answer.
-    pub(super) fn answered(self, server: SocketAddr, name: &str) -> anyhow::Result<Polling> {
+    pub(super) fn answered(self, server: SocketAddr, name: &str) -> anyhow::Result<PollHandle> {
         self.until(server, name, |response| !response.answers.is_empty())
     }
 
     /// Asks until a name has none.
-    pub(super) fn denied(self, server: SocketAddr, name: &str) -> anyhow::Result<Polling> {
+    pub(super) fn denied(self, server: SocketAddr, name: &str) -> anyhow::Result<PollHandle> {
         self.until(server, name, |response| response.answers.is_empty())
     }
 
     /// Asks until a name points elsewhere than to the host.
-    fn moved(self, server: SocketAddr, name: &str) -> anyhow::Result<Polling> {
+    fn moved(self, server: SocketAddr, name: &str) -> anyhow::Result<PollHandle> {
         self.until(server, name, |response| addresses(response) != [HOST_IP])
     }
 
     /// Asks until a name points to the host.
-    fn returned(self, server: SocketAddr, name: &str) -> anyhow::Result<Polling> {
+    fn returned(self, server: SocketAddr, name: &str) -> anyhow::Result<PollHandle> {
         self.until(server, name, |response| addresses(response) == [HOST_IP])
     }
 
     /// Asks until there is a response at all.
-    pub(super) fn responded(self, server: SocketAddr, name: &str) -> anyhow::Result<Polling> {
+    pub(super) fn responded(self, server: SocketAddr, name: &str) -> anyhow::Result<PollHandle> {
         self.until(server, name, |_| true)
     }
 
@@ -189,15 +195,15 @@ impl Poll {
         server: SocketAddr,
         name: &str,
         is_wanted: fn(&Message) -> bool,
-    ) -> anyhow::Result<Polling> {
+    ) -> anyhow::Result<PollHandle> {
         let query = Query::new(name, RecordType::A).encode()?;
         let socket = UdpSocket::bind("127.0.0.1:0")?;
         socket.connect(server)?;
         socket.set_read_timeout(Some(Duration::from_secs(2)))?;
-        Ok(Polling(thread::spawn(move || {
+        Ok(PollHandle(thread::spawn(move || {
             let start = clock();
             let mut buffer = [0; 512];
-            while start.elapsed() < PATIENCE {
+            while start.elapsed() < POLL_TIMEOUT {
                 let received = socket.send(&query).and_then(|_| socket.recv(&mut buffer));
                 match received {
                     Ok(length) => {
@@ -205,7 +211,7 @@ impl Poll {
                         let octets = buffer.get(..length).unwrap_or_default();
                         let response = Message::from_vec(octets)?;
                         if is_wanted(&response) {
-                            return Ok(Seen { response, at });
+                            return Ok(TimedResponse { response, at });
                         }
                     }
                     // Nobody listens yet.
@@ -221,9 +227,9 @@ impl Poll {
 
 // === impl Polling ===
 
-impl Polling {
+impl PollHandle {
     /// Waits for the response.
-    pub(super) fn wait(self) -> anyhow::Result<Seen> {
+    pub(super) fn wait(self) -> anyhow::Result<TimedResponse> {
         self.0.join().ok().context("the poll panicked")?
     }
 }

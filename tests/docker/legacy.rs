@@ -3,11 +3,11 @@
 use anyhow::ensure;
 use hickory_proto::op::ResponseCode;
 use portolan_testkit::docker::FakeContainer;
-use portolan_testkit::process::Launch;
+use portolan_testkit::process::ProcessBuilder;
 use tempfile::TempDir;
 
 use super::fake::FakeEngine;
-use super::server::Server;
+use super::server::ServerUnderTest;
 use crate::support::portolan;
 
 /// Joyride 2's file in short, with an answer for names that nobody knows.
@@ -26,7 +26,7 @@ const COREFILE: &str = "\
 ";
 
 /// The directory that Joyride 1 read as a whole.
-fn with_hosts(launch: Launch) -> Launch {
+fn with_hosts(launch: ProcessBuilder) -> ProcessBuilder {
     launch
         .file("hosts.d/hosts", "192.0.2.1 named.example\n")
         .file("hosts.d/hosts.static", "192.0.2.2 static.example\n")
@@ -35,15 +35,15 @@ fn with_hosts(launch: Launch) -> Launch {
 }
 
 #[test]
-fn every_file_of_the_directory_is_read_when_the_environment_says_so() -> anyhow::Result<()> {
+fn hosts_directory_variable_reads_every_file() -> anyhow::Result<()> {
     let directory = TempDir::new()?;
     let engine = FakeEngine::start(&directory)?;
     let launch = || with_hosts(portolan().env("DOCKER_HOST", &engine.host()));
-    let today = Server::launch(launch(), COREFILE)?;
+    let today = ServerUnderTest::launch(launch(), COREFILE)?;
     today.await_addresses("named.example", &["192.0.2.1"])?;
     today.await_rcode("static.example", ResponseCode::NXDomain)?;
 
-    let before = Server::launch(launch().env("HOSTS_DIRECTORY", "hosts.d"), COREFILE)?;
+    let before = ServerUnderTest::launch(launch().env("HOSTS_DIRECTORY", "hosts.d"), COREFILE)?;
     before.await_addresses("named.example", &["192.0.2.1"])?;
     before.await_addresses("static.example", &["192.0.2.2"])?;
     for name in ["hidden.example", "backup.example"] {
@@ -62,9 +62,9 @@ fn the_host_has_a_name_of_its_own() -> anyhow::Result<()> {
             .env("JOYRIDE_HOSTNAME", "nas.example")
             .env("JOYRIDE_HOSTNAME_DNS_ENTRY", entry)
     };
-    let with = Server::launch(launch("true"), COREFILE)?;
+    let with = ServerUnderTest::launch(launch("true"), COREFILE)?;
     with.await_host("nas.example")?;
-    let without = Server::launch(launch("false"), COREFILE)?;
+    let without = ServerUnderTest::launch(launch("false"), COREFILE)?;
     without.await_rcode("nas.example", ResponseCode::NXDomain)?;
     Ok(())
 }
@@ -77,7 +77,7 @@ fn labels_have_spaces_between_names_and_underscores_in_them() -> anyhow::Result<
     engine
         .control()
         .run(FakeContainer::new("c1", "joyride.host.name", names));
-    let server = Server::launch(portolan().env("DOCKER_HOST", &engine.host()), COREFILE)?;
+    let server = ServerUnderTest::launch(portolan().env("DOCKER_HOST", &engine.host()), COREFILE)?;
     for name in names.split(' ') {
         server.await_host(name)?;
     }
@@ -85,7 +85,7 @@ fn labels_have_spaces_between_names_and_underscores_in_them() -> anyhow::Result<
 }
 
 #[test]
-fn queries_and_details_are_logged_when_the_environment_says_so() -> anyhow::Result<()> {
+fn environment_enables_query_and_debug_logging() -> anyhow::Result<()> {
     let directory = TempDir::new()?;
     let engine = FakeEngine::start(&directory)?;
     engine.control().run(FakeContainer::new(
@@ -98,7 +98,7 @@ fn queries_and_details_are_logged_when_the_environment_says_so() -> anyhow::Resu
             .env("DOCKER_HOST", &engine.host())
             .env("JOYRIDE_LOG_QUERIES", value)
             .env("JOYRIDE_LOG_DEBUG", value);
-        let server = Server::launch(launch, COREFILE)?;
+        let server = ServerUnderTest::launch(launch, COREFILE)?;
         server.await_rcode("asked.example", ResponseCode::NXDomain)?;
         server.await_host("found.example")?;
         if expected {

@@ -11,48 +11,48 @@ use std::sync::Arc;
 use anyhow::Context as _;
 use anyhow::ensure;
 use portolan_testkit::netns;
-use portolan_testkit::netns::Namespace;
-use portolan_testkit::netns::Network;
+use portolan_testkit::netns::NetworkNamespace;
+use portolan_testkit::netns::VirtualNetwork;
 use portolan_testkit::process::wait_for;
 
 use super::dockerd::Dockerd;
-use super::engine::Engine;
+use super::engine::DockerEngine;
 use crate::support::needs;
 use crate::support::needs_root;
 use crate::support::skip;
 
 /// One machine.
 #[derive(Debug)]
-pub(super) struct Machine {
+pub(super) struct SimulatedHost {
     /// Its engine.
     dockerd: Dockerd,
     /// Its network.
-    namespace: Arc<Namespace>,
+    namespace: Arc<NetworkNamespace>,
     /// Its address.
     address: String,
 }
 
 /// All of them.
 #[derive(Debug)]
-pub(super) struct Site {
+pub(super) struct SimulatedLan {
     /// The machines with an engine.
-    pub(super) machines: Vec<Machine>,
+    pub(super) machines: Vec<SimulatedHost>,
     /// A host that has none: a client of the others.
-    client: Arc<Namespace>,
+    client: Arc<NetworkNamespace>,
     /// What joins them.
-    _network: Network,
+    _network: VirtualNetwork,
 }
 
 // === impl Machine ===
 
-impl Machine {
+impl SimulatedHost {
     /// Its address.
     pub(super) fn address(&self) -> &str {
         &self.address
     }
 
     /// Its engine.
-    pub(super) fn engine(&self) -> Engine {
+    pub(super) fn engine(&self) -> DockerEngine {
         self.dockerd.engine()
     }
 
@@ -77,8 +77,8 @@ impl Machine {
             .args(arguments)
             .current_dir(directory)
             .output()?;
-        let complaint = String::from_utf8_lossy(&output.stderr);
-        ensure!(output.status.success(), "{arguments:?}: {complaint}");
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        ensure!(output.status.success(), "{arguments:?}: {stderr}");
         Ok(())
     }
 
@@ -111,7 +111,7 @@ impl Machine {
 
 // === impl Site ===
 
-impl Site {
+impl SimulatedLan {
     /// Starts so many machines; nothing if that cannot be done here, which is
     /// said.
     pub(super) fn start(count: usize) -> anyhow::Result<Option<Self>> {
@@ -127,14 +127,14 @@ impl Site {
             skip(&format!("needs networks: {reason:#}"));
             return Ok(None);
         }
-        let network = Network::start(count + 1)?;
+        let network = VirtualNetwork::start(count + 1)?;
         let mut machines = Vec::new();
         for number in 0..count {
             let namespace = network.namespace(number);
             let Some(dockerd) = Dockerd::on_host(Arc::clone(&namespace), arguments)? else {
                 return Ok(None);
             };
-            machines.push(Machine {
+            machines.push(SimulatedHost {
                 dockerd,
                 namespace,
                 address: network.address(number).to_string(),
@@ -169,9 +169,9 @@ impl Site {
     ) -> anyhow::Result<()> {
         let mut last = None;
         let found = wait_for(|| {
-            let said = self.short(server, name).ok()?;
-            let is_right = said == expected;
-            last = Some(said);
+            let answer = self.short(server, name).ok()?;
+            let is_right = answer == expected;
+            last = Some(answer);
             is_right.then_some(())
         });
         found.with_context(|| format!("{name} at {server}: {last:?}, not {expected:?}"))
@@ -191,7 +191,10 @@ impl Site {
 }
 
 /// Runs dig in a network.
-fn dig(namespace: &Namespace, arguments: &[impl AsRef<OsStr> + Sync]) -> anyhow::Result<Output> {
+fn dig(
+    namespace: &NetworkNamespace,
+    arguments: &[impl AsRef<OsStr> + Sync],
+) -> anyhow::Result<Output> {
     namespace.enter(|| Ok(Command::new("dig").args(arguments).output()?))
 }
 

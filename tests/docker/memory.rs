@@ -15,7 +15,7 @@ use tempfile::TempDir;
 use super::fake::FakeEngine;
 use super::fake::container;
 use super::server::HOST_IP;
-use super::server::Server;
+use super::server::ServerUnderTest;
 
 /// Everything that a server usually has.
 const COREFILE: &str = "\
@@ -53,10 +53,10 @@ const VARIABLES: &str = "\
 
 /// How long it may take until the names in variables of so many containers are there, for a
 /// build that is not optimized, on a busy machine.
-const INSPECTED: Duration = Duration::from_secs(20);
+const INSPECTION_DEADLINE: Duration = Duration::from_secs(20);
 
 /// How many of their secrets may be left in memory that is free again.
-const LEFT_OVER: usize = 30;
+const MAX_LEFTOVER_SECRETS: usize = 30;
 
 /// Most that the names may take beside the program's code, in KiB.
 const ANONYMOUS_KIB: u64 = 12 * 1024;
@@ -71,7 +71,7 @@ fn a_thousand_names_stay_small() -> anyhow::Result<()> {
             .control()
             .put(container(&format!("c{number}"), &name));
     }
-    let server = Server::start(&COREFILE.replace("SOCKET", &engine.host()))?;
+    let server = ServerUnderTest::start(&COREFILE.replace("SOCKET", &engine.host()))?;
     for number in 0..NAMES {
         server.await_host(&format!("n{number}.example.org"))?;
     }
@@ -96,15 +96,18 @@ fn variables_of_a_thousand_containers_are_read_soon_and_secrets_not_kept() -> an
         engine.control().put(container);
     }
     let start = clock();
-    let server = Server::start(&VARIABLES.replace("SOCKET", &engine.host()))?;
+    let server = ServerUnderTest::start(&VARIABLES.replace("SOCKET", &engine.host()))?;
     for number in 0..NAMES {
         server.await_host(&format!("n{number}.example.org"))?;
     }
     let elapsed = start.elapsed();
     let secrets = secrets_in_memory(server.process().pid())?;
     eprintln!("{NAMES} containers: {elapsed:?}, {secrets} secrets in memory");
-    ensure!(elapsed < INSPECTED, "{elapsed:?}");
-    ensure!(secrets <= LEFT_OVER, "{secrets} secrets in memory");
+    ensure!(elapsed < INSPECTION_DEADLINE, "{elapsed:?}");
+    ensure!(
+        secrets <= MAX_LEFTOVER_SECRETS,
+        "{secrets} secrets in memory"
+    );
     ensure!(!server.output().contains(SECRET), "a secret in the log");
     ensure!(!server.metrics()?.contains(SECRET), "a secret in metrics");
     Ok(())

@@ -12,14 +12,14 @@ use portolan_testkit::process::pause;
 use portolan_testkit::process::wait_for;
 use tempfile::TempDir;
 
-use super::engine::Engine;
+use super::engine::DockerEngine;
 use super::engine::names_label;
 use super::engine::test_label;
 use super::fake::FakeEngine;
-use super::network::Network;
-use super::project::Project;
+use super::network::DockerNetwork;
+use super::project::ComposeProject;
 use super::server::HOST_IP;
-use super::server::Server;
+use super::server::ServerUnderTest;
 use super::server::ensure_no_data;
 use crate::support::portolan;
 
@@ -60,7 +60,7 @@ services:
 
 #[test]
 fn a_service_of_compose_has_a_name_without_a_label() -> anyhow::Result<()> {
-    let Some(project) = Project::new("a", COMPOSE_FILE)? else {
+    let Some(project) = ComposeProject::new("a", COMPOSE_FILE)? else {
         return Ok(());
     };
     let server = start("{service}.{project}.lan *.{service}.{project}.lan")?;
@@ -80,14 +80,14 @@ fn a_service_of_compose_has_a_name_without_a_label() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_container_for_one_command_has_no_name() -> anyhow::Result<()> {
-    let Some(project) = Project::new("b", COMPOSE_FILE)? else {
+fn one_off_compose_container_has_no_name() -> anyhow::Result<()> {
+    let Some(project) = ComposeProject::new("b", COMPOSE_FILE)? else {
         return Ok(());
     };
     let server = start("{service}.{project}.lan {container}.lan")?;
     project.compose(&["run", "-d", "--name", &format!("{}x", project.name()), "db"])?;
     // What starts later is known first.
-    let engine = Engine::of_this_machine()?.context("there was one")?;
+    let engine = DockerEngine::local()?.context("there was one")?;
     let last = engine.run(&[])?;
     server.await_host(&format!("{}.lan", last.name()))?;
     for name in [
@@ -100,8 +100,8 @@ fn a_container_for_one_command_has_no_name() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_container_that_is_recreated_keeps_its_name_alone() -> anyhow::Result<()> {
-    let Some(project) = Project::new("c", COMPOSE_FILE)? else {
+fn recreated_container_keeps_its_name_without_a_gap() -> anyhow::Result<()> {
+    let Some(project) = ComposeProject::new("c", COMPOSE_FILE)? else {
         return Ok(());
     };
     let server = start("{container}.lan\nlinger 60s")?;
@@ -128,7 +128,7 @@ fn a_container_that_is_recreated_keeps_its_name_alone() -> anyhow::Result<()> {
 
 #[test]
 fn a_renamed_container_has_both_names_for_a_while() -> anyhow::Result<()> {
-    let Some(engine) = Engine::of_this_machine()? else {
+    let Some(engine) = DockerEngine::local()? else {
         return Ok(());
     };
     let server = start("{container}.lan")?;
@@ -147,11 +147,11 @@ fn a_renamed_container_has_both_names_for_a_while() -> anyhow::Result<()> {
 }
 
 #[test]
-fn names_that_a_container_has_for_itself_and_in_networks_count() -> anyhow::Result<()> {
-    let Some(engine) = Engine::of_this_machine()? else {
+fn hostnames_and_network_aliases_become_names() -> anyhow::Result<()> {
+    let Some(engine) = DockerEngine::local()? else {
         return Ok(());
     };
-    let network = Network::new(&engine, "d")?;
+    let network = DockerNetwork::new(&engine, "d")?;
     let server = start("{hostname} {alias}.lan")?;
     let options = [
         "--hostname=mail.example.org",
@@ -176,11 +176,11 @@ fn names_that_a_container_has_for_itself_and_in_networks_count() -> anyhow::Resu
 }
 
 #[test]
-fn two_projects_with_one_name_are_told_of_where_their_addresses_differ() -> anyhow::Result<()> {
-    let Some(engine) = Engine::of_this_machine()? else {
+fn name_collision_between_projects_is_logged_if_addresses_differ() -> anyhow::Result<()> {
+    let Some(engine) = DockerEngine::local()? else {
         return Ok(());
     };
-    let network = Network::new(&engine, "e")?;
+    let network = DockerNetwork::new(&engine, "e")?;
     let service = "--label=com.docker.compose.service=both";
     let shop = network.run(
         "shop",
@@ -204,7 +204,7 @@ fn two_projects_with_one_name_are_told_of_where_their_addresses_differ() -> anyh
 
 #[test]
 fn names_of_a_stopped_container_can_stay_until_it_is_removed() -> anyhow::Result<()> {
-    let Some(engine) = Engine::of_this_machine()? else {
+    let Some(engine) = DockerEngine::local()? else {
         return Ok(());
     };
     let server = start("{container}.lan\nlinger until-removed")?;
@@ -224,7 +224,7 @@ fn names_of_a_stopped_container_can_stay_until_it_is_removed() -> anyhow::Result
 
 #[test]
 fn a_container_that_is_found_stopped_is_inspected_for_names_that_stay() -> anyhow::Result<()> {
-    let Some(engine) = Engine::of_this_machine()? else {
+    let Some(engine) = DockerEngine::local()? else {
         return Ok(());
     };
     let container = engine.run(&["--hostname", "stopped"])?;
@@ -233,8 +233,8 @@ fn a_container_that_is_found_stopped_is_inspected_for_names_that_stay() -> anyho
 }
 
 #[test]
-fn what_somebody_wrote_out_comes_first() -> anyhow::Result<()> {
-    let Some(engine) = Engine::of_this_machine()? else {
+fn explicit_names_take_precedence_over_patterns() -> anyhow::Result<()> {
+    let Some(engine) = DockerEngine::local()? else {
         return Ok(());
     };
     let server = start("{service}.lan")?;
@@ -267,8 +267,8 @@ fn what_somebody_wrote_out_comes_first() -> anyhow::Result<()> {
 }
 
 #[test]
-fn names_for_other_tools_count_where_they_are_wanted() -> anyhow::Result<()> {
-    let Some(engine) = Engine::of_this_machine()? else {
+fn names_for_other_proxies_are_read_if_enabled() -> anyhow::Result<()> {
+    let Some(engine) = DockerEngine::local()? else {
         return Ok(());
     };
     let server = start("{container}.x\nnames_of nginx-proxy caddy traefik")?;
@@ -304,7 +304,7 @@ fn names_for_other_tools_count_where_they_are_wanted() -> anyhow::Result<()> {
 
 #[test]
 fn members_of_a_cluster_share_names_by_patterns() -> anyhow::Result<()> {
-    let Some(engine) = Engine::of_this_machine()? else {
+    let Some(engine) = DockerEngine::local()? else {
         return Ok(());
     };
     let ports = [free_port(), free_port()];
@@ -334,7 +334,7 @@ fn members_of_a_cluster_share_names_by_patterns() -> anyhow::Result<()> {
 }
 
 #[test]
-fn services_of_two_projects_on_two_hosts_are_told_of() -> anyhow::Result<()> {
+fn name_collision_between_projects_on_two_hosts_is_logged() -> anyhow::Result<()> {
     let ports = [free_port(), free_port()];
     let mut members = Vec::new();
     for (project, port, last) in [("shop", ports[0], 61), ("blog", ports[1], 62)] {
@@ -344,7 +344,7 @@ fn services_of_two_projects_on_two_hosts_are_told_of() -> anyhow::Result<()> {
             .with("com.docker.compose.project", project);
         service.name = format!("{project}-db-1");
         engine.control().put(service);
-        let server = Server::start(&format!(
+        let server = ServerUnderTest::start(&format!(
             ".:DNS_PORT {{\n docker-cluster {{\n docker_socket {}\n host_ip 192.168.16.{last}\n \
              names {{service}}.lan\n cluster_enabled true\n cluster_bind_addr 127.0.0.1\n \
              cluster_port {port}\n cluster_seeds 127.0.0.1:{} 127.0.0.1:{}\n node_name {project}\n \
@@ -370,14 +370,14 @@ fn services_of_two_projects_on_two_hosts_are_told_of() -> anyhow::Result<()> {
 }
 
 /// A server with these patterns, for containers of this test.
-pub(super) fn start(patterns: &str) -> anyhow::Result<Server> {
+pub(super) fn start(patterns: &str) -> anyhow::Result<ServerUnderTest> {
     launch(&COREFILE.replace("PATTERNS", patterns))
 }
 
 /// A server with this Corefile, for containers of this test.
-fn launch(corefile: &str) -> anyhow::Result<Server> {
+fn launch(corefile: &str) -> anyhow::Result<ServerUnderTest> {
     let corefile = corefile.replace("ONLY", &test_label());
-    Server::launch(
+    ServerUnderTest::launch(
         portolan().file("externals/printer.yml", EXTERNALS),
         &corefile,
     )

@@ -2,47 +2,55 @@
 
 use std::time::Duration;
 
-use super::engine::Engine;
+use super::engine::DockerEngine;
 use super::engine::IMAGE;
 use super::engine::test_label;
 
 /// A network that is removed in the end.
 #[derive(Debug)]
-pub(super) struct Network<'e> {
+pub(super) struct DockerNetwork<'e> {
     /// Its engine.
-    engine: &'e Engine,
+    engine: &'e DockerEngine,
     /// Its name.
     pub(super) name: String,
 }
 
 /// A container with a network, which is removed in the end.
 #[derive(Debug)]
-pub(super) struct Guest<'e> {
+pub(super) struct NetworkedContainer<'e> {
     /// Its engine.
-    engine: &'e Engine,
+    engine: &'e DockerEngine,
     /// Its name.
     pub(super) name: String,
 }
 
 // === impl Network ===
 
-impl<'e> Network<'e> {
+impl<'e> DockerNetwork<'e> {
     /// A network of its own.
-    pub(super) fn new(engine: &'e Engine, name: &str) -> anyhow::Result<Self> {
+    pub(super) fn new(engine: &'e DockerEngine, name: &str) -> anyhow::Result<Self> {
         Self::with(engine, name, &[])
     }
 
     /// A network of its own, with these options.
-    pub(super) fn with(engine: &'e Engine, name: &str, options: &[&str]) -> anyhow::Result<Self> {
+    pub(super) fn with(
+        engine: &'e DockerEngine,
+        name: &str,
+        options: &[&str],
+    ) -> anyhow::Result<Self> {
         let name = format!("portolan-test-{}-{name}", std::process::id());
         engine.docker(&[&["network", "create"], options, &[&name]].concat())?;
         Ok(Self { engine, name })
     }
 
     /// Runs a container in it.
-    pub(super) fn run(&self, name: &str, options: &[&str]) -> anyhow::Result<Guest<'e>> {
+    pub(super) fn run(
+        &self,
+        name: &str,
+        options: &[&str],
+    ) -> anyhow::Result<NetworkedContainer<'e>> {
         let network = format!("--network={}", self.name);
-        Guest::run(self.engine, name, &[&[&*network], options].concat())
+        NetworkedContainer::run(self.engine, name, &[&[&*network], options].concat())
     }
 
     /// When the engine said that a container has entered or left it, for the last time
@@ -53,7 +61,7 @@ impl<'e> Network<'e> {
     }
 }
 
-impl Drop for Network<'_> {
+impl Drop for DockerNetwork<'_> {
     fn drop(&mut self) {
         drop(self.engine.docker(&["network", "rm", &self.name]));
     }
@@ -61,9 +69,13 @@ impl Drop for Network<'_> {
 
 // === impl Guest ===
 
-impl<'e> Guest<'e> {
+impl<'e> NetworkedContainer<'e> {
     /// Runs a container.
-    pub(super) fn run(engine: &'e Engine, name: &str, options: &[&str]) -> anyhow::Result<Self> {
+    pub(super) fn run(
+        engine: &'e DockerEngine,
+        name: &str,
+        options: &[&str],
+    ) -> anyhow::Result<Self> {
         let name = format!("portolan-test-{}-{name}", std::process::id());
         let mark = test_label();
         let head = ["run", "-d", "--name", &name, "--label", &mark];
@@ -78,14 +90,14 @@ impl<'e> Guest<'e> {
     }
 
     /// Enters a network, and has that address there.
-    pub(super) fn enter(&self, network: &Network<'_>) -> anyhow::Result<String> {
+    pub(super) fn enter(&self, network: &DockerNetwork<'_>) -> anyhow::Result<String> {
         let connect = ["network", "connect", &network.name, &self.name];
         self.engine.docker(&connect)?;
         self.address(network)
     }
 
     /// Its address in a network.
-    pub(super) fn address(&self, network: &Network<'_>) -> anyhow::Result<String> {
+    pub(super) fn address(&self, network: &DockerNetwork<'_>) -> anyhow::Result<String> {
         let format = format!(
             "{{{{(index .NetworkSettings.Networks \"{}\").IPAddress}}}}",
             network.name
@@ -94,7 +106,7 @@ impl<'e> Guest<'e> {
     }
 }
 
-impl Drop for Guest<'_> {
+impl Drop for NetworkedContainer<'_> {
     fn drop(&mut self) {
         drop(self.engine.docker(&["rm", "-f", &self.name]));
     }

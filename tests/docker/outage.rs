@@ -5,8 +5,8 @@ use std::time::Duration;
 use anyhow::Context as _;
 use anyhow::ensure;
 use hickory_proto::op::ResponseCode;
-use portolan_testkit::client::Load;
-use portolan_testkit::client::Plan;
+use portolan_testkit::client::LoadGenerator;
+use portolan_testkit::client::LoadPlan;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::pause;
 use portolan_testkit::process::wait_for;
@@ -14,13 +14,13 @@ use tempfile::TempDir;
 
 use super::dockerd::Dockerd;
 use super::dockerd::signal;
-use super::engine::Container;
+use super::engine::TestContainer;
 use super::engine::names_label;
 use super::engine::wall_clock;
 use super::fake::FakeEngine;
-use super::latency::Poll;
+use super::latency::NamePoller;
 use super::restart::points_to_host;
-use super::server::Server;
+use super::server::ServerUnderTest;
 
 /// Names of stopped containers stay for a second, unknown names are denied.
 const COREFILE: &str = "\
@@ -41,7 +41,7 @@ const CATCH_UP: Duration = Duration::from_secs(1);
 
 /// How an engine goes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum End {
+enum ShutdownMode {
     /// As it is told to.
     Stopped,
     /// By force, with its socket left behind.
@@ -49,17 +49,17 @@ enum End {
 }
 
 #[test]
-fn an_engine_that_is_away_is_not_ready_where_that_is_monitored() -> anyhow::Result<()> {
+fn continuous_readiness_fails_while_the_engine_is_down() -> anyhow::Result<()> {
     let directory = TempDir::new()?;
     let socket = directory.path().join("docker.sock");
     let engine = FakeEngine::start_at(&socket)?;
     let start = |monitor: &str| {
         let ready = format!("ready :READY_PORT {{\n monitor {monitor}\n }}\n prometheus");
         let corefile = COREFILE.replace("SOCKET", &engine.host());
-        Server::start(&corefile.replace("prometheus", &ready))
+        ServerUnderTest::start(&corefile.replace("prometheus", &ready))
     };
     let (monitored, other) = (start("continuously")?, start("until-ready")?);
-    let await_status = |server: &Server, expected: u16| {
+    let await_status = |server: &ServerUnderTest, expected: u16| {
         let is_so = || (server.ready().ok()?.0 == expected).then_some(());
         wait_for(is_so).with_context(|| format!("not {expected}: {}", server.output()))
     };
@@ -74,27 +74,27 @@ fn an_engine_that_is_away_is_not_ready_where_that_is_monitored() -> anyhow::Resu
 
 #[test]
 fn an_engine_that_restarts_loses_no_query_timing() -> anyhow::Result<()> {
-    let took = away(End::Stopped, Duration::from_secs(2))?;
+    let took = run_outage(ShutdownMode::Stopped, Duration::from_secs(2))?;
     eprintln!("known after the engine's return or their start: {took:?}");
     Ok(())
 }
 
 #[test]
 fn an_engine_that_is_killed_loses_no_query_timing() -> anyhow::Result<()> {
-    let took = away(End::Killed, Duration::from_secs(2))?;
+    let took = run_outage(ShutdownMode::Killed, Duration::from_secs(2))?;
     eprintln!("known after the engine's return or their start: {took:?}");
     Ok(())
 }
 
 #[test]
-fn an_engine_that_is_away_for_a_minute_loses_no_query_timing() -> anyhow::Result<()> {
-    let took = away(End::Stopped, Duration::from_mins(1))?;
+fn engine_that_is_down_for_a_minute_loses_no_query_timing() -> anyhow::Result<()> {
+    let took = run_outage(ShutdownMode::Stopped, Duration::from_mins(1))?;
     eprintln!("known after the engine's return or their start: {took:?}");
     Ok(())
 }
 
 #[test]
-fn an_engine_that_takes_its_containers_along_loses_no_query_timing() -> anyhow::Result<()> {
+fn engine_restart_that_stops_containers_loses_no_query_timing() -> anyhow::Result<()> {
     let Some(mut dockerd) = Dockerd::start(false)? else {
         return Ok(());
     };
@@ -102,11 +102,11 @@ fn an_engine_that_takes_its_containers_along_loses_no_query_timing() -> anyhow::
     let label = format!("--label={}=app.example.org", names_label());
     let _app = engine.run(&["--restart=always", "--stop-signal=KILL", &label])?;
     let corefile = COREFILE.replace("SOCKET", engine.host());
-    let server = Server::start(&corefile.replace("linger 1s", "linger 5s"))?;
+    let server = ServerUnderTest::start(&corefile.replace("linger 1s", "linger 5s"))?;
     server.await_host("app.example.org")?;
 
-    let plan = Plan::new("app.example.org", 50, Duration::from_mins(1));
-    let load = Load::start(server.dns(), &plan, points_to_host)?;
+    let plan = LoadPlan::new("app.example.org", 50, Duration::from_mins(1));
+    let load = LoadGenerator::start(server.dns(), &plan, points_to_host)?;
     let start = clock();
     dockerd.stop()?;
     dockerd.resume()?;
@@ -114,25 +114,25 @@ fn an_engine_that_takes_its_containers_along_loses_no_query_timing() -> anyhow::
     eprintln!("the engine was away for {:?}", start.elapsed());
     // Longer than names linger.
     pause(Duration::from_secs(6));
-    load.stop().ensure_flawless(1)
+    load.stop().ensure_all_correct(1)
 }
 
 #[test]
-fn an_engine_that_hangs_holds_up_nothing_timing() -> anyhow::Result<()> {
+fn hung_engine_delays_no_query_timing() -> anyhow::Result<()> {
     let Some(dockerd) = Dockerd::start(true)? else {
         return Ok(());
     };
     let engine = dockerd.engine();
     let _app = engine.run_named("app.example.org")?;
-    let server = Server::start(&COREFILE.replace("SOCKET", engine.host()))?;
+    let server = ServerUnderTest::start(&COREFILE.replace("SOCKET", engine.host()))?;
     server.await_host("app.example.org")?;
 
-    let plan = Plan::new("app.example.org", 50, Duration::from_secs(3));
+    let plan = LoadPlan::new("app.example.org", 50, Duration::from_secs(3));
     dockerd.signal("STOP")?;
-    let report = Load::start(server.dns(), &plan, points_to_host)?.wait();
+    let report = LoadGenerator::start(server.dns(), &plan, points_to_host)?.wait();
     dockerd.signal("CONT")?;
 
-    report.ensure_flawless(1)?;
+    report.ensure_all_correct(1)?;
     let _new = engine.run_named("new.example.org")?;
     server.await_host("new.example.org")
 }
@@ -140,7 +140,7 @@ fn an_engine_that_hangs_holds_up_nothing_timing() -> anyhow::Result<()> {
 /// Ends an engine and starts it again after a while: names stay meanwhile, and
 /// are brought up to date as soon as it is back. Gives how long each container
 /// that was new was up, and the engine back, until its name was there.
-fn away(end: End, time: Duration) -> anyhow::Result<Vec<Duration>> {
+fn run_outage(end: ShutdownMode, time: Duration) -> anyhow::Result<Vec<Duration>> {
     let Some(mut dockerd) = Dockerd::start(true)? else {
         return Ok(Vec::new());
     };
@@ -152,17 +152,17 @@ fn away(end: End, time: Duration) -> anyhow::Result<Vec<Duration>> {
     // The engine starts it when it starts itself, and not before.
     let returns = engine.run(&["--restart=always", &label("returns.example.org")])?;
     returns.stop()?;
-    let server = Server::start(&COREFILE.replace("SOCKET", engine.host()))?;
+    let server = ServerUnderTest::start(&COREFILE.replace("SOCKET", engine.host()))?;
     server.await_host("app.example.org")?;
     server.await_host("dies.example.org")?;
     server.await_rcode("returns.example.org", ResponseCode::NXDomain)?;
 
-    let plan = Plan::new("app.example.org", 50, time + Duration::from_mins(1));
-    let load = Load::start(server.dns(), &plan, points_to_host)?;
+    let plan = LoadPlan::new("app.example.org", 50, time + Duration::from_mins(1));
+    let load = LoadGenerator::start(server.dns(), &plan, points_to_host)?;
     let dies_pid = dies.pid()?;
     match end {
-        End::Stopped => dockerd.stop()?,
-        End::Killed => dockerd.kill()?,
+        ShutdownMode::Stopped => dockerd.stop()?,
+        ShutdownMode::Killed => dockerd.kill()?,
     }
     let gone = clock();
     signal(dies_pid, "KILL")?;
@@ -170,7 +170,7 @@ fn away(end: End, time: Duration) -> anyhow::Result<Vec<Duration>> {
     server.await_host("dies.example.org")?;
 
     let since = wall_clock();
-    let poll = |name| Poll::every(Duration::from_millis(2)).answered(server.dns(), name);
+    let poll = |name| NamePoller::every(Duration::from_millis(2)).answered(server.dns(), name);
     let polls = [poll("late.example.org")?, poll("returns.example.org")?];
     dockerd.resume()?;
     dockerd.await_api()?;
@@ -183,7 +183,7 @@ fn away(end: End, time: Duration) -> anyhow::Result<Vec<Duration>> {
         times.push(took);
     }
     server.await_rcode("dies.example.org", ResponseCode::NXDomain)?;
-    load.stop().ensure_flawless(1)?;
+    load.stop().ensure_all_correct(1)?;
     let lost = server.count_lines("lost connection to Docker daemon");
     ensure!(lost == 1, "told {lost} times:\n{}", server.output());
     let reconnects = server.metric("portolan_docker_reconnects_total", &[])?;
@@ -193,7 +193,7 @@ fn away(end: End, time: Duration) -> anyhow::Result<Vec<Duration>> {
 
 /// How long a container was up, and the engine back, until its name was seen.
 fn catch_up(
-    container: &Container,
+    container: &TestContainer,
     since: Duration,
     back: Duration,
     seen: Duration,

@@ -7,22 +7,25 @@ use hickory_proto::op::ResponseCode;
 use portolan_testkit::docker::FakeContainer;
 use tempfile::TempDir;
 
-use super::engine::Engine;
+use super::engine::DockerEngine;
 use super::fake::FakeEngine;
 use super::names::start;
-use super::network::Guest;
-use super::network::Network;
+use super::network::DockerNetwork;
+use super::network::NetworkedContainer;
 use super::server::HOST_IP;
-use super::server::Server;
+use super::server::ServerUnderTest;
 use crate::support::needs;
 use crate::support::needs_root;
 
 #[test]
 fn names_can_point_to_the_own_address_of_a_container() -> anyhow::Result<()> {
-    let Some(engine) = Engine::of_this_machine()? else {
+    let Some(engine) = DockerEngine::local()? else {
         return Ok(());
     };
-    let (first, second) = (Network::new(&engine, "a")?, Network::new(&engine, "b")?);
+    let (first, second) = (
+        DockerNetwork::new(&engine, "a")?,
+        DockerNetwork::new(&engine, "b")?,
+    );
     let wanted = &second.name;
     let server = start(&format!("{{container}}.lan\ntarget container {wanted}"))?;
     let own = first.run("own", &[])?;
@@ -32,10 +35,10 @@ fn names_can_point_to_the_own_address_of_a_container() -> anyhow::Result<()> {
 
     // Who shares its network has its address.
     let network = format!("--network=container:{}", own.name);
-    let guest = Guest::run(&engine, "guest", &[&network])?;
+    let guest = NetworkedContainer::run(&engine, "guest", &[&network])?;
     server.await_addresses(&guest.host(), &[&address])?;
     drop(guest);
-    let on_host = Guest::run(&engine, "host", &["--network=host"])?;
+    let on_host = NetworkedContainer::run(&engine, "host", &["--network=host"])?;
     server.await_host(&on_host.host())?;
 
     // While it is stopped, another one takes its address.
@@ -52,23 +55,23 @@ fn names_can_point_to_the_own_address_of_a_container() -> anyhow::Result<()> {
 
 #[test]
 fn a_label_alone_can_point_names_to_the_container() -> anyhow::Result<()> {
-    let Some(engine) = Engine::of_this_machine()? else {
+    let Some(engine) = DockerEngine::local()? else {
         return Ok(());
     };
-    let network = Network::new(&engine, "c")?;
+    let network = DockerNetwork::new(&engine, "c")?;
     let server = start("{container}.lan")?;
     let own = network.run("label", &["--label=portolan.target=container"])?;
     server.await_addresses(&own.host(), &[&own.address(&network)?])
 }
 
 #[test]
-fn an_address_that_another_container_has_got_is_given_out_no_more() -> anyhow::Result<()> {
-    let Some(engine) = Engine::of_this_machine()? else {
+fn lingering_address_is_withdrawn_when_another_container_takes_it() -> anyhow::Result<()> {
+    let Some(engine) = DockerEngine::local()? else {
         return Ok(());
     };
     // The engine gives an address that is asked for only where the network has a range.
     let range = format!("--subnet={}.0/29", subnet());
-    let network = Network::with(&engine, "t", &[&range])?;
+    let network = DockerNetwork::with(&engine, "t", &[&range])?;
     let server = start("{container}.lan\ntarget container\nlinger 1h")?;
     let left = network.run("left", &[])?;
     let address = left.address(&network)?;
@@ -86,36 +89,36 @@ fn an_address_that_another_container_has_got_is_given_out_no_more() -> anyhow::R
 
 #[test]
 fn names_can_point_into_a_macvlan_network() -> anyhow::Result<()> {
-    let Some(engine) = Engine::of_this_machine()? else {
+    let Some(engine) = DockerEngine::local()? else {
         return Ok(());
     };
     if !needs(&["ip"]) || !needs_root() {
         return Ok(());
     }
-    let link = Link::new()?;
+    let link = VethLink::new()?;
     let (range, parent) = (
         format!("--subnet={}.8/29", subnet()),
         format!("--opt=parent={}", link.0),
     );
-    let network = Network::with(&engine, "m", &["--driver=macvlan", &range, &parent])?;
+    let network = DockerNetwork::with(&engine, "m", &["--driver=macvlan", &range, &parent])?;
     let server = start(&format!(
         "{{container}}.lan\ntarget container {}",
         network.name
     ))?;
     let guest = network.run("macvlan", &[])?;
     server.await_addresses(&guest.host(), &[&guest.address(&network)?])?;
-    let elsewhere = Guest::run(&engine, "elsewhere", &[])?;
+    let elsewhere = NetworkedContainer::run(&engine, "elsewhere", &[])?;
     server.await_host(&elsewhere.host())
 }
 
 #[test]
-fn an_address_that_the_engine_does_not_know_is_told_of_once() -> anyhow::Result<()> {
+fn missing_container_address_is_logged_once() -> anyhow::Result<()> {
     let directory = TempDir::new()?;
     let engine = FakeEngine::start(&directory)?;
     // As in a macvlan network where a DHCP server gives the addresses.
     let leased = |id: &str| FakeContainer::new(id, "a", "b").in_network("lan", "");
     engine.control().put(leased("c1"));
-    let server = Server::start(&format!(
+    let server = ServerUnderTest::start(&format!(
         ".:DNS_PORT {{\n docker-cluster {{\n docker_socket {}\n host_ip {HOST_IP}\n \
          names {{container}}.lan\n target container lan\n }}\n}}\n",
         engine.host()
@@ -133,9 +136,9 @@ fn an_address_that_the_engine_does_not_know_is_told_of_once() -> anyhow::Result<
 }
 
 /// An interface that leads to another one of this machine, and is removed in the end.
-struct Link(String);
+struct VethLink(String);
 
-impl Link {
+impl VethLink {
     /// One that no other test has.
     fn new() -> anyhow::Result<Self> {
         let link = Self(format!("pt{}", std::process::id()));
@@ -151,7 +154,7 @@ impl Link {
     }
 }
 
-impl Drop for Link {
+impl Drop for VethLink {
     fn drop(&mut self) {
         drop(self.run(&["delete", &self.0]));
     }

@@ -8,9 +8,9 @@ use anyhow::ensure;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::process::pause;
 
-use super::engine::Engine;
+use super::engine::DockerEngine;
 use super::engine::names_label;
-use super::server::Server;
+use super::server::ServerUnderTest;
 use super::server::addresses;
 
 /// Names of stopped containers stay for a second, unknown names are denied.
@@ -28,12 +28,12 @@ const COREFILE: &str = "\
 
 #[test]
 fn a_name_lives_until_the_last_of_its_containers() -> anyhow::Result<()> {
-    let Some(engine) = Engine::of_this_machine()? else {
+    let Some(engine) = DockerEngine::local()? else {
         return Ok(());
     };
     let first = engine.run_named("both.example.org")?;
     let second = engine.run_named("both.example.org, second.example.org")?;
-    let server = Server::start(COREFILE)?;
+    let server = ServerUnderTest::start(COREFILE)?;
     server.await_host("both.example.org")?;
     server.await_host("second.example.org")?;
 
@@ -52,8 +52,8 @@ fn a_name_lives_until_the_last_of_its_containers() -> anyhow::Result<()> {
 }
 
 #[test]
-fn containers_with_targets_of_their_own_answer_in_turns() -> anyhow::Result<()> {
-    let Some(engine) = Engine::of_this_machine()? else {
+fn targets_of_several_containers_are_rotated() -> anyhow::Result<()> {
+    let Some(engine) = DockerEngine::local()? else {
         return Ok(());
     };
     let run = |target: &str| {
@@ -64,7 +64,7 @@ fn containers_with_targets_of_their_own_answer_in_turns() -> anyhow::Result<()> 
     };
     let first = run("192.0.2.1")?;
     let _second = run("192.0.2.2")?;
-    let server = Server::start(COREFILE)?;
+    let server = ServerUnderTest::start(COREFILE)?;
     server.await_addresses("both.example.org", &["192.0.2.1", "192.0.2.2"])?;
 
     let mut leaders: BTreeSet<IpAddr> = BTreeSet::new();
@@ -81,12 +81,12 @@ fn containers_with_targets_of_their_own_answer_in_turns() -> anyhow::Result<()> 
 }
 
 #[test]
-fn a_container_that_comes_back_within_the_linger_keeps_its_share() -> anyhow::Result<()> {
-    let Some(engine) = Engine::of_this_machine()? else {
+fn container_that_returns_within_the_linger_time_keeps_its_name() -> anyhow::Result<()> {
+    let Some(engine) = DockerEngine::local()? else {
         return Ok(());
     };
     let app = engine.run_named("app.example.org")?;
-    let server = Server::start(&COREFILE.replace("linger 1s", "linger 3s"))?;
+    let server = ServerUnderTest::start(&COREFILE.replace("linger 1s", "linger 3s"))?;
     server.await_host("app.example.org")?;
     app.stop()?;
     app.start()?;

@@ -4,7 +4,7 @@ use anyhow::Context as _;
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::process::wait_for;
 
-use crate::console::house::Engine;
+use crate::console::fixture::EngineFixture;
 
 const APP: &str = "app.example.org";
 
@@ -14,13 +14,13 @@ fn app() -> FakeContainer {
 
 #[test]
 fn names_follow_a_health_check_that_ends_after_its_event() -> anyhow::Result<()> {
-    let engine = Engine::start()?;
+    let engine = EngineFixture::start()?;
     let control = engine.0.control();
     control.put(app().with_health_check());
     let site = engine.serve_with("healthy_only\nunknown_action nxdomain", "", &[])?;
     site.await_count("connected to Docker daemon", 1)?;
     let inspections = || {
-        let requests = engine.0.questions();
+        let requests = engine.0.request_log();
         requests.iter().filter(|it| it.contains("/c1/json")).count()
     };
     for (result, expected) in [
@@ -38,7 +38,7 @@ fn names_follow_a_health_check_that_ends_after_its_event() -> anyhow::Result<()>
 
 #[test]
 fn names_follow_a_container_into_another_network() -> anyhow::Result<()> {
-    let engine = Engine::start()?;
+    let engine = EngineFixture::start()?;
     let control = engine.0.control();
     control.put(app().in_network("podman", "10.88.0.6"));
     let site = engine.serve_with("target container", "", &[])?;

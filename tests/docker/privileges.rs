@@ -12,10 +12,10 @@ use std::path::Path;
 use anyhow::Context as _;
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;
-use portolan_testkit::client::Client;
+use portolan_testkit::client::DnsClient;
 use portolan_testkit::docker::FakeContainer;
-use portolan_testkit::process::Process;
 use portolan_testkit::process::Signal;
+use portolan_testkit::process::TestProcess;
 use portolan_testkit::process::wait_for;
 use tempfile::TempDir;
 
@@ -43,7 +43,7 @@ const BLOCK: &str = "\
 ";
 
 #[test]
-fn no_thread_keeps_more_of_root_than_the_right_to_low_ports() -> anyhow::Result<()> {
+fn all_threads_drop_root_and_keep_only_net_bind_service() -> anyhow::Result<()> {
     if !needs_root() {
         return Ok(());
     }
@@ -69,7 +69,7 @@ fn no_thread_keeps_more_of_root_than_the_right_to_low_ports() -> anyhow::Result<
         "the pid file is not root's"
     );
 
-    ensure_ordinary(&process)?;
+    ensure_unprivileged(&process)?;
     await_host(FIRST, "early.example")?;
 
     // The engine is found again without root: by the group of its socket.
@@ -86,7 +86,7 @@ fn no_thread_keeps_more_of_root_than_the_right_to_low_ports() -> anyhow::Result<
     process.wait_for_line("Reloading complete")?;
     await_host(SECOND, "late.example")?;
     await_host(FIRST, "late.example")?;
-    ensure_ordinary(&process)?;
+    ensure_unprivileged(&process)?;
 
     process.signal(Signal::SIGTERM)?;
     ensure!(process.wait()?.success(), "{:?}", process.lines());
@@ -94,7 +94,7 @@ fn no_thread_keeps_more_of_root_than_the_right_to_low_ports() -> anyhow::Result<
 }
 
 #[test]
-fn what_the_new_user_cannot_open_is_said_at_once() -> anyhow::Result<()> {
+fn paths_that_the_new_user_cannot_open_are_logged_at_startup() -> anyhow::Result<()> {
     if !needs_root() {
         return Ok(());
     }
@@ -127,7 +127,7 @@ fn what_the_new_user_cannot_open_is_said_at_once() -> anyhow::Result<()> {
 }
 
 #[test]
-fn root_stays_root_unless_somebody_says_otherwise() -> anyhow::Result<()> {
+fn root_is_kept_unless_another_user_is_configured() -> anyhow::Result<()> {
     if !needs_root() {
         return Ok(());
     }
@@ -159,7 +159,7 @@ fn a_user_that_does_not_exist_is_an_error_at_the_start() -> anyhow::Result<()> {
 }
 
 /// Checks that every thread is user 54321, with no privilege but the one.
-fn ensure_ordinary(process: &Process) -> anyhow::Result<()> {
+fn ensure_unprivileged(process: &TestProcess) -> anyhow::Result<()> {
     const NET_BIND_SERVICE: u64 = 1 << 10;
     let statuses = statuses(process)?;
     ensure!(statuses.len() > 3, "{} threads", statuses.len());
@@ -181,7 +181,7 @@ fn ensure_ordinary(process: &Process) -> anyhow::Result<()> {
 }
 
 /// What the kernel says about every thread.
-fn statuses(process: &Process) -> anyhow::Result<Vec<String>> {
+fn statuses(process: &TestProcess) -> anyhow::Result<Vec<String>> {
     let tasks = format!("/proc/{}/task", process.pid());
     let mut statuses = Vec::new();
     for task in fs::read_dir(tasks)? {
@@ -205,7 +205,7 @@ fn field<'a>(status: &'a str, name: &str) -> anyhow::Result<&'a str> {
 fn await_host(server: &str, name: &str) -> anyhow::Result<()> {
     let server: SocketAddr = server.parse()?;
     let found = wait_for(|| {
-        let response = Client::udp(server).query(name, RecordType::A).ok()?;
+        let response = DnsClient::udp(server).query(name, RecordType::A).ok()?;
         let expected: IpAddr = "192.0.2.1".parse().ok()?;
         (addresses(&response) == [expected]).then_some(())
     });

@@ -6,7 +6,7 @@ use anyhow::ensure;
 use portolan_testkit::process::free_port;
 use tempfile::TempDir;
 
-use super::engine::Engine;
+use super::engine::DockerEngine;
 use super::engine::IMAGE;
 use super::engine::test_label;
 use crate::support::needs;
@@ -21,7 +21,7 @@ const SERVICE: &str = "
 ";
 
 /// A project of Compose that is removed in the end.
-pub(super) struct Project {
+pub(super) struct ComposeProject {
     /// Has its file.
     directory: TempDir,
     /// Its name, which no other test has.
@@ -32,11 +32,11 @@ pub(super) struct Project {
 
 // === impl Project ===
 
-impl Project {
+impl ComposeProject {
     /// The project of a compose file, without containers; nothing if this machine cannot
     /// have one. Its images are not needed.
     pub(super) fn new(name: &str, file: &str) -> anyhow::Result<Option<Self>> {
-        if !needs(&["docker-compose"]) || Engine::of_this_machine()?.is_none() {
+        if !needs(&["docker-compose"]) || DockerEngine::local()?.is_none() {
             return Ok(None);
         }
         let project = Self {
@@ -80,19 +80,19 @@ impl Project {
     /// Runs Compose. Gives what it says.
     pub(super) fn compose(&self, arguments: &[&str]) -> anyhow::Result<String> {
         let output = self.command(arguments).output()?;
-        let said = String::from_utf8_lossy(&output.stderr);
+        let stderr = String::from_utf8_lossy(&output.stderr);
         ensure!(
             output.status.success(),
-            "docker-compose {arguments:?}: {said}"
+            "docker-compose {arguments:?}: {stderr}"
         );
         Ok(String::from_utf8(output.stdout)?)
     }
 }
 
-impl Drop for Project {
+impl Drop for ComposeProject {
     fn drop(&mut self) {
         drop(self.compose(&["down", "-t", "0", "--remove-orphans"]));
-        let engine = Engine::of_this_machine();
+        let engine = DockerEngine::local();
         // Containers for one command may be left.
         if let Ok(Some(engine)) = engine {
             let _ = engine.docker(&["rm", "-f", &format!("{}x", self.name)]);

@@ -16,8 +16,8 @@ use portolan_testkit::process::free_port;
 use portolan_testkit::process::wait_for;
 use tempfile::TempDir;
 
-use super::engine::Engine;
-use super::server::Server;
+use super::engine::DockerEngine;
+use super::server::ServerUnderTest;
 use crate::support::needs;
 
 /// What the proxy lets through: the rules of the image in the compose file, with
@@ -60,7 +60,7 @@ const COREFILE: &str = "\
 ";
 
 /// A proxy that ends with the test.
-struct Proxy {
+struct SocketProxy {
     /// The process.
     child: Child,
     /// Where it listens.
@@ -71,7 +71,7 @@ struct Proxy {
 
 // === impl Proxy ===
 
-impl Proxy {
+impl SocketProxy {
     /// Starts one in front of the engine of this machine.
     fn start() -> anyhow::Result<Self> {
         let directory = TempDir::new()?;
@@ -102,12 +102,12 @@ impl Proxy {
     }
 
     /// Its command line.
-    fn engine(&self) -> Engine {
-        Engine::at(&format!("tcp://127.0.0.1:{}", self.port))
+    fn engine(&self) -> DockerEngine {
+        DockerEngine::at(&format!("tcp://127.0.0.1:{}", self.port))
     }
 }
 
-impl Drop for Proxy {
+impl Drop for SocketProxy {
     fn drop(&mut self) {
         drop(self.child.kill());
         drop(self.child.wait());
@@ -115,18 +115,18 @@ impl Drop for Proxy {
 }
 
 #[test]
-fn a_proxy_that_lets_reading_through_is_enough() -> anyhow::Result<()> {
+fn read_only_socket_proxy_is_sufficient() -> anyhow::Result<()> {
     if !needs(&["haproxy"]) {
         return Ok(());
     }
-    let Some(engine) = Engine::of_this_machine()? else {
+    let Some(engine) = DockerEngine::local()? else {
         return Ok(());
     };
     let listed = engine.run_named("listed.example.org")?;
-    let proxy = Proxy::start()?;
-    let server = Server::start(&COREFILE.replace("PROXY", &proxy.port.to_string()))?;
+    let proxy = SocketProxy::start()?;
+    let server = ServerUnderTest::start(&COREFILE.replace("PROXY", &proxy.port.to_string()))?;
     server.await_host("listed.example.org")?;
-    let told = engine.run_named("told.example.org")?;
+    let started_later = engine.run_named("told.example.org")?;
     server.await_host("told.example.org")?;
     listed.remove()?;
     server.await_rcode("listed.example.org", ResponseCode::NXDomain)?;
@@ -135,7 +135,9 @@ fn a_proxy_that_lets_reading_through_is_enough() -> anyhow::Result<()> {
     ensure!(!log.contains(" 403 "), "{log}");
 
     // It does forbid what the server does not need.
-    let forbidden = proxy.engine().docker(&["rm", "--force", told.name()]);
+    let forbidden = proxy
+        .engine()
+        .docker(&["rm", "--force", started_later.name()]);
     ensure!(forbidden.is_err(), "the proxy lets anything through");
     server.await_host("told.example.org")?;
     ensure!(proxy.log().contains(" 403 "), "{}", proxy.log());

@@ -6,18 +6,18 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context as _, ensure};
-use portolan_testkit::netns::Namespace;
+use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::process::wait_for;
 
-use super::engine::{Engine, IMAGE};
-use super::machine::Site;
+use super::engine::{DockerEngine, IMAGE};
+use super::machine::SimulatedLan;
 use crate::support::portolan;
 
 const COREFILE: &str = ".:54 {\n hosts /dev/null {\n 192.0.2.10 app.example.org\n }\n}\n";
 
 #[test]
 fn other_containers_the_host_and_the_lan_get_answers_over_udp() -> anyhow::Result<()> {
-    let Some(site) = Site::start(1)? else {
+    let Some(site) = SimulatedLan::start(1)? else {
         return Ok(());
     };
     let machine = &site.machines[0];
@@ -59,13 +59,17 @@ fn udp_ports() -> anyhow::Result<BTreeSet<Vec<String>>> {
 }
 
 /// Runs an idle container in the default bridge, and returns its network.
-fn run_in_bridge(engine: &Engine, name: &str, options: &[String]) -> anyhow::Result<Namespace> {
+fn run_in_bridge(
+    engine: &DockerEngine,
+    name: &str,
+    options: &[String],
+) -> anyhow::Result<NetworkNamespace> {
     let mut arguments = vec!["run", "--detach", "--name", name];
     arguments.extend(options.iter().map(String::as_str));
     arguments.extend([IMAGE, "/bin/busybox", "sleep", "300"]);
     engine.docker(&arguments)?;
     let pid = engine.docker(&["inspect", "--format={{.State.Pid}}", name])?;
-    Namespace::of_process(pid.parse()?)
+    NetworkNamespace::of_process(pid.parse()?)
 }
 
 /// Waits for an answer over UDP. `dig` ignores responses from any other address.

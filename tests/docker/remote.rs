@@ -4,11 +4,11 @@ use std::fs;
 
 use anyhow::Context as _;
 use anyhow::ensure;
-use portolan_testkit::tls::Authority;
-use portolan_testkit::tls::Validity;
+use portolan_testkit::tls::CertificateValidity;
+use portolan_testkit::tls::TestAuthority;
 use tempfile::TempDir;
 
-use super::machine::Site;
+use super::machine::SimulatedLan;
 use crate::support::portolan;
 
 /// No engine is named: the environment has it.
@@ -22,10 +22,10 @@ const COREFILE: &str = "\
 ";
 
 #[test]
-fn the_variables_of_docker_lead_to_an_engine_over_tls() -> anyhow::Result<()> {
+fn docker_variables_configure_a_tls_connection() -> anyhow::Result<()> {
     let (ours, theirs) = (TempDir::new()?, TempDir::new()?);
-    write(&ours)?;
-    write(&theirs)?;
+    write_certificates(&ours)?;
+    write_certificates(&theirs)?;
     let path = |name: &str| ours.path().join(name).display().to_string();
     let arguments = [
         "--host=tcp://127.0.0.1:2376".to_owned(),
@@ -34,7 +34,7 @@ fn the_variables_of_docker_lead_to_an_engine_over_tls() -> anyhow::Result<()> {
         format!("--tlscert={}", path("server.pem")),
         format!("--tlskey={}", path("server-key.pem")),
     ];
-    let Some(site) = Site::with(1, &arguments)? else {
+    let Some(site) = SimulatedLan::with(1, &arguments)? else {
         return Ok(());
     };
     let machine = &site.machines[0];
@@ -54,15 +54,15 @@ fn the_variables_of_docker_lead_to_an_engine_over_tls() -> anyhow::Result<()> {
     };
     let process = start(&ours, COREFILE)?;
     let server = machine.address();
-    let told = || process.lines().join("\n");
+    let output = || process.lines().join("\n");
     site.await_answer(server, "app.example.org", "192.168.16.61")
-        .with_context(told)?;
+        .with_context(output)?;
     // By an event, as the first by the list.
     let _late = machine
         .engine()
         .run_labelled(&[("names", "late.example.org")])?;
     site.await_answer(server, "late.example.org", "192.168.16.61")
-        .with_context(told)?;
+        .with_context(output)?;
 
     // An engine that nobody vouches for is not spoken to.
     let stranger = start(&theirs, &COREFILE.replace(":54", ":55"))?;
@@ -72,10 +72,10 @@ fn the_variables_of_docker_lead_to_an_engine_over_tls() -> anyhow::Result<()> {
 }
 
 /// Writes the certificates of an engine and of its client.
-fn write(directory: &TempDir) -> anyhow::Result<()> {
-    let authority = Authority::new()?;
-    let server = authority.issue(&["127.0.0.1"], Validity::Current)?;
-    let client = authority.issue(&["client.example.org"], Validity::Current)?;
+fn write_certificates(directory: &TempDir) -> anyhow::Result<()> {
+    let authority = TestAuthority::new()?;
+    let server = authority.issue(&["127.0.0.1"], CertificateValidity::Current)?;
+    let client = authority.issue(&["client.example.org"], CertificateValidity::Current)?;
     for (name, text) in [
         ("ca.pem", authority.pem()),
         ("server.pem", &server.certificate),

@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use portolan_testkit::docker::FakeContainer;
-use portolan_testkit::process::Launch;
+use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::process::pause;
 use tempfile::TempDir;
 
 use super::fake::FakeEngine;
 use super::fake::container;
-use super::server::Server;
+use super::server::ServerUnderTest;
 use crate::support::portolan;
 
 /// Names the server of the first release.
@@ -34,7 +34,7 @@ const COREFILE: &str = "\
 /// What is asked of an engine where containers start, are restarted, renamed, frozen and
 /// removed: its containers, and then one of them after a death, for it may be about to be
 /// started again, and one that has no label, for some engines leave them out.
-const QUESTIONS: [&str; 7] = [
+const EXPECTED_PATHS: [&str; 7] = [
     "/_ping",
     "/containers/json",
     "/containers/last/json",
@@ -46,30 +46,30 @@ const QUESTIONS: [&str; 7] = [
 
 #[test]
 fn names_that_need_no_inspection_cost_no_request() -> anyhow::Result<()> {
-    let plain = questions(portolan(), "")?;
+    let plain = record_requests(portolan(), "")?;
     let paths: Vec<&str> = plain.iter().filter_map(|it| it.split(' ').next()).collect();
-    ensure!(paths == QUESTIONS, "{plain:#?}");
+    ensure!(paths == EXPECTED_PATHS, "{plain:#?}");
     // Containers without a label have names then: they are not asked for.
-    let named = questions(portolan(), "names {service}.{project}.lan {container}.lan")?;
+    let named = record_requests(portolan(), "names {service}.{project}.lan {container}.lan")?;
     let is_unnamed = |question: &&String| question.contains("unnamed");
     let expected: Vec<&String> = plain.iter().filter(|it| !is_unnamed(it)).collect();
     ensure!(named.iter().collect::<Vec<_>>() == expected, "{named:#?}");
     for lines in ["names_of traefik caddy", "only a=b", "target host"] {
-        let found = questions(portolan(), lines)?;
+        let found = record_requests(portolan(), lines)?;
         ensure!(found == plain, "{lines}: {found:#?}");
     }
     Ok(())
 }
 
 #[test]
-fn the_first_release_asks_the_same_but_for_restarts() -> anyhow::Result<()> {
+fn first_release_sends_the_same_requests_except_for_restarts() -> anyhow::Result<()> {
     let Some(old) = env::var_os(OLD_SERVER) else {
         // Nor does CI have one.
         eprintln!("skipped: needs {OLD_SERVER}: just old-member");
         return Ok(());
     };
-    let old = questions(Launch::new(old), "")?;
-    let mut new = questions(portolan(), "")?;
+    let old = record_requests(ProcessBuilder::new(old), "")?;
+    let mut new = record_requests(portolan(), "")?;
     // It does not know that a container is about to be started again.
     new.retain(|question| !question.contains("/named/") && !question.contains("/last/"));
     let new = new.iter();
@@ -92,13 +92,13 @@ fn the_first_release_asks_the_same_but_for_restarts() -> anyhow::Result<()> {
 
 /// What a server asks an engine whose containers come and go, with more lines in its
 /// directive.
-fn questions(server: Launch, more: &str) -> anyhow::Result<BTreeSet<String>> {
+fn record_requests(server: ProcessBuilder, more: &str) -> anyhow::Result<BTreeSet<String>> {
     let directory = TempDir::new()?;
     let engine = FakeEngine::start(&directory)?;
     let control = engine.control();
     control.put(container("first", "first.example.org"));
     let corefile = COREFILE.replace("SOCKET", &engine.host());
-    let server = Server::launch(server, &corefile.replace("MORE", more))?;
+    let server = ServerUnderTest::launch(server, &corefile.replace("MORE", more))?;
     server.await_host("first.example.org")?;
     control.run(FakeContainer::new("unnamed", "some.label", "x"));
     control.run(container("named", "named.example.org"));
@@ -113,5 +113,5 @@ fn questions(server: Launch, more: &str) -> anyhow::Result<BTreeSet<String>> {
     control.stop("last");
     pause(Duration::from_millis(500));
     // How often depends on what comes first.
-    Ok(engine.questions().into_iter().collect())
+    Ok(engine.request_log().into_iter().collect())
 }

@@ -4,16 +4,16 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use hickory_proto::op::ResponseCode;
-use portolan_testkit::client::Answer;
-use portolan_testkit::client::Load;
-use portolan_testkit::client::Plan;
+use portolan_testkit::client::LoadGenerator;
+use portolan_testkit::client::LoadPlan;
+use portolan_testkit::client::LoadResponse;
 use portolan_testkit::process::pause;
 
-use super::engine::Container;
-use super::engine::Engine;
+use super::engine::DockerEngine;
+use super::engine::TestContainer;
 use super::server::HOST_IP;
-use super::server::Server;
-use super::upstream::Upstream;
+use super::server::ServerUnderTest;
+use super::upstream::PublicUpstream;
 
 /// Names that are not there come from the upstream, with another address.
 const COREFILE: &str = "\
@@ -50,7 +50,7 @@ fn a_stop_and_a_start_soon_after_lose_no_query_timing() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_container_that_is_made_anew_loses_no_query_timing() -> anyhow::Result<()> {
+fn recreated_container_loses_no_query_timing() -> anyhow::Result<()> {
     // Longer than names linger: the old container must not take the name of
     // the new one along.
     under_load(Duration::from_secs(8), |engine, app| {
@@ -75,27 +75,28 @@ fn a_frozen_container_keeps_its_names_timing() -> anyhow::Result<()> {
 /// second, and checks that every answer is there and right.
 fn under_load(
     duration: Duration,
-    disturb: impl FnOnce(&Engine, &Container) -> anyhow::Result<()>,
+    disturb: impl FnOnce(&DockerEngine, &TestContainer) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
-    let Some(engine) = Engine::of_this_machine()? else {
+    let Some(engine) = DockerEngine::local()? else {
         return Ok(());
     };
     let app = engine.run_named("app.example.org")?;
-    let upstream = Upstream::start()?;
-    let server = Server::start(&COREFILE.replace("UPSTREAM", &upstream.addr().to_string()))?;
+    let upstream = PublicUpstream::start()?;
+    let server =
+        ServerUnderTest::start(&COREFILE.replace("UPSTREAM", &upstream.addr().to_string()))?;
     server.await_host("app.example.org")?;
-    let load = Load::start(
+    let load = LoadGenerator::start(
         server.dns(),
-        &Plan::new("app.example.org", 50, duration),
+        &LoadPlan::new("app.example.org", 50, duration),
         points_to_host,
     )?;
     pause(Duration::from_millis(500));
     disturb(&engine, &app)?;
-    load.wait().ensure_flawless(1)
+    load.wait().ensure_all_correct(1)
 }
 
 /// Whether an answer says that a name points to the host.
-pub(super) fn points_to_host(_name: &str, answer: &Answer) -> Result<(), String> {
+pub(super) fn points_to_host(_name: &str, answer: &LoadResponse) -> Result<(), String> {
     match (answer.rcode, answer.addresses.as_slice()) {
         (ResponseCode::NoError, [IpAddr::V4(HOST_IP)]) => Ok(()),
         _ => Err(format!("{answer:?}")),

@@ -14,21 +14,21 @@ use anyhow::ensure;
 use hickory_proto::op::ResponseCode;
 use portolan_proto::Rcode;
 use portolan_proto::Rtype;
-use portolan_testkit::client::Answer;
-use portolan_testkit::client::Load;
-use portolan_testkit::client::Plan;
-use portolan_testkit::client::Report;
+use portolan_testkit::client::LoadGenerator;
+use portolan_testkit::client::LoadPlan;
+use portolan_testkit::client::LoadReport;
+use portolan_testkit::client::LoadResponse;
 use portolan_testkit::process::pause;
-use portolan_testkit::upstream::Action;
 use portolan_testkit::upstream::FakeUpstream;
-use portolan_testkit::upstream::Received;
-use portolan_testkit::upstream::Reply;
+use portolan_testkit::upstream::ReceivedQuery;
+use portolan_testkit::upstream::ReplyBuilder;
+use portolan_testkit::upstream::UpstreamAction;
 
-use super::engine::Container;
-use super::engine::Engine;
+use super::engine::DockerEngine;
+use super::engine::TestContainer;
 use super::server::HOST_IP;
-use super::server::Server;
-use crate::dns::router::Router;
+use super::server::ServerUnderTest;
+use crate::dns::router::DnsmasqRouter;
 use crate::support::needs;
 use crate::support::portolan;
 
@@ -86,30 +86,29 @@ const QUERIES: u32 = 1000;
 const RATE: u32 = 200;
 
 /// How many restarts there have to be meanwhile.
-const FEWEST_RESTARTS: usize = 5;
+const MIN_RESTARTS: usize = 5;
 
 /// How long the public takes to answer: longer than a machine that is busy
 /// with containers hesitates to run a server.
-const FAR_AWAY: Duration = Duration::from_millis(500);
+const PUBLIC_LATENCY: Duration = Duration::from_millis(500);
 
 #[test]
-fn a_router_resolves_a_thousand_of_a_thousand_timing() -> anyhow::Result<()> {
+fn router_resolves_every_query_timing() -> anyhow::Result<()> {
     under_restarts(FORWARDS, &[], Duration::ZERO)
 }
 
 #[test]
-fn a_router_that_asks_all_servers_resolves_a_thousand_of_a_thousand_timing() -> anyhow::Result<()> {
+fn router_with_all_servers_resolves_every_query_timing() -> anyhow::Result<()> {
     under_restarts(FORWARDS, &["--all-servers"], Duration::ZERO)
 }
 
 /// As people have it who come from Joyride: the public is asked for the zone
 /// too, and knows no containers.
 #[test]
-fn a_router_that_asks_the_public_as_well_resolves_a_thousand_of_a_thousand_timing()
--> anyhow::Result<()> {
+fn router_that_also_queries_a_public_server_resolves_every_query_timing() -> anyhow::Result<()> {
     let further = ["--all-servers", "--server=/ilude.com/127.0.0.1#PUBLIC"];
     for corefile in [FORWARDS, JOYRIDE] {
-        under_restarts(corefile, &further, FAR_AWAY)?;
+        under_restarts(corefile, &further, PUBLIC_LATENCY)?;
     }
     Ok(())
 }
@@ -119,7 +118,7 @@ fn a_router_that_asks_the_public_as_well_resolves_a_thousand_of_a_thousand_timin
 /// the server.
 #[expect(clippy::print_stderr, reason = "figures for whoever runs the test")]
 fn under_restarts(corefile: &str, further: &[&str], delay: Duration) -> anyhow::Result<()> {
-    let Some(engine) = Engine::of_this_machine()? else {
+    let Some(engine) = DockerEngine::local()? else {
         return Ok(());
     };
     if !needs(&["dnsmasq"]) {
@@ -133,7 +132,7 @@ fn under_restarts(corefile: &str, further: &[&str], delay: Duration) -> anyhow::
     let names: Vec<String> = (0..4)
         .map(|number| format!("s{number}-{}.ilude.com", std::process::id()))
         .collect();
-    let containers: Vec<Container> = names
+    let containers: Vec<TestContainer> = names
         .iter()
         .map(|name| engine.run_named(name))
         .collect::<anyhow::Result<_>>()?;
@@ -142,7 +141,7 @@ fn under_restarts(corefile: &str, further: &[&str], delay: Duration) -> anyhow::
         .env("HOSTIP", &HOST_IP.to_string())
         .file("hosts.d/hosts", "")
         .file("external-enabled/none.yml", "");
-    let server = Server::launch(launch, &corefile)?;
+    let server = ServerUnderTest::launch(launch, &corefile)?;
     for name in &names {
         server.await_host(name)?;
     }
@@ -152,9 +151,9 @@ fn under_restarts(corefile: &str, further: &[&str], delay: Duration) -> anyhow::
         .collect();
     let mut options: Vec<&str> = further.iter().map(String::as_str).collect();
     options.push("--cache-size=0");
-    let router = Router::start(server.dns(), public.addr(), &options)?;
+    let router = DnsmasqRouter::start(server.dns(), public.addr(), &options)?;
 
-    let (report, restarted) = restarting(&containers, || ask(router.addr(), &names))?;
+    let (report, restarted) = restarting(&containers, || run_load(router.addr(), &names))?;
 
     let of_www = report.samples.iter().filter(|sample| sample.name == WWW);
     let (sent, of_www) = (report.sent, of_www.count());
@@ -168,24 +167,24 @@ fn under_restarts(corefile: &str, further: &[&str], delay: Duration) -> anyhow::
         router.output(),
         server.output(),
     );
-    ensure!(restarted >= FEWEST_RESTARTS, "only {restarted} restarts");
+    ensure!(restarted >= MIN_RESTARTS, "only {restarted} restarts");
     eprintln!("{sent} of {sent} resolved, {restarted} restarts, {further:?}");
     Ok(())
 }
 
 /// Asks for all names, [`WWW`] every other time.
-fn ask(router: SocketAddr, names: &[String]) -> anyhow::Result<Report> {
+fn run_load(router: SocketAddr, names: &[String]) -> anyhow::Result<LoadReport> {
     let time = Duration::from_secs(u64::from(2 * QUERIES / RATE));
-    let mut plan = Plan::new(WWW, RATE, time);
+    let mut plan = LoadPlan::new(WWW, RATE, time);
     plan.names = names
         .iter()
         .flat_map(|name| [WWW.to_owned(), name.clone()])
         .collect();
-    Ok(Load::start(router, &plan, is_right)?.wait())
+    Ok(LoadGenerator::start(router, &plan, check_answer)?.wait())
 }
 
 /// What a name has to be answered with.
-fn is_right(name: &str, answer: &Answer) -> Result<(), String> {
+fn check_answer(name: &str, answer: &LoadResponse) -> Result<(), String> {
     let expected = if name == WWW { PAGES } else { HOST_IP };
     match (answer.rcode, answer.addresses.as_slice()) {
         (ResponseCode::NoError, [IpAddr::V4(address)]) if *address == expected => Ok(()),
@@ -196,7 +195,7 @@ fn is_right(name: &str, answer: &Answer) -> Result<(), String> {
 /// Does something while containers are restarted one after another; how often
 /// that was.
 fn restarting<T>(
-    containers: &[Container],
+    containers: &[TestContainer],
     work: impl FnOnce() -> anyhow::Result<T>,
 ) -> anyhow::Result<(T, usize)> {
     let done = AtomicBool::new(false);
@@ -222,14 +221,14 @@ fn restarting<T>(
 }
 
 /// What the public says: it has one name of the zone, and no container's.
-fn answer(query: &Received, delay: Duration) -> Action {
-    let reply = Reply::to(query);
+fn answer(query: &ReceivedQuery, delay: Duration) -> UpstreamAction {
+    let reply = ReplyBuilder::to(query);
     let reply = match (query.qname.to_string().as_str(), query.qtype) {
         ("www.ilude.com.", Rtype::A) => reply.a(PAGES.octets(), 60),
         _ => reply.rcode(Rcode::NXDOMAIN).soa(60, 60),
     };
     match reply.send() {
         at_once if delay.is_zero() => at_once,
-        later => Action::After(delay, Box::new(later)),
+        later => UpstreamAction::After(delay, Box::new(later)),
     }
 }

@@ -11,10 +11,10 @@ use hickory_proto::op::Message;
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RData;
 use hickory_proto::rr::RecordType;
-use portolan_testkit::client::Client;
+use portolan_testkit::client::DnsClient;
 use portolan_testkit::exposition;
-use portolan_testkit::process::Launch;
-use portolan_testkit::process::Process;
+use portolan_testkit::process::ProcessBuilder;
+use portolan_testkit::process::TestProcess;
 use portolan_testkit::process::free_port;
 use portolan_testkit::process::wait_for;
 
@@ -27,18 +27,18 @@ pub(super) const HOST_IP: Ipv4Addr = Ipv4Addr::new(192, 168, 16, 61);
 
 /// A server under test.
 #[derive(Debug)]
-pub(super) struct Server {
+pub(super) struct ServerUnderTest {
     /// The process.
-    process: Process,
+    process: TestProcess,
     /// Where it answers.
     dns: SocketAddr,
     /// Where its admin endpoints are.
-    admin: Admin,
+    admin: AdminPorts,
 }
 
 /// The ports of admin endpoints.
 #[derive(Clone, Copy, Debug)]
-struct Admin {
+struct AdminPorts {
     /// Of `health`.
     health: u16,
     /// Of `ready`.
@@ -49,7 +49,7 @@ struct Admin {
 
 // === impl Server ===
 
-impl Server {
+impl ServerUnderTest {
     /// Starts a server and waits until it listens. In the Corefile, the words
     /// `DNS_PORT`, `HEALTH_PORT`, `READY_PORT` and `METRICS_PORT` stand for
     /// ports, `NAMES_LABEL` for the label with the names of this test's
@@ -59,7 +59,7 @@ impl Server {
     }
 
     /// As [`Self::start`], with an environment or files.
-    pub(super) fn launch(launch: Launch, corefile: &str) -> anyhow::Result<Self> {
+    pub(super) fn launch(launch: ProcessBuilder, corefile: &str) -> anyhow::Result<Self> {
         let server = Self::spawn(launch, corefile)?;
         wait_for(|| TcpStream::connect(server.dns).ok())
             .with_context(|| format!("does not listen:\n{}", server.output()))?;
@@ -67,8 +67,8 @@ impl Server {
     }
 
     /// As [`Self::launch`], without waiting.
-    pub(super) fn spawn(launch: Launch, corefile: &str) -> anyhow::Result<Self> {
-        let admin = Admin {
+    pub(super) fn spawn(launch: ProcessBuilder, corefile: &str) -> anyhow::Result<Self> {
+        let admin = AdminPorts {
             health: free_port(),
             ready: free_port(),
             metrics: free_port(),
@@ -89,7 +89,7 @@ impl Server {
     }
 
     /// The process.
-    pub(super) fn process(&self) -> &Process {
+    pub(super) fn process(&self) -> &TestProcess {
         &self.process
     }
 
@@ -99,13 +99,13 @@ impl Server {
     }
 
     /// Asks over UDP.
-    pub(super) fn udp(&self) -> Client {
-        Client::udp(self.dns)
+    pub(super) fn udp(&self) -> DnsClient {
+        DnsClient::udp(self.dns)
     }
 
     /// Asks over TCP.
-    pub(super) fn tcp(&self) -> Client {
-        Client::tcp(self.dns)
+    pub(super) fn tcp(&self) -> DnsClient {
+        DnsClient::tcp(self.dns)
     }
 
     /// Everything it wrote.

@@ -8,12 +8,12 @@ use portolan_testkit::docker::FakeService;
 use portolan_testkit::process::free_port;
 
 use super::fake::FakeEngine;
-use super::server::Server;
-use crate::observe::explain::await_told;
-use crate::observe::explain::told;
+use super::server::ServerUnderTest;
+use crate::observe::explain::await_explanation;
+use crate::observe::explain::fetch_explanation;
 use crate::observe::http::get;
-use crate::publish::mock::Mock;
-use crate::publish::site::eventually;
+use crate::publish::fixture::eventually;
+use crate::publish::mock::MockProviders;
 
 /// A label that holds names.
 const LABEL: &str = "coredns.host.name";
@@ -32,7 +32,7 @@ const NO_LEADER: (u16, &str) = (500, "The swarm does not have a leader.");
 
 #[test]
 fn names_point_to_where_a_service_is_reached() -> anyhow::Result<()> {
-    let engine = FakeEngine::apart()?;
+    let engine = FakeEngine::in_temp_dir()?;
     let (target, host) = ("portolan.target", &["192.168.16.61"][..]);
     let in_stack = service("lan").with("com.docker.stack.namespace", "web");
     let rule = FakeService::new(
@@ -85,7 +85,7 @@ fn names_point_to_where_a_service_is_reached() -> anyhow::Result<()> {
 
 #[test]
 fn names_follow_tasks_and_labels() -> anyhow::Result<()> {
-    let engine = FakeEngine::apart()?;
+    let engine = FakeEngine::in_temp_dir()?;
     let (control, server) = (engine.control(), start(&engine, "", "")?);
     let app = || service("app").with_host_port().with("portolan.ttl", "soon");
     control.deploy(app());
@@ -106,7 +106,7 @@ fn names_follow_tasks_and_labels() -> anyhow::Result<()> {
 
 #[test]
 fn a_service_without_tasks_lingers_and_yields_to_one_that_runs() -> anyhow::Result<()> {
-    let engine = FakeEngine::apart()?;
+    let engine = FakeEngine::in_temp_dir()?;
     let (control, server) = (engine.control(), start(&engine, "linger 1h", "")?);
     control.deploy(service("app").with_host_port());
     server.await_addresses(APP, &["192.0.2.1"])?;
@@ -122,7 +122,7 @@ fn a_service_without_tasks_lingers_and_yields_to_one_that_runs() -> anyhow::Resu
 
 #[test]
 fn explain_and_records_name_the_service() -> anyhow::Result<()> {
-    let engine = FakeEngine::apart()?;
+    let engine = FakeEngine::in_temp_dir()?;
     let control = engine.control();
     control.put_service(service("app"));
     control.put_service(service("idle").on(&[]));
@@ -149,7 +149,7 @@ fn explain_and_records_name_the_service() -> anyhow::Result<()> {
              coredns.host.name=slip.example.org.",
         ),
     ] {
-        await_told(
+        await_explanation(
             server.health_port(),
             &format!("name={name}.example.org"),
             cause,
@@ -163,7 +163,7 @@ fn explain_and_records_name_the_service() -> anyhow::Result<()> {
 
 #[test]
 fn a_worker_names_its_tasks_and_services_while_it_is_promoted() -> anyhow::Result<()> {
-    let engine = FakeEngine::apart()?;
+    let engine = FakeEngine::in_temp_dir()?;
     let control = engine.control();
     let task = FakeContainer::new("task", "com.docker.swarm.service.name", "web_api");
     control.put(task.with("com.docker.stack.namespace", "web"));
@@ -181,8 +181,8 @@ fn a_worker_names_its_tasks_and_services_while_it_is_promoted() -> anyhow::Resul
 }
 
 #[test]
-fn names_stay_while_a_manager_cannot_tell() -> anyhow::Result<()> {
-    let mut engine = FakeEngine::apart()?;
+fn names_stay_while_a_manager_cannot_list_services() -> anyhow::Result<()> {
+    let mut engine = FakeEngine::in_temp_dir()?;
     let (control, server) = (engine.control(), start(&engine, "", "")?);
     control.deploy(service("app"));
     server.await_host(APP)?;
@@ -205,10 +205,10 @@ fn names_stay_while_a_manager_cannot_tell() -> anyhow::Result<()> {
 
 #[test]
 fn published_names_outlive_a_start_without_a_leader() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
-    let engine = FakeEngine::apart()?;
+    let engine = FakeEngine::in_temp_dir()?;
     let (control, publish) = (engine.control(), mock.directive("webhook", ""));
     control.put_service(FakeService::new("app", "external-dns.io/hostname", APP).with_host_port());
     let first = start(&engine, "", &publish)?;
@@ -228,7 +228,7 @@ fn published_names_outlive_a_start_without_a_leader() -> anyhow::Result<()> {
 
 #[test]
 fn a_changed_check_replaces_the_one_before() -> anyhow::Result<()> {
-    let engine = FakeEngine::apart()?;
+    let engine = FakeEngine::in_temp_dir()?;
     let (control, server) = (engine.control(), start(&engine, "", "")?);
     let checked = |port: u16| {
         let app = service("app").with("portolan.target", "127.0.0.1");
@@ -244,9 +244,13 @@ fn a_changed_check_replaces_the_one_before() -> anyhow::Result<()> {
 }
 
 /// Starts a server with `swarm`, further properties and further directives.
-fn start(engine: &FakeEngine, properties: &str, directives: &str) -> anyhow::Result<Server> {
+fn start(
+    engine: &FakeEngine,
+    properties: &str,
+    directives: &str,
+) -> anyhow::Result<ServerUnderTest> {
     let socket = engine.property();
-    Server::start(&format!(
+    ServerUnderTest::start(&format!(
         "example.org:DNS_PORT {{
             bind 127.0.0.1
             health 127.0.0.1:HEALTH_PORT
@@ -271,7 +275,7 @@ fn service(name: &str) -> FakeService {
 /// How often an engine was asked for services.
 fn lists(engine: &FakeEngine) -> usize {
     engine
-        .questions()
+        .request_log()
         .iter()
         .filter(|it| *it == "/services")
         .count()
@@ -280,15 +284,15 @@ fn lists(engine: &FakeEngine) -> usize {
 /// Waits until an engine was asked for services so often.
 fn await_lists(engine: &FakeEngine, count: usize) -> anyhow::Result<()> {
     eventually(|| {
-        ensure!(lists(engine) >= count, "{:#?}", engine.questions());
+        ensure!(lists(engine) >= count, "{:#?}", engine.request_log());
         Ok(())
     })
 }
 
 /// Waits until `explain` gives this cause for the common name.
-fn await_cause(server: &Server, cause: &str) -> anyhow::Result<()> {
+fn await_cause(server: &ServerUnderTest, cause: &str) -> anyhow::Result<()> {
     eventually(|| {
-        let (found, sentences) = told(server.health_port(), &format!("name={APP}"))?;
+        let (found, sentences) = fetch_explanation(server.health_port(), &format!("name={APP}"))?;
         ensure!(found == cause, "{found}: {sentences}");
         Ok(())
     })

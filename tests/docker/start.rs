@@ -7,20 +7,20 @@ use std::time::Duration;
 use anyhow::Context as _;
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;
-use portolan_testkit::client::Client;
+use portolan_testkit::client::DnsClient;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::wait_for;
 use tempfile::TempDir;
 
-use super::engine::Engine;
+use super::engine::DockerEngine;
 use super::engine::wall_clock;
 use super::fake::FakeEngine;
 use super::fake::container;
-use super::latency::Poll;
+use super::latency::NamePoller;
 use super::server::HOST_IP;
-use super::server::Server;
+use super::server::ServerUnderTest;
 use super::server::addresses;
-use super::upstream::Upstream;
+use super::upstream::PublicUpstream;
 use crate::support::portolan;
 
 /// Names that are not there come from the upstream.
@@ -59,13 +59,13 @@ fn the_first_answer_comes_soon_and_knows_all_names_timing() -> anyhow::Result<()
             .control()
             .put(container(&format!("c{number}"), &name));
     }
-    let upstream = Upstream::start()?;
+    let upstream = PublicUpstream::start()?;
     let corefile = COREFILE
         .replace("SOCKET", &engine.host())
         .replace("UPSTREAM", &upstream.addr().to_string());
     let start = wall_clock();
-    let server = Server::spawn(portolan(), &corefile)?;
-    let poll = Poll::every(Duration::from_micros(500));
+    let server = ServerUnderTest::spawn(portolan(), &corefile)?;
+    let poll = NamePoller::every(Duration::from_micros(500));
     let first = poll.responded(server.dns(), "n99.example.org")?.wait()?;
     let took = first.at.saturating_sub(start);
     eprintln!("first answer {took:?} after the start");
@@ -83,8 +83,8 @@ fn the_first_answer_comes_soon_and_knows_all_names_timing() -> anyhow::Result<()
 fn a_server_that_starts_loses_no_query_timing() -> anyhow::Result<()> {
     let corefile = ".:DNS_PORT {\n whoami\n}\n";
     for _ in 0..STARTS {
-        let server = Server::spawn(portolan(), corefile)?;
-        let poll = Poll::every(Duration::ZERO).responded(server.dns(), "example.org")?;
+        let server = ServerUnderTest::spawn(portolan(), corefile)?;
+        let poll = NamePoller::every(Duration::ZERO).responded(server.dns(), "example.org")?;
         poll.wait()?;
     }
     Ok(())
@@ -99,13 +99,13 @@ fn the_first_answers_are_right_however_late_the_engine_is_timing() -> anyhow::Re
     for (number, name) in names.iter().enumerate() {
         engine.control().put(container(&format!("c{number}"), name));
     }
-    let upstream = Upstream::start()?;
+    let upstream = PublicUpstream::start()?;
     let corefile = COREFILE
         .replace("SOCKET", &engine.host())
         .replace("UPSTREAM", &upstream.addr().to_string());
     let (corefile, names) = (&corefile, &names);
     let first_answers = || -> anyhow::Result<Vec<Vec<IpAddr>>> {
-        let server = Server::start(corefile)?;
+        let server = ServerUnderTest::start(corefile)?;
         let (status, body) = server.ready()?;
         let is_unready = status == 503 && body.contains("docker-cluster");
         ensure!(is_unready, "/ready: {status} {body}");
@@ -138,16 +138,16 @@ fn the_first_answers_are_right_however_late_the_engine_is_timing() -> anyhow::Re
 
 #[test]
 fn a_container_of_a_real_engine_is_known_from_the_first_answer_on() -> anyhow::Result<()> {
-    let Some(engine) = Engine::of_this_machine()? else {
+    let Some(engine) = DockerEngine::local()? else {
         return Ok(());
     };
     let _app = engine.run_named("app.example.org")?;
-    let upstream = Upstream::start()?;
+    let upstream = PublicUpstream::start()?;
     let corefile = COREFILE
         .replace("SOCKET", engine.host())
         .replace("UPSTREAM", &upstream.addr().to_string());
     for _ in 0..5 {
-        let server = Server::start(&corefile)?;
+        let server = ServerUnderTest::start(&corefile)?;
         let found = server.addresses("app.example.org")?;
         ensure!(
             found == [IpAddr::V4(HOST_IP)],
@@ -160,15 +160,15 @@ fn a_container_of_a_real_engine_is_known_from_the_first_answer_on() -> anyhow::R
 }
 
 #[test]
-fn without_an_engine_names_are_looked_up_at_once_and_believed_for_seconds() -> anyhow::Result<()> {
+fn without_an_engine_queries_are_forwarded_at_once_with_a_short_ttl() -> anyhow::Result<()> {
     let directory = TempDir::new()?;
     let socket = directory.path().join("docker.sock");
-    let upstream = Upstream::start()?;
+    let upstream = PublicUpstream::start()?;
     let corefile = COREFILE
         .replace("SOCKET", &format!("unix://{}", socket.display()))
         .replace("UPSTREAM", &upstream.addr().to_string());
-    let server = Server::start(&corefile)?;
-    let ttl = |transport: Client| -> anyhow::Result<Option<u32>> {
+    let server = ServerUnderTest::start(&corefile)?;
+    let ttl = |transport: DnsClient| -> anyhow::Result<Option<u32>> {
         let response = transport.query("www.example.net", RecordType::A)?;
         Ok(response.answers.first().map(|record| record.ttl))
     };
@@ -199,7 +199,7 @@ fn a_long_block_list_hides_no_name_of_the_file_beside_it() -> anyhow::Result<()>
         .file("lists/home", "192.0.2.20 nas.example.org\n")
         .file("lists/list", &list);
     let corefile = ".:DNS_PORT {\n hosts lists {\n unknown_action nxdomain\n }\n}\n";
-    let server = Server::launch(launch, corefile)?;
+    let server = ServerUnderTest::launch(launch, corefile)?;
     let found = server.addresses("nas.example.org")?;
     ensure!(found == [IpAddr::from([192, 0, 2, 20])], "{found:?}");
     Ok(())

@@ -4,24 +4,24 @@ use std::env;
 use std::time::Duration;
 
 use anyhow::ensure;
-use portolan_testkit::process::Launch;
-use portolan_testkit::process::Process;
+use portolan_testkit::process::ProcessBuilder;
+use portolan_testkit::process::TestProcess;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::pause;
 use tempfile::TempDir;
 
 use super::engine::IMAGE;
-use super::machine::Machine;
-use super::machine::Site;
+use super::machine::SimulatedHost;
+use super::machine::SimulatedLan;
 use super::requests::OLD_SERVER;
 use crate::support::portolan;
 
 /// How long Swarm may take to start a task, and a server to list it.
-const PATIENCE: Duration = Duration::from_mins(1);
+const TASK_TIMEOUT: Duration = Duration::from_mins(1);
 
 #[test]
-fn the_name_of_a_service_answers_everywhere_moves_and_goes() -> anyhow::Result<()> {
-    let Some(site) = Site::start(3)? else {
+fn service_name_resolves_on_all_nodes_and_follows_its_tasks() -> anyhow::Result<()> {
+    let Some(site) = SimulatedLan::start(3)? else {
         return Ok(());
     };
     let [manager, second, third] = [0, 1, 2].map(|number| &site.machines[number]);
@@ -37,7 +37,7 @@ fn the_name_of_a_service_answers_everywhere_moves_and_goes() -> anyhow::Result<(
         serve(portolan(), manager, leader, "swarm")?,
         serve(portolan(), second, leader, "swarm")?,
         serve(
-            env::var_os(OLD_SERVER).map_or_else(portolan, Launch::new),
+            env::var_os(OLD_SERVER).map_or_else(portolan, ProcessBuilder::new),
             third,
             leader,
             "",
@@ -60,11 +60,14 @@ fn the_name_of_a_service_answers_everywhere_moves_and_goes() -> anyhow::Result<(
     create("agent", "--network host --mode global")?;
     await_everywhere(&site, "web.lan", &[second])?;
     await_everywhere(&site, "agent.lan", &[manager, second, third])?;
-    let told = site.fetch(&format!(
+    let explanation = site.fetch(&format!(
         "http://{}:8090/api/v1/explain?name=web.lan",
         second.address()
     ))?;
-    ensure!(told.contains("service web in the swarm of node-"), "{told}");
+    ensure!(
+        explanation.contains("service web in the swarm of node-"),
+        "{explanation}"
+    );
 
     let moved =
         format!("--constraint-rm node.id=={second_id} --constraint-add node.id=={third_id}");
@@ -86,7 +89,7 @@ fn the_name_of_a_service_answers_everywhere_moves_and_goes() -> anyhow::Result<(
 
 /// Gives all machines the image of the first, and returns its id. Swarm tries to pull an
 /// image that is given by name.
-fn share_image(site: &Site) -> anyhow::Result<String> {
+fn share_image(site: &SimulatedLan) -> anyhow::Result<String> {
     let (first, directory) = (&site.machines[0], TempDir::new()?);
     let archive = directory.path().join("image.tar");
     docker(first, &format!("save -o {} {IMAGE}", archive.display()))?;
@@ -97,13 +100,18 @@ fn share_image(site: &Site) -> anyhow::Result<String> {
 }
 
 /// Runs a command of Docker on a machine.
-fn docker(machine: &Machine, command: &str) -> anyhow::Result<String> {
+fn docker(machine: &SimulatedHost, command: &str) -> anyhow::Result<String> {
     let arguments: Vec<&str> = command.split_whitespace().collect();
     machine.engine().docker(&arguments)
 }
 
 /// Starts a member of the cluster on a machine, with a further property.
-fn serve(server: Launch, machine: &Machine, seed: &str, more: &str) -> anyhow::Result<Process> {
+fn serve(
+    server: ProcessBuilder,
+    machine: &SimulatedHost,
+    seed: &str,
+    more: &str,
+) -> anyhow::Result<TestProcess> {
     let (engine, address) = (machine.engine(), machine.address());
     // Swarm has the port 7946 on every node.
     let corefile = format!(
@@ -128,10 +136,14 @@ fn serve(server: Launch, machine: &Machine, seed: &str, more: &str) -> anyhow::R
 }
 
 /// Waits until every server answers a name with the addresses of these machines.
-fn await_everywhere(site: &Site, name: &str, nodes: &[&Machine]) -> anyhow::Result<()> {
+fn await_everywhere(
+    site: &SimulatedLan,
+    name: &str,
+    nodes: &[&SimulatedHost],
+) -> anyhow::Result<()> {
     let expected: Vec<&str> = nodes.iter().map(|node| node.address()).collect();
     let start = clock();
-    for server in site.machines.iter().map(Machine::address) {
+    for server in site.machines.iter().map(SimulatedHost::address) {
         loop {
             let answer = site.short(server, name)?;
             let mut found: Vec<&str> = answer.lines().collect();
@@ -140,7 +152,7 @@ fn await_everywhere(site: &Site, name: &str, nodes: &[&Machine]) -> anyhow::Resu
                 break;
             }
             ensure!(
-                start.elapsed() < PATIENCE,
+                start.elapsed() < TASK_TIMEOUT,
                 "{name} at {server}: {found:?}, not {expected:?}\n{:?}",
                 docker(&site.machines[0], "service ps --no-trunc web agent")
             );

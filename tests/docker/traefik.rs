@@ -7,7 +7,7 @@ use portolan_testkit::docker::FakeContainer;
 use tempfile::TempDir;
 
 use super::fake::FakeEngine;
-use super::server::Server;
+use super::server::ServerUnderTest;
 use crate::support::portolan;
 
 /// Labels, and files behind them.
@@ -28,7 +28,7 @@ const COREFILE: &str = "\
 ";
 
 #[test]
-fn rules_in_labels_name_containers_if_they_may() -> anyhow::Result<()> {
+fn traefik_rules_in_labels_name_containers_if_enabled() -> anyhow::Result<()> {
     let directory = TempDir::new()?;
     let engine = FakeEngine::start(&directory)?;
     let control = engine.control();
@@ -54,7 +54,7 @@ fn rules_in_labels_name_containers_if_they_may() -> anyhow::Result<()> {
     );
     for (property, expected) in [("traefik_labels", true), ("", false)] {
         let launch = portolan().env("DOCKER_SOCKET", &engine.host());
-        let server = Server::launch(launch, &COREFILE.replace("PROPERTY", property))?;
+        let server = ServerUnderTest::launch(launch, &COREFILE.replace("PROPERTY", property))?;
         server.await_host("label.example.com")?;
         server.await_host("rule.example.com")?;
         if expected {
@@ -68,7 +68,7 @@ fn rules_in_labels_name_containers_if_they_may() -> anyhow::Result<()> {
     }
     // A container that starts later, and one that stops.
     let launch = portolan().env("DOCKER_SOCKET", &engine.host());
-    let server = Server::launch(
+    let server = ServerUnderTest::launch(
         launch,
         &COREFILE.replace("PROPERTY", "traefik_labels\nlinger 0"),
     )?;
@@ -91,7 +91,7 @@ fn files_are_counted_as_joyride_counts_them() -> anyhow::Result<()> {
         .file("external-enabled/a.yml", file)
         .file("external-enabled/b.yml", "http: [\n");
     let corefile = COREFILE.replace("PROPERTY", "");
-    let server = Server::launch(launch, &corefile)?;
+    let server = ServerUnderTest::launch(launch, &corefile)?;
     server.await_host("app.example.com")?;
     for qtype in [
         RecordType::A,

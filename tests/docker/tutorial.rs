@@ -16,8 +16,8 @@ use nix::unistd::Pid;
 use portolan_testkit::process::wait_for;
 use tempfile::TempDir;
 
-use super::machine::{Machine, Site};
-use crate::cli::site::BINARY;
+use super::machine::{SimulatedHost, SimulatedLan};
+use crate::cli::fixture::BINARY;
 use crate::support::needs;
 
 /// The names and addresses of the hosts in the tutorial.
@@ -40,7 +40,7 @@ fn the_tutorial_works_from_start_to_end() -> anyhow::Result<()> {
     if !needs(&["bash", "dnsmasq", "hostname"]) {
         return Ok(());
     }
-    let Some(site) = Site::start(HOSTS.len())? else {
+    let Some(site) = SimulatedLan::start(HOSTS.len())? else {
         return Ok(());
     };
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/tutorial.md");
@@ -48,14 +48,14 @@ fn the_tutorial_works_from_start_to_end() -> anyhow::Result<()> {
     let mut hosts = Vec::new();
     for ((name, address), machine) in HOSTS.into_iter().zip(&site.machines) {
         page = page.replace(address, machine.address());
-        hosts.push(Host::new(name, machine)?);
+        hosts.push(HostShell::new(name, machine)?);
     }
     let steps = steps(&page)?;
     let checked = steps.iter().filter(|step| step.output.is_some()).count();
     ensure!(checked >= 6, "only {checked} steps show their output");
     for step in &steps {
         let comment = step.commands.lines().next().unwrap_or_default();
-        let is_named = |host: &Host<'_>| comment.contains(host.name);
+        let is_named = |host: &HostShell<'_>| comment.contains(host.name);
         ensure!(hosts.iter().any(is_named), "no host in {comment:?}");
         for host in hosts.iter_mut().filter(|host| is_named(host)) {
             host.follow(step)
@@ -66,16 +66,16 @@ fn the_tutorial_works_from_start_to_end() -> anyhow::Result<()> {
 }
 
 /// A block of commands, and the output that the tutorial shows for it.
-struct Step<'a> {
+struct TutorialStep<'a> {
     commands: &'a str,
     output: Option<&'a str>,
 }
 
-fn steps(page: &str) -> anyhow::Result<Vec<Step<'_>>> {
+fn steps(page: &str) -> anyhow::Result<Vec<TutorialStep<'_>>> {
     let mut steps = Vec::new();
     for block in page.split("\n~~~").skip(1).step_by(2) {
         match block.trim_start().split_once('\n') {
-            Some(("sh", commands)) => steps.push(Step {
+            Some(("sh", commands)) => steps.push(TutorialStep {
                 commands,
                 output: None,
             }),
@@ -90,9 +90,9 @@ fn steps(page: &str) -> anyhow::Result<Vec<Step<'_>>> {
 }
 
 /// The reader's shell on one host.
-struct Host<'a> {
+struct HostShell<'a> {
     name: &'static str,
-    machine: &'a Machine,
+    machine: &'a SimulatedHost,
     /// The home directory, which is also first in the `PATH`.
     home: TempDir,
     /// The process groups of the blocks that have left a process in the background.
@@ -101,8 +101,8 @@ struct Host<'a> {
 
 // === impl Host ===
 
-impl<'a> Host<'a> {
-    fn new(name: &'static str, machine: &'a Machine) -> anyhow::Result<Self> {
+impl<'a> HostShell<'a> {
+    fn new(name: &'static str, machine: &'a SimulatedHost) -> anyhow::Result<Self> {
         let add_httpd = |root: &Path| Ok(symlink("busybox", root.join("bin/httpd"))?);
         machine.engine().import("busybox", add_httpd)?;
         Ok(Self {
@@ -113,7 +113,7 @@ impl<'a> Host<'a> {
         })
     }
 
-    fn follow(&mut self, step: &Step<'_>) -> anyhow::Result<()> {
+    fn follow(&mut self, step: &TutorialStep<'_>) -> anyhow::Result<()> {
         if step.commands.contains("scripts/serve") {
             return self.run(INSTALL).map(drop);
         }
@@ -168,7 +168,7 @@ impl<'a> Host<'a> {
     }
 }
 
-impl Drop for Host<'_> {
+impl Drop for HostShell<'_> {
     fn drop(&mut self) {
         for group in &self.background {
             // If the test has passed, the last step of the tutorial has stopped the process.

@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 
 use portolan_proto::Rtype;
 use portolan_testkit::upstream::FakeUpstream;
-use portolan_testkit::upstream::Received;
-use portolan_testkit::upstream::Reply;
+use portolan_testkit::upstream::ReceivedQuery;
+use portolan_testkit::upstream::ReplyBuilder;
 use tokio::runtime::Runtime;
 
 /// Address of every name that has none of its own: an answer with it came
@@ -18,7 +18,7 @@ pub(super) const WWW: Ipv4Addr = Ipv4Addr::new(185, 199, 108, 153);
 
 /// An upstream in the background.
 #[derive(Debug)]
-pub(super) struct Upstream {
+pub(super) struct PublicUpstream {
     /// The upstream.
     server: FakeUpstream,
     /// What it runs on.
@@ -27,7 +27,7 @@ pub(super) struct Upstream {
 
 // === impl Upstream ===
 
-impl Upstream {
+impl PublicUpstream {
     /// Starts it.
     pub(super) fn start() -> anyhow::Result<Self> {
         let runtime = runtime()?;
@@ -70,13 +70,13 @@ fn runtime() -> anyhow::Result<Runtime> {
 }
 
 /// What it says to a query.
-fn reply(query: &Received) -> Reply {
+fn reply(query: &ReceivedQuery) -> ReplyBuilder {
     if query.qtype != Rtype::A {
-        return Reply::to(query).soa(60, 60);
+        return ReplyBuilder::to(query).soa(60, 60);
     }
     let address = match query.qname.to_string().as_str() {
         "www.ilude.com." => WWW,
         _ => OUTSIDE,
     };
-    Reply::to(query).a(address.octets(), 60)
+    ReplyBuilder::to(query).a(address.octets(), 60)
 }

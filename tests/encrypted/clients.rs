@@ -5,42 +5,45 @@ use std::net::TcpListener;
 
 use anyhow::Context as _;
 use anyhow::ensure;
-use portolan_testkit::netns::Namespace;
-use portolan_testkit::process::Launch;
+use portolan_testkit::netns::NetworkNamespace;
+use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::process::free_port;
 use portolan_testkit::process::wait_for;
 use serde_json::Value;
 use serde_json::json;
 
-use super::home::ADDRESS;
-use super::home::Home;
-use super::home::NAME;
-use super::home::WEB;
-use super::home::await_port;
-use super::home::has;
-use super::home::local;
+use super::fixture::ADDRESS;
+use super::fixture::EncryptedFixture;
+use super::fixture::NAME;
+use super::fixture::WEB;
+use super::fixture::await_port;
+use super::fixture::ensure_contains;
+use super::fixture::local;
 use crate::support::dig;
 use crate::support::needs;
 use crate::support::needs_root;
 
 #[test]
-fn kdig_asks_in_each_way_and_the_log_says_which() -> anyhow::Result<()> {
+fn kdig_queries_over_each_transport_and_the_log_names_it() -> anyhow::Result<()> {
     if !needs(&["kdig"]) {
         return Ok(());
     }
-    let home = Home::start("log . {proto}-query")?;
+    let fixture = EncryptedFixture::start("log . {proto}-query")?;
     for way in ["+tls", "+https", "+https-get"] {
-        has(
-            &home.kdig(&format!("{way} +tls-ca=ca.pem +tls-hostname={NAME} {WEB}"))?,
+        ensure_contains(
+            &fixture.kdig(&format!("{way} +tls-ca=ca.pem +tls-hostname={NAME} {WEB}"))?,
             ADDRESS,
         )?;
     }
     // kdig 3.2 crashes where it is to verify over QUIC.
-    has(&home.kdig(&format!("+quic {WEB}"))?, ADDRESS)?;
+    ensure_contains(&fixture.kdig(&format!("+quic {WEB}"))?, ADDRESS)?;
     for proto in ["tls", "https", "quic"] {
-        home.site.process.wait_for_line(&format!("{proto}-query"))?;
-        has(
-            &home.site.metrics()?,
+        fixture
+            .site
+            .process
+            .wait_for_line(&format!("{proto}-query"))?;
+        ensure_contains(
+            &fixture.site.metrics()?,
             &format!("proto=\"{proto}\",server=\"{proto}://"),
         )?;
     }
@@ -52,18 +55,18 @@ fn timing_dnsperf_has_all_its_queries_answered() -> anyhow::Result<()> {
     if !needs(&["dnsperf"]) {
         return Ok(());
     }
-    let home = Home::start("")?;
+    let fixture = EncryptedFixture::start("")?;
     // dnsperf 2.10 loses responses of HTTP/2 that share a record of TLS.
     for (mode, port, load, count) in [
-        ("dot", home.tls, "-c 10", 1000),
-        ("doh", home.https, "-q 1", 100),
+        ("dot", fixture.tls, "-c 10", 1000),
+        ("doh", fixture.https, "-q 1", 100),
     ] {
-        fs::write(home.path("queries"), format!("{WEB} A\n").repeat(count))?;
+        fs::write(fixture.path("queries"), format!("{WEB} A\n").repeat(count))?;
         let line = format!(
             "dnsperf -s 127.0.0.1 -p {port} -m {mode} -O doh-uri={} {load} -n 1 -d queries",
-            home.url()
+            fixture.url()
         );
-        has(&home.run(&line)?, &format!("NOERROR {count} (100.00%)"))?;
+        ensure_contains(&fixture.run(&line)?, &format!("NOERROR {count} (100.00%)"))?;
     }
     Ok(())
 }
@@ -73,22 +76,22 @@ fn unbound_forwards_over_tls() -> anyhow::Result<()> {
     if !needs(&["unbound", "dig"]) {
         return Ok(());
     }
-    let (home, port) = (Home::start("")?, free_port());
+    let (fixture, port) = (EncryptedFixture::start("")?, free_port());
     let config = format!(
         "server:\n interface: 127.0.0.1@{port}\n username: \"\"\n chroot: \"\"\n directory: .\n \
          pidfile: \"\"\n use-syslog: no\n module-config: iterator\n do-not-query-localhost: no\n \
          tls-cert-bundle: {}\nforward-zone:\n name: .\n forward-tls-upstream: yes\n \
          forward-addr: 127.0.0.1@{}#{NAME}\n",
-        home.path("ca.pem").display(),
-        home.tls,
+        fixture.path("ca.pem").display(),
+        fixture.tls,
     );
-    let unbound = Launch::new("/usr/sbin/unbound")
+    let unbound = ProcessBuilder::new("/usr/sbin/unbound")
         .unconfined()
         .args(["-d", "-c", "conf"])
         .file("conf", &config)
         .start()?;
     await_port(&unbound, port)?;
-    has(&dig(local(port), &[WEB])?, ADDRESS)
+    ensure_contains(&dig(local(port), &[WEB])?, ADDRESS)
 }
 
 #[test]
@@ -96,10 +99,10 @@ fn curl_finds_a_container() -> anyhow::Result<()> {
     if !needs(&["curl", "ip"]) || !needs_root() {
         return Ok(());
     }
-    visits(|home, page| {
+    ensure_client_connects(|fixture, page| {
         Ok(format!(
             "exec curl -sS --cacert ca.pem --doh-url {} {page}",
-            home.url()
+            fixture.url()
         ))
     })
 }
@@ -116,12 +119,12 @@ fn timing_chromium_finds_a_container() -> anyhow::Result<()> {
         .context("the policy has no template for /dns-query")?;
     // Without a variable in the template Chromium posts.
     for template in ["", shipped] {
-        visits(|home, page| {
-            trust(home, ".pki/nssdb")?;
+        ensure_client_connects(|fixture, page| {
+            trust(fixture, ".pki/nssdb")?;
             // Policies are read from /etc alone; these are the settings that they stand for.
-            let (mode, templates) = (&policy["DnsOverHttpsMode"], home.url() + template);
+            let (mode, templates) = (&policy["DnsOverHttpsMode"], fixture.url() + template);
             let state = json!({"dns_over_https": {"mode": mode, "templates": templates}});
-            fs::write(home.path("Local State"), state.to_string())?;
+            fs::write(fixture.path("Local State"), state.to_string())?;
             Ok(format!(
                 "exec chromium --headless --no-sandbox --disable-gpu --user-data-dir=$PWD --remote-debugging-port=0 {page}"
             ))
@@ -132,17 +135,20 @@ fn timing_chromium_finds_a_container() -> anyhow::Result<()> {
 
 /// Fails unless the program that a line of shell starts connects to the container, in a network
 /// that has nothing else. `line` is given the URL of its page.
-fn visits(line: impl Fn(&Home, &str) -> anyhow::Result<String> + Sync) -> anyhow::Result<()> {
-    let network = Namespace::new()?;
+fn ensure_client_connects(
+    line: impl Fn(&EncryptedFixture, &str) -> anyhow::Result<String> + Sync,
+) -> anyhow::Result<()> {
+    let network = NetworkNamespace::new()?;
     network.run(&["ip", "link", "set", "lo", "up"], "")?;
     network.enter(|| {
-        let home =
-            Home::start("log\nhosts {\n 192.0.2.1 www.gstatic.com\n unknown_action nxdomain\n}")?;
+        let fixture = EncryptedFixture::start(
+            "log\nhosts {\n 192.0.2.1 www.gstatic.com\n unknown_action nxdomain\n}",
+        )?;
         let page = TcpListener::bind((ADDRESS, 8123))?;
         page.set_nonblocking(true)?;
-        let line = line(&home, &format!("http://{WEB}:8123/"))?;
-        let directory = home.path("").display().to_string();
-        let client = Launch::new("sh")
+        let line = line(&fixture, &format!("http://{WEB}:8123/"))?;
+        let directory = fixture.path("").display().to_string();
+        let client = ProcessBuilder::new("sh")
             .args(["-c", &format!("cd; {line}")])
             .env("HOME", &directory)
             .start()?;
@@ -150,15 +156,15 @@ fn visits(line: impl Fn(&Home, &str) -> anyhow::Result<String> + Sync) -> anyhow
         let visited = (0..6).find_map(|_| wait_for(|| page.accept().ok()));
         visited
             .map(drop)
-            .with_context(|| format!("{}\n{}", client.lines().join("\n"), home.site.output()))
+            .with_context(|| format!("{}\n{}", client.lines().join("\n"), fixture.site.output()))
     })
 }
 
 /// Makes a database of NSS that trusts the server's authority.
-fn trust(home: &Home, directory: &str) -> anyhow::Result<()> {
-    let said = home.run(&format!(
+fn trust(fixture: &EncryptedFixture, directory: &str) -> anyhow::Result<()> {
+    let output = fixture.run(&format!(
         "mkdir -p {directory}; certutil -d sql:{directory} -A -t C,, -n home -i ca.pem"
     ))?;
-    ensure!(said.is_empty(), "{said}");
+    ensure!(output.is_empty(), "{output}");
     Ok(())
 }

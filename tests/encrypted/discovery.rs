@@ -1,15 +1,15 @@
 //! What clients of plain DNS are told of encrypted listeners.
 
 use anyhow::ensure;
-use portolan_testkit::tls::Authority;
+use portolan_testkit::tls::TestAuthority;
 use portolan_testkit::upstream::FakeUpstream;
 use tokio::runtime::Runtime;
 
-use super::home::Home;
-use super::home::NAME;
-use super::home::TLS;
-use super::home::WEB;
-use super::home::has;
+use super::fixture::EncryptedFixture;
+use super::fixture::NAME;
+use super::fixture::TLS;
+use super::fixture::WEB;
+use super::fixture::ensure_contains;
 use crate::support::dig;
 use crate::support::needs;
 
@@ -17,23 +17,23 @@ use crate::support::needs;
 const NODATA: &str = "ANSWER: 0, AUTHORITY: 1";
 
 #[test]
-fn listeners_are_told_where_the_certificate_has_the_address() -> anyhow::Result<()> {
+fn listeners_are_advertised_if_the_certificate_covers_the_address() -> anyhow::Result<()> {
     if !needs(&["dig"]) {
         return Ok(());
     }
-    let home = Home::start("")?;
-    let Home { https, tls, .. } = home;
+    let fixture = EncryptedFixture::start("")?;
+    let EncryptedFixture { https, tls, .. } = fixture;
     for owner in ["_dns.resolver.arpa", "_dns.dns.example.org"] {
-        let told = svcb(&home, 1, owner)?.replace("key7", "dohpath");
+        let output = svcb(&fixture, 1, owner)?.replace("key7", "dohpath");
         for service in [
             format!("1 {NAME}. alpn=\"h2\" port={https} dohpath=\"/dns-query{{?dns}}\""),
             format!("2 {NAME}. alpn=\"dot\" port={tls}"),
             format!("3 {NAME}. alpn=\"doq\" port={tls}"),
         ] {
-            has(&told, &format!("{owner}. 300 IN SVCB {service}"))?;
+            ensure_contains(&output, &format!("{owner}. 300 IN SVCB {service}"))?;
         }
-        has(
-            &told,
+        ensure_contains(
+            &output,
             &format!("ADDITIONAL SECTION: {NAME}. 300 IN A 127.0.0.1 ;;"),
         )?;
     }
@@ -52,23 +52,23 @@ fn all_else_is_nodata_and_nothing_goes_upstream() -> anyhow::Result<()> {
         "hosts {{\n 192.0.2.1 a.example\n unknown_action nxdomain\n}}\nforward . {}",
         upstream.addr()
     );
-    let home = Home::start(&more)?;
-    let server = home.site.ports.server();
-    for told in [
-        svcb(&home, 2, "_dns.resolver.arpa")?,
-        svcb(&home, 1, "x.resolver.arpa")?,
+    let fixture = EncryptedFixture::start(&more)?;
+    let server = fixture.site.ports.server();
+    for output in [
+        svcb(&fixture, 2, "_dns.resolver.arpa")?,
+        svcb(&fixture, 1, "x.resolver.arpa")?,
         dig(server, &["+noedns", "_dns.resolver.arpa", "A"])?,
         dig(server, &[&format!("_8123._https.{WEB}"), "HTTPS"])?,
     ] {
-        has(&told, "status: NOERROR")?;
-        has(&told, NODATA)?;
+        ensure_contains(&output, "status: NOERROR")?;
+        ensure_contains(&output, NODATA)?;
     }
     ensure!(upstream.count_without_probes() == 0);
     Ok(())
 }
 
 #[test]
-fn designated_says_what_is_told() -> anyhow::Result<()> {
+fn designated_controls_what_is_advertised() -> anyhow::Result<()> {
     if !needs(&["dig"]) {
         return Ok(());
     }
@@ -88,16 +88,17 @@ fn designated_says_what_is_told() -> anyhow::Result<()> {
         ),
     ] {
         let directive = format!("{TLS} {{\n designated {words}\n}}");
-        let home = Home::start_with(Authority::new()?, &directive, |launch| launch)?;
-        has(&svcb(&home, asked, "_dns.resolver.arpa")?, expected)?;
+        let fixture =
+            EncryptedFixture::start_with(TestAuthority::new()?, &directive, |launch| launch)?;
+        ensure_contains(&svcb(&fixture, asked, "_dns.resolver.arpa")?, expected)?;
     }
     Ok(())
 }
 
 /// What dig prints that asks 127.0.0.`last` in a query that may take the short way.
-fn svcb(home: &Home, last: u8, name: &str) -> anyhow::Result<String> {
+fn svcb(fixture: &EncryptedFixture, last: u8, name: &str) -> anyhow::Result<String> {
     dig(
-        ([127, 0, 0, last], home.site.ports.dns).into(),
+        ([127, 0, 0, last], fixture.site.ports.dns).into(),
         &["+noedns", name, "SVCB"],
     )
 }

@@ -2,20 +2,20 @@
 
 use anyhow::Context as _;
 use anyhow::ensure;
-use portolan_testkit::process::Launch;
+use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::process::Signal;
 use portolan_testkit::process::free_port;
 use portolan_testkit::process::wait_for;
 use portolan_testkit::upstream::FakeUpstream;
 use tokio::runtime::Runtime;
 
-use super::home::ADDRESS;
-use super::home::Home;
-use super::home::WEB;
-use super::home::ask;
-use super::home::has;
-use super::home::tcp;
-use crate::cli::site::run;
+use super::fixture::ADDRESS;
+use super::fixture::EncryptedFixture;
+use super::fixture::WEB;
+use super::fixture::ensure_contains;
+use super::fixture::ensure_resolves;
+use super::fixture::tcp;
+use crate::cli::fixture::run;
 use crate::support::needs;
 
 #[test]
@@ -28,30 +28,30 @@ fn a_file_has_the_queries_across_reloads_and_restarts() -> anyhow::Result<()> {
     let file = tempfile::NamedTempFile::new()?;
     let (path, upstream) = (file.path().display(), upstream.addr());
     for starts in 1..=2 {
-        let mut home = Home::start(&format!(
+        let mut fixture = EncryptedFixture::start(&format!(
             "dnstap file://{path} full {{\n identity nas\n}}\nforward . {upstream}"
         ))?;
-        home.kdig("+notcp -b 127.0.0.77 up.example.net")?;
-        home.site.process.signal(Signal::SIGUSR1)?;
-        home.site.await_count("Reloading complete", 1)?;
-        home.kdig("+tls -b 127.0.0.77 up.example.net")?;
-        home.site.end()?;
-        let read = home.run(&format!("dnstap-read {path}"))?;
+        fixture.kdig("+notcp -b 127.0.0.77 up.example.net")?;
+        fixture.site.process.signal(Signal::SIGUSR1)?;
+        fixture.site.await_count("Reloading complete", 1)?;
+        fixture.kdig("+tls -b 127.0.0.77 up.example.net")?;
+        fixture.site.end()?;
+        let read = fixture.run(&format!("dnstap-read {path}"))?;
         for kind in ["CQ 127.0.0.77:", "CR 127.0.0.77:"] {
             let lines = read
                 .lines()
                 .filter(|it| it.contains(kind) && it.ends_with("up.example.net/IN/A"));
             ensure!(lines.count() == 2 * starts, "{read}");
         }
-        let whole = home.run(&format!("dnstap-read -y {path}"))?;
-        has(&whole, "identity: nas version: Portolan-")?;
-        has(&whole, &format!("{WEB}. 60 IN A {ADDRESS}"))?;
+        let whole = fixture.run(&format!("dnstap-read -y {path}"))?;
+        ensure_contains(&whole, "identity: nas version: Portolan-")?;
+        ensure_contains(&whole, &format!("{WEB}. 60 IN A {ADDRESS}"))?;
     }
     Ok(())
 }
 
 #[test]
-fn a_collector_that_comes_late_or_again_gets_what_has_waited() -> anyhow::Result<()> {
+fn late_or_restarted_collector_receives_buffered_frames() -> anyhow::Result<()> {
     if !needs(&["dnstap-read", "fstrm_capture"]) {
         return Ok(());
     }
@@ -64,12 +64,12 @@ fn a_collector_that_comes_late_or_again_gets_what_has_waited() -> anyhow::Result
             format!("-a 127.0.0.1 -p {port}"),
         ),
     ] {
-        let home = Home::start(&format!("dnstap {endpoint} full\nwhoami"))?;
+        let fixture = EncryptedFixture::start(&format!("dnstap {endpoint} full\nwhoami"))?;
         for (outages, name) in (1..).zip(["first.example.net", "second.example.net"]) {
-            home.site.await_count("cannot write dnstap", outages)?;
-            home.site.ports.address(name)?;
+            fixture.site.await_count("cannot write dnstap", outages)?;
+            fixture.site.ports.address(name)?;
             let arguments = format!("-dddd -t protobuf:dnstap.Dnstap -w tap {listen}");
-            let collector = Launch::new("fstrm_capture")
+            let collector = ProcessBuilder::new("fstrm_capture")
                 .args(arguments.split(' '))
                 .start()?;
             collector.wait_for_line("accepted new connection")?;
@@ -77,7 +77,7 @@ fn a_collector_that_comes_late_or_again_gets_what_has_waited() -> anyhow::Result
             let is_there = wait_for(|| {
                 // It flushes its file then.
                 collector.signal(Signal::SIGHUP).ok()?;
-                has(&home.run(&read).ok()?, name).ok()
+                ensure_contains(&fixture.run(&read).ok()?, name).ok()
             });
             is_there.with_context(|| collector.lines().join("\n"))?;
         }
@@ -86,22 +86,22 @@ fn a_collector_that_comes_late_or_again_gets_what_has_waited() -> anyhow::Result
 }
 
 #[test]
-fn no_query_waits_for_a_collector_that_is_away() -> anyhow::Result<()> {
-    let home = Home::start(&format!(
+fn queries_do_not_wait_for_an_unreachable_collector() -> anyhow::Result<()> {
+    let fixture = EncryptedFixture::start(&format!(
         "dnstap nowhere {{\n extra {}\n}}",
         "x".repeat(1000)
     ))?;
-    let mut stream = tcp(home.site.ports.dns)?;
-    (0..1000).try_for_each(|_| ask(&mut stream))?;
-    let dropped = home.site.metric("portolan_dnstap_dropped_total")?;
+    let mut stream = tcp(fixture.site.ports.dns)?;
+    (0..1000).try_for_each(|_| ensure_resolves(&mut stream))?;
+    let dropped = fixture.site.metric("portolan_dnstap_dropped_total")?;
     ensure!((400.0..600.0).contains(&dropped), "{dropped}");
     Ok(())
 }
 
 #[test]
-fn check_misses_the_directory_of_a_file() -> anyhow::Result<()> {
+fn check_reports_a_missing_output_directory() -> anyhow::Result<()> {
     let corefile = ". {\n dnstap file://gone/tap\n whoami\n}";
-    has(
+    ensure_contains(
         &run(&["check"], &[("Corefile", corefile)])?.stderr,
         "its directory is missing",
     )

@@ -13,19 +13,19 @@ use portolan_proto::Rcode;
 use portolan_testkit::process::Signal;
 use portolan_testkit::process::clock;
 use portolan_testkit::upstream::FakeUpstream;
-use portolan_testkit::upstream::Reply;
+use portolan_testkit::upstream::ReplyBuilder;
 use tokio::runtime::Runtime;
 
-use super::home::ADDRESS;
-use super::home::Encrypted;
-use super::home::Home;
-use super::home::NAME;
-use super::home::WEB;
-use super::home::ask;
-use super::home::encrypt;
-use super::home::has;
-use super::home::query;
-use super::home::tcp;
+use super::fixture::ADDRESS;
+use super::fixture::EncryptedFixture;
+use super::fixture::NAME;
+use super::fixture::TlsClientStream;
+use super::fixture::WEB;
+use super::fixture::encrypt;
+use super::fixture::ensure_contains;
+use super::fixture::ensure_resolves;
+use super::fixture::query;
+use super::fixture::tcp;
 use crate::support::needs;
 
 /// Arguments of curl that post the file `query`.
@@ -33,7 +33,7 @@ const POST: &str = "-H content-type:application/dns-message --data-binary @query
 
 /// The types of frames of HTTP/2 (RFC 9113 §6).
 #[derive(Clone, Copy)]
-enum Frame {
+enum Http2FrameType {
     /// `DATA`
     Data = 0,
     /// `HEADERS`
@@ -52,30 +52,35 @@ fn both_methods_and_versions_give_the_same_whatever_the_host() -> anyhow::Result
         return Ok(());
     }
     let runtime = Runtime::new()?;
-    let deny = |query: &_| Reply::to(query).rcode(Rcode::NXDOMAIN).soa(900, 45).send();
+    let deny = |query: &_| {
+        ReplyBuilder::to(query)
+            .rcode(Rcode::NXDOMAIN)
+            .soa(900, 45)
+            .send()
+    };
     let upstream = runtime.block_on(FakeUpstream::start(deny))?;
-    let home = Home::start(&format!("forward . {}", upstream.addr()))?;
+    let fixture = EncryptedFixture::start(&format!("forward . {}", upstream.addr()))?;
     for (name, max_age) in [(WEB, 60), ("nx.example.net", 45)] {
         let message = query(name).encode()?;
-        fs::write(home.path("query"), &message)?;
-        let plain = home.site.ports.client().exchange(&message)?;
+        fs::write(fixture.path("query"), &message)?;
+        let plain = fixture.site.ports.client().exchange(&message)?;
         for method in [POST, &get(name)?] {
             for version in ["1.1", "2"] {
                 let head = curl(
-                    &home,
+                    &fixture,
                     &format!("--http{version} -H host:192.0.2.10 {method}"),
                 )?;
-                has(&head, &format!("HTTP/{version} 200"))?;
-                has(&head, "content-type: application/dns-message")?;
-                has(&head, &format!("cache-control: max-age={max_age} "))?;
+                ensure_contains(&head, &format!("HTTP/{version} 200"))?;
+                ensure_contains(&head, "content-type: application/dns-message")?;
+                ensure_contains(&head, &format!("cache-control: max-age={max_age} "))?;
                 ensure!(
-                    Some(fs::read(home.path("response"))?) == plain,
+                    Some(fs::read(fixture.path("response"))?) == plain,
                     "{method} {version}"
                 );
             }
         }
     }
-    home.await_metric("coredns_dns_https_responses_total", 8.0)
+    fixture.await_metric("coredns_dns_https_responses_total", 8.0)
 }
 
 #[test]
@@ -83,8 +88,8 @@ fn each_bad_request_has_its_status() -> anyhow::Result<()> {
     if !needs(&["curl"]) {
         return Ok(());
     }
-    let home = Home::start("")?;
-    fs::write(home.path("query"), vec![0; 70_000])?;
+    let fixture = EncryptedFixture::start("")?;
+    fs::write(fixture.path("query"), vec![0; 70_000])?;
     for (arguments, status) in [
         ("--request-target /dns-query?dns=%%%", 400),
         ("-G -d dns=AAAA", 400),
@@ -95,11 +100,11 @@ fn each_bad_request_has_its_status() -> anyhow::Result<()> {
         ("-d text", 415),
         (&get("dropped.example.org")?, 500),
     ] {
-        has(&curl(&home, arguments)?, &format!(" {status} "))?;
+        ensure_contains(&curl(&fixture, arguments)?, &format!(" {status} "))?;
     }
     let long_header = format!("--http2 -H X:{}", "x".repeat(17_000));
-    has(&curl(&home, &long_header)?, "HTTP/2 431")?;
-    has(&curl(&home, &format!("--http2 {POST}"))?, "HTTP/2 413")
+    ensure_contains(&curl(&fixture, &long_header)?, "HTTP/2 431")?;
+    ensure_contains(&curl(&fixture, &format!("--http2 {POST}"))?, "HTTP/2 413")
 }
 
 #[test]
@@ -107,13 +112,13 @@ fn timing_a_dropped_query_has_its_status_at_once() -> anyhow::Result<()> {
     if !needs(&["curl"]) {
         return Ok(());
     }
-    let home = Home::start("")?;
+    let fixture = EncryptedFixture::start("")?;
     let dropped = get("dropped.example.org")?;
     for version in ["1.1", "2"] {
         let start = clock();
-        let head = curl(&home, &format!("--http{version} {dropped}"))?;
+        let head = curl(&fixture, &format!("--http{version} {dropped}"))?;
         let took = start.elapsed();
-        has(&head, &format!("HTTP/{version} 500"))?;
+        ensure_contains(&head, &format!("HTTP/{version} 500"))?;
         ensure!(took < Duration::from_secs(1), "HTTP/{version}: {took:?}");
     }
     Ok(())
@@ -121,12 +126,17 @@ fn timing_a_dropped_query_has_its_status_at_once() -> anyhow::Result<()> {
 
 #[test]
 fn timing_a_flood_of_resets_ends_its_own_connection_alone() -> anyhow::Result<()> {
-    let home = Home::start("")?;
-    let (mut flooding, mut other) = (connect(&home)?, connect(&home)?);
+    let fixture = EncryptedFixture::start("")?;
+    let (mut flooding, mut other) = (connect(&fixture)?, connect(&fixture)?);
     let mut flood = Vec::new();
     for stream in (1..).step_by(2).take(1000) {
         flood.extend(post(stream)?);
-        flood.extend(frame(Frame::Reset, 0, stream, &8_u32.to_be_bytes())?);
+        flood.extend(frame(
+            Http2FrameType::Reset,
+            0,
+            stream,
+            &8_u32.to_be_bytes(),
+        )?);
     }
     // The server may hang up before all of it is sent.
     drop(flooding.write_all(&flood));
@@ -134,7 +144,7 @@ fn timing_a_flood_of_resets_ends_its_own_connection_alone() -> anyhow::Result<()
     while flooding.conn.wants_write() {
         flooding.conn.write_tls(&mut std::io::sink())?;
     }
-    let reason = next(&mut flooding, Frame::GoAway)?;
+    let reason = next(&mut flooding, Http2FrameType::GoAway)?;
     ensure!(
         reason.get(4..8) == Some(&[0, 0, 0, 0xb]),
         "not ENHANCE_YOUR_CALM: {reason:?}"
@@ -145,36 +155,36 @@ fn timing_a_flood_of_resets_ends_its_own_connection_alone() -> anyhow::Result<()
 
 #[test]
 fn a_reload_breaks_no_open_stream() -> anyhow::Result<()> {
-    let home = Home::start("timeouts {\n read 1m\n}")?;
-    let (mut over_https, mut over_tls) = (connect(&home)?, home.connect(NAME)?);
-    ask(&mut over_tls)?;
+    let fixture = EncryptedFixture::start("timeouts {\n read 1m\n}")?;
+    let (mut over_https, mut over_tls) = (connect(&fixture)?, fixture.connect(NAME)?);
+    ensure_resolves(&mut over_tls)?;
     over_https.write_all(&post(1)?)?;
-    home.site.process.signal(Signal::SIGUSR1)?;
-    home.site.await_count("Reloading complete", 1)?;
-    ask(&mut over_tls)?;
+    fixture.site.process.signal(Signal::SIGUSR1)?;
+    fixture.site.await_count("Reloading complete", 1)?;
+    ensure_resolves(&mut over_tls)?;
     finish(&mut over_https, 1)
 }
 
 #[test]
 fn max_connections_closes_the_longest_idle() -> anyhow::Result<()> {
-    let home = Home::start("https {\n max_connections 2\n}")?;
-    let mut over_tls = home.connect(NAME)?;
-    ask(&mut over_tls)?;
-    let open = [connect(&home)?, connect(&home)?, connect(&home)?];
+    let fixture = EncryptedFixture::start("https {\n max_connections 2\n}")?;
+    let mut over_tls = fixture.connect(NAME)?;
+    ensure_resolves(&mut over_tls)?;
+    let open = [connect(&fixture)?, connect(&fixture)?, connect(&fixture)?];
     let served = open.map(|mut it| {
         it.write_all(&post(1)?)?;
         finish(&mut it, 1)
     });
     ensure!(matches!(served, [Err(_), Ok(()), Ok(())]), "{served:?}");
-    ask(&mut over_tls)
+    ensure_resolves(&mut over_tls)
 }
 
 #[test]
-fn an_idle_connection_is_told_to_go_away() -> anyhow::Result<()> {
-    let home = Home::start("timeouts {\n idle 1s\n}")?;
-    let mut idle = connect(&home)?;
-    next(&mut idle, Frame::GoAway)?;
-    home.await_metric("portolan_tcp_connections", 0.0)
+fn idle_connection_receives_goaway() -> anyhow::Result<()> {
+    let fixture = EncryptedFixture::start("timeouts {\n idle 1s\n}")?;
+    let mut idle = connect(&fixture)?;
+    next(&mut idle, Http2FrameType::GoAway)?;
+    fixture.await_metric("portolan_tcp_connections", 0.0)
 }
 
 /// Arguments of curl that ask for a name in the URL.
@@ -186,50 +196,55 @@ pub(super) fn get(name: &str) -> anyhow::Result<String> {
 }
 
 /// The head of a response; its body is in the file `response`.
-fn curl(home: &Home, arguments: &str) -> anyhow::Result<String> {
-    home.run(&format!(
+fn curl(fixture: &EncryptedFixture, arguments: &str) -> anyhow::Result<String> {
+    fixture.run(&format!(
         "curl -sS --cacert ca.pem -D - -o response {arguments} {}",
-        home.url()
+        fixture.url()
     ))
 }
 
 /// Begins to speak HTTP/2.
-fn connect(home: &Home) -> anyhow::Result<Encrypted> {
-    let mut stream = encrypt(home.client(Some("h2"))?, NAME, tcp(home.https)?)?;
+fn connect(fixture: &EncryptedFixture) -> anyhow::Result<TlsClientStream> {
+    let mut stream = encrypt(fixture.client(Some("h2"))?, NAME, tcp(fixture.https)?)?;
     stream.write_all(
         &[
             &b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"[..],
-            &frame(Frame::Settings, 0, 0, &[])?,
+            &frame(Http2FrameType::Settings, 0, 0, &[])?,
         ]
         .concat(),
     )?;
-    next(&mut stream, Frame::Settings)?;
+    next(&mut stream, Http2FrameType::Settings)?;
     Ok(stream)
 }
 
 /// The head of a POST, by the static table of RFC 7541.
 fn post(stream: u32) -> anyhow::Result<Vec<u8>> {
     let fields = b"\x83\x87\x01\x01x\x04\x0a/dns-query\x0f\x10\x17application/dns-message";
-    frame(Frame::Headers, 4, stream, fields)
+    frame(Http2FrameType::Headers, 4, stream, fields)
 }
 
 /// Sends the body of a POST, and fails unless it is answered.
-fn finish(connection: &mut Encrypted, stream: u32) -> anyhow::Result<()> {
-    connection.write_all(&frame(Frame::Data, 1, stream, &query(WEB).encode()?)?)?;
-    has(
-        &Message::from_vec(&next(connection, Frame::Data)?)?.to_string(),
+fn finish(connection: &mut TlsClientStream, stream: u32) -> anyhow::Result<()> {
+    connection.write_all(&frame(
+        Http2FrameType::Data,
+        1,
+        stream,
+        &query(WEB).encode()?,
+    )?)?;
+    ensure_contains(
+        &Message::from_vec(&next(connection, Http2FrameType::Data)?)?.to_string(),
         ADDRESS,
     )
 }
 
 /// A frame.
-fn frame(kind: Frame, flags: u8, stream: u32, payload: &[u8]) -> anyhow::Result<Vec<u8>> {
+fn frame(kind: Http2FrameType, flags: u8, stream: u32, payload: &[u8]) -> anyhow::Result<Vec<u8>> {
     let head = [0, 0, u8::try_from(payload.len())?, kind as u8, flags];
     Ok([&head[..], &stream.to_be_bytes(), payload].concat())
 }
 
 /// The payload of the next frame of a type.
-fn next(connection: &mut Encrypted, kind: Frame) -> anyhow::Result<Vec<u8>> {
+fn next(connection: &mut TlsClientStream, kind: Http2FrameType) -> anyhow::Result<Vec<u8>> {
     loop {
         let mut head = [0; 9];
         connection.read_exact(&mut head)?;

@@ -9,7 +9,7 @@ use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
 use portolan_testkit::process::Signal;
 use portolan_testkit::process::wait_for;
-use portolan_testkit::tls::Authority;
+use portolan_testkit::tls::TestAuthority;
 use quinn::ClientConfig;
 use quinn::Connection;
 use quinn::ConnectionError;
@@ -17,22 +17,22 @@ use quinn::Endpoint;
 use quinn::crypto::rustls::QuicClientConfig;
 use tokio::runtime::Runtime;
 
-use super::home::ADDRESS;
-use super::home::Home;
-use super::home::NAME;
-use super::home::TLS;
-use super::home::WEB;
-use super::home::framed;
-use super::home::has;
-use super::home::local;
-use super::home::query;
-use super::home::receive;
-use crate::cli::site::Site;
+use super::fixture::ADDRESS;
+use super::fixture::EncryptedFixture;
+use super::fixture::NAME;
+use super::fixture::TLS;
+use super::fixture::WEB;
+use super::fixture::ensure_contains;
+use super::fixture::framed;
+use super::fixture::local;
+use super::fixture::query;
+use super::fixture::receive;
+use crate::cli::fixture::ServerFixture;
 use crate::support::needs;
 
 #[test]
-fn what_breaks_the_rules_closes_the_connection_with_code_2() -> anyhow::Result<()> {
-    let (home, runtime) = (Home::start("")?, Runtime::new()?);
+fn protocol_errors_close_the_connection_with_code_2() -> anyhow::Result<()> {
+    let (fixture, runtime) = (EncryptedFixture::start("")?, Runtime::new()?);
     let good = framed(&query(WEB))?;
     let keepalive = framed(&query(WEB).edns(1232).option(11, &[]))?;
     for octets in [
@@ -41,7 +41,7 @@ fn what_breaks_the_rules_closes_the_connection_with_code_2() -> anyhow::Result<(
         &good[..20],
         &keepalive,
     ] {
-        let connection = runtime.block_on(connect(&home, home.tls))?;
+        let connection = runtime.block_on(connect(&fixture, fixture.tls))?;
         ensure!(runtime.block_on(exchange(&connection, octets)).is_err());
         let reason = runtime.block_on(connection.closed());
         ensure!(
@@ -54,20 +54,23 @@ fn what_breaks_the_rules_closes_the_connection_with_code_2() -> anyhow::Result<(
 
 #[test]
 fn a_connection_outlives_a_dropped_query_and_a_reload() -> anyhow::Result<()> {
-    let (mut home, runtime) = (Home::start("quic {\n max_streams 2\n}")?, Runtime::new()?);
-    let connection = runtime.block_on(connect(&home, home.tls))?;
+    let (mut fixture, runtime) = (
+        EncryptedFixture::start("quic {\n max_streams 2\n}")?,
+        Runtime::new()?,
+    );
+    let connection = runtime.block_on(connect(&fixture, fixture.tls))?;
     let send = |name| runtime.block_on(exchange(&connection, &framed(&query(name))?));
-    has(
+    ensure_contains(
         &format!("{:?}", send("dropped.example.org")),
         "reset by peer: error 1",
     )?;
-    home.site.process.signal(Signal::SIGUSR1)?;
-    home.site.await_count("Reloading complete", 1)?;
+    fixture.site.process.signal(Signal::SIGUSR1)?;
+    fixture.site.await_count("Reloading complete", 1)?;
     for _ in 0..10 {
-        has(&receive(&mut &send(WEB)?[..])?.to_string(), ADDRESS)?;
+        ensure_contains(&receive(&mut &send(WEB)?[..])?.to_string(), ADDRESS)?;
     }
-    home.await_metric("coredns_dns_quic_responses_total", 11.0)?;
-    home.site.end()
+    fixture.await_metric("coredns_dns_quic_responses_total", 11.0)?;
+    fixture.site.end()
 }
 
 #[test]
@@ -77,15 +80,21 @@ fn a_zone_is_transferred_over_quic_and_tls_and_not_over_https() -> anyhow::Resul
     }
     let zone = "$TTL 60\n@ SOA ns admin 1 60 60 60 60\n@ NS ns\n$GENERATE 1-20000 h$ A 192.0.2.1\n";
     let directives = format!("{TLS}\nfile zone example.com\ntransfer example.com {{\n to *\n}}");
-    let home = Home::start_with(Authority::new()?, &directives, |launch| {
+    let fixture = EncryptedFixture::start_with(TestAuthority::new()?, &directives, |launch| {
         launch.file("zone", zone)
     })?;
-    wait_for(|| has(&home.kdig("+tls example.com AXFR").ok()?, "20003 records").ok())
-        .with_context(|| home.site.output())?;
-    has(&home.kdig("+https example.com AXFR")?, "REFUSED")?;
+    wait_for(|| {
+        ensure_contains(
+            &fixture.kdig("+tls example.com AXFR").ok()?,
+            "20003 records",
+        )
+        .ok()
+    })
+    .with_context(|| fixture.site.output())?;
+    ensure_contains(&fixture.kdig("+https example.com AXFR")?, "REFUSED")?;
     let transfer = framed(&Query::new("example.com", RecordType::AXFR).id(0))?;
     let octets = Runtime::new()?
-        .block_on(async { exchange(&connect(&home, home.tls).await?, &transfer).await })?;
+        .block_on(async { exchange(&connect(&fixture, fixture.tls).await?, &transfer).await })?;
     let (mut rest, mut records) = (&octets[..], 0);
     while !rest.is_empty() {
         records += receive(&mut rest)?.answers.len();
@@ -95,22 +104,22 @@ fn a_zone_is_transferred_over_quic_and_tls_and_not_over_https() -> anyhow::Resul
 }
 
 #[test]
-fn a_listener_on_all_addresses_answers_from_the_one_that_was_asked() -> anyhow::Result<()> {
+fn wildcard_listener_responds_from_the_queried_address() -> anyhow::Result<()> {
     if !needs(&["kdig"]) {
         return Ok(());
     }
-    let site = Site::start("quic://.:@dns {\n tls self\n whoami\n}")?;
+    let site = ServerFixture::start("quic://.:@dns {\n tls self\n whoami\n}")?;
     let arguments = format!(
         "@127.0.0.5 -p {} -b 127.0.0.77 +quic +time=10 {WEB}",
         site.ports.dns
     );
     let output = Command::new("kdig").args(arguments.split(' ')).output()?;
-    has(&String::from_utf8_lossy(&output.stdout), "IN A 127.0.0.77")
+    ensure_contains(&String::from_utf8_lossy(&output.stdout), "IN A 127.0.0.77")
 }
 
 /// Connects to a port.
-pub(super) async fn connect(home: &Home, port: u16) -> anyhow::Result<Connection> {
-    let crypto = QuicClientConfig::try_from(home.client(Some("doq"))?)?;
+pub(super) async fn connect(fixture: &EncryptedFixture, port: u16) -> anyhow::Result<Connection> {
+    let crypto = QuicClientConfig::try_from(fixture.client(Some("doq"))?)?;
     let config = ClientConfig::new(Arc::new(crypto));
     Ok(Endpoint::client(local(0))?
         .connect_with(config, local(port), NAME)?

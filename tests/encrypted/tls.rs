@@ -22,51 +22,51 @@ use portolan_testkit::upstream::FakeUpstream;
 use tokio::runtime::Runtime;
 use tokio_rustls::rustls::HandshakeKind;
 
-use super::home::ADDRESS;
-use super::home::Encrypted;
-use super::home::Home;
-use super::home::NAME;
-use super::home::WEB;
-use super::home::ask;
-use super::home::encrypt;
-use super::home::framed;
-use super::home::has;
-use super::home::local;
-use super::home::query;
-use super::home::receive;
-use super::home::tcp;
-use crate::cli::site::Site;
-use crate::publish::site::eventually;
+use super::fixture::ADDRESS;
+use super::fixture::EncryptedFixture;
+use super::fixture::NAME;
+use super::fixture::TlsClientStream;
+use super::fixture::WEB;
+use super::fixture::encrypt;
+use super::fixture::ensure_contains;
+use super::fixture::ensure_resolves;
+use super::fixture::framed;
+use super::fixture::local;
+use super::fixture::query;
+use super::fixture::receive;
+use super::fixture::tcp;
+use crate::cli::fixture::ServerFixture;
+use crate::publish::fixture::eventually;
 use crate::support::needs;
 
 /// The time between two octets of a slow client.
-const DRIP: Duration = Duration::from_millis(800);
+const DRIP_INTERVAL: Duration = Duration::from_millis(800);
 
 #[test]
 fn another_protocol_is_refused_in_the_handshake() -> anyhow::Result<()> {
-    let home = Home::start("")?;
+    let fixture = EncryptedFixture::start("")?;
     let speak = |protocol| {
-        ask(&mut encrypt(
-            home.client(Some(protocol))?,
+        ensure_resolves(&mut encrypt(
+            fixture.client(Some(protocol))?,
             NAME,
-            tcp(home.tls)?,
+            tcp(fixture.tls)?,
         )?)
     };
     speak("dot")?;
-    has(&format!("{:?}", speak("h2")), "NoApplicationProtocol")
+    ensure_contains(&format!("{:?}", speak("h2")), "NoApplicationProtocol")
 }
 
 #[test]
 fn records_of_tls_need_not_end_with_messages() -> anyhow::Result<()> {
-    let home = Home::start("")?;
-    let mut stream = home.connect(NAME)?;
+    let fixture = EncryptedFixture::start("")?;
+    let mut stream = fixture.connect(NAME)?;
     let message = framed(&query(WEB))?;
     let (first, rest) = message.split_at(7);
     for record in [&message.repeat(2), first, rest] {
         stream.write_all(record)?;
         stream.flush()?;
     }
-    (0..3).try_for_each(|_| has(&receive(&mut stream)?.to_string(), ADDRESS))
+    (0..3).try_for_each(|_| ensure_contains(&receive(&mut stream)?.to_string(), ADDRESS))
 }
 
 #[test]
@@ -74,20 +74,20 @@ fn responses_are_padded_for_encrypted_clients_that_pad() -> anyhow::Result<()> {
     if !needs(&["kdig"]) {
         return Ok(());
     }
-    let home = Home::start("")?;
+    let fixture = EncryptedFixture::start("")?;
     for way in ["+tls", "+https", "+quic"] {
-        has(
-            &home.kdig(&format!("{way} +padding=128 {WEB}"))?,
+        ensure_contains(
+            &fixture.kdig(&format!("{way} +padding=128 {WEB}"))?,
             "Received 468 B",
         )?;
-        has(
-            &home.kdig(&format!("{way} +nopadding +edns {WEB}"))?,
+        ensure_contains(
+            &fixture.kdig(&format!("{way} +nopadding +edns {WEB}"))?,
             "Received 60 B",
         )?;
     }
     for way in ["+notcp", "+tcp"] {
-        has(
-            &home.kdig(&format!("{way} +padding=128 {WEB}"))?,
+        ensure_contains(
+            &fixture.kdig(&format!("{way} +padding=128 {WEB}"))?,
             "Received 60 B",
         )?;
     }
@@ -96,26 +96,26 @@ fn responses_are_padded_for_encrypted_clients_that_pad() -> anyhow::Result<()> {
 
 #[test]
 fn a_session_is_resumed_without_early_data() -> anyhow::Result<()> {
-    let home = Home::start("")?;
-    let config = home.client(None)?;
+    let fixture = EncryptedFixture::start("")?;
+    let config = fixture.client(None)?;
     for expected in [HandshakeKind::Full, HandshakeKind::Resumed] {
-        let mut stream = encrypt(Arc::clone(&config), NAME, tcp(home.tls)?)?;
+        let mut stream = encrypt(Arc::clone(&config), NAME, tcp(fixture.tls)?)?;
         ensure!(stream.conn.early_data().is_none());
-        ask(&mut stream)?;
+        ensure_resolves(&mut stream)?;
         ensure!(stream.conn.handshake_kind() == Some(expected));
     }
     Ok(())
 }
 
 #[test]
-fn encryption_opens_the_upstreams_to_no_stranger() -> anyhow::Result<()> {
+fn allow_from_applies_to_encrypted_clients() -> anyhow::Result<()> {
     if !needs(&["kdig"]) {
         return Ok(());
     }
-    let home = Home::start("forward . 127.0.0.1:9 {\n allow_from 192.0.2.0/24\n}")?;
+    let fixture = EncryptedFixture::start("forward . 127.0.0.1:9 {\n allow_from 192.0.2.0/24\n}")?;
     ["+tls", "+https", "+quic"].iter().try_for_each(|way| {
-        has(
-            &home.kdig(&format!("{way} www.example.net"))?,
+        ensure_contains(
+            &fixture.kdig(&format!("{way} www.example.net"))?,
             "status: REFUSED",
         )
     })
@@ -123,31 +123,31 @@ fn encryption_opens_the_upstreams_to_no_stranger() -> anyhow::Result<()> {
 
 #[test]
 fn the_wrong_port_is_closed_without_a_line_in_the_log() -> anyhow::Result<()> {
-    let home = Home::start("errors")?;
-    ensure!(ask(&mut tcp(home.tls)?).is_err());
-    let mut to_plain = encrypt(home.client(None)?, NAME, tcp(home.site.ports.dns)?)?;
-    ensure!(ask(&mut to_plain).is_err());
-    home.await_metric("portolan_tcp_connections", 0.0)?;
-    home.await_metric("portolan_tls_handshakes_failed_total", 1.0)?;
+    let fixture = EncryptedFixture::start("errors")?;
+    ensure!(ensure_resolves(&mut tcp(fixture.tls)?).is_err());
+    let mut to_plain = encrypt(fixture.client(None)?, NAME, tcp(fixture.site.ports.dns)?)?;
+    ensure!(ensure_resolves(&mut to_plain).is_err());
+    fixture.await_metric("portolan_tcp_connections", 0.0)?;
+    fixture.await_metric("portolan_tls_handshakes_failed_total", 1.0)?;
     ensure!(
-        home.site.count("ERROR") + home.site.count("handshake") == 0,
+        fixture.site.count("ERROR") + fixture.site.count("handshake") == 0,
         "{}",
-        home.site.output()
+        fixture.site.output()
     );
     Ok(())
 }
 
 #[test]
-fn timing_slow_clients_are_let_go_and_hold_nobody_up() -> anyhow::Result<()> {
-    let home = Home::start("")?;
+fn timing_slow_clients_are_disconnected_and_do_not_delay_others() -> anyhow::Result<()> {
+    let fixture = EncryptedFixture::start("")?;
     let start = clock();
     let mut silent = (0..20)
-        .map(|_| tcp(home.tls))
+        .map(|_| tcp(fixture.tls))
         .collect::<Result<Vec<_>, _>>()?;
     let slow = [
-        (home.connect(NAME)?, framed(&query(WEB))?),
+        (fixture.connect(NAME)?, framed(&query(WEB))?),
         (
-            encrypt(home.client(None)?, NAME, tcp(home.https)?)?,
+            encrypt(fixture.client(None)?, NAME, tcp(fixture.https)?)?,
             b"GET /dns-query".to_vec(),
         ),
     ];
@@ -156,8 +156,8 @@ fn timing_slow_clients_are_let_go_and_hold_nobody_up() -> anyhow::Result<()> {
             scope.spawn(move || drip(stream, &octets).map(|()| start.elapsed()))
         });
         for _ in 0..3 {
-            ask(&mut home.connect(NAME)?)?;
-            pause(DRIP);
+            ensure_resolves(&mut fixture.connect(NAME)?)?;
+            pause(DRIP_INTERVAL);
         }
         for dripping in drips {
             let took = dripping.join().ok().context("the drip has panicked")??;
@@ -175,27 +175,27 @@ fn timing_slow_clients_are_let_go_and_hold_nobody_up() -> anyhow::Result<()> {
 }
 
 #[test]
-fn the_longest_idle_of_too_many_connections_give_way() -> anyhow::Result<()> {
+fn longest_idle_connections_are_closed_at_the_limit() -> anyhow::Result<()> {
     allow_open_files(8192)?;
-    let home = Home::start("timeouts {\n idle 10m\n}")?;
-    let config = home.client(None)?;
+    let fixture = EncryptedFixture::start("timeouts {\n idle 10m\n}")?;
+    let config = fixture.client(None)?;
     let connect = |client: u8| {
-        let stream = stream_from(Ipv4Addr::new(127, 0, 1, client), local(home.tls), None)?;
+        let stream = stream_from(Ipv4Addr::new(127, 0, 1, client), local(fixture.tls), None)?;
         let mut stream = encrypt(Arc::clone(&config), NAME, stream)?;
-        ask(&mut stream).map(|()| stream)
+        ensure_resolves(&mut stream).map(|()| stream)
     };
-    let before = home.site.process.anonymous_kib()?;
+    let before = fixture.site.process.anonymous_kib()?;
     let mut open = (1..=100)
         .cycle()
         .take(1100)
         .map(connect)
         .collect::<Result<Vec<_>, _>>()?;
-    let grown = home.site.process.anonymous_kib()? - before;
+    let grown = fixture.site.process.anonymous_kib()? - before;
     println!("1,024 idle connections take {grown} KiB");
     ensure!(grown < 32 * 1024, "{grown} KiB");
     for (number, stream) in open.iter_mut().enumerate() {
         ensure!(
-            ask(stream).is_ok() == (number >= 1100 - 1024),
+            ensure_resolves(stream).is_ok() == (number >= 1100 - 1024),
             "connection {number}"
         );
     }
@@ -204,26 +204,27 @@ fn the_longest_idle_of_too_many_connections_give_way() -> anyhow::Result<()> {
     ensure!(
         of_one
             .next()
-            .is_some_and(|first| first.is_ok_and(|mut it| ask(&mut it).is_err()))
+            .is_some_and(|first| first.is_ok_and(|mut it| ensure_resolves(&mut it).is_err()))
     );
-    of_one.try_for_each(|stream| ask(&mut stream?))
+    of_one.try_for_each(|stream| ensure_resolves(&mut stream?))
 }
 
 #[test]
 fn timing_the_probe_of_android_is_answered_in_time_from_a_cold_cache() -> anyhow::Result<()> {
     let runtime = Runtime::new()?;
     let upstream = runtime.block_on(FakeUpstream::answering())?;
-    let home = Home::start(&format!("forward . {}\ncache", upstream.addr()))?;
+    let fixture = EncryptedFixture::start(&format!("forward . {}\ncache", upstream.addr()))?;
     let mut margins = Vec::new();
     for round in 0..5 {
         let start = clock();
-        home.site
+        fixture
+            .site
             .ports
             .address(&format!("{round}-udp.example.net"))?;
         let allowed = 3 * start.elapsed() + Duration::from_millis(100);
         let start = clock();
         // It names neither the server nor a protocol.
-        let mut stream = home.connect("127.0.0.1")?;
+        let mut stream = fixture.connect("127.0.0.1")?;
         stream.write_all(&framed(&query(&format!("{round}-dnsotls-ds.example.net")))?)?;
         ensure!(receive(&mut stream)?.answers.len() == 1);
         margins.push(allowed.checked_sub(start.elapsed()));
@@ -236,8 +237,8 @@ fn timing_the_probe_of_android_is_answered_in_time_from_a_cold_cache() -> anyhow
 #[test]
 fn encryption_has_no_thread_of_its_own_with_or_without_a_listener() -> anyhow::Result<()> {
     let (tls, https) = (free_port(), free_port());
-    let plain = Site::start(".:@dns {\n bind 127.0.0.1\n whoami\n}")?;
-    let encrypted = Site::start(&format!(
+    let plain = ServerFixture::start(".:@dns {\n bind 127.0.0.1\n whoami\n}")?;
+    let encrypted = ServerFixture::start(&format!(
         ".:@dns tls://.:{tls} https://.:{https} quic://.:{tls} {{\n bind 127.0.0.1\n tls self\n whoami\n}}"
     ))?;
     // A new thread has the name of its parent for a moment.
@@ -252,7 +253,7 @@ fn encryption_has_no_thread_of_its_own_with_or_without_a_listener() -> anyhow::R
 
 /// How many threads of each name a server has, but for `control`: those come and go as files
 /// are read.
-fn threads(site: &Site) -> anyhow::Result<BTreeMap<String, usize>> {
+fn threads(site: &ServerFixture) -> anyhow::Result<BTreeMap<String, usize>> {
     let mut counts = BTreeMap::<String, usize>::new();
     for task in fs::read_dir(format!("/proc/{}/task", site.process.pid()))? {
         let name = fs::read_to_string(task?.path().join("comm"))?;
@@ -269,13 +270,13 @@ fn threads(site: &Site) -> anyhow::Result<BTreeMap<String, usize>> {
 }
 
 /// Sends octets one by one until the server closes the connection; fails if it takes eight.
-fn drip(mut stream: Encrypted, octets: &[u8]) -> anyhow::Result<()> {
+fn drip(mut stream: TlsClientStream, octets: &[u8]) -> anyhow::Result<()> {
     for octet in octets.chunks(1).take(8) {
         if stream.write_all(octet).is_err() {
             return Ok(());
         }
         // Not before: the first octet makes the handshake, which may take longer.
-        stream.sock.set_read_timeout(Some(DRIP))?;
+        stream.sock.set_read_timeout(Some(DRIP_INTERVAL))?;
         match stream.read(&mut [0]) {
             Err(error) if error.kind() == ErrorKind::WouldBlock => {}
             Ok(0) | Err(_) => return Ok(()),

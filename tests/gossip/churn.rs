@@ -3,35 +3,35 @@
 
 use std::time::Duration;
 
-use portolan_testkit::cluster::Churn;
-use portolan_testkit::cluster::Cluster;
-use portolan_testkit::cluster::Series;
+use portolan_testkit::cluster::ContainerChurn;
+use portolan_testkit::cluster::DurationSeries;
+use portolan_testkit::cluster::TestCluster;
 use portolan_testkit::process::pause;
 
-use super::site::EXCHANGE;
-use super::site::PATIENCE;
-use super::site::on_hosts;
-use super::site::on_loopback;
-use super::site::report;
+use super::fixture::CONVERGENCE_TIMEOUT;
+use super::fixture::FULL_EXCHANGE_WAIT;
+use super::fixture::on_hosts;
+use super::fixture::on_loopback;
+use super::fixture::report;
 
 /// Changes a second.
 const RATE: u32 = 40;
 
 /// Starts and stops so many containers; checks that what is answered in the
 /// end is right, and stays so.
-fn stays_right(cluster: &mut Cluster, changes: u32) -> anyhow::Result<()> {
-    let mut churn = Churn::new(u64::from(changes), 40);
+fn stays_right(cluster: &mut TestCluster, changes: u32) -> anyhow::Result<()> {
+    let mut churn = ContainerChurn::new(u64::from(changes), 40);
     for _ in 0..changes {
         churn.step(cluster);
         pause(Duration::from_secs(1) / RATE);
     }
     let all = cluster.all();
-    let truth = cluster.truth(&all);
-    let mut series = Series::default();
-    series.add(cluster.settle(&all, &truth, PATIENCE)?);
+    let expected = cluster.expected(&all);
+    let mut series = DurationSeries::default();
+    series.add(cluster.settle(&all, &expected, CONVERGENCE_TIMEOUT)?);
     report(&format!("after {changes} changes"), &series);
-    pause(EXCHANGE);
-    cluster.settle(&all, &truth, Duration::ZERO)?;
+    pause(FULL_EXCHANGE_WAIT);
+    cluster.settle(&all, &expected, Duration::ZERO)?;
     Ok(())
 }
 

@@ -10,22 +10,22 @@ use std::time::Duration;
 use anyhow::Context as _;
 use anyhow::bail;
 use anyhow::ensure;
-use portolan_testkit::cluster::Place;
-use portolan_testkit::cluster::Probe;
-use portolan_testkit::cluster::Reply;
-use portolan_testkit::cluster::Truth;
-use portolan_testkit::cluster::Verdict;
-use portolan_testkit::netns::Namespace;
+use portolan_testkit::cluster::AnswerDiff;
+use portolan_testkit::cluster::ExpectedRecords;
+use portolan_testkit::cluster::NodeHost;
+use portolan_testkit::cluster::NodeProbe;
+use portolan_testkit::cluster::ProbeReply;
+use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::pause;
 use portolan_testkit::process::wait_for;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::site::DETECTION;
-use super::site::PATIENCE;
-use super::site::binary;
-use crate::docker::engine::Engine;
+use super::fixture::CONVERGENCE_TIMEOUT;
+use super::fixture::DETECTION_TIMEOUT;
+use super::fixture::binary;
+use crate::docker::engine::DockerEngine;
 use crate::docker::engine::IMAGE;
 use crate::docker::joyride::COREFILE_CLUSTER;
 use crate::support::needs_root;
@@ -49,7 +49,7 @@ const COREFILE: &str = "\
 
 /// How a node is started.
 #[derive(Clone, Debug, Default)]
-struct Setup {
+struct NodeContainerConfig {
     /// Its Corefile.
     corefile: String,
     /// Name of its own on the network; all are `seed` as well.
@@ -60,9 +60,9 @@ struct Setup {
 
 /// Nodes on a network of their own.
 #[derive(Debug)]
-struct Site {
+struct ContainerCluster {
     /// The engine of this machine.
-    engine: Engine,
+    engine: DockerEngine,
     /// The network.
     network: String,
     /// Names of the containers that are nodes.
@@ -73,44 +73,44 @@ struct Site {
 
 // === impl Site ===
 
-impl Site {
+impl ContainerCluster {
     /// Starts three nodes; nothing if that cannot be done here, which is said.
     fn start() -> anyhow::Result<Option<Self>> {
-        Self::with(|number| Setup {
+        Self::with(|number| NodeContainerConfig {
             corefile: COREFILE
                 .replace("HOST_IP", &host_ip(number).to_string())
                 .replace("LABEL", &label(number))
                 .replace("NAME", &format!("node{number}")),
-            ..Setup::default()
+            ..NodeContainerConfig::default()
         })
     }
 
     /// Starts three nodes, each in its way.
-    fn with(setup: impl Fn(usize) -> Setup) -> anyhow::Result<Option<Self>> {
+    fn with(setup: impl Fn(usize) -> NodeContainerConfig) -> anyhow::Result<Option<Self>> {
         if !needs_root() {
             return Ok(None);
         }
-        let Some(engine) = Engine::of_this_machine()? else {
+        let Some(engine) = DockerEngine::local()? else {
             return Ok(None);
         };
-        let mut site = Self {
+        let mut cluster = Self {
             engine,
             network: format!("portolan-test-{}", std::process::id()),
             nodes: Vec::new(),
             directory: TempDir::new()?,
         };
         // Nothing leads out of an internal network.
-        let network = ["network", "create", "--internal", &site.network];
-        site.engine.docker(&network)?;
+        let network = ["network", "create", "--internal", &cluster.network];
+        cluster.engine.docker(&network)?;
         for number in 0..3 {
-            site.add_node(number, &setup(number))?;
+            cluster.add_node(number, &setup(number))?;
         }
-        Ok(Some(site))
+        Ok(Some(cluster))
     }
 
     /// Starts one more node. The image has no system in it: the libraries are
     /// those of this machine.
-    fn add_node(&mut self, number: usize, setup: &Setup) -> anyhow::Result<()> {
+    fn add_node(&mut self, number: usize, setup: &NodeContainerConfig) -> anyhow::Result<()> {
         // Whatever becomes of it, it is to be removed.
         self.nodes.push(format!("{}-node{number}", self.network));
         let name = self.nodes.last().context("no node")?;
@@ -148,9 +148,14 @@ impl Site {
     }
 
     /// Judges what a node answers.
-    fn judge(&self, number: usize, truth: &Truth, verdict: &mut Verdict) -> anyhow::Result<()> {
-        let replies = self.sweep(number, 53, &truth.names())?;
-        truth.judge(number, &replies, verdict);
+    fn check_answers(
+        &self,
+        number: usize,
+        wanted: &ExpectedRecords,
+        verdict: &mut AnswerDiff,
+    ) -> anyhow::Result<()> {
+        let replies = self.sweep(number, 53, &wanted.names())?;
+        wanted.compare(number, &replies, verdict);
         Ok(())
     }
 
@@ -160,19 +165,19 @@ impl Site {
         number: usize,
         port: u16,
         names: &[&str],
-    ) -> anyhow::Result<BTreeMap<String, Reply>> {
+    ) -> anyhow::Result<BTreeMap<String, ProbeReply>> {
         let name = self.nodes.get(number).context("no such node")?;
         let pid = self
             .engine
             .docker(&["inspect", "-f", "{{.State.Pid}}", name])?;
-        let namespace = Namespace::of_process(pid.parse()?)?;
-        let place = Place {
+        let namespace = NetworkNamespace::of_process(pid.parse()?)?;
+        let node_host = NodeHost {
             ip: Ipv4Addr::LOCALHOST,
             dns: SocketAddr::from((Ipv4Addr::LOCALHOST, port)),
             admin: SocketAddr::from((Ipv4Addr::LOCALHOST, 8080)),
             namespace: Some(namespace.into()),
         };
-        Probe::open(&place)?.sweep(names, Duration::from_secs(1))
+        NodeProbe::open(&node_host)?.sweep(names, Duration::from_secs(1))
     }
 
     /// The members as a node tells them.
@@ -184,23 +189,23 @@ impl Site {
 
     /// Waits until nodes answer names with the addresses of these nodes.
     fn settle(&self, at: &[usize], expected: &[(&str, &[usize])]) -> anyhow::Result<()> {
-        let mut truth = Truth::default();
+        let mut wanted = ExpectedRecords::default();
         for (name, owners) in expected {
-            truth.forget(name);
+            wanted.track(name);
             owners
                 .iter()
-                .for_each(|owner| truth.add(name, host_ip(*owner)));
+                .for_each(|owner| wanted.add(name, host_ip(*owner)));
         }
         let start = clock();
         loop {
-            let mut verdict = Verdict::default();
+            let mut verdict = AnswerDiff::default();
             for number in at {
-                self.judge(*number, &truth, &mut verdict)?;
+                self.check_answers(*number, &wanted, &mut verdict)?;
             }
-            if verdict.is_flawless() {
+            if verdict.is_match() {
                 return Ok(());
             }
-            if start.elapsed() > DETECTION + PATIENCE {
+            if start.elapsed() > DETECTION_TIMEOUT + CONVERGENCE_TIMEOUT {
                 bail!("{verdict}\n{}", self.logs());
             }
             pause(Duration::from_millis(50));
@@ -215,7 +220,7 @@ impl Site {
     }
 }
 
-impl Drop for Site {
+impl Drop for ContainerCluster {
     fn drop(&mut self) {
         for name in &self.nodes {
             drop(self.engine.docker(&["rm", "-f", name]));
@@ -237,17 +242,17 @@ fn label(number: usize) -> String {
 
 #[test]
 fn nodes_in_containers_share_what_each_of_them_sees() -> anyhow::Result<()> {
-    let Some(site) = Site::start()? else {
+    let Some(cluster) = ContainerCluster::start()? else {
         return Ok(());
     };
-    let one = site
+    let one = cluster
         .engine
         .run_labelled(&[(&label(0), "one.example.org")])?;
-    let both = site.engine.run_labelled(&[
+    let both = cluster.engine.run_labelled(&[
         (&label(1), "both.example.org two.example.org"),
         (&label(2), "both.example.org"),
     ])?;
-    site.settle(
+    cluster.settle(
         &[0, 1, 2],
         &[
             ("one.example.org", &[0]),
@@ -257,7 +262,7 @@ fn nodes_in_containers_share_what_each_of_them_sees() -> anyhow::Result<()> {
     )?;
     one.remove()?;
     both.remove()?;
-    site.settle(
+    cluster.settle(
         &[0, 1, 2],
         &[("one.example.org", &[]), ("both.example.org", &[])],
     )
@@ -265,29 +270,31 @@ fn nodes_in_containers_share_what_each_of_them_sees() -> anyhow::Result<()> {
 
 #[test]
 fn a_node_in_a_paused_or_killed_container_is_withdrawn_until_it_is_back() -> anyhow::Result<()> {
-    let Some(site) = Site::start()? else {
+    let Some(cluster) = ContainerCluster::start()? else {
         return Ok(());
     };
-    let _both = site.engine.run_labelled(&[
+    let _both = cluster.engine.run_labelled(&[
         (&label(1), "both.example.org"),
         (&label(2), "both.example.org two.example.org"),
     ])?;
     let together: [(&str, &[usize]); 2] =
         [("both.example.org", &[1, 2]), ("two.example.org", &[2])];
     let apart: [(&str, &[usize]); 2] = [("both.example.org", &[1]), ("two.example.org", &[])];
-    site.settle(&[0, 1, 2], &together)?;
+    cluster.settle(&[0, 1, 2], &together)?;
     for (end, resume) in [("pause", "unpause"), ("kill", "start"), ("stop", "start")] {
-        site.command(end, 2)?;
-        site.settle(&[0, 1], &apart).with_context(|| end)?;
-        site.command(resume, 2)?;
-        site.settle(&[0, 1, 2], &together).with_context(|| resume)?;
+        cluster.command(end, 2)?;
+        cluster.settle(&[0, 1], &apart).with_context(|| end)?;
+        cluster.command(resume, 2)?;
+        cluster
+            .settle(&[0, 1, 2], &together)
+            .with_context(|| resume)?;
     }
     Ok(())
 }
 
 /// As Joyride's compose file starts its nodes: all of it in the environment,
 /// the seeds by the names of the services, one address for all names.
-fn as_joyride(number: usize) -> Setup {
+fn as_joyride(number: usize) -> NodeContainerConfig {
     let environment = [
         format!("HOSTIP={}", host_ip(9)),
         "CLUSTER_ENABLED=true".to_owned(),
@@ -295,7 +302,7 @@ fn as_joyride(number: usize) -> Setup {
         "CLUSTER_SEEDS=joyride-node1:7946,joyride-node2:7946,joyride-node3:7946".to_owned(),
         format!("NODE_NAME=node{}", number + 1),
     ];
-    Setup {
+    NodeContainerConfig {
         corefile: COREFILE_CLUSTER.to_owned(),
         alias: format!("joyride-node{}", number + 1),
         environment: environment.to_vec(),
@@ -303,17 +310,19 @@ fn as_joyride(number: usize) -> Setup {
 }
 
 #[test]
-fn the_cluster_that_joyride_ships_is_one() -> anyhow::Result<()> {
-    let Some(site) = Site::with(as_joyride)? else {
+fn joyride_cluster_configuration_forms_a_cluster() -> anyhow::Result<()> {
+    let Some(cluster) = ContainerCluster::with(as_joyride)? else {
         return Ok(());
     };
     let name = format!("joyride{}.example.org", std::process::id());
-    let container = site.engine.run_labelled(&[("joyride.host.name", &name)])?;
-    let says = |number: usize| site.sweep(number, 54, &[&name]).ok()?.remove(&name);
+    let container = cluster
+        .engine
+        .run_labelled(&[("joyride.host.name", &name)])?;
+    let reply_of = |number: usize| cluster.sweep(number, 54, &[&name]).ok()?.remove(&name);
     let shared = BTreeSet::from([host_ip(9)]);
     for number in 0..3 {
         let has_all = || {
-            let members = site.members(number, ":5454").ok()?;
+            let members = cluster.members(number, ":5454").ok()?;
             let members = members.as_array()?;
             let is_there = |state: &str| {
                 members
@@ -323,22 +332,23 @@ fn the_cluster_that_joyride_ships_is_one() -> anyhow::Result<()> {
             };
             (is_there("self") == 1 && is_there("alive") == 2).then_some(())
         };
-        wait_for(has_all).with_context(|| site.logs())?;
+        wait_for(has_all).with_context(|| cluster.logs())?;
         // Every node has the same address for it.
-        wait_for(|| says(number)?.says(&shared).then_some(())).with_context(|| site.logs())?;
+        wait_for(|| reply_of(number)?.has_exactly(&shared).then_some(()))
+            .with_context(|| cluster.logs())?;
     }
     // A node that stops takes nothing along.
-    site.command("stop", 0)?;
+    cluster.command("stop", 0)?;
     pause(Duration::from_secs(1));
     for number in [1, 2] {
-        let reply = says(number).with_context(|| site.logs())?;
-        ensure!(reply.says(&shared), "{reply:?}");
+        let reply = reply_of(number).with_context(|| cluster.logs())?;
+        ensure!(reply.has_exactly(&shared), "{reply:?}");
     }
     // Unknown names are left without an answer, as by Joyride.
     container.remove()?;
     for number in [1, 2] {
-        let is_gone = || says(number).is_none().then_some(());
-        wait_for(is_gone).with_context(|| site.logs())?;
+        let is_gone = || reply_of(number).is_none().then_some(());
+        wait_for(is_gone).with_context(|| cluster.logs())?;
     }
     Ok(())
 }

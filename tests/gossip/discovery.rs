@@ -1,12 +1,12 @@
 //! How nodes find each other without seeds.
 
-use portolan_testkit::cluster::Cluster;
+use portolan_testkit::cluster::TestCluster;
 
-use super::site::PATIENCE;
-use super::site::on_hosts;
+use super::fixture::CONVERGENCE_TIMEOUT;
+use super::fixture::on_hosts;
 
 /// Nodes without seeds.
-fn without_seeds(count: usize) -> anyhow::Result<Option<Cluster>> {
+fn without_seeds(count: usize) -> anyhow::Result<Option<TestCluster>> {
     let cluster = on_hosts(count)?;
     Ok(cluster.map(|mut cluster| {
         for node in cluster.nodes_mut() {
@@ -26,7 +26,7 @@ fn broadcasts_make_a_cluster() -> anyhow::Result<()> {
 }
 
 #[test]
-fn two_clusters_that_hear_of_each_other_become_one() -> anyhow::Result<()> {
+fn two_clusters_merge_when_they_discover_each_other() -> anyhow::Result<()> {
     let Some(mut cluster) = without_seeds(4)? else {
         return Ok(());
     };
@@ -35,10 +35,10 @@ fn two_clusters_that_hear_of_each_other_become_one() -> anyhow::Result<()> {
         cluster.node_mut(number).start()?;
     }
     for half in [[0, 1], [2, 3]] {
-        cluster.settle(&half, &cluster.truth(&half), 2 * PATIENCE)?;
+        cluster.settle(&half, &cluster.expected(&half), 2 * CONVERGENCE_TIMEOUT)?;
     }
     cluster.network()?.heal()?;
     let all = cluster.all();
-    cluster.settle(&all, &cluster.truth(&all), 2 * PATIENCE)?;
+    cluster.settle(&all, &cluster.expected(&all), 2 * CONVERGENCE_TIMEOUT)?;
     Ok(())
 }

@@ -3,31 +3,31 @@
 use std::time::Duration;
 
 use anyhow::ensure;
-use portolan_testkit::cluster::Cluster;
-use portolan_testkit::cluster::Series;
+use portolan_testkit::cluster::DurationSeries;
+use portolan_testkit::cluster::TestCluster;
 use portolan_testkit::process::Signal;
 
-use super::site::DETECTION;
-use super::site::PATIENCE;
-use super::site::on_hosts;
-use super::site::on_loopback;
-use super::site::report;
+use super::fixture::CONVERGENCE_TIMEOUT;
+use super::fixture::DETECTION_TIMEOUT;
+use super::fixture::on_hosts;
+use super::fixture::on_loopback;
+use super::fixture::report;
 
 /// Waits until the third of three nodes is withdrawn at the others.
-fn await_withdrawal(cluster: &Cluster, what: &str) -> anyhow::Result<Duration> {
-    let name = Cluster::own_name(2);
-    let mut series = Series::default();
-    series.extend(cluster.spread(&[0, 1], &name, &[], DETECTION)?);
+fn await_withdrawal(cluster: &TestCluster, what: &str) -> anyhow::Result<Duration> {
+    let name = TestCluster::own_name(2);
+    let mut series = DurationSeries::default();
+    series.extend(cluster.await_propagation(&[0, 1], &name, &[], DETECTION_TIMEOUT)?);
     report(what, &series);
-    cluster.settle(&[0, 1], &cluster.truth(&[0, 1]), Duration::ZERO)?;
+    cluster.settle(&[0, 1], &cluster.expected(&[0, 1]), Duration::ZERO)?;
     Ok(series.worst())
 }
 
 /// Waits until all nodes know everything again.
-fn await_return(cluster: &Cluster, what: &str) -> anyhow::Result<()> {
+fn await_return(cluster: &TestCluster, what: &str) -> anyhow::Result<()> {
     let all = cluster.all();
-    let mut series = Series::default();
-    series.add(cluster.settle(&all, &cluster.truth(&all), PATIENCE)?);
+    let mut series = DurationSeries::default();
+    series.add(cluster.settle(&all, &cluster.expected(&all), CONVERGENCE_TIMEOUT)?);
     report(what, &series);
     Ok(())
 }
@@ -56,7 +56,7 @@ fn a_killed_node_is_withdrawn() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_frozen_node_is_withdrawn_until_it_goes_on() -> anyhow::Result<()> {
+fn frozen_node_is_withdrawn_until_it_resumes() -> anyhow::Result<()> {
     let mut cluster = on_loopback(3)?;
     cluster.start()?;
     cluster.node(2).signal(Signal::SIGSTOP)?;
@@ -64,7 +64,7 @@ fn a_frozen_node_is_withdrawn_until_it_goes_on() -> anyhow::Result<()> {
     // What happens meanwhile is learnt later, and what went is gone.
     cluster.node_mut(0).run("new", &["new.cluster.test"]);
     cluster.node_mut(1).destroy("self");
-    cluster.settle(&[0, 1], &cluster.truth(&[0, 1]), PATIENCE)?;
+    cluster.settle(&[0, 1], &cluster.expected(&[0, 1]), CONVERGENCE_TIMEOUT)?;
     cluster.node(2).signal(Signal::SIGCONT)?;
     await_return(&cluster, "back after being frozen")
 }
@@ -77,9 +77,9 @@ fn a_node_whose_cable_is_pulled_is_withdrawn_until_it_is_back() -> anyhow::Resul
     cluster.start()?;
     cluster.network()?.unplug(2)?;
     await_withdrawal(&cluster, "unplugged")?;
-    cluster.settle(&[2], &cluster.truth(&[2]), DETECTION)?;
+    cluster.settle(&[2], &cluster.expected(&[2]), DETECTION_TIMEOUT)?;
     cluster.node_mut(2).run("new", &["new.cluster.test"]);
-    cluster.settle(&[2], &cluster.truth(&[2]), PATIENCE)?;
+    cluster.settle(&[2], &cluster.expected(&[2]), CONVERGENCE_TIMEOUT)?;
     cluster.network()?.plug(2)?;
     await_return(&cluster, "back after being plugged in")
 }

@@ -3,16 +3,16 @@
 use std::time::Duration;
 
 use anyhow::ensure;
-use portolan_testkit::client::Plan;
-use portolan_testkit::cluster::Bounds;
-use portolan_testkit::cluster::Cluster;
+use portolan_testkit::client::LoadPlan;
+use portolan_testkit::cluster::AnswerBounds;
+use portolan_testkit::cluster::TestCluster;
 use portolan_testkit::cluster::send_datagrams;
 use portolan_testkit::cluster::send_garbage;
 use portolan_testkit::cluster::send_kill_payloads;
 use portolan_testkit::process::pause;
 
-use super::site::PATIENCE;
-use super::site::on_loopback;
+use super::fixture::CONVERGENCE_TIMEOUT;
+use super::fixture::on_loopback;
 
 /// Datagrams to send.
 const DATAGRAMS: usize = 20_000;
@@ -21,7 +21,7 @@ const DATAGRAMS: usize = 20_000;
 const CONNECTIONS: usize = 200;
 
 /// Checks that every node is there, idle, and takes part.
-fn ensure_unharmed(cluster: &mut Cluster, name: &str) -> anyhow::Result<()> {
+fn ensure_unharmed(cluster: &mut TestCluster, name: &str) -> anyhow::Result<()> {
     let before: Vec<Duration> = cpu_times(cluster)?;
     pause(Duration::from_secs(2));
     for (before, after) in before.into_iter().zip(cpu_times(cluster)?) {
@@ -30,9 +30,9 @@ fn ensure_unharmed(cluster: &mut Cluster, name: &str) -> anyhow::Result<()> {
     }
     let all = cluster.all();
     cluster.node_mut(0).run(name, &[name]);
-    cluster.settle(&all, &cluster.truth(&all), PATIENCE)?;
+    cluster.settle(&all, &cluster.expected(&all), CONVERGENCE_TIMEOUT)?;
     cluster.node_mut(0).destroy(name);
-    cluster.settle(&all, &cluster.truth(&all), PATIENCE)?;
+    cluster.settle(&all, &cluster.expected(&all), CONVERGENCE_TIMEOUT)?;
     for node in cluster.nodes() {
         let panics = node.lines().into_iter().find(|line| line.contains("panic"));
         ensure!(panics.is_none(), "{panics:?}");
@@ -41,16 +41,16 @@ fn ensure_unharmed(cluster: &mut Cluster, name: &str) -> anyhow::Result<()> {
 }
 
 /// Processor time that each node has used.
-fn cpu_times(cluster: &Cluster) -> anyhow::Result<Vec<Duration>> {
+fn cpu_times(cluster: &TestCluster) -> anyhow::Result<Vec<Duration>> {
     cluster.nodes().iter().map(|node| node.cpu_time()).collect()
 }
 
 #[test]
-fn payloads_that_kill_others_and_garbage_harm_nobody() -> anyhow::Result<()> {
+fn malformed_payloads_and_garbage_do_not_affect_any_node() -> anyhow::Result<()> {
     let mut cluster = on_loopback(3)?;
     cluster.start()?;
-    let bounds = Bounds::exactly(cluster.truth(&cluster.all()));
-    let plan = Plan::new(&Cluster::own_name(1), 100, Duration::from_secs(100));
+    let bounds = AnswerBounds::exactly(cluster.expected(&cluster.all()));
+    let plan = LoadPlan::new(&TestCluster::own_name(1), 100, Duration::from_secs(100));
     let judge = move |name: &str, answer: &_| bounds.check(name, answer);
     let load = cluster.node(0).load(&plan, judge)?;
     let target = cluster.node(0).gossip();
@@ -63,5 +63,5 @@ fn payloads_that_kill_others_and_garbage_harm_nobody() -> anyhow::Result<()> {
     send_datagrams(target, 2, DATAGRAMS)?;
     ensure_unharmed(&mut cluster, "datagrams.cluster.test")?;
     let report = load.stop();
-    report.ensure_flawless(500)
+    report.ensure_all_correct(500)
 }

@@ -4,17 +4,17 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use anyhow::ensure;
-use portolan_testkit::cluster::Cluster;
-use portolan_testkit::cluster::Member;
-use portolan_testkit::cluster::Node;
-use portolan_testkit::cluster::Series;
+use portolan_testkit::cluster::DurationSeries;
+use portolan_testkit::cluster::MemberEntry;
+use portolan_testkit::cluster::TestCluster;
+use portolan_testkit::cluster::TestNode;
 use portolan_testkit::process::pause;
 use portolan_testkit::process::wait_for;
 
-use super::site::PATIENCE;
-use super::site::on_hosts;
-use super::site::on_loopback;
-use super::site::report;
+use super::fixture::CONVERGENCE_TIMEOUT;
+use super::fixture::on_hosts;
+use super::fixture::on_loopback;
+use super::fixture::report;
 
 /// A node that has seeds and is not told to join them.
 const ALONE: &str = "\
@@ -46,12 +46,12 @@ const ENABLED: &str = "\
 ";
 
 /// How long a node may take to start for which there is nobody to wait.
-const START: Duration = Duration::from_millis(1_500);
+const MAX_STARTUP_TIME: Duration = Duration::from_millis(1_500);
 
 /// Waits until all nodes know everything.
-fn await_all(cluster: &Cluster) -> anyhow::Result<Duration> {
+fn await_all(cluster: &TestCluster) -> anyhow::Result<Duration> {
     let all = cluster.all();
-    cluster.settle(&all, &cluster.truth(&all), 2 * PATIENCE)
+    cluster.settle(&all, &cluster.expected(&all), 2 * CONVERGENCE_TIMEOUT)
 }
 
 #[test]
@@ -62,7 +62,7 @@ fn no_seed_has_to_be_first() -> anyhow::Result<()> {
             cluster.node_mut(number).start()?;
             cluster.node(number).await_ready()?;
             let there: Vec<usize> = order.into_iter().take(started).collect();
-            cluster.settle(&there, &cluster.truth(&there), 2 * PATIENCE)?;
+            cluster.settle(&there, &cluster.expected(&there), 2 * CONVERGENCE_TIMEOUT)?;
             pause(Duration::from_secs(1));
         }
     }
@@ -70,17 +70,17 @@ fn no_seed_has_to_be_first() -> anyhow::Result<()> {
 }
 
 #[test]
-fn seeds_that_are_nobody_are_no_hindrance() -> anyhow::Result<()> {
+fn invalid_seeds_do_not_prevent_joining() -> anyhow::Result<()> {
     let mut cluster = on_loopback(3)?;
     let seed = cluster.node(0).seed();
     // Not there, not resolvable, not a member, and itself.
-    let nobody = format!("{}:9", cluster.node(0).place().ip);
+    let closed_port = format!("{}:9", cluster.node(0).host().ip);
     for number in cluster.all() {
         let own = cluster.node(number).seed();
         cluster.node_mut(number).settings.seeds = vec![
             "seed.invalid:7946".to_owned(),
-            nobody.clone(),
-            cluster.node(0).place().admin.to_string(),
+            closed_port.clone(),
+            cluster.node(0).host().admin.to_string(),
             own,
             seed.clone(),
         ];
@@ -90,7 +90,7 @@ fn seeds_that_are_nobody_are_no_hindrance() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_seed_without_an_engine_is_a_seed_all_the_same() -> anyhow::Result<()> {
+fn seed_without_an_engine_still_works_as_a_seed() -> anyhow::Result<()> {
     let mut cluster = on_loopback(3)?;
     for number in cluster.all() {
         cluster.node_mut(number).settings.seeds = vec![cluster.node(0).seed()];
@@ -100,18 +100,18 @@ fn a_seed_without_an_engine_is_a_seed_all_the_same() -> anyhow::Result<()> {
         cluster.node_mut(number).start()?;
     }
     let all = cluster.all();
-    cluster.settle(&all, &cluster.truth(&[1, 2]), 2 * PATIENCE)?;
+    cluster.settle(&all, &cluster.expected(&[1, 2]), 2 * CONVERGENCE_TIMEOUT)?;
     cluster.node_mut(0).resume_engine()?;
     await_all(&cluster)?;
     // An engine that goes away takes nothing along.
     cluster.node_mut(0).stop_engine();
     pause(Duration::from_secs(3));
-    cluster.settle(&all, &cluster.truth(&all), Duration::ZERO)?;
+    cluster.settle(&all, &cluster.expected(&all), Duration::ZERO)?;
     Ok(())
 }
 
 #[test]
-fn two_nodes_with_one_name_both_work_and_are_told() -> anyhow::Result<()> {
+fn two_nodes_with_the_same_name_both_work_and_log_a_warning() -> anyhow::Result<()> {
     let mut cluster = on_loopback(3)?;
     for number in [0, 1] {
         "node1".clone_into(&mut cluster.node_mut(number).settings.name);
@@ -143,7 +143,7 @@ fn unless_clustering_is_enabled_nodes_share_nothing() -> anyhow::Result<()> {
     }
     pause(Duration::from_secs(3));
     for number in cluster.all() {
-        cluster.settle(&[number], &cluster.truth(&[number]), Duration::ZERO)?;
+        cluster.settle(&[number], &cluster.expected(&[number]), Duration::ZERO)?;
         let listening = cluster
             .network()?
             .namespace(number)
@@ -158,17 +158,22 @@ fn a_node_that_is_alone_does_not_wait_for_others() -> anyhow::Result<()> {
     let Some(mut cluster) = on_hosts(1)? else {
         return Ok(());
     };
-    let mut series = Series::default();
+    let mut series = DurationSeries::default();
     cluster.node_mut(0).settings.corefile = Some(ENABLED.to_owned());
     for _ in 0..3 {
         cluster.node_mut(0).start()?;
         let host_ip = cluster.node(0).settings.host_ip;
-        series.extend(cluster.spread(&[0], &Cluster::own_name(0), &[host_ip], PATIENCE)?);
+        series.extend(cluster.await_propagation(
+            &[0],
+            &TestCluster::own_name(0),
+            &[host_ip],
+            CONVERGENCE_TIMEOUT,
+        )?);
         cluster.node(0).await_ready()?;
         cluster.node_mut(0).stop()?;
     }
     report("alone, from start to answer", &series);
-    ensure!(series.median() < START, "{series}");
+    ensure!(series.median() < MAX_STARTUP_TIME, "{series}");
     Ok(())
 }
 
@@ -184,9 +189,9 @@ fn members_are_listed() -> anyhow::Result<()> {
 }
 
 /// Whether a list of members has every node, with its records.
-fn lists_all(cluster: &Cluster, members: &[Member]) -> bool {
-    let is_listed = |node: &Node| {
-        let is_it = |member: &&Member| {
+fn lists_all(cluster: &TestCluster, members: &[MemberEntry]) -> bool {
+    let is_listed = |node: &TestNode| {
+        let is_it = |member: &&MemberEntry| {
             member.name == node.settings.name
                 && member.address == Some(node.seed())
                 && member.records > 0

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use anyhow::ensure;
-use portolan_testkit::cluster::Cluster;
-use portolan_testkit::cluster::Node;
-use portolan_testkit::netns::Namespace;
+use portolan_testkit::cluster::TestCluster;
+use portolan_testkit::cluster::TestNode;
+use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::process::pause;
 
-use super::site::on_hosts;
+use super::fixture::on_hosts;
 
 /// What the hosts have beside the card that joins them, as `ip` is told it.
 const HOSTS: [(&str, &str); 2] = [
@@ -23,23 +23,23 @@ const HOSTS: [(&str, &str); 2] = [
 ];
 
 /// What a member says that cannot announce itself.
-const COMPLAINT: &str = "cannot broadcast to members";
+const BROADCAST_ERROR: &str = "cannot broadcast to members";
 
 /// The lines in which a node says so.
-fn complaints(node: &Node) -> Vec<String> {
+fn broadcast_errors(node: &TestNode) -> Vec<String> {
     let mut lines = node.lines();
-    lines.retain(|line| line.contains(COMPLAINT));
+    lines.retain(|line| line.contains(BROADCAST_ERROR));
     lines
 }
 
 /// Gives a host this address, and nothing that says how to broadcast there.
-fn readdress(host: &Namespace, ip: Ipv4Addr, others: &str) -> anyhow::Result<()> {
+fn readdress(host: &NetworkNamespace, ip: Ipv4Addr, others: &str) -> anyhow::Result<()> {
     let batch = format!("addr flush dev eth0\naddr add {ip}/24 dev eth0\n{others}");
     host.run(&["ip", "-batch", "-"], &batch).map(drop)
 }
 
 /// Two nodes without seeds.
-fn without_seeds(others: &str) -> anyhow::Result<Option<Cluster>> {
+fn without_seeds(others: &str) -> anyhow::Result<Option<TestCluster>> {
     let Some(mut cluster) = on_hosts(2)? else {
         return Ok(None);
     };
@@ -62,14 +62,18 @@ fn members_of_one_network_find_each_other_whatever_the_default_route() -> anyhow
         };
         cluster.start().with_context(|| what)?;
         for node in cluster.nodes() {
-            ensure!(complaints(node).is_empty(), "{what}: {}", node.output());
+            ensure!(
+                broadcast_errors(node).is_empty(),
+                "{what}: {}",
+                node.output()
+            );
         }
     }
     Ok(())
 }
 
 #[test]
-fn a_network_that_cannot_be_sent_to_is_told_of_once() -> anyhow::Result<()> {
+fn broadcast_failure_is_logged_once() -> anyhow::Result<()> {
     let Some(mut cluster) = without_seeds("route add default dev eth0\n")? else {
         return Ok(());
     };
@@ -78,9 +82,9 @@ fn a_network_that_cannot_be_sent_to_is_told_of_once() -> anyhow::Result<()> {
     host.run(&closed.split(' ').collect::<Vec<_>>(), "")?;
     let node = cluster.node_mut(0);
     node.start()?;
-    node.await_line(&["WARN", COMPLAINT, "10.99.0.255:8889"])?;
+    node.await_line(&["WARN", BROADCAST_ERROR, "10.99.0.255:8889"])?;
     // Until it has been tried several times.
     pause(Duration::from_secs(6));
-    ensure!(complaints(node).len() == 1, "{}", node.output());
+    ensure!(broadcast_errors(node).len() == 1, "{}", node.output());
     Ok(())
 }

@@ -6,24 +6,24 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use anyhow::ensure;
-use portolan_testkit::cluster::Cluster;
-use portolan_testkit::cluster::Node;
+use portolan_testkit::cluster::TestCluster;
+use portolan_testkit::cluster::TestNode;
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::process::pause;
 use portolan_testkit::process::wait_for;
 
-use super::site::PATIENCE;
-use super::site::on_loopback;
+use super::fixture::CONVERGENCE_TIMEOUT;
+use super::fixture::on_loopback;
 
 /// Label that names are in.
 const LABEL: &str = "joyride.host.name";
 
 /// Lets a member have the records of five containers: each has the address of
 /// its name, and the name of its address.
-const OF_FIVE: &str = "cluster_max_records 10";
+const FIVE_CONTAINER_LIMIT: &str = "cluster_max_records 10";
 
 /// How many of these names a node answers.
-fn answered(node: &Node, names: &[String]) -> anyhow::Result<usize> {
+fn answered(node: &TestNode, names: &[String]) -> anyhow::Result<usize> {
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     let replies = node.probe().sweep(&names, Duration::from_secs(5))?;
     let answered = replies.values().filter(|reply| !reply.addresses.is_empty());
@@ -31,19 +31,19 @@ fn answered(node: &Node, names: &[String]) -> anyhow::Result<usize> {
 }
 
 /// Waits until a node answers so many of these names.
-fn await_answered(node: &Node, names: &[String], count: usize) -> anyhow::Result<()> {
+fn await_answered(node: &TestNode, names: &[String], count: usize) -> anyhow::Result<()> {
     let is_so = || (answered(node, names).ok()? == count).then_some(());
     wait_for(is_so).with_context(|| format!("{:?}\n{}", answered(node, names), node.show_members()))
 }
 
 /// Reloads a node; checks that it took what it was given.
-fn reload(node: &Node) -> anyhow::Result<()> {
+fn reload(node: &TestNode) -> anyhow::Result<()> {
     ensure!(node.reload()?, "{}", node.output());
     Ok(())
 }
 
 /// Checks that something is counted at a node, and told.
-fn ensure_told(node: &Node, metric: &str, line: &str) -> anyhow::Result<()> {
+fn ensure_counted_and_logged(node: &TestNode, metric: &str, line: &str) -> anyhow::Result<()> {
     let counted = || (node.metric(metric, &[]).ok()? > 0.0).then_some(());
     wait_for(counted).with_context(|| format!("{metric}\n{}", node.output()))?;
     node.await_line(&[line]).map(drop)
@@ -64,14 +64,14 @@ fn names_outside_the_zones_of_a_node_are_ignored_there() -> anyhow::Result<()> {
     node.run("in", &["also-in.cluster.test"]);
     node.run("out", &["home.test.example.org"]);
     let all = cluster.all();
-    let truth = cluster.truth(&all);
-    let mut within = cluster.truth(&all);
-    cluster.settle(&[0, 2], &truth, PATIENCE)?;
+    let expected = cluster.expected(&all);
+    let mut within = cluster.expected(&all);
+    cluster.settle(&[0, 2], &expected, CONVERGENCE_TIMEOUT)?;
     for name in ["out.example.org", "home.test.example.org"] {
         within.withdraw(name);
     }
-    cluster.settle(&[1], &within, PATIENCE)?;
-    ensure_told(
+    cluster.settle(&[1], &within, CONVERGENCE_TIMEOUT)?;
+    ensure_counted_and_logged(
         cluster.node(1),
         "portolan_cluster_refused_records_total",
         "records of a member ignored",
@@ -79,17 +79,17 @@ fn names_outside_the_zones_of_a_node_are_ignored_there() -> anyhow::Result<()> {
     // A node is not bound by its own zones.
     cluster.node_mut(1).run("own", &["own.example.org"]);
     let owner = cluster.node(1).settings.host_ip;
-    cluster.spread(&all, "own.example.org", &[owner], PATIENCE)?;
+    cluster.await_propagation(&all, "own.example.org", &[owner], CONVERGENCE_TIMEOUT)?;
     cluster.node_mut(1).destroy("own");
 
     // A reload opens and closes them.
     let narrow = std::mem::replace(&mut cluster.node_mut(1).settings, settings);
     reload(cluster.node(1))?;
-    cluster.settle(&all, &cluster.truth(&all), PATIENCE)?;
+    cluster.settle(&all, &cluster.expected(&all), CONVERGENCE_TIMEOUT)?;
     cluster.node_mut(1).settings = narrow;
     reload(cluster.node(1))?;
-    within.forget("own.example.org");
-    cluster.settle(&[1], &within, PATIENCE)?;
+    within.track("own.example.org");
+    cluster.settle(&[1], &within, CONVERGENCE_TIMEOUT)?;
     Ok(())
 }
 
@@ -97,13 +97,13 @@ fn names_outside_the_zones_of_a_node_are_ignored_there() -> anyhow::Result<()> {
 fn a_member_shares_no_more_records_than_it_may_have() -> anyhow::Result<()> {
     let mut cluster = on_loopback(2)?;
     let unlimited = cluster.node(0).settings.clone();
-    let mut names = vec![Cluster::own_name(0)];
+    let mut names = vec![TestCluster::own_name(0)];
     for number in 0..8 {
         let name = format!("many{number}.cluster.test");
         cluster.node_mut(0).put(&name, &[&name]);
         names.push(name);
     }
-    cluster.node_mut(0).settings.property(OF_FIVE);
+    cluster.node_mut(0).settings.property(FIVE_CONTAINER_LIMIT);
     for number in cluster.all() {
         cluster.node_mut(number).start()?;
     }
@@ -112,7 +112,7 @@ fn a_member_shares_no_more_records_than_it_may_have() -> anyhow::Result<()> {
     await_answered(cluster.node(1), &names, 5)?;
     pause(Duration::from_secs(2));
     await_answered(cluster.node(1), &names, 5)?;
-    ensure_told(
+    ensure_counted_and_logged(
         cluster.node(0),
         "portolan_cluster_unshared_records",
         "more records than a member may have",
@@ -133,13 +133,13 @@ fn a_member_shares_no_more_records_than_it_may_have() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_member_that_has_more_than_it_may_is_not_believed_at_all() -> anyhow::Result<()> {
+fn updates_of_a_member_over_the_record_limit_are_ignored() -> anyhow::Result<()> {
     let mut cluster = on_loopback(2)?;
     let unlimited = cluster.node(1).settings.clone();
-    cluster.node_mut(1).settings.property(OF_FIVE);
+    cluster.node_mut(1).settings.property(FIVE_CONTAINER_LIMIT);
     cluster.start()?;
     // What was known before the excess stays.
-    let mut names = vec![Cluster::own_name(0)];
+    let mut names = vec![TestCluster::own_name(0)];
     for number in 0..8 {
         let name = format!("many{number}.cluster.test");
         cluster.node_mut(0).put(&name, &[&name]);
@@ -150,7 +150,7 @@ fn a_member_that_has_more_than_it_may_is_not_believed_at_all() -> anyhow::Result
         control.start(name);
     }
     await_answered(cluster.node(0), &names, 9)?;
-    ensure_told(
+    ensure_counted_and_logged(
         cluster.node(1),
         "portolan_cluster_refused_records_total",
         "records of a member ignored",
@@ -163,16 +163,16 @@ fn a_member_that_has_more_than_it_may_is_not_believed_at_all() -> anyhow::Result
         cluster.node(1).show_members()
     );
     // It is told, and not again and again.
-    let told = cluster.node(1).lines();
-    let told = told.iter().filter(|line| line.contains("member ignored"));
-    ensure!(told.count() < 20, "{}", cluster.node(1).output());
+    let logged = cluster.node(1).lines();
+    let logged = logged.iter().filter(|line| line.contains("member ignored"));
+    ensure!(logged.count() < 20, "{}", cluster.node(1).output());
     cluster.node_mut(1).settings = unlimited;
     reload(cluster.node(1))?;
     await_answered(cluster.node(1), &names, 9)
 }
 
 #[test]
-fn addresses_that_mean_the_asking_host_are_served_at_home_only() -> anyhow::Result<()> {
+fn loopback_addresses_are_served_only_by_their_own_node() -> anyhow::Result<()> {
     let mut cluster = on_loopback(3)?;
     cluster.node_mut(1).settings.host_ip = Ipv4Addr::LOCALHOST;
     for number in cluster.all() {
@@ -185,21 +185,31 @@ fn addresses_that_mean_the_asking_host_are_served_at_home_only() -> anyhow::Resu
     let mixed = mixed.with("portolan.target", "127.0.0.1 192.0.2.77");
     cluster.node(0).control().run(mixed);
     let (home, known) = (Ipv4Addr::LOCALHOST, Ipv4Addr::new(192, 0, 2, 77));
-    cluster.spread(&[0], "local.cluster.test", &[home], PATIENCE)?;
-    cluster.spread(&[0], "mixed.cluster.test", &[home, known], PATIENCE)?;
+    cluster.await_propagation(&[0], "local.cluster.test", &[home], CONVERGENCE_TIMEOUT)?;
+    cluster.await_propagation(
+        &[0],
+        "mixed.cluster.test",
+        &[home, known],
+        CONVERGENCE_TIMEOUT,
+    )?;
     // The good record of a container is not lost for the bad one.
-    cluster.spread(&[1, 2], "mixed.cluster.test", &[known], PATIENCE)?;
-    cluster.spread(&[1, 2], "local.cluster.test", &[], PATIENCE)?;
-    cluster.spread(&[1], &Cluster::own_name(1), &[home], PATIENCE)?;
-    cluster.spread(&[0, 2], &Cluster::own_name(1), &[], PATIENCE)?;
+    cluster.await_propagation(&[1, 2], "mixed.cluster.test", &[known], CONVERGENCE_TIMEOUT)?;
+    cluster.await_propagation(&[1, 2], "local.cluster.test", &[], CONVERGENCE_TIMEOUT)?;
+    cluster.await_propagation(
+        &[1],
+        &TestCluster::own_name(1),
+        &[home],
+        CONVERGENCE_TIMEOUT,
+    )?;
+    cluster.await_propagation(&[0, 2], &TestCluster::own_name(1), &[], CONVERGENCE_TIMEOUT)?;
     pause(Duration::from_secs(2));
-    let replies = [0, 2].map(|number| cluster.node(number).ask(&Cluster::own_name(1)));
+    let replies = [0, 2].map(|number| cluster.node(number).query(&TestCluster::own_name(1)));
     for reply in replies {
         ensure!(reply?.addresses == BTreeSet::new(), "served elsewhere");
     }
     // Their own nodes do not share them, and say so.
     for owner in [0, 1] {
-        ensure_told(
+        ensure_counted_and_logged(
             cluster.node(owner),
             "portolan_cluster_refused_records_total",
             "an address that is not valid for a host",

@@ -2,16 +2,16 @@
 
 use anyhow::Context as _;
 use anyhow::ensure;
-use portolan_testkit::cluster::Cluster;
+use portolan_testkit::cluster::TestCluster;
 use portolan_testkit::process::free_port;
 use portolan_testkit::process::wait_for;
 
-use super::site::on_loopback;
-use crate::cli::site::run;
+use super::fixture::on_loopback;
+use crate::cli::fixture::run;
 
 /// What the first node is shown of the second: how many records, and whether they
 /// are served.
-fn await_second(cluster: &mut Cluster, expected: (u64, bool)) -> anyhow::Result<()> {
+fn await_second(cluster: &mut TestCluster, expected: (u64, bool)) -> anyhow::Result<()> {
     for number in cluster.all() {
         cluster.node_mut(number).start()?;
     }
@@ -26,7 +26,7 @@ fn await_second(cluster: &mut Cluster, expected: (u64, bool)) -> anyhow::Result<
 }
 
 #[test]
-fn names_that_point_to_whoever_asks_are_not_shared() -> anyhow::Result<()> {
+fn names_with_loopback_addresses_are_not_shared() -> anyhow::Result<()> {
     let mut cluster = on_loopback(2)?;
     cluster.node_mut(1).settings.host_ip = [127, 0, 0, 9].into();
     await_second(&mut cluster, (0, true))
@@ -41,7 +41,7 @@ fn a_member_whose_records_are_all_ignored_is_not_served() -> anyhow::Result<()> 
 }
 
 #[test]
-fn whoever_asks_at_the_wrong_address_is_told_where_it_is_from() -> anyhow::Result<()> {
+fn connection_error_names_the_source_of_the_address() -> anyhow::Result<()> {
     // Nobody listens there.
     let address = format!("127.0.0.1:{}", free_port());
     let corefile = format!(".:0 {{\n health {address}\n}}\n");
@@ -58,11 +58,14 @@ fn whoever_asks_at_the_wrong_address_is_told_where_it_is_from() -> anyhow::Resul
         ),
     ] {
         let ended = run(arguments, &files)?;
-        let told = &ended.stderr;
-        ensure!(ended.code == Some(1) && told.contains(&expected), "{told}");
+        let stderr = &ended.stderr;
         ensure!(
-            told.contains(&format!("cannot connect to {address}")),
-            "{told}"
+            ended.code == Some(1) && stderr.contains(&expected),
+            "{stderr}"
+        );
+        ensure!(
+            stderr.contains(&format!("cannot connect to {address}")),
+            "{stderr}"
         );
     }
     let ended = run(&["members", &address], &files)?;

@@ -8,18 +8,18 @@ use std::time::Duration;
 use anyhow::Context as _;
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;
-use portolan_testkit::client::Client;
-use portolan_testkit::cluster::Cluster;
-use portolan_testkit::cluster::Settings;
-use portolan_testkit::netns::Namespace;
+use portolan_testkit::client::DnsClient;
+use portolan_testkit::cluster::NodeSettings;
+use portolan_testkit::cluster::TestCluster;
+use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::pause;
 use portolan_testkit::process::wait_for;
 
-use super::site::on_hosts;
+use super::fixture::on_hosts;
 
 /// How long the names of a member may point elsewhere.
-const SOON: Duration = Duration::from_secs(5);
+const UPDATE_DEADLINE: Duration = Duration::from_secs(5);
 
 /// A member that finds out its addresses.
 const COREFILE: &str = "\
@@ -38,7 +38,7 @@ const COREFILE: &str = "\
 ";
 
 /// Gives a host other addresses, on the card that it has.
-fn set_addresses(host: &Namespace, v4: &str, v6: &str) -> anyhow::Result<()> {
+fn set_addresses(host: &NetworkNamespace, v4: &str, v6: &str) -> anyhow::Result<()> {
     host.run(
         &["ip", "addr", "flush", "dev", "eth0", "scope", "global"],
         "",
@@ -56,11 +56,11 @@ fn set_addresses(host: &Namespace, v4: &str, v6: &str) -> anyhow::Result<()> {
 }
 
 /// What a node says of a name.
-fn ask(cluster: &Cluster, node: usize, name: &str) -> anyhow::Result<Vec<IpAddr>> {
-    let place = cluster.node(node).place();
+fn resolve(cluster: &TestCluster, node: usize, name: &str) -> anyhow::Result<Vec<IpAddr>> {
+    let host = cluster.node(node).host();
     let mut found = Vec::new();
     for qtype in [RecordType::A, RecordType::AAAA] {
-        let response = place.enter(|| Client::udp(place.dns).query(name, qtype))?;
+        let response = host.enter(|| DnsClient::udp(host.dns).query(name, qtype))?;
         let data = response.answers.iter().map(|record| &record.data);
         found.extend(data.filter_map(hickory_proto::rr::RData::ip_addr));
     }
@@ -68,14 +68,14 @@ fn ask(cluster: &Cluster, node: usize, name: &str) -> anyhow::Result<Vec<IpAddr>
 }
 
 #[test]
-fn others_learn_where_a_member_is_that_moves_timing() -> anyhow::Result<()> {
+fn other_members_learn_a_changed_address_timing() -> anyhow::Result<()> {
     let Some(mut cluster) = on_hosts(2)? else {
         return Ok(());
     };
     for (number, node) in cluster.nodes_mut().iter_mut().enumerate() {
         node.settings.corefile = Some(COREFILE.replace("NODE", &format!("node{number}")));
     }
-    ensure!(COREFILE.contains(Settings::DOCKER_SOCKET));
+    ensure!(COREFILE.contains(NodeSettings::DOCKER_SOCKET));
     let moving = cluster.network()?.namespace(1);
     moving.run(&["ip", "addr", "flush", "dev", "eth0"], "")?;
     for node in cluster.nodes_mut() {
@@ -83,9 +83,9 @@ fn others_learn_where_a_member_is_that_moves_timing() -> anyhow::Result<()> {
     }
     cluster.node(0).await_ready()?;
     cluster.node(1).await_ready()?;
-    let name = Cluster::own_name(1);
+    let name = TestCluster::own_name(1);
     let is_known = |asked: usize, expected: &[IpAddr]| {
-        let found = ask(&cluster, asked, &name);
+        let found = resolve(&cluster, asked, &name);
         found.is_ok_and(|found| found == expected)
     };
     for (v4, v6) in [
@@ -99,14 +99,18 @@ fn others_learn_where_a_member_is_that_moves_timing() -> anyhow::Result<()> {
         for asked in [1, 0] {
             let right = wait_for(|| is_known(asked, &expected).then_some(()));
             right.with_context(|| {
-                let found = ask(&cluster, asked, &name);
+                let found = resolve(&cluster, asked, &name);
                 format!(
                     "{asked} says {found:?}, not {v4}\n{}",
                     cluster.node(asked).output()
                 )
             })?;
         }
-        ensure!(start.elapsed() < SOON, "{v4}: {:?}", start.elapsed());
+        ensure!(
+            start.elapsed() < UPDATE_DEADLINE,
+            "{v4}: {:?}",
+            start.elapsed()
+        );
         // Nobody gives up a member for being where it was.
         while start.elapsed() < Duration::from_secs(8) {
             ensure!(is_known(0, &expected), "{}", cluster.node(0).output());
@@ -119,7 +123,7 @@ fn others_learn_where_a_member_is_that_moves_timing() -> anyhow::Result<()> {
 }
 
 #[test]
-fn why_there_is_no_member_yet_is_said_once_timing() -> anyhow::Result<()> {
+fn each_reason_for_not_joining_yet_is_logged_once_timing() -> anyhow::Result<()> {
     let Some(mut cluster) = on_hosts(2)? else {
         return Ok(());
     };
@@ -134,10 +138,10 @@ fn why_there_is_no_member_yet_is_said_once_timing() -> anyhow::Result<()> {
     // It is tried every second.
     pause(Duration::from_millis(3_500));
     let lines = cluster.node(1).lines();
-    let told = lines
+    let logged = lines
         .iter()
         .filter(|line| line.contains("no member of the cluster yet"));
-    ensure!(told.count() == 2, "no address, no port: {lines:#?}");
+    ensure!(logged.count() == 2, "no address, no port: {lines:#?}");
     drop(taken);
     cluster.node(1).await_line(&["Cluster started"]).map(drop)
 }

@@ -3,21 +3,21 @@
 
 use std::time::Duration;
 
-use portolan_testkit::client::Load;
-use portolan_testkit::client::Plan;
-use portolan_testkit::cluster::Bounds;
-use portolan_testkit::cluster::Cluster;
+use portolan_testkit::client::LoadGenerator;
+use portolan_testkit::client::LoadPlan;
+use portolan_testkit::cluster::AnswerBounds;
+use portolan_testkit::cluster::TestCluster;
 use portolan_testkit::process::pause;
 
-use super::site::DETECTION;
-use super::site::PATIENCE;
-use super::site::on_loopback;
+use super::fixture::CONVERGENCE_TIMEOUT;
+use super::fixture::DETECTION_TIMEOUT;
+use super::fixture::on_loopback;
 
 /// A name that two nodes have.
 const SHARED: &str = "shared.cluster.test";
 
 /// Three nodes, of which the first two have a name in common.
-fn cluster() -> anyhow::Result<Cluster> {
+fn cluster() -> anyhow::Result<TestCluster> {
     let mut cluster = on_loopback(3)?;
     for number in [0, 1] {
         cluster.node_mut(number).put("shared", &[SHARED]);
@@ -28,11 +28,11 @@ fn cluster() -> anyhow::Result<Cluster> {
 
 /// Asks the third node for the name, again and again; the first node has it
 /// all the time, the second perhaps.
-fn ask(cluster: &Cluster) -> anyhow::Result<Load> {
-    let all = cluster.truth(&cluster.all());
-    let bounds = Bounds::exactly(all.clone());
-    bounds.set(cluster.truth(&[0, 2]), all);
-    let plan = Plan::new(SHARED, 200, Duration::from_secs(60));
+fn start_load(cluster: &TestCluster) -> anyhow::Result<LoadGenerator> {
+    let all = cluster.expected(&cluster.all());
+    let bounds = AnswerBounds::exactly(all.clone());
+    bounds.set(cluster.expected(&[0, 2]), all);
+    let plan = LoadPlan::new(SHARED, 200, Duration::from_secs(60));
     let judge = move |name: &str, answer: &_| bounds.check(name, answer);
     cluster.node(2).load(&plan, judge)
 }
@@ -40,31 +40,31 @@ fn ask(cluster: &Cluster) -> anyhow::Result<Load> {
 #[test]
 fn a_name_of_two_nodes_survives_the_stop_at_one() -> anyhow::Result<()> {
     let mut cluster = cluster()?;
-    let load = ask(&cluster)?;
+    let load = start_load(&cluster)?;
     pause(Duration::from_millis(200));
     cluster.node_mut(1).destroy("shared");
     let all = cluster.all();
-    cluster.settle(&all, &cluster.truth(&all), PATIENCE)?;
+    cluster.settle(&all, &cluster.expected(&all), CONVERGENCE_TIMEOUT)?;
     cluster.node_mut(1).run("shared", &[SHARED]);
-    cluster.settle(&all, &cluster.truth(&all), PATIENCE)?;
+    cluster.settle(&all, &cluster.expected(&all), CONVERGENCE_TIMEOUT)?;
     pause(Duration::from_millis(200));
-    load.stop().ensure_flawless(50)
+    load.stop().ensure_all_correct(50)
 }
 
 #[test]
 fn a_name_of_two_nodes_survives_the_leave_of_one() -> anyhow::Result<()> {
     let mut cluster = cluster()?;
-    let load = ask(&cluster)?;
+    let load = start_load(&cluster)?;
     cluster.node_mut(1).stop()?;
-    cluster.settle(&[0, 2], &cluster.truth(&[0, 2]), PATIENCE)?;
-    load.stop().ensure_flawless(50)
+    cluster.settle(&[0, 2], &cluster.expected(&[0, 2]), CONVERGENCE_TIMEOUT)?;
+    load.stop().ensure_all_correct(50)
 }
 
 #[test]
 fn a_name_of_two_nodes_survives_the_death_of_one() -> anyhow::Result<()> {
     let mut cluster = cluster()?;
-    let load = ask(&cluster)?;
+    let load = start_load(&cluster)?;
     cluster.node_mut(1).kill()?;
-    cluster.settle(&[0, 2], &cluster.truth(&[0, 2]), DETECTION)?;
-    load.stop().ensure_flawless(50)
+    cluster.settle(&[0, 2], &cluster.expected(&[0, 2]), DETECTION_TIMEOUT)?;
+    load.stop().ensure_all_correct(50)
 }

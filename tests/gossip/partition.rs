@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
-use portolan_testkit::cluster::Cluster;
-use portolan_testkit::cluster::Series;
+use portolan_testkit::cluster::DurationSeries;
+use portolan_testkit::cluster::TestCluster;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::pause;
 
-use super::site::DETECTION;
-use super::site::PATIENCE;
-use super::site::on_hosts;
-use super::site::report;
+use super::fixture::CONVERGENCE_TIMEOUT;
+use super::fixture::DETECTION_TIMEOUT;
+use super::fixture::on_hosts;
+use super::fixture::report;
 
 #[test]
 fn a_partition_of_20_seconds_heals() -> anyhow::Result<()> {
@@ -25,25 +25,25 @@ fn a_partition_of_20_seconds_heals() -> anyhow::Result<()> {
     cluster.node_mut(0).run("left", &["left.cluster.test"]);
     cluster.node_mut(1).run("right", &["right.cluster.test"]);
     cluster.node_mut(2).destroy("self");
-    cluster.settle(&[0], &cluster.truth(&[0]), DETECTION)?;
-    cluster.settle(&[1, 2], &cluster.truth(&[1, 2]), DETECTION)?;
+    cluster.settle(&[0], &cluster.expected(&[0]), DETECTION_TIMEOUT)?;
+    cluster.settle(&[1, 2], &cluster.expected(&[1, 2]), DETECTION_TIMEOUT)?;
     pause(Duration::from_secs(20).saturating_sub(start.elapsed()));
     cluster.network()?.heal()?;
     let all = cluster.all();
-    let mut series = Series::default();
-    series.add(cluster.settle(&all, &cluster.truth(&all), PATIENCE)?);
+    let mut series = DurationSeries::default();
+    series.add(cluster.settle(&all, &cluster.expected(&all), CONVERGENCE_TIMEOUT)?);
     report("healed", &series);
     Ok(())
 }
 
 #[test]
-fn nodes_that_cannot_hear_each_other_learn_through_others() -> anyhow::Result<()> {
+fn nodes_without_a_direct_link_sync_through_others() -> anyhow::Result<()> {
     let Some(mut cluster) = on_hosts(3)? else {
         return Ok(());
     };
     cluster.start()?;
     let all = cluster.all();
-    let mut series = Series::default();
+    let mut series = DurationSeries::default();
     for (round, is_mutual) in [(0, false), (1, true)] {
         let network = cluster.network()?;
         if is_mutual {
@@ -55,13 +55,13 @@ fn nodes_that_cannot_hear_each_other_learn_through_others() -> anyhow::Result<()
         for step in 0..6 {
             let name = format!("new{round}-{step}.cluster.test");
             cluster.node_mut(step % 2).run(&name, &[&name]);
-            series.add(cluster.settle(&all, &cluster.truth(&all), PATIENCE)?);
+            series.add(cluster.settle(&all, &cluster.expected(&all), CONVERGENCE_TIMEOUT)?);
             pause(Duration::from_secs(1));
         }
         cluster.network()?.heal()?;
     }
     report("through others", &series);
     cluster.node_mut(0).destroy("self");
-    cluster.spread(&all, &Cluster::own_name(0), &[], PATIENCE)?;
+    cluster.await_propagation(&all, &TestCluster::own_name(0), &[], CONVERGENCE_TIMEOUT)?;
     Ok(())
 }

@@ -3,45 +3,45 @@
 use std::time::Duration;
 
 use anyhow::Context as _;
-use portolan_testkit::client::Plan;
-use portolan_testkit::cluster::Bounds;
-use portolan_testkit::cluster::Cluster;
+use portolan_testkit::client::LoadPlan;
+use portolan_testkit::cluster::AnswerBounds;
+use portolan_testkit::cluster::TestCluster;
 use portolan_testkit::process::pause;
 
-use super::site::EXCHANGE;
-use super::site::PATIENCE;
-use super::site::on_loopback;
+use super::fixture::CONVERGENCE_TIMEOUT;
+use super::fixture::FULL_EXCHANGE_WAIT;
+use super::fixture::on_loopback;
 
 #[test]
 fn a_restart_faster_than_detection_neither_flaps_nor_loses() -> anyhow::Result<()> {
     let mut cluster = on_loopback(3)?;
     cluster.start()?;
     let all = cluster.all();
-    let truth = cluster.truth(&all);
-    let bounds = Bounds::exactly(truth.clone());
-    let plan = Plan::new(&Cluster::own_name(0), 200, Duration::from_secs(60));
+    let expected = cluster.expected(&all);
+    let bounds = AnswerBounds::exactly(expected.clone());
+    let plan = LoadPlan::new(&TestCluster::own_name(0), 200, Duration::from_secs(60));
     let judge = move |name: &str, answer: &_| bounds.check(name, answer);
     let load = cluster.node(2).load(&plan, judge)?;
     for _ in 0..3 {
         cluster.node_mut(0).kill()?;
         cluster.node_mut(0).start()?;
         cluster.node(0).await_ready()?;
-        cluster.settle(&all, &truth, PATIENCE)?;
+        cluster.settle(&all, &expected, CONVERGENCE_TIMEOUT)?;
         pause(Duration::from_secs(1));
     }
     // The dead instances are found dead meanwhile.
     pause(Duration::from_secs(12));
     let report = load.stop();
-    report.ensure_flawless(1_000).with_context(|| {
+    report.ensure_all_correct(1_000).with_context(|| {
         let outputs = [0, 2].map(|number| cluster.node(number).output());
         outputs.join("\n")
     })?;
-    cluster.settle(&all, &truth, Duration::ZERO)?;
+    cluster.settle(&all, &expected, Duration::ZERO)?;
     Ok(())
 }
 
 #[test]
-fn told_to_stop_while_it_starts_a_node_says_good_bye() -> anyhow::Result<()> {
+fn node_stopped_during_startup_announces_its_leave() -> anyhow::Result<()> {
     let mut cluster = on_loopback(2)?;
     cluster.node_mut(0).start()?;
     cluster.node(0).await_ready()?;
@@ -55,7 +55,7 @@ fn told_to_stop_while_it_starts_a_node_says_good_bye() -> anyhow::Result<()> {
 }
 
 #[test]
-fn what_went_while_its_node_was_down_stays_gone() -> anyhow::Result<()> {
+fn name_removed_while_its_node_was_down_stays_removed() -> anyhow::Result<()> {
     let mut cluster = on_loopback(3)?;
     let node = cluster.node_mut(0);
     node.put("gone", &["gone.cluster.test"]);
@@ -65,10 +65,10 @@ fn what_went_while_its_node_was_down_stays_gone() -> anyhow::Result<()> {
     cluster.node_mut(0).destroy("gone");
     cluster.node_mut(0).start()?;
     let all = cluster.all();
-    cluster.settle(&all, &cluster.truth(&all), PATIENCE)?;
+    cluster.settle(&all, &cluster.expected(&all), CONVERGENCE_TIMEOUT)?;
     // Nobody hands it back.
-    pause(EXCHANGE);
-    cluster.settle(&all, &cluster.truth(&all), Duration::ZERO)?;
+    pause(FULL_EXCHANGE_WAIT);
+    cluster.settle(&all, &cluster.expected(&all), Duration::ZERO)?;
     Ok(())
 }
 
@@ -82,7 +82,7 @@ fn a_node_that_is_restarted_knows_the_others_when_it_is_ready() -> anyhow::Resul
         node.start()?;
         node.await_ready()?;
         let all = cluster.all();
-        cluster.settle(&[1], &cluster.truth(&all), Duration::ZERO)?;
+        cluster.settle(&[1], &cluster.expected(&all), Duration::ZERO)?;
     }
     Ok(())
 }

@@ -3,8 +3,8 @@
 use anyhow::ensure;
 use portolan_testkit::cluster::restart_all;
 
-use super::site::on_loopback;
-use super::site::report;
+use super::fixture::on_loopback;
+use super::fixture::report;
 
 /// Queries a second at each node.
 const RATE: u32 = 100;

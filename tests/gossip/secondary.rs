@@ -7,13 +7,13 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use portolan_testkit::process::{clock, pause};
 
-use super::site::{DETECTION, on_loopback};
-use crate::publish::site::soak_time;
+use super::fixture::{DETECTION_TIMEOUT, on_loopback};
+use crate::publish::fixture::soak_time;
 use crate::support::{dig, needs};
 
 /// A copy of `cluster.test`, kept by IXFR (RFC 1995).
 #[derive(Debug, Default)]
-struct Secondary {
+struct IxfrSecondary {
     /// Its serial.
     serial: u32,
     /// Its records but for the SOA, word by word.
@@ -23,7 +23,7 @@ struct Secondary {
 }
 
 #[test]
-fn a_secondary_that_asks_two_members_in_turn_misses_no_change() -> anyhow::Result<()> {
+fn secondary_that_alternates_between_members_misses_no_change() -> anyhow::Result<()> {
     if !needs(&["dig"]) {
         return Ok(());
     }
@@ -35,10 +35,10 @@ fn a_secondary_that_asks_two_members_in_turn_misses_no_change() -> anyhow::Resul
     }
     cluster.start()?;
     let mut members = [0, 1]
-        .map(|number| cluster.node(number).place().dns)
+        .map(|number| cluster.node(number).host().dns)
         .into_iter()
         .cycle();
-    let (mut secondary, begin, mut rounds) = (Secondary::default(), clock(), 0_u64);
+    let (mut secondary, begin, mut rounds) = (IxfrSecondary::default(), clock(), 0_u64);
     while rounds < 6 || begin.elapsed() < soak_time(0) {
         // Both members change at once, and each sees its own change first.
         let names = [0, 1].map(|number| format!("round{rounds}-{number}.cluster.test."));
@@ -55,7 +55,7 @@ fn a_secondary_that_asks_two_members_in_turn_misses_no_change() -> anyhow::Resul
             .eq(&names)
         {
             ensure!(
-                changed.elapsed() < DETECTION,
+                changed.elapsed() < DETECTION_TIMEOUT,
                 "round {rounds}: {secondary:?}"
             );
             pause(Duration::from_millis(300));
@@ -75,7 +75,7 @@ fn a_secondary_that_asks_two_members_in_turn_misses_no_change() -> anyhow::Resul
 
 // === impl Secondary ===
 
-impl Secondary {
+impl IxfrSecondary {
     /// Takes what a member has beyond the copy. Fails if a change does not fit the copy.
     fn refresh(&mut self, member: SocketAddr) -> anyhow::Result<()> {
         let question = match self.records.is_empty() {

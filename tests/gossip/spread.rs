@@ -3,15 +3,15 @@
 use std::time::Duration;
 
 use anyhow::ensure;
-use portolan_testkit::cluster::Cluster;
-use portolan_testkit::cluster::Series;
-use portolan_testkit::cluster::Truth;
+use portolan_testkit::cluster::DurationSeries;
+use portolan_testkit::cluster::ExpectedRecords;
+use portolan_testkit::cluster::TestCluster;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::pause;
 
-use super::site::PATIENCE;
-use super::site::on_loopback;
-use super::site::report;
+use super::fixture::CONVERGENCE_TIMEOUT;
+use super::fixture::on_loopback;
+use super::fixture::report;
 
 /// Names of the node that has many.
 const MANY: usize = 10_000;
@@ -20,29 +20,29 @@ const MANY: usize = 10_000;
 /// node answers its name, and that none does afterwards.
 fn names_come_and_go(nodes: usize, rounds: usize, limit: Duration) -> anyhow::Result<()> {
     let mut cluster = on_loopback(nodes)?;
-    let mut joined = Series::default();
+    let mut joined = DurationSeries::default();
     joined.add(cluster.start()?);
     report("joined", &joined);
     let all = cluster.all();
-    let (mut added, mut removed) = (Series::default(), Series::default());
+    let (mut added, mut removed) = (DurationSeries::default(), DurationSeries::default());
     for round in 0..rounds {
         let number = round % nodes;
         let name = format!("round{round}.cluster.test");
         cluster.node_mut(number).run(&name, &[&name]);
         let host_ip = cluster.node(number).settings.host_ip;
-        let times = cluster.spread(&all, &name, &[host_ip], PATIENCE)?;
+        let times = cluster.await_propagation(&all, &name, &[host_ip], CONVERGENCE_TIMEOUT)?;
         added.extend(times.into_iter().max());
         // Changes in a row are sent together: this is about single ones.
         pause(Duration::from_millis(50));
         cluster.node_mut(number).destroy(&name);
-        let times = cluster.spread(&all, &name, &[], PATIENCE)?;
+        let times = cluster.await_propagation(&all, &name, &[], CONVERGENCE_TIMEOUT)?;
         removed.extend(times.into_iter().max());
     }
     report(&format!("{nodes} nodes, added"), &added);
     report(&format!("{nodes} nodes, removed"), &removed);
     let worst = added.worst().max(removed.worst());
     ensure!(worst < limit, "{worst:?}");
-    cluster.settle(&all, &cluster.truth(&all), Duration::ZERO)?;
+    cluster.settle(&all, &cluster.expected(&all), Duration::ZERO)?;
     Ok(())
 }
 
@@ -73,21 +73,21 @@ fn a_node_with_10000_names_shares_them_all() -> anyhow::Result<()> {
     }
     origin.resume_engine()?;
     let sample = sample(&cluster);
-    cluster.settle(&[0], &sample, PATIENCE)?;
+    cluster.settle(&[0], &sample, CONVERGENCE_TIMEOUT)?;
     let start = clock();
-    cluster.settle(&cluster.all_but(0), &sample, PATIENCE)?;
-    let mut series = Series::default();
+    cluster.settle(&cluster.all_but(0), &sample, CONVERGENCE_TIMEOUT)?;
+    let mut series = DurationSeries::default();
     series.add(start.elapsed());
     report("10,000 names to 9 other nodes", &series);
     ensure!(series.worst() < Duration::from_secs(5), "{series}");
     let all = cluster.all();
-    cluster.settle(&all, &cluster.truth(&all), PATIENCE)?;
+    cluster.settle(&all, &cluster.expected(&all), CONVERGENCE_TIMEOUT)?;
     Ok(())
 }
 
 /// One in a hundred of the many names.
-fn sample(cluster: &Cluster) -> Truth {
-    let mut sample = Truth::default();
+fn sample(cluster: &TestCluster) -> ExpectedRecords {
+    let mut sample = ExpectedRecords::default();
     for number in (0..MANY).step_by(100).chain([MANY - 1]) {
         let name = format!("many{number}.cluster.test");
         sample.add(&name, cluster.node(0).settings.host_ip);

@@ -4,22 +4,22 @@ use std::net::Ipv4Addr;
 
 use anyhow::ensure;
 use hickory_proto::op::ResponseCode;
-use portolan_testkit::cluster::Cluster;
+use portolan_testkit::cluster::TestCluster;
 use portolan_testkit::docker::FakeContainer;
 
-use super::site::on_hosts;
-use crate::pools::service::Service;
-use crate::publish::site::eventually;
+use super::fixture::on_hosts;
+use crate::pools::service::FakeHttpService;
+use crate::publish::fixture::eventually;
 
 #[test]
-fn p12_p13_one_member_of_three_decides_nothing() -> anyhow::Result<()> {
+fn one_member_of_three_cannot_mark_a_target_down() -> anyhow::Result<()> {
     let Some(mut cluster) = on_hosts(3)? else {
         return Ok(());
     };
-    let (far, address) = (cluster.network()?.namespace(2), cluster.node(2).place().ip);
-    let _services: Vec<Service> = far.enter(|| {
+    let (far, address) = (cluster.network()?.namespace(2), cluster.node(2).host().ip);
+    let _services: Vec<FakeHttpService> = far.enter(|| {
         (81..=85)
-            .map(|port| Service::start("0.0.0.0", port))
+            .map(|port| FakeHttpService::start("0.0.0.0", port))
             .collect()
     })?;
     for node in cluster.nodes_mut() {
@@ -30,20 +30,21 @@ fn p12_p13_one_member_of_three_decides_nothing() -> anyhow::Result<()> {
     let cut = |member, ports| {
         let rule = format!(
             "iptables -A INPUT -s {} -p tcp --dport {ports} -j DROP",
-            cluster.node(member).place().ip
+            cluster.node(member).host().ip
         );
         far.run(&rule.split(' ').collect::<Vec<_>>(), "")
     };
     let await_votes = |member, votes: &str| {
-        let place = cluster.node(member).place();
-        let line = ["pools", "--at", &place.admin.to_string()];
+        let node_host = cluster.node(member).host();
+        let line = ["pools", "--at", &node_host.admin.to_string()];
         eventually(|| {
-            let told = place.enter(|| crate::cli::site::run(&line, &[]))?;
+            let output = node_host.enter(|| crate::cli::fixture::run(&line, &[]))?;
             ensure!(
-                told.stdout
+                output
+                    .stdout
                     .lines()
                     .any(|it| it.contains("p81.test") && it.contains(votes)),
-                "{told:?}"
+                "{output:?}"
             );
             Ok(())
         })
@@ -81,15 +82,15 @@ fn p12_p13_one_member_of_three_decides_nothing() -> anyhow::Result<()> {
 }
 
 #[test]
-fn p15_a_name_on_two_hosts_loses_the_dead_one_and_keeps_both_if_both_are() -> anyhow::Result<()> {
+fn name_on_two_hosts_drops_a_dead_host_and_keeps_both_if_both_are_dead() -> anyhow::Result<()> {
     let Some(mut cluster) = on_hosts(2)? else {
         return Ok(());
     };
     let service = cluster
         .node(0)
-        .place()
-        .enter(|| Service::start("0.0.0.0", 80))?;
-    let hosts = [0, 1].map(|number| cluster.node(number).place().ip);
+        .host()
+        .enter(|| FakeHttpService::start("0.0.0.0", 80))?;
+    let hosts = [0, 1].map(|number| cluster.node(number).host().ip);
     cluster.start()?;
     for (node, host) in cluster.nodes().iter().zip(hosts) {
         let container = FakeContainer::new("app", "joyride.host.name", "app.test")
@@ -105,10 +106,10 @@ fn p15_a_name_on_two_hosts_loses_the_dead_one_and_keeps_both_if_both_are() -> an
 }
 
 /// Waits until all members answer a name with these addresses.
-fn await_everywhere(cluster: &Cluster, name: &str, wanted: &[Ipv4Addr]) -> anyhow::Result<()> {
+fn await_everywhere(cluster: &TestCluster, name: &str, wanted: &[Ipv4Addr]) -> anyhow::Result<()> {
     eventually(|| {
         for node in cluster.nodes() {
-            let reply = node.ask(name)?;
+            let reply = node.query(name)?;
             ensure!(
                 reply.rcode == ResponseCode::NoError && reply.addresses.iter().eq(wanted),
                 "{reply:?}\n{}",

@@ -3,14 +3,14 @@
 
 use anyhow::Context as _;
 use anyhow::ensure;
-use portolan_testkit::cluster::Cluster;
+use portolan_testkit::cluster::TestCluster;
 use portolan_testkit::process::wait_for;
 
-use super::site::PATIENCE;
-use super::site::on_loopback;
+use super::fixture::CONVERGENCE_TIMEOUT;
+use super::fixture::on_loopback;
 
 /// Waits until all members have one serial that is above another one.
-fn agreed(cluster: &Cluster, above: f64) -> anyhow::Result<f64> {
+fn agreed(cluster: &TestCluster, above: f64) -> anyhow::Result<f64> {
     let serial = |number| {
         let node = cluster.node(number);
         let zone = "zone=\"cluster.test.\"";
@@ -29,7 +29,7 @@ fn agreed(cluster: &Cluster, above: f64) -> anyhow::Result<f64> {
 }
 
 #[test]
-fn members_number_the_same_content_alike() -> anyhow::Result<()> {
+fn members_use_the_same_serial_for_the_same_contents() -> anyhow::Result<()> {
     let mut cluster = on_loopback(3)?;
     for node in cluster.nodes_mut() {
         node.settings
@@ -45,7 +45,7 @@ fn members_number_the_same_content_alike() -> anyhow::Result<()> {
             let name = format!("round{round}-{number}.cluster.test");
             cluster.node_mut(number).run(&name, &[&name]);
         }
-        cluster.settle(&all, &cluster.truth(&all), PATIENCE)?;
+        cluster.settle(&all, &cluster.expected(&all), CONVERGENCE_TIMEOUT)?;
         serial = agreed(&cluster, serial)?;
     }
     // Whoever comes back takes over what the others have.
@@ -53,7 +53,7 @@ fn members_number_the_same_content_alike() -> anyhow::Result<()> {
     cluster.node_mut(1).start()?;
     cluster.node(1).await_ready()?;
     cluster.node_mut(1).run("more", &["more.cluster.test"]);
-    cluster.settle(&all, &cluster.truth(&all), PATIENCE)?;
+    cluster.settle(&all, &cluster.expected(&all), CONVERGENCE_TIMEOUT)?;
     agreed(&cluster, serial)?;
     for node in cluster.nodes() {
         let output = node.output();

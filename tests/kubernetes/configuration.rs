@@ -4,8 +4,8 @@ use anyhow::ensure;
 use portolan_testkit::kubernetes::kubeconfig;
 use portolan_testkit::kubernetes::objects::service;
 
-use super::site::{A1, api, directive};
-use crate::cli::site::{Ports, run};
+use super::fixture::{A1, api, directive};
+use crate::cli::fixture::{ServerPorts, run};
 use crate::support::portolan;
 
 /// Every property.
@@ -19,7 +19,7 @@ const EVERYTHING: &str = "resources Ingress Service HTTPRoute TLSRoute GRPCRoute
 
 #[test]
 fn every_property_is_served_from_both_forms_without_a_warning() -> anyhow::Result<()> {
-    let (api, ports) = (api(&[service("web", A1)])?, Ports::choose());
+    let (api, ports) = (api(&[service("web", A1)])?, ServerPorts::choose());
     let corefile =
         format!(".:@dns {{; bind 127.0.0.1; k8s_gateway example.org {{; {EVERYTHING}; }}; }}");
     let corefile = ports.fill(&corefile.replace(';', "\n"));
@@ -45,8 +45,8 @@ fn every_property_is_served_from_both_forms_without_a_warning() -> anyhow::Resul
 }
 
 #[test]
-fn mistakes_have_a_position_and_a_remedy() -> anyhow::Result<()> {
-    for (line, place, remedy, code) in [
+fn errors_have_a_position_and_a_remedy() -> anyhow::Result<()> {
+    for (line, position, remedy, code) in [
         ("resources Ingres", "3:11", "did you mean 'Ingress'", 1),
         ("resources VirtualServer", "3:11", "is not supported", 0),
         ("ttl -1", "3:5", "2147483647", 1),
@@ -63,7 +63,7 @@ fn mistakes_have_a_position_and_a_remedy() -> anyhow::Result<()> {
     ] {
         let corefile = format!("example.org {{\nk8s_gateway {{\n{line}\n}}\n}}");
         let ended = run(&["check", "Corefile"], &[("Corefile", &corefile)])?;
-        let is_it = |it: &str| it.contains(&format!("Corefile:{place}")) && it.contains(remedy);
+        let is_it = |it: &str| it.contains(&format!("Corefile:{position}")) && it.contains(remedy);
         ensure!(ended.stderr.lines().any(is_it), "{line}: {ended:?}");
         ended.ensure_code(code)?;
     }
@@ -103,7 +103,7 @@ fn a_domain_of_a_publisher_that_is_not_read_gives_a_warning() -> anyhow::Result<
 }
 
 #[test]
-fn a_kubeconfig_that_cannot_be_used_ends_the_start() -> anyhow::Result<()> {
+fn unusable_kubeconfig_is_fatal_at_startup() -> anyhow::Result<()> {
     let server = "server: 'https://127.0.0.1:1'";
     let cluster = |more| kubeconfig(&format!("{server}, {more}"), "");
     for (text, remedy) in [
@@ -129,7 +129,7 @@ fn a_kubeconfig_that_cannot_be_used_ends_the_start() -> anyhow::Result<()> {
         let ended = run(
             &[],
             &[
-                ("Corefile", &Ports::choose().fill(&corefile)),
+                ("Corefile", &ServerPorts::choose().fill(&corefile)),
                 ("kubeconfig", &text),
             ],
         )?;

@@ -7,13 +7,13 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use portolan_testkit::kubernetes::FakeKubernetes;
 use portolan_testkit::kubernetes::objects::service;
-use portolan_testkit::process::Launch;
-use portolan_testkit::tls::{Authority, TlsFront, Validity};
+use portolan_testkit::process::ProcessBuilder;
+use portolan_testkit::tls::{CertificateValidity, TestAuthority, TlsFront};
 use portolan_testkit::upstream::FakeUpstream;
 use serde_json::json;
 
-use super::site::{A2, Server, api, directive};
-use crate::cli::site::{BINARY, Ports};
+use super::fixture::{A2, KubernetesFixture, api, directive};
+use crate::cli::fixture::{BINARY, ServerPorts};
 use crate::support::{needs, needs_root};
 
 /// What the chart of `k8s_gateway` writes.
@@ -51,7 +51,7 @@ async fn the_corefile_of_the_chart_runs_in_a_pod_whose_token_is_renewed() -> any
     }
     let (api, authority, front) = secured("127.0.0.1").await?;
     let pod = |corefile: &str, arguments: &str| {
-        Launch::new("/usr/bin/unshare")
+        ProcessBuilder::new("/usr/bin/unshare")
             .args(["--mount", "sh", "-c", POD, "sh", BINARY])
             .args(arguments.split(' '))
             .env("KUBERNETES_SERVICE_HOST", "127.0.0.1")
@@ -71,7 +71,7 @@ async fn the_corefile_of_the_chart_runs_in_a_pod_whose_token_is_renewed() -> any
     );
 
     // Ports and upstream are those of this test.
-    let (ports, upstream) = (Ports::choose(), FakeUpstream::answering().await?);
+    let (ports, upstream) = (ServerPorts::choose(), FakeUpstream::answering().await?);
     let corefile = CHART
         .replace("1053", "@dns")
         .replace("health", "health 127.0.0.1:@health")
@@ -107,9 +107,10 @@ fn the_server_has_to_prove_its_name_and_the_token_stays_out_of_the_log() -> anyh
             "clusters": [{"name": "c", "cluster": cluster}],
             "users": [{"name": "u", "user": {"token": token, "exec": null}}],
         });
-        let server = Server::start(&config.to_string(), &directive("kubeconfig kubeconfig x"))?;
+        let server =
+            KubernetesFixture::start(&config.to_string(), &directive("kubeconfig kubeconfig x"))?;
         if code.is_empty() {
-            server.becomes("web.prod", A2)?;
+            server.await_answer("web.prod", A2)?;
             continue;
         }
         server
@@ -121,9 +122,13 @@ fn the_server_has_to_prove_its_name_and_the_token_stays_out_of_the_log() -> anyh
 }
 
 /// An API server that wants the token `first`, behind TLS for a name.
-async fn secured(name: &str) -> anyhow::Result<(FakeKubernetes, Authority, TlsFront)> {
-    let (api, authority) = (api(&[service("web", A2)])?, Authority::new()?);
+async fn secured(name: &str) -> anyhow::Result<(FakeKubernetes, TestAuthority, TlsFront)> {
+    let (api, authority) = (api(&[service("web", A2)])?, TestAuthority::new()?);
     api.require_token("first");
-    let front = TlsFront::start(&authority.issue(&[name], Validity::Current)?, api.addr()).await?;
+    let front = TlsFront::start(
+        &authority.issue(&[name], CertificateValidity::Current)?,
+        api.addr(),
+    )
+    .await?;
     Ok((api, authority, front))
 }

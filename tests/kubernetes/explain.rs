@@ -1,36 +1,36 @@
 //! What `explain`, `records` and `status` tell.
 
 use anyhow::ensure;
-use portolan_testkit::kubernetes::Fault;
+use portolan_testkit::kubernetes::ApiFault;
 use portolan_testkit::kubernetes::objects::{
-    Edit as _, dns_endpoint, gateway, ingress, object, route, service,
+    ObjectEditExt as _, dns_endpoint, gateway, ingress, object, route, service,
 };
 use serde_json::Value;
 
-use super::site::{A1, A2, ALL, Server, api, directive, start};
-use crate::console::schema::Api;
+use super::fixture::{A1, A2, ALL, KubernetesFixture, api, directive, start};
+use crate::console::schema::OpenApiDocument;
 use crate::observe::http::get;
 
 #[test]
-fn a_name_is_told_with_its_object() -> anyhow::Result<()> {
+fn explanation_names_the_object() -> anyhow::Result<()> {
     for zone in ["example.org", "."] {
         let api = api(&[ingress("a", "a.example.org", A1)])?;
-        let server = Server::ready(&api, &directive("").replace("example.org", zone))?;
-        server.tells(
+        let server = KubernetesFixture::ready(&api, &directive("").replace("example.org", zone))?;
+        server.await_output(
             "explain a.example.org",
             &[
                 "is 192.0.2.1",
                 "The answer comes from Ingress prod/a (test)",
             ],
         )?;
-        server.tells("records", &["a.example.org", "Ingress prod/a"])?;
+        server.await_output("records", &["a.example.org", "Ingress prod/a"])?;
         let json = |path: &str| -> anyhow::Result<Value> {
             Ok(serde_json::from_str(
                 &get(server.site.ports.health, &format!("/api/v1{path}"))?.1,
             )?)
         };
         for path in ["/records", "/sources", "/status"] {
-            Api(json("/openapi.json")?).check("get", path, &json(path)?)?;
+            OpenApiDocument(json("/openapi.json")?).check("get", path, &json(path)?)?;
         }
         let source = &json("/sources")?["items"][0];
         ensure!(
@@ -38,12 +38,12 @@ fn a_name_is_told_with_its_object() -> anyhow::Result<()> {
             "{source}"
         );
         api.delete(&object("Ingress", "a"));
-        server.tells(
+        server.await_output(
             "explain a.example.org",
             &["Ingress prod/a (test) had this name until"],
         )?;
-        api.fail("*", Fault::Status(500));
-        server.tells(
+        api.fail("*", ApiFault::Status(500));
+        server.await_output(
             "explain new.example.org",
             &[
                 "Kubernetes (test) is unreachable",
@@ -56,7 +56,7 @@ fn a_name_is_told_with_its_object() -> anyhow::Result<()> {
 }
 
 #[test]
-fn an_object_that_is_left_out_is_told_with_the_reason() -> anyhow::Result<()> {
+fn skipped_object_is_explained_with_the_reason() -> anyhow::Result<()> {
     let objects = [
         gateway("g", "x.example.org", A1),
         route("a", "a.example.org", "g"),
@@ -78,13 +78,13 @@ fn an_object_that_is_left_out_is_told_with_the_reason() -> anyhow::Result<()> {
         ("e", "another object with this name takes precedence"),
         ("f", "is neither an address nor a name"),
     ] {
-        server.tells(&format!("explain {name}.example.org"), &[why])?;
+        server.await_output(&format!("explain {name}.example.org"), &[why])?;
     }
-    server.tells(
+    server.await_output(
         "explain e.example.org TXT",
         &["the zone example.org", "text"],
     )?;
-    server.tells(
+    server.await_output(
         "status",
         &["Part of DNSEndpoint prod/f-a is ignored", "300\\u{1b}"],
     )?;
@@ -93,10 +93,10 @@ fn an_object_that_is_left_out_is_told_with_the_reason() -> anyhow::Result<()> {
 }
 
 #[test]
-fn addresses_that_are_only_held_are_told_with_the_time() -> anyhow::Result<()> {
+fn held_addresses_are_explained_with_the_remaining_time() -> anyhow::Result<()> {
     let (api, server) = start("", &[ingress("a", "a.example.org", A1)])?;
     api.put(&ingress("a", "a.example.org", ""));
-    server.tells(
+    server.await_output(
         "explain a.example.org",
         &[
             "is 192.0.2.1",
@@ -105,7 +105,7 @@ fn addresses_that_are_only_held_are_told_with_the_time() -> anyhow::Result<()> {
         ],
     )?;
     api.put(&ingress("a", "a.example.org", A1));
-    server.tells(
+    server.await_output(
         "explain a.example.org",
         &["The answer comes from Ingress prod/a (test)"],
     )?;
@@ -113,9 +113,9 @@ fn addresses_that_are_only_held_are_told_with_the_time() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_service_for_the_cluster_alone_is_told_as_that() -> anyhow::Result<()> {
+fn cluster_ip_service_is_explained() -> anyhow::Result<()> {
     let (_api, server) = start("", &[service("cip", "").with("spec.type", "ClusterIP")])?;
-    server.tells(
+    server.await_output(
         "explain cip.prod.example.org",
         &[
             "Service prod/cip (test) has this name",

@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 use std::process::Command;
 
 use anyhow::ensure;
-use portolan_testkit::kubernetes::objects::{Edit as _, gateway, ingress, route, service};
+use portolan_testkit::kubernetes::objects::{ObjectEditExt as _, gateway, ingress, route, service};
 use serde_json::json;
 
-use super::site::{A1, A2, api};
-use crate::cli::site::{BINARY, Ended, finish, run};
-use crate::publish::mock::Mock;
+use super::fixture::{A1, A2, api};
+use crate::cli::fixture::{BINARY, CommandOutput, run, run_to_completion};
+use crate::publish::mock::MockProviders;
 
 const SECRET: &str = "aHVudGVyMmh1bnRlcjJodW50ZXIy";
 
@@ -72,7 +72,7 @@ extraArgs:
 
 #[test]
 fn the_corefile_publishes_the_names_that_the_flags_select_in_all_domains() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
     let named = |name, key, host| service(name, A1).annotated(key, host);
@@ -240,7 +240,7 @@ fn the_environment_gives_flags_only_without_a_file() -> anyhow::Result<()> {
                 "external-dns",
             ])
             .args(arguments.split(' '));
-        let imported = finish(command, "provider: webhook")?;
+        let imported = run_to_completion(command, "provider: webhook")?;
         imported.ensure_code(0)?;
         ensure!(
             has_line(&imported, "namespaces prod") == is_read,
@@ -335,29 +335,29 @@ fn bad_input_is_an_error_that_names_the_fix() -> anyhow::Result<()> {
 }
 
 /// Runs the import, and fails if it prints the secret.
-fn import(arguments: &str, input: &str) -> anyhow::Result<Ended> {
+fn import(arguments: &str, input: &str) -> anyhow::Result<CommandOutput> {
     let ended = with_variables(&format!("import external-dns {arguments}"), input)?;
     ensure!(!format!("{ended:?}").contains(SECRET), "{ended:?}");
     Ok(ended)
 }
 
 /// Fails unless `check` has no complaint but that it runs outside a cluster.
-fn check(imported: &Ended) -> anyhow::Result<()> {
+fn check(imported: &CommandOutput) -> anyhow::Result<()> {
     let checked = with_variables("check -conf stdin", &imported.stdout)?;
     let is_expected = |line: &str| line.contains("not running in a Kubernetes cluster");
     ensure!(checked.stderr.lines().all(is_expected), "{checked:?}");
     checked.ensure_code(0)
 }
 
-fn with_variables(arguments: &str, input: &str) -> anyhow::Result<Ended> {
+fn with_variables(arguments: &str, input: &str) -> anyhow::Result<CommandOutput> {
     let mut command = Command::new("env");
     command
         .args(["CF_API_TOKEN", "PORTOLAN_PUBLIC_SECRET"].map(|name| format!("{name}={SECRET}")))
         .args(["SECRET_DOMAIN=example.org", BINARY])
         .args(arguments.split(' '));
-    finish(command, input)
+    run_to_completion(command, input)
 }
 
-fn has_line(imported: &Ended, line: &str) -> bool {
+fn has_line(imported: &CommandOutput, line: &str) -> bool {
     imported.stdout.lines().any(|it| it.trim() == line)
 }

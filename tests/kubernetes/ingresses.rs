@@ -1,37 +1,37 @@
 //! Ingresses, and names that several objects have.
 
 use anyhow::ensure;
-use portolan_testkit::kubernetes::objects::{Edit as _, ingress, service};
+use portolan_testkit::kubernetes::objects::{ObjectEditExt as _, ingress, service};
 use serde_json::{Value, json};
 
-use super::site::{A1, A2, UPSTREAM, directive, start};
+use super::fixture::{A1, A2, UPSTREAM, directive, start};
 
 #[test]
-fn c12_a_host_name_in_the_status_is_an_alias_that_is_followed() -> anyhow::Result<()> {
+fn host_name_in_the_status_is_an_alias_that_is_followed() -> anyhow::Result<()> {
     let objects = [ingress("app", "app.example.org", "lb.example.net")];
     let (_api, server) = start("", &objects)?;
-    server.is("app", &format!("{UPSTREAM} lb.example.net."))
+    server.ensure_answer("app", &format!("{UPSTREAM} lb.example.net."))
 }
 
 #[test]
-fn c13_an_address_wins_over_a_host_name() -> anyhow::Result<()> {
+fn address_wins_over_a_host_name() -> anyhow::Result<()> {
     let objects = [ingress(
         "app",
         "app.example.org",
         "lb.example.net 192.0.2.1",
     )];
     let (_api, server) = start("", &objects)?;
-    server.is("app", A1)?;
-    server.is("app CNAME", "NODATA")
+    server.ensure_answer("app", A1)?;
+    server.ensure_answer("app CNAME", "NODATA")
 }
 
 #[test]
-fn c14_without_an_address_a_name_is_unknown_unless_there_is_a_target() -> anyhow::Result<()> {
+fn name_without_an_address_is_unknown_unless_there_is_a_target() -> anyhow::Result<()> {
     let objects = [ingress("app", "app.example.org", "")];
     let (_api, server) = start("", &objects)?;
-    server.is("app", "NXDOMAIN")?;
-    server.counts("left_out", "no_address", 1)?;
-    server.tells(
+    server.ensure_answer("app", "NXDOMAIN")?;
+    server.await_metric("left_out", "no_address", 1)?;
+    server.await_output(
         "explain app.example.org",
         &["Ingress prod/app", "publishedService"],
     )?;
@@ -42,32 +42,32 @@ fn c14_without_an_address_a_name_is_unknown_unless_there_is_a_target() -> anyhow
         ("target wan", "app", "NODATA"),
     ] {
         server.reload(&directive(property))?;
-        server.becomes(question, answer)?;
+        server.await_answer(question, answer)?;
     }
-    server.counts("left_out", "", 0)
+    server.await_metric("left_out", "", 0)
 }
 
 #[test]
-fn c16_a_new_address_ends_the_hold() -> anyhow::Result<()> {
+fn new_address_ends_the_hold() -> anyhow::Result<()> {
     let objects = [ingress("app", "app.example.org", A1)];
     let (api, server) = start("", &objects)?;
     api.put(&ingress("app", "app.example.org", ""));
     server.site.await_count("lost its addresses", 1)?;
     api.put(&ingress("app", "app.example.org", A2));
-    server.becomes("app", A2)
+    server.await_answer("app", A2)
 }
 
 #[test]
-fn c17_the_hosts_of_certificates_are_no_names() -> anyhow::Result<()> {
+fn tls_hosts_do_not_become_names() -> anyhow::Result<()> {
     let tls = json!([{"hosts": ["*.example.org"]}]);
     let objects = [ingress("app", "app.example.org", A1).with("spec.tls", tls)];
     let (_api, server) = start("", &objects)?;
-    server.is("app", A1)?;
-    server.is("zzz", "NXDOMAIN")
+    server.ensure_answer("app", A1)?;
+    server.ensure_answer("zzz", "NXDOMAIN")
 }
 
 #[test]
-fn c18_a_rule_without_a_host_and_an_ingress_without_the_class_give_nothing() -> anyhow::Result<()> {
+fn rule_without_a_host_and_ingress_without_the_class_give_no_names() -> anyhow::Result<()> {
     let ours = |it: Value| it.with("spec.ingressClassName", "internal");
     let bare = |name| ingress(name, "", A1).with("spec.rules", json!([{"http": {}}]));
     let objects = [
@@ -77,45 +77,45 @@ fn c18_a_rule_without_a_host_and_an_ingress_without_the_class_give_nothing() -> 
         ours(ingress("d", "d.example.org", A1)),
     ];
     let (_api, server) = start("ingressClasses internal", &objects)?;
-    server.is("d", A1)?;
-    server.is("c", "NXDOMAIN")?;
-    server.counts("names", "", 1)
+    server.ensure_answer("d", A1)?;
+    server.ensure_answer("c", "NXDOMAIN")?;
+    server.await_metric("names", "", 1)
 }
 
 #[test]
-fn c19_the_class_may_be_an_annotation() -> anyhow::Result<()> {
+fn ingress_class_may_be_an_annotation() -> anyhow::Result<()> {
     let objects =
         [ingress("app", "app.example.org", A1)
             .annotated("kubernetes.io/ingress.class", "internal")];
     let (_api, server) = start("ingressClasses internal", &objects)?;
-    server.is("app", A1)
+    server.ensure_answer("app", A1)
 }
 
 #[test]
-fn c20_a_wildcard_covers_every_depth() -> anyhow::Result<()> {
+fn wildcard_covers_every_depth() -> anyhow::Result<()> {
     let objects = [ingress("app", "*.apps.example.org", A1)];
     let (_api, server) = start("", &objects)?;
-    server.is("x.apps", A1)?;
-    server.is("x.y.apps", A1)?;
-    server.is("apps", "NODATA")
+    server.ensure_answer("x.apps", A1)?;
+    server.ensure_answer("x.y.apps", A1)?;
+    server.ensure_answer("apps", "NODATA")
 }
 
 #[test]
-fn c21_a_name_wins_over_a_wildcard_of_any_kind() -> anyhow::Result<()> {
+fn exact_name_wins_over_a_wildcard_of_any_kind() -> anyhow::Result<()> {
     for order in ["resources Ingress Service", "resources Service Ingress"] {
         let objects = [
             ingress("all", "*.example.org", A1),
             service("nas", A2).annotated("hostname", "nas"),
         ];
         let (_api, server) = start(order, &objects)?;
-        server.is("nas", A2)?;
-        server.is("other", A1)?;
+        server.ensure_answer("nas", A2)?;
+        server.ensure_answer("other", A1)?;
     }
     Ok(())
 }
 
 #[test]
-fn c48_names_are_bounded_in_length_and_number() -> anyhow::Result<()> {
+fn names_are_bounded_in_length_and_number() -> anyhow::Result<()> {
     let long = format!(
         "{0}.{0}.{0}.{1}.example.org",
         "a".repeat(63),
@@ -125,8 +125,8 @@ fn c48_names_are_bounded_in_length_and_number() -> anyhow::Result<()> {
     let many = Vec::from_iter((0..5_000).map(|n| format!("h{n}.example.org"))).join(" ");
     let objects = [ingress("long", &long, A1), ingress("many", &many, A1)];
     let (_api, server) = start("", &objects)?;
-    server.is("h999", A1)?;
-    server.is("h1000", "NXDOMAIN")?;
-    server.counts("names", "", 1_000)?;
-    server.counts("left_out", "bad_name", 2)
+    server.ensure_answer("h999", A1)?;
+    server.ensure_answer("h1000", "NXDOMAIN")?;
+    server.await_metric("names", "", 1_000)?;
+    server.await_metric("left_out", "bad_name", 2)
 }

@@ -2,9 +2,9 @@
 
 use anyhow::ensure;
 use portolan_testkit::kubernetes::objects::{ingress, route, service};
-use portolan_testkit::process::Launch;
+use portolan_testkit::process::ProcessBuilder;
 
-use super::site::{A1, api};
+use super::fixture::{A1, api};
 use crate::support::needs;
 
 #[test]
@@ -19,7 +19,7 @@ fn kubectl_lists_and_watches_at_the_fake() -> anyhow::Result<()> {
         route("four", "", ""),
     ])?;
     let kubectl = |line: &str| {
-        Launch::new("/usr/bin/env")
+        ProcessBuilder::new("/usr/bin/env")
             .env("PATH", "/usr/local/bin:/usr/bin")
             .env("HOME", ".")
             .env("KUBECONFIG", "config")

@@ -1,18 +1,18 @@
 //! `providerSpecific` and the `webhook-*` annotations on their way to a webhook.
 
 use anyhow::ensure;
-use portolan_testkit::kubernetes::objects::{Edit as _, dns_endpoint, ingress};
+use portolan_testkit::kubernetes::objects::{ObjectEditExt as _, dns_endpoint, ingress};
 use serde_json::json;
 
-use super::site::{A1, A2, Server, api, directive};
-use crate::publish::mock::Mock;
-use crate::publish::site::eventually;
+use super::fixture::{A1, A2, KubernetesFixture, api, directive};
+use crate::publish::fixture::eventually;
+use crate::publish::mock::MockProviders;
 
 const ROUTER: &str = "webhook-mikrotik";
 
 #[test]
 fn properties_are_set_changed_and_removed_and_those_of_others_stay() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
     let mut endpoint = dns_endpoint("apps", "A", &[A1]);
@@ -23,7 +23,7 @@ fn properties_are_set_changed_and_removed_and_those_of_others_stay() -> anyhow::
     let directives = directive("publish_only; resources Ingress DNSEndpoint")
         + &mock.directive(ROUTER, "")
         + &mock.directive("webhook-unifi", "");
-    let server = Server::ready(&api, &directives)?;
+    let server = KubernetesFixture::ready(&api, &directives)?;
     let has = |label: &str, wanted: &str| {
         eventually(|| {
             let found = mock.control(ROUTER, &format!("field {label}.example.org properties"))?;
@@ -64,7 +64,7 @@ fn properties_are_set_changed_and_removed_and_those_of_others_stay() -> anyhow::
 
 #[test]
 fn properties_beyond_the_limits_are_reported_and_the_name_is_published() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
     let long = ingress("long", "long.example.org", A1);
@@ -74,9 +74,9 @@ fn properties_beyond_the_limits_are_reported_and_the_name_is_published() -> anyh
     });
     let api = api(&[long, many])?;
     let directives = directive("publish_only") + &mock.directive("webhook", "");
-    let server = Server::ready(&api, &directives)?;
+    let server = KubernetesFixture::ready(&api, &directives)?;
     for label in ["long", "many"] {
         mock.await_values("webhook", label, "A 192.0.2.1")?;
     }
-    server.counts("left_out", "bad_target", 2)
+    server.await_metric("left_out", "bad_target", 2)
 }

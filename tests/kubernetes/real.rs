@@ -4,15 +4,16 @@ mod control_plane;
 
 use anyhow::ensure;
 use portolan_testkit::kubernetes::objects::{
-    Edit as _, dns_endpoint, gateway, headless, ingress, node, object, route, service, slice,
+    ObjectEditExt as _, dns_endpoint, gateway, headless, ingress, node, object, route, service,
+    slice,
 };
 use serde_json::{Value, json};
 
 use self::control_plane::{ControlPlane, KEYS};
-use super::site::{A1, A2, ALL, BOTH, Server, directive, until};
+use super::fixture::{A1, A2, ALL, BOTH, KubernetesFixture, directive, until};
 
 /// A rule of a ClusterRole.
-pub(super) struct Rule {
+pub(super) struct RbacRule {
     /// Its API groups.
     pub(super) groups: Vec<&'static str>,
     /// Its resources.
@@ -22,11 +23,11 @@ pub(super) struct Rule {
 }
 
 /// The rules of the ClusterRole that is shipped, which has each list in brackets.
-pub(super) fn rules() -> Vec<Rule> {
+pub(super) fn rules() -> Vec<RbacRule> {
     include_str!("../../deploy/kubernetes/base/rbac.yaml")
         .split("\n  - ")
         .filter(|rule| rule.contains("verbs:"))
-        .map(|rule| Rule {
+        .map(|rule| RbacRule {
             groups: list(rule, "apiGroups: ["),
             resources: list(rule, "resources: ["),
             verbs: list(rule, "verbs: ["),
@@ -66,20 +67,20 @@ fn a_real_api_server_is_followed_through_new_kinds_and_a_restart() -> anyhow::Re
     ])?;
     plane.set_status(&service("web", A1))?;
 
-    let server = Server::start(&allowed, &directive(ALL))?;
+    let server = KubernetesFixture::start(&allowed, &directive(ALL))?;
     until("ready", || server.is_ready())?;
-    server.is("web.prod", A1)?;
-    server.is("db", BOTH)?;
-    server.is("n1", A1)?;
-    server.counts("left_out", "no_address", 510)?;
+    server.ensure_answer("web.prod", A1)?;
+    server.ensure_answer("db", BOTH)?;
+    server.ensure_answer("n1", A1)?;
+    server.await_metric("left_out", "no_address", 510)?;
     plane.set_status(&ingress("i7", "", A2))?;
-    server.becomes("i7", A2)?;
+    server.await_answer("i7", A2)?;
     for key in KEYS {
-        Server::start(&plane.administrator(key), &directive("resources Service"))?
-            .becomes("web.prod", A1)?;
+        KubernetesFixture::start(&plane.administrator(key), &directive("resources Service"))?
+            .await_answer("web.prod", A1)?;
     }
-    Server::start(&stranger, &directive("resources Service"))?
-        .tells("status", &["forbids listing Service"])?;
+    KubernetesFixture::start(&stranger, &directive("resources Service"))?
+        .await_output("status", &["forbids listing Service"])?;
 
     let late = [
         gateway("g", "any", A2),
@@ -89,24 +90,24 @@ fn a_real_api_server_is_followed_through_new_kinds_and_a_restart() -> anyhow::Re
     plane.create(&late.each_ref().map(definition))?;
     plane.kubectl("wait --for=condition=Established crd --all")?;
     plane.create(&late)?;
-    server.becomes("a", A2)?;
-    server.becomes("t TXT", "text")?;
+    server.await_answer("a", A2)?;
+    server.await_answer("t TXT", "text")?;
     ensure!(server.site.count("WARN") == 0, "{}", server.site.output());
 
     plane.stop();
     server.site.await_count("lost the Kubernetes API", 1)?;
-    server.is("a", A2)?;
+    server.ensure_answer("a", A2)?;
     plane.resume()?;
     plane.set_status(&service("web", A2))?;
     plane.kubectl("delete ingress i7 -n prod")?;
     until("all watches", || {
-        assert!(server.is("a", A2).is_ok() && server.is("db", BOTH).is_ok());
+        assert!(server.ensure_answer("a", A2).is_ok() && server.ensure_answer("db", BOTH).is_ok());
         server.metric("connected", "").is_ok_and(|it| it == 7.0)
     })?;
-    server.becomes("web.prod", A2)?;
-    server.becomes("i7", "NXDOMAIN")?;
+    server.await_answer("web.prod", A2)?;
+    server.await_answer("i7", "NXDOMAIN")?;
     // Only the notices about the kinds that were never installed are left.
-    server.tells("status", &["The server is running", "is not installed"])?;
+    server.await_output("status", &["The server is running", "is not installed"])?;
     println!("{}", server.site.output());
     Ok(())
 }

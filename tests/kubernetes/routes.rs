@@ -1,15 +1,15 @@
 //! Routes, listeners and Gateways.
 
 use anyhow::ensure;
-use portolan_testkit::kubernetes::Fault;
-use portolan_testkit::kubernetes::objects::{Edit as _, gateway, object, route};
+use portolan_testkit::kubernetes::ApiFault;
+use portolan_testkit::kubernetes::objects::{ObjectEditExt as _, gateway, object, route};
 use serde_json::{Value, json};
 
-use super::site::{A1, A2, ALL, BOTH, Server, api, directive, start};
-use crate::publish::mock::Mock;
+use super::fixture::{A1, A2, ALL, BOTH, KubernetesFixture, api, directive, start};
+use crate::publish::mock::MockProviders;
 
 #[test]
-fn c25_each_reference_has_the_namespace_of_the_route_by_default() -> anyhow::Result<()> {
+fn parent_references_default_to_the_namespace_of_the_route() -> anyhow::Result<()> {
     let objects = [
         gateway("infra/ext", "any", A1),
         gateway("int", "any", A2),
@@ -17,11 +17,11 @@ fn c25_each_reference_has_the_namespace_of_the_route_by_default() -> anyhow::Res
         route("a", "a.example.org", "infra/ext int"),
     ];
     let (_api, server) = start("", &objects)?;
-    server.is("a", BOTH)
+    server.ensure_answer("a", BOTH)
 }
 
 #[test]
-fn c26_gateways_add_up_unless_one_is_chosen() -> anyhow::Result<()> {
+fn addresses_of_all_gateways_are_merged_unless_filtered() -> anyhow::Result<()> {
     let objects = [
         gateway("ext", "any", A1).with("spec.gatewayClassName", "cilium"),
         gateway("int", "any", A2),
@@ -33,36 +33,37 @@ fn c26_gateways_add_up_unless_one_is_chosen() -> anyhow::Result<()> {
         ("gateways prod/ext dev/int", A1),
         ("gatewayClasses cilium", A1),
     ] {
-        start(property, &objects)?.1.is("a", answer)?;
+        start(property, &objects)?.1.ensure_answer("a", answer)?;
     }
     Ok(())
 }
 
 #[test]
-fn c27_a_verdict_without_a_reference_does_not_count() -> anyhow::Result<()> {
+fn route_status_without_a_parent_reference_is_ignored() -> anyhow::Result<()> {
     let objects = [
         gateway("g1", "any", A1),
         gateway("g2", "any", A2),
         route("a", "a.example.org", "g1").with("spec.parentRefs.0.name", "g2"),
     ];
     let (_api, server) = start("", &objects)?;
-    server.is("a", A2)
+    server.ensure_answer("a", A2)
 }
 
 #[test]
-fn c28_a_listener_takes_only_its_names() -> anyhow::Result<()> {
+fn listener_accepts_only_matching_host_names() -> anyhow::Result<()> {
     let api = api(&[
         gateway("g", "*.example.org", A1),
         route("a", "a.example.org b.example.net example.org", "g"),
     ])?;
-    let server = Server::ready(&api, &directive("").replace(".org", ".org example.net"))?;
-    server.is("a", A1)?;
-    server.is("b.example.net.", "NXDOMAIN")?;
-    server.is("example.org.", "NODATA")
+    let server =
+        KubernetesFixture::ready(&api, &directive("").replace(".org", ".org example.net"))?;
+    server.ensure_answer("a", A1)?;
+    server.ensure_answer("b.example.net.", "NXDOMAIN")?;
+    server.ensure_answer("example.org.", "NODATA")
 }
 
 #[test]
-fn c29_the_narrower_name_counts_at_any_depth() -> anyhow::Result<()> {
+fn narrower_host_name_applies_at_any_depth() -> anyhow::Result<()> {
     let objects = [
         gateway("g", "*.example.org", A1),
         route("a", "x.y.example.org", "g"),
@@ -70,24 +71,24 @@ fn c29_the_narrower_name_counts_at_any_depth() -> anyhow::Result<()> {
         route("b", "*.example.org", "h"),
     ];
     let (_api, server) = start("", &objects)?;
-    server.is("x.y", A1)?;
-    server.is("shop", A2)?;
-    server.is("other", "NXDOMAIN")
+    server.ensure_answer("x.y", A1)?;
+    server.ensure_answer("shop", A2)?;
+    server.ensure_answer("other", "NXDOMAIN")
 }
 
 #[test]
-fn c30_a_route_without_names_takes_those_of_listeners_but_no_wildcard() -> anyhow::Result<()> {
+fn route_without_host_names_inherits_exact_listener_names() -> anyhow::Result<()> {
     let objects = [
         gateway("g", "*.example.org shop.example.org", A1),
         route("a", "", "g"),
     ];
     let (_api, server) = start("", &objects)?;
-    server.is("shop", A1)?;
-    server.is("other", "NXDOMAIN")
+    server.ensure_answer("shop", A1)?;
+    server.ensure_answer("other", "NXDOMAIN")
 }
 
 #[test]
-fn c32_a_rejected_route_has_no_name_unless_another_verdict_accepts_it() -> anyhow::Result<()> {
+fn rejected_route_has_no_name_unless_another_parent_accepts_it() -> anyhow::Result<()> {
     let reject = |it: Value| it.with("status.parents.0.conditions.0.status", "False");
     let objects = [
         gateway("g", "any", A1),
@@ -95,36 +96,36 @@ fn c32_a_rejected_route_has_no_name_unless_another_verdict_accepts_it() -> anyho
         reject(route("b", "b.example.org", "g g")),
     ];
     let (_api, server) = start("", &objects)?;
-    server.is("a", "NXDOMAIN")?;
-    server.is("b", A1)?;
-    server.counts("left_out", "not_accepted", 1)
+    server.ensure_answer("a", "NXDOMAIN")?;
+    server.ensure_answer("b", A1)?;
+    server.await_metric("left_out", "not_accepted", 1)
 }
 
 #[test]
-fn c33_a_route_of_a_mesh_has_no_name() -> anyhow::Result<()> {
+fn mesh_route_has_no_name() -> anyhow::Result<()> {
     let objects = [
         gateway("g", "any", A1),
         route("a", "a.example.org", "g").with("spec.parentRefs.0.kind", "Service"),
         route("b", "b.example.org", "g"),
     ];
     let (_api, server) = start("", &objects)?;
-    server.is("a", "NXDOMAIN")?;
-    server.is("b", A1)
+    server.ensure_answer("a", "NXDOMAIN")?;
+    server.ensure_answer("b", A1)
 }
 
 #[test]
-fn c34_an_address_without_a_type_is_an_ip_address() -> anyhow::Result<()> {
+fn address_without_a_type_is_an_ip_address() -> anyhow::Result<()> {
     let addresses = json!([{"value": A1}, {"type": "NamedAddress", "value": A2}]);
     let objects = [
         gateway("g", "any", "").with("status.addresses", addresses),
         route("a", "a.example.org", "g"),
     ];
     let (_api, server) = start("", &objects)?;
-    server.is("a", A1)
+    server.ensure_answer("a", A1)
 }
 
 #[test]
-fn c39_any_version_of_a_kind_will_do() -> anyhow::Result<()> {
+fn any_api_version_of_a_kind_is_accepted() -> anyhow::Result<()> {
     for version in ["v1", "v1alpha2"] {
         let api = api(&[
             gateway("g", "any", A1).with("spec.listeners.0.protocol", "TLS"),
@@ -135,9 +136,9 @@ fn c39_any_version_of_a_kind_will_do() -> anyhow::Result<()> {
         ])?;
         api.install("TLSRoute", Some(version));
         api.install("TCPRoute", Some(version));
-        let server = Server::ready(&api, &directive(ALL))?;
-        server.is("tls", A1)?;
-        server.is("tcp", A1)?;
+        let server = KubernetesFixture::ready(&api, &directive(ALL))?;
+        server.ensure_answer("tls", A1)?;
+        server.ensure_answer("tcp", A1)?;
     }
     Ok(())
 }
@@ -163,10 +164,10 @@ fn section_port_protocol_and_namespace_choose_the_listeners() -> anyhow::Result<
     ];
     let (_api, server) = start(ALL, &objects)?;
     for name in ["own", "grpc", "udp"] {
-        server.is(name, A1)?;
+        server.ensure_answer(name, A1)?;
     }
-    server.counts("names", "", 3)?;
-    server.counts("left_out", "no_listener", 4)
+    server.await_metric("names", "", 3)?;
+    server.await_metric("left_out", "no_listener", 4)
 }
 
 #[test]
@@ -180,13 +181,13 @@ fn a_listener_set_has_the_addresses_of_its_gateway() -> anyhow::Result<()> {
     let (api, server) = start("", &objects)?;
     ensure!(api.requests("listenersets").is_empty());
     api.put(&route("a", "", "set").with("spec.parentRefs.0.kind", "ListenerSet"));
-    server.becomes("a", A1)?;
+    server.await_answer("a", A1)?;
     api.put(&gateway("g", "", A2));
-    server.becomes("a", A2)
+    server.await_answer("a", A2)
 }
 
 #[test]
-fn each_listener_has_its_own_verdict() -> anyhow::Result<()> {
+fn each_listener_has_its_own_accepted_status() -> anyhow::Result<()> {
     let by_name = |name| json!({"name": "g", "sectionName": format!("*.{name}.example.org")});
     let (whole, by_port) = (
         json!({"name": "g"}),
@@ -214,15 +215,14 @@ fn each_listener_has_its_own_verdict() -> anyhow::Result<()> {
             .with("status.parents.1.parentRef", rejecting)
             .with("status.parents.1.conditions.0.status", "False");
         let (_api, server) = start("", &[gateway.clone(), route])?;
-        server.is("a.lan", A1)?;
-        server.is("a.pub", "NXDOMAIN")?;
+        server.ensure_answer("a.lan", A1)?;
+        server.ensure_answer("a.pub", "NXDOMAIN")?;
     }
     Ok(())
 }
 
 #[test]
-fn a_verdict_about_the_whole_gateway_counts_for_the_listeners_that_admit_the_route()
--> anyhow::Result<()> {
+fn gateway_wide_status_applies_to_the_listeners_that_admit_the_route() -> anyhow::Result<()> {
     let selecting = |selector| json!({"from": "Selector", "selector": selector});
     let public =
         json!({"matchExpressions": [{"key": "public", "operator": "In", "values": ["yes"]}]});
@@ -253,22 +253,22 @@ fn a_verdict_about_the_whole_gateway_counts_for_the_listeners_that_admit_the_rou
         ),
     ];
     let (allowing, server) = start("", &objects)?;
-    server.is("a.lan", A1)?;
-    server.is("a.pub", "NXDOMAIN")?;
-    server.is("a.grpc", "NXDOMAIN")?;
+    server.ensure_answer("a.lan", A1)?;
+    server.ensure_answer("a.pub", "NXDOMAIN")?;
+    server.ensure_answer("a.grpc", "NXDOMAIN")?;
     allowing.put(&namespace(json!({"public": "yes"})));
-    server.becomes("a.pub", A1)?;
-    server.is("a.lan", "NXDOMAIN")?;
+    server.await_answer("a.pub", A1)?;
+    server.ensure_answer("a.lan", "NXDOMAIN")?;
 
     // A role from before Namespaces were read loses no name.
     let forbidding = api(&objects)?;
-    forbidding.fail("Namespace", Fault::Status(403));
-    let Some(mock) = Mock::start()? else {
+    forbidding.fail("Namespace", ApiFault::Status(403));
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
     let directives = directive("") + &directive("publish_only") + &mock.directive("webhook", "");
-    let server = Server::ready(&forbidding, &directives)?;
-    server.is("a.pub", A1)?;
+    let server = KubernetesFixture::ready(&forbidding, &directives)?;
+    server.ensure_answer("a.pub", A1)?;
     mock.await_values("webhook", "a.lan", "A 192.0.2.1")?;
-    server.tells("status", &["forbids listing Namespace"])
+    server.await_output("status", &["forbids listing Namespace"])
 }

@@ -17,9 +17,9 @@ use portolan_testkit::process::pause;
 use portolan_testkit::process::wait_for;
 
 use super::http;
-use crate::cli::site::BINARY;
-use crate::cli::site::Site;
-use crate::cli::site::finish;
+use crate::cli::fixture::BINARY;
+use crate::cli::fixture::ServerFixture;
+use crate::cli::fixture::run_to_completion;
 use crate::support::needs;
 
 /// A server with all endpoints.
@@ -34,7 +34,7 @@ const ALL: &str = ".:@dns {
 
 #[test]
 fn each_endpoint_has_its_page_and_no_other() -> anyhow::Result<()> {
-    let site = Site::start(ALL)?;
+    let site = ServerFixture::start(ALL)?;
     let ports = site.ports;
     for (port, page) in [
         (ports.health, "/health"),
@@ -82,7 +82,7 @@ fn endpoints_may_share_a_port() -> anyhow::Result<()> {
     let shared = ALL
         .replace("@ready", "@health")
         .replace("@metrics", "@health");
-    let site = Site::start(&shared)?;
+    let site = ServerFixture::start(&shared)?;
     for page in ["/health", "/ready", "/metrics"] {
         let (status, _) = http::get(site.ports.health, page)?;
         ensure!(status == 200, "{page}: {status}");
@@ -92,7 +92,7 @@ fn endpoints_may_share_a_port() -> anyhow::Result<()> {
 
 #[test]
 fn clients_that_misbehave_do_not_hinder_others() -> anyhow::Result<()> {
-    let site = Site::start(ALL)?;
+    let site = ServerFixture::start(ALL)?;
     let mut held = Vec::new();
     for _ in 0..200 {
         let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, site.ports.health))?;
@@ -122,15 +122,15 @@ fn clients_that_misbehave_do_not_hinder_others() -> anyhow::Result<()> {
 }
 
 #[test]
-fn the_health_command_asks_the_server() -> anyhow::Result<()> {
-    let mut site = Site::start(ALL)?;
-    let ask = |site: &Site, arguments: &[&str]| {
+fn health_command_queries_the_server() -> anyhow::Result<()> {
+    let mut site = ServerFixture::start(ALL)?;
+    let ask = |site: &ServerFixture, arguments: &[&str]| {
         let mut command = Command::new(BINARY);
         command
             .arg("health")
             .args(arguments)
             .current_dir(site.process.directory());
-        finish(command, "")
+        run_to_completion(command, "")
     };
     // From the Corefile, and by address.
     ask(&site, &[])?.ensure_code(0)?;
@@ -144,8 +144,8 @@ fn the_health_command_asks_the_server() -> anyhow::Result<()> {
 }
 
 #[test]
-fn the_server_asks_for_its_own_health() -> anyhow::Result<()> {
-    let site = Site::start(ALL)?;
+fn server_probes_its_own_health() -> anyhow::Result<()> {
+    let site = ServerFixture::start(ALL)?;
     let count = "coredns_health_request_duration_seconds_count";
     wait_for(|| (site.metric(count).ok()? >= 2.0).then_some(())).context("no probes")?;
     ensure!(
@@ -164,7 +164,7 @@ async fn readiness_waits_for_the_first_list_of_containers() -> anyhow::Result<()
         .control()
         .put(FakeContainer::new("c1", "joyride.host.name", "app.example"));
     docker.control().delay_lists(Duration::from_millis(1500));
-    let site = Site::start(&with_docker(docker.path()))?;
+    let site = ServerFixture::start(&with_docker(docker.path()))?;
 
     let (status, waits_for) = site.ready()?;
 
@@ -183,11 +183,11 @@ async fn readiness_waits_for_the_first_list_of_containers() -> anyhow::Result<()
 #[test]
 fn readiness_comes_after_a_failure_was_reported() -> anyhow::Result<()> {
     let directory = tempfile::tempdir()?;
-    let site = Site::start(&with_docker(&directory.path().join("nowhere.sock")))?;
+    let site = ServerFixture::start(&with_docker(&directory.path().join("nowhere.sock")))?;
     wait_for(|| (site.ready().ok()?.0 == 200).then_some(())).context("never ready")?;
-    let told = site.line("docker-cluster: ");
+    let logged = site.line("docker-cluster: ");
     ensure!(
-        told.is_some_and(|line| line.contains("nowhere.sock")),
+        logged.is_some_and(|line| line.contains("nowhere.sock")),
         "{}",
         site.output()
     );
@@ -206,8 +206,8 @@ fn readiness_comes_after_a_failure_was_reported() -> anyhow::Result<()> {
 }
 
 #[test]
-fn metrics_are_compressed_for_those_who_ask() -> anyhow::Result<()> {
-    let site = Site::start(ALL)?;
+fn metrics_are_compressed_on_request() -> anyhow::Result<()> {
+    let site = ServerFixture::start(ALL)?;
     let plain = http::request(site.ports.metrics, "GET", "/metrics", &[])?;
     ensure!(
         plain.field("content-encoding").is_none(),

@@ -9,10 +9,10 @@ use hickory_proto::rr::RecordType;
 use portolan_proto::Rcode;
 use portolan_testkit::process::pause;
 use portolan_testkit::upstream::FakeUpstream;
-use portolan_testkit::upstream::Reply;
+use portolan_testkit::upstream::ReplyBuilder;
 
-use crate::cli::site::Site;
-use crate::cli::site::ensure_rcode;
+use crate::cli::fixture::ServerFixture;
+use crate::cli::fixture::ensure_rcode;
 
 /// A server whose upstream fails.
 fn corefile(upstream: &str, errors: &str) -> String {
@@ -31,9 +31,9 @@ fn corefile(upstream: &str, errors: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_time_out_is_told_in_the_words_of_coredns() -> anyhow::Result<()> {
+async fn timeout_is_logged_in_the_format_of_coredns() -> anyhow::Result<()> {
     let upstream = FakeUpstream::black_hole().await?;
-    let site = Site::start(&corefile(&upstream.addr().to_string(), "errors"))?;
+    let site = ServerFixture::start(&corefile(&upstream.addr().to_string(), "errors"))?;
     let response = site.ports.client().query("Example.ORG", RecordType::A)?;
     ensure_rcode(&response, ResponseCode::ServFail)?;
     let line = site.process.wait_for_line("plugin/errors: ")?;
@@ -49,7 +49,7 @@ async fn a_time_out_is_told_in_the_words_of_coredns() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_refused_connection_is_told() -> anyhow::Result<()> {
+fn refused_connection_is_logged() -> anyhow::Result<()> {
     // A port that nobody has, and nobody else gets meanwhile.
     let holder = UdpSocket::bind("127.0.0.2:0")?;
     let closed = format!("127.0.0.1:{}", holder.local_addr()?.port());
@@ -60,7 +60,7 @@ fn a_refused_connection_is_told() -> anyhow::Result<()> {
         ),
         ("json", "\"msg\":\"2 x.example. AAAA: read udp "),
     ] {
-        let site = Site::start_with(&corefile(&closed, "errors stdout"), |launch, _| {
+        let site = ServerFixture::start_with(&corefile(&closed, "errors stdout"), |launch, _| {
             launch.args(["-log-format", format])
         })?;
         site.ports.client().query("x.example", RecordType::AAAA)?;
@@ -82,18 +82,18 @@ fn a_refused_connection_is_told() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn why_an_upstream_is_down_is_told() -> anyhow::Result<()> {
+async fn reason_for_a_down_upstream_is_logged() -> anyhow::Result<()> {
     let holder = UdpSocket::bind("127.0.0.2:0")?;
     let closed = format!("127.0.0.1:{}", holder.local_addr()?.port());
     let silent = FakeUpstream::black_hole().await?;
     let broken =
-        FakeUpstream::start(|query| Reply::to(query).rcode(Rcode::SERVFAIL).send()).await?;
+        FakeUpstream::start(|query| ReplyBuilder::to(query).rcode(Rcode::SERVFAIL).send()).await?;
     for (upstream, cause) in [
         (closed, "connection refused"),
         (silent.addr().to_string(), "i/o timeout"),
         (broken.addr().to_string(), "upstream answered SERVFAIL"),
     ] {
-        let site = Site::start(&format!(
+        let site = ServerFixture::start(&format!(
             ".:@dns {{
     bind 127.0.0.1
     forward . {upstream} {{
@@ -112,8 +112,8 @@ async fn why_an_upstream_is_down_is_told() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_query_that_no_stage_takes_is_told() -> anyhow::Result<()> {
-    let site = Site::start(
+fn unhandled_query_is_logged() -> anyhow::Result<()> {
+    let site = ServerFixture::start(
         ".:@dns {\n bind 127.0.0.1\n errors\n hosts {\n 192.0.2.1 a.example\n fallthrough\n }\n}\n",
     )?;
     let response = site.ports.client().query("b.example", RecordType::A)?;
@@ -130,7 +130,7 @@ async fn similar_errors_are_counted_and_summed_up() -> anyhow::Result<()> {
         consolidate 1s \".* i/o timeout$\" warning show_first
         consolidate 1h \"never matches\"
     }";
-    let site = Site::start(&corefile(&upstream.addr().to_string(), errors))?;
+    let site = ServerFixture::start(&corefile(&upstream.addr().to_string(), errors))?;
     for number in 0..3 {
         site.ports
             .client()
@@ -152,7 +152,7 @@ async fn similar_errors_are_counted_and_summed_up() -> anyhow::Result<()> {
 async fn open_windows_are_summed_up_at_the_end() -> anyhow::Result<()> {
     let upstream = FakeUpstream::black_hole().await?;
     let errors = "errors {\n consolidate 1h \"i/o timeout\" error\n }";
-    let mut site = Site::start(&corefile(&upstream.addr().to_string(), errors))?;
+    let mut site = ServerFixture::start(&corefile(&upstream.addr().to_string(), errors))?;
     site.ports.client().query("a.example", RecordType::A)?;
     pause(Duration::from_millis(100));
     ensure!(site.count("plugin/errors") == 0, "{}", site.output());

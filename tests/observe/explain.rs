@@ -6,14 +6,14 @@ use anyhow::Context as _;
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::process::wait_for;
-use portolan_testkit::upstream::Reply;
+use portolan_testkit::upstream::ReplyBuilder;
 use serde_json::Value;
 
 use super::http;
-use crate::cli::site::BINARY;
-use crate::cli::site::Site;
-use crate::cli::site::finish;
-use crate::dns::upstream::Upstream;
+use crate::cli::fixture::BINARY;
+use crate::cli::fixture::ServerFixture;
+use crate::cli::fixture::run_to_completion;
+use crate::dns::upstream::ScriptedUpstream;
 
 /// A server with names of a file and of its own, that knows nobody else.
 const ALONE: &str = "example.org:@dns {
@@ -35,11 +35,11 @@ const HOSTS: &str = "# names
 ";
 
 /// A cause and its sentences: title, text, and the remedy behind an arrow.
-pub(crate) fn told(port: u16, query: &str) -> anyhow::Result<(String, String)> {
+pub(crate) fn fetch_explanation(port: u16, query: &str) -> anyhow::Result<(String, String)> {
     let (status, body) = http::get(port, &format!("/api/v1/explain?{query}"))?;
     ensure!(status == 200, "{query}: {status} {body}");
-    let told: Value = serde_json::from_str(&body)?;
-    let text = |field: &str| told[field].as_str().unwrap_or_default().to_owned();
+    let explanation: Value = serde_json::from_str(&body)?;
+    let text = |field: &str| explanation[field].as_str().unwrap_or_default().to_owned();
     let sentences = format!("{} {}", text("title"), text("text"));
     let remedy = match text("remedy") {
         remedy if remedy.is_empty() => remedy,
@@ -50,7 +50,7 @@ pub(crate) fn told(port: u16, query: &str) -> anyhow::Result<(String, String)> {
 
 /// Checks what is told of a name.
 pub(crate) fn check(port: u16, query: &str, cause: &str, expected: &str) -> anyhow::Result<()> {
-    let found = told(port, query)?;
+    let found = fetch_explanation(port, query)?;
     let expected = (cause.to_owned(), expected.to_owned());
     ensure!(
         found == expected,
@@ -60,7 +60,7 @@ pub(crate) fn check(port: u16, query: &str, cause: &str, expected: &str) -> anyh
 }
 
 /// Waits until this is told of a name. `# s` stands for any number of seconds.
-pub(crate) fn await_told(
+pub(crate) fn await_explanation(
     port: u16,
     query: &str,
     cause: &str,
@@ -68,8 +68,8 @@ pub(crate) fn await_told(
 ) -> anyhow::Result<()> {
     let mut last = None;
     let found = wait_for(|| {
-        let (found, sentences) = last.insert(told(port, query)).as_ref().ok()?;
-        (found == cause && timeless(sentences) == expected).then_some(())
+        let (found, sentences) = last.insert(fetch_explanation(port, query)).as_ref().ok()?;
+        (found == cause && mask_seconds(sentences) == expected).then_some(())
     });
     found.with_context(|| format!("{query}: {last:#?}\nexpected {cause}: {expected}"))?;
     check_shown(port, query, expected)
@@ -78,13 +78,13 @@ pub(crate) fn await_told(
 /// Checks that the page and the command both have these sentences.
 pub(crate) fn check_shown(port: u16, query: &str, sentences: &str) -> anyhow::Result<()> {
     // On a busy machine an engine or a file may miss the second that it has to answer.
-    let look = || look_at_both(port, query, sentences);
+    let look = || check_page_and_command(port, query, sentences);
     wait_for(|| look().ok()).map_or_else(look, Ok)
 }
 
 /// Looks for sentences on the page and in the output of the command, once.
-fn look_at_both(port: u16, query: &str, sentences: &str) -> anyhow::Result<()> {
-    let expected = timeless(&sentences.replace(" -> ", " What to do: "));
+fn check_page_and_command(port: u16, query: &str, sentences: &str) -> anyhow::Result<()> {
+    let expected = mask_seconds(&sentences.replace(" -> ", " What to do: "));
     let (_, page) = http::get(port, &format!("/explain?{query}"))?;
     let texts = page
         .split('<')
@@ -102,9 +102,9 @@ fn look_at_both(port: u16, query: &str, sentences: &str) -> anyhow::Result<()> {
             _ => command.arg(format!("--{key}={value}")),
         };
     }
-    for shown in [page, finish(command, "")?.stdout] {
+    for shown in [page, run_to_completion(command, "")?.stdout] {
         ensure!(
-            timeless(&shown).contains(&expected),
+            mask_seconds(&shown).contains(&expected),
             "no {expected:?} in {shown}"
         );
     }
@@ -112,7 +112,7 @@ fn look_at_both(port: u16, query: &str, sentences: &str) -> anyhow::Result<()> {
 }
 
 /// A text in one line, with `#` for each number of seconds.
-fn timeless(text: &str) -> String {
+fn mask_seconds(text: &str) -> String {
     let mut words: Vec<&str> = text.split_whitespace().collect();
     for at in 1..words.len() {
         if matches!(words[at], "s" | "s," | "s.") {
@@ -123,8 +123,8 @@ fn timeless(text: &str) -> String {
 }
 
 /// Starts a server with the hosts file.
-fn start(corefile: &str) -> anyhow::Result<Site> {
-    Site::start_with(corefile, |launch, _| {
+fn start(corefile: &str) -> anyhow::Result<ServerFixture> {
+    ServerFixture::start_with(corefile, |launch, _| {
         let launch = launch.file("hosts.txt", HOSTS);
         launch.args(["-log-format", "text"])
     })
@@ -194,7 +194,7 @@ fn names_of_files_are_explained_by_their_lines() -> anyhow::Result<()> {
 }
 
 #[test]
-fn who_gets_a_whole_zone_is_left_to_transfer() -> anyhow::Result<()> {
+fn explain_does_not_simulate_zone_transfers() -> anyhow::Result<()> {
     let zone = "@ 60 IN SOA ns host 1 60 60 60 60\n@ 60 IN NS ns\nns 60 IN A 192.0.2.1\n";
     let corefile = "example.org:@dns {
     bind 127.0.0.1
@@ -205,7 +205,7 @@ fn who_gets_a_whole_zone_is_left_to_transfer() -> anyhow::Result<()> {
     }
 }
 ";
-    let site = Site::start_with(corefile, |launch, _| launch.file("zone.db", zone))?;
+    let site = ServerFixture::start_with(corefile, |launch, _| launch.file("zone.db", zone))?;
     let path = "/api/v1/explain?name=example.org&type=AXFR";
     let (status, body) = http::get(site.ports.health, path)?;
     ensure!(status == 400, "{status} {body}");
@@ -216,7 +216,7 @@ fn who_gets_a_whole_zone_is_left_to_transfer() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_name_that_nobody_has_is_explained_by_what_follows() -> anyhow::Result<()> {
+fn unknown_name_is_explained_by_the_next_stage() -> anyhow::Result<()> {
     let last = ALONE.replacen("health", "whoami\n    health", 1);
     let site = start(&last)?;
     check(
@@ -249,15 +249,15 @@ fn a_name_that_nobody_has_is_explained_by_what_follows() -> anyhow::Result<()> {
 }
 
 #[test]
-fn what_upstreams_have_to_do_with_a_name_is_explained() -> anyhow::Result<()> {
-    let upstream = Upstream::start(|query| match query.qname.to_string().as_str() {
-        "none.example.net." => Reply::to(query)
+fn forwarded_refused_and_cached_names_are_explained() -> anyhow::Result<()> {
+    let upstream = ScriptedUpstream::start(|query| match query.qname.to_string().as_str() {
+        "none.example.net." => ReplyBuilder::to(query)
             .rcode(portolan_proto::Rcode::NXDOMAIN)
             .soa(30, 30)
             .send(),
-        _ => Reply::to(query).a([203, 0, 113, 5], 300).send(),
+        _ => ReplyBuilder::to(query).a([203, 0, 113, 5], 300).send(),
     })?;
-    let other = Upstream::silent()?;
+    let other = ScriptedUpstream::silent()?;
     let (first, second) = (upstream.addr(), other.addr());
     let corefile = format!(
         ".:@dns {{
@@ -304,16 +304,16 @@ fn what_upstreams_have_to_do_with_a_name_is_explained() -> anyhow::Result<()> {
             "{title} The answer came from an upstream and is cached for another # s. -> If the \
              answer is out of date, run portolan flush {name}"
         );
-        await_told(port, &format!("name={name}"), cause, &expected)?;
+        await_explanation(port, &format!("name={name}"), cause, &expected)?;
     }
     ensure!(upstream.count() == 2, "an explanation sends nothing");
     Ok(())
 }
 
 #[test]
-fn upstreams_that_fail_are_told_by_what_they_do() -> anyhow::Result<()> {
-    let silent = Upstream::silent()?;
-    let gone = Upstream::silent()?.addr();
+fn failing_upstreams_are_explained_by_their_failure() -> anyhow::Result<()> {
+    let silent = ScriptedUpstream::silent()?;
+    let gone = ScriptedUpstream::silent()?.addr();
     let frozen = silent.addr();
     let corefile = format!(
         ".:@dns {{
@@ -339,7 +339,8 @@ fn upstreams_that_fail_are_told_by_what_they_do() -> anyhow::Result<()> {
     });
     let mut last = None;
     let found = wait_for(|| {
-        let (cause, sentences) = told(site.ports.health, "name=www.example.net").ok()?;
+        let (cause, sentences) =
+            fetch_explanation(site.ports.health, "name=www.example.net").ok()?;
         let is_it = cause == "no_upstream" && expected.contains(&sentences);
         last = Some(sentences);
         is_it.then_some(())

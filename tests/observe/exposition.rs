@@ -11,21 +11,21 @@ use anyhow::ensure;
 #[derive(Debug, Default)]
 pub(super) struct Exposition {
     /// The families.
-    pub(super) families: BTreeMap<String, Family>,
+    pub(super) families: BTreeMap<String, MetricFamily>,
 }
 
 /// A family of series.
 #[derive(Debug, Default)]
-pub(super) struct Family {
+pub(super) struct MetricFamily {
     /// Its type.
     pub(super) kind: String,
     /// Its series.
-    pub(super) samples: Vec<Sample>,
+    pub(super) samples: Vec<MetricSample>,
 }
 
 /// One line of a scrape.
 #[derive(Debug)]
-pub(super) struct Sample {
+pub(super) struct MetricSample {
     /// Its name, which for histograms has a suffix.
     pub(super) name: String,
     /// Its labels, in the order of the text.
@@ -57,7 +57,7 @@ impl Exposition {
             } else if let Some(kind) = line.strip_prefix("# TYPE ") {
                 let (name, kind) = kind.split_once(' ').with_context(|| line.to_owned())?;
                 ensure!(helped.contains_key(name), "typed before helped: {line}");
-                let family = Family {
+                let family = MetricFamily {
                     kind: kind.to_owned(),
                     samples: Vec::new(),
                 };
@@ -69,7 +69,7 @@ impl Exposition {
                     !line.starts_with('#') && !line.is_empty(),
                     "strange line: {line}"
                 );
-                let sample = Sample::read(line)?;
+                let sample = MetricSample::read(line)?;
                 let family = exposition.families.get_mut(&current).context("no type")?;
                 ensure!(
                     sample.belongs_to(&current, &family.kind),
@@ -162,7 +162,7 @@ impl Exposition {
 
 // === impl Family ===
 
-impl Family {
+impl MetricFamily {
     /// Fails unless the buckets of each histogram add up.
     fn ensure_cumulative(&self, name: &str) -> anyhow::Result<()> {
         let mut below = 0.0;
@@ -194,7 +194,7 @@ impl Family {
 
 // === impl Sample ===
 
-impl Sample {
+impl MetricSample {
     /// Reads a line.
     fn read(line: &str) -> anyhow::Result<Self> {
         let (series, value) = line.rsplit_once(' ').with_context(|| line.to_owned())?;

@@ -6,14 +6,14 @@ use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt as _;
 
 use anyhow::ensure;
-use portolan_testkit::process::{Launch, Signal};
+use portolan_testkit::process::{ProcessBuilder, Signal};
 
-use crate::cli::site::{BINARY, Ports, Site};
+use crate::cli::fixture::{BINARY, ServerFixture, ServerPorts};
 use crate::support::needs;
 
 #[test]
 fn a_listener_is_logged_once_when_it_opens() -> anyhow::Result<()> {
-    let site = Site::start(".:@dns {\n whoami\n health :@health\n}")?;
+    let site = ServerFixture::start(".:@dns {\n whoami\n health :@health\n}")?;
     let (dns, health) = (site.ports.dns, site.ports.health);
     let line = format!("DNS is listening on port {dns} of all addresses (UDP and TCP)");
     site.await_count(&line, 1)?;
@@ -30,8 +30,9 @@ fn a_listener_is_logged_once_when_it_opens() -> anyhow::Result<()> {
 
 #[test]
 fn a_disabled_console_is_not_logged() -> anyhow::Result<()> {
-    let site =
-        Site::start(".:@dns {\n bind 127.0.0.1\n whoami\n health :@health\n console off\n}")?;
+    let site = ServerFixture::start(
+        ".:@dns {\n bind 127.0.0.1\n whoami\n health :@health\n console off\n}",
+    )?;
     let line = format!("DNS is listening on 127.0.0.1:{} (", site.ports.dns);
     site.await_count(&line, 1)?;
     site.await_count("Portolan-", 1)?;
@@ -43,7 +44,7 @@ fn a_disabled_console_is_not_logged() -> anyhow::Result<()> {
 fn a_console_whose_port_is_in_use_is_logged_when_the_port_is_free() -> anyhow::Result<()> {
     let other_program = TcpListener::bind("127.0.0.1:0")?;
     let address = other_program.local_addr()?;
-    let site = Site::start(&format!(".:@dns {{\n whoami\n console {address}\n}}"))?;
+    let site = ServerFixture::start(&format!(".:@dns {{\n whoami\n console {address}\n}}"))?;
     site.await_count("Portolan-", 1)?;
     ensure!(site.count("console is listening") == 0, "{}", site.output());
     drop(other_program);
@@ -70,10 +71,10 @@ fn the_serve_script_logs_text_unless_json_is_requested() -> anyhow::Result<()> {
         (&["-log-format", "json"], "{"),
         (&["--log-format=json"], "{"),
     ] {
-        let process = Launch::new(concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/serve"))
+        let process = ProcessBuilder::new(concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/serve"))
             .env("HOME", &home.path().to_string_lossy())
             .env("PATH", "/usr/local/bin:/usr/bin:/bin")
-            .corefile(&Ports::choose().fill(".:@dns {\n bind 127.0.0.1\n whoami\n}"))
+            .corefile(&ServerPorts::choose().fill(".:@dns {\n bind 127.0.0.1\n whoami\n}"))
             .args(arguments.iter().copied())
             .start()?;
         let line = process.wait_for_line("DNS is listening")?;

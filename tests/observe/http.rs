@@ -7,11 +7,11 @@ use std::net::SocketAddr;
 use std::net::TcpStream;
 
 use anyhow::Context as _;
-use portolan_testkit::process::PATIENCE;
+use portolan_testkit::process::TEST_TIMEOUT;
 
 /// An answer.
 #[derive(Clone, Debug)]
-pub(crate) struct Answer {
+pub(crate) struct HttpResponse {
     /// Its status.
     pub(crate) status: u16,
     /// The fields of its head, names in lower case.
@@ -22,7 +22,7 @@ pub(crate) struct Answer {
 
 // === impl Answer ===
 
-impl Answer {
+impl HttpResponse {
     /// The value of a field of the head.
     pub(crate) fn field(&self, name: &str) -> Option<&str> {
         let found = self.fields.iter().find(|(field, _)| field == name);
@@ -42,22 +42,22 @@ pub(crate) fn request(
     method: &str,
     path: &str,
     fields: &[&str],
-) -> anyhow::Result<Answer> {
-    request_of(port, "localhost", method, path, fields)
+) -> anyhow::Result<HttpResponse> {
+    request_with_host(port, "localhost", method, path, fields)
 }
 
 /// The same of a server that is called `host`. In HTTP/1.0 the body ends with the
 /// connection.
-pub(crate) fn request_of(
+pub(crate) fn request_with_host(
     port: u16,
     host: &str,
     method: &str,
     path: &str,
     fields: &[&str],
-) -> anyhow::Result<Answer> {
+) -> anyhow::Result<HttpResponse> {
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-    let mut stream = TcpStream::connect_timeout(&address, PATIENCE)?;
-    stream.set_read_timeout(Some(PATIENCE))?;
+    let mut stream = TcpStream::connect_timeout(&address, TEST_TIMEOUT)?;
+    stream.set_read_timeout(Some(TEST_TIMEOUT))?;
     let fields: String = fields.iter().map(|field| format!("{field}\r\n")).collect();
     write!(
         stream,
@@ -76,7 +76,7 @@ pub(crate) fn request_of(
         let (name, value) = line.split_once(':')?;
         Some((name.to_ascii_lowercase(), value.trim().to_owned()))
     });
-    Ok(Answer {
+    Ok(HttpResponse {
         status,
         fields: fields.collect(),
         body,

@@ -4,15 +4,15 @@ use anyhow::ensure;
 use hickory_proto::rr::DNSClass;
 use hickory_proto::rr::RecordType;
 use portolan_proto::Rcode;
-use portolan_testkit::client::Client;
+use portolan_testkit::client::DnsClient;
 use portolan_testkit::client::Query;
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::docker::FakeDocker;
 use portolan_testkit::upstream::FakeUpstream;
-use portolan_testkit::upstream::Reply;
+use portolan_testkit::upstream::ReplyBuilder;
 
 use super::exposition::Exposition;
-use crate::cli::site::Site;
+use crate::cli::fixture::ServerFixture;
 
 /// The family that tells who answered, and how.
 const RESPONSES: &str = "coredns_dns_responses_total";
@@ -25,12 +25,15 @@ async fn responses_carry_their_code_and_the_directive_that_answered() -> anyhow:
         .control()
         .put(FakeContainer::new("c1", "joyride.host.name", "app.example"));
     let upstream = FakeUpstream::start(|query| match query.qname.to_string().as_str() {
-        "no.example." => Reply::to(query).rcode(Rcode::NXDOMAIN).soa(60, 60).send(),
-        "fail.example." => Reply::to(query).rcode(Rcode::SERVFAIL).send(),
-        _ => Reply::to(query).a([192, 0, 2, 9], 60).send(),
+        "no.example." => ReplyBuilder::to(query)
+            .rcode(Rcode::NXDOMAIN)
+            .soa(60, 60)
+            .send(),
+        "fail.example." => ReplyBuilder::to(query).rcode(Rcode::SERVFAIL).send(),
+        _ => ReplyBuilder::to(query).a([192, 0, 2, 9], 60).send(),
     })
     .await?;
-    let site = Site::start(&format!(
+    let site = ServerFixture::start(&format!(
         ".:@dns {{
     bind 127.0.0.1
     prometheus 127.0.0.1:@metrics
@@ -101,7 +104,7 @@ async fn responses_carry_their_code_and_the_directive_that_answered() -> anyhow:
 
 #[test]
 fn requests_carry_transport_family_and_type() -> anyhow::Result<()> {
-    let site = Site::start(
+    let site = ServerFixture::start(
         "example.org:@dns {\n bind 127.0.0.1 ::1\n prometheus 127.0.0.1:@metrics\n whoami\n}\n",
     )?;
     let v6 = std::net::SocketAddr::from(([0, 0, 0, 0, 0, 0, 0, 1], site.ports.dns));
@@ -119,11 +122,11 @@ fn requests_carry_transport_family_and_type() -> anyhow::Result<()> {
     ];
     for (rtype, _) in types {
         site.ports.client().query("www.example.org", rtype)?;
-        Client::tcp(site.ports.server()).query("www.example.org", rtype)?;
+        DnsClient::tcp(site.ports.server()).query("www.example.org", rtype)?;
     }
-    Client::udp(v6).query("www.example.org", RecordType::A)?;
+    DnsClient::udp(v6).query("www.example.org", RecordType::A)?;
     let asked = Query::new("www.example.org", RecordType::MX).dnssec_ok(true);
-    site.ports.client().ask(&asked)?;
+    site.ports.client().send_query(&asked)?;
 
     let found = Exposition::read(&site.metrics()?)?;
 
@@ -163,7 +166,7 @@ fn requests_carry_transport_family_and_type() -> anyhow::Result<()> {
 
 #[test]
 fn queries_that_get_no_response_or_belong_to_no_zone_are_counted_apart() -> anyhow::Result<()> {
-    let site = Site::start(
+    let site = ServerFixture::start(
         "example.org:@dns {
     bind 127.0.0.1
     prometheus 127.0.0.1:@metrics
@@ -175,12 +178,12 @@ fn queries_that_get_no_response_or_belong_to_no_zone_are_counted_apart() -> anyh
 ",
     )?;
     ensure!(
-        site.ports.asked("unknown.example.org").is_none(),
+        site.ports.try_query("unknown.example.org").is_none(),
         "an answer"
     );
     site.ports.client().query("elsewhere.test", RecordType::A)?;
     let chaos = Query::new("version.bind", RecordType::TXT).class(DNSClass::CH);
-    site.ports.client().ask(&chaos)?;
+    site.ports.client().send_query(&chaos)?;
     site.ports.client().exchange(&[0; 12])?;
 
     let found = Exposition::read(&site.metrics()?)?;

@@ -7,23 +7,23 @@ use anyhow::Context as _;
 use anyhow::ensure;
 use hickory_proto::rr::DNSClass;
 use hickory_proto::rr::RecordType;
-use portolan_testkit::client::Client;
+use portolan_testkit::client::DnsClient;
 use portolan_testkit::client::Query;
 use portolan_testkit::process::pause;
 use portolan_testkit::process::wait_for;
 use portolan_testkit::upstream::FakeUpstream;
 
-use crate::cli::site::Site;
+use crate::cli::fixture::ServerFixture;
 
 /// Messages over each transport.
 const COUNT: usize = 20_000;
 
 /// A generator of numbers that look random and are the same every time.
-struct Numbers(u64);
+struct MessageFuzzer(u64);
 
 // === impl Numbers ===
 
-impl Numbers {
+impl MessageFuzzer {
     /// The next number.
     fn next(&mut self) -> u64 {
         // Xorshift: any bits but none will do.
@@ -98,9 +98,9 @@ fn seeds() -> anyhow::Result<Vec<Vec<u8>>> {
 }
 
 /// The server: every stage there is, so that messages reach far.
-async fn site() -> anyhow::Result<(Site, FakeUpstream)> {
+async fn site() -> anyhow::Result<(ServerFixture, FakeUpstream)> {
     let upstream = FakeUpstream::answering().await?;
-    let site = Site::start(&format!(
+    let site = ServerFixture::start(&format!(
         ".:@dns {{
     bind 127.0.0.1
     log
@@ -130,8 +130,8 @@ async fn site() -> anyhow::Result<(Site, FakeUpstream)> {
 }
 
 /// Fails unless the server is as well as it was.
-fn ensure_well(site: &Site) -> anyhow::Result<()> {
-    for client in [site.ports.client(), Client::tcp(site.ports.server())] {
+fn ensure_well(site: &ServerFixture) -> anyhow::Result<()> {
+    for client in [site.ports.client(), DnsClient::tcp(site.ports.server())] {
         let response = client.query("a.example", RecordType::A)?;
         ensure!(response.answers.len() == 2, "{response:?}");
         let response = client.query("www.up.example", RecordType::A)?;
@@ -150,14 +150,14 @@ fn ensure_well(site: &Site) -> anyhow::Result<()> {
 async fn twenty_thousand_odd_datagrams_do_no_harm() -> anyhow::Result<()> {
     let (site, _upstream) = site().await?;
     let seeds = seeds()?;
-    let mut numbers = Numbers(0x9e37_79b9_7f4a_7c15);
+    let mut fuzzer = MessageFuzzer(0x9e37_79b9_7f4a_7c15);
     let socket = UdpSocket::bind("127.0.0.1:0")?;
     socket.connect(site.ports.server())?;
     socket.set_nonblocking(true)?;
     let mut buffer = vec![0; 65_536];
     let mut answered = 0;
     for number in 0..COUNT {
-        let message = numbers.message(&seeds);
+        let message = fuzzer.message(&seeds);
         drop(socket.send(&message));
         while let Ok(length) = socket.recv(&mut buffer) {
             answered += 1;
@@ -175,7 +175,7 @@ async fn twenty_thousand_odd_datagrams_do_no_harm() -> anyhow::Result<()> {
     }
     // What overflows the socket's buffer is lost, as on any server; from here on
     // nothing may be.
-    wait_for(|| site.ports.asked("a.example")).context("no answer any more")?;
+    wait_for(|| site.ports.try_query("a.example")).context("no answer any more")?;
     pause(Duration::from_millis(300));
     ensure!(answered > COUNT / 20, "{answered} were answered");
     let read = site.metric("coredns_dns_requests_total")?
@@ -188,18 +188,18 @@ async fn twenty_thousand_odd_datagrams_do_no_harm() -> anyhow::Result<()> {
 async fn twenty_thousand_odd_messages_over_tcp_do_no_harm() -> anyhow::Result<()> {
     let (site, _upstream) = site().await?;
     let seeds = seeds()?;
-    let mut numbers = Numbers(0xd1b5_4a32_d192_ed03);
-    let client = Client::tcp(site.ports.server()).timeout(Duration::from_millis(50));
+    let mut fuzzer = MessageFuzzer(0xd1b5_4a32_d192_ed03);
+    let client = DnsClient::tcp(site.ports.server()).timeout(Duration::from_millis(50));
     let mut connection = client.connect()?;
     let mut opened = 1;
     for number in 0..COUNT {
-        let message = numbers.message(&seeds);
+        let message = fuzzer.message(&seeds);
         let mut octets = u16::try_from(message.len())?.to_be_bytes().to_vec();
         octets.extend_from_slice(&message);
         // Now and then the length lies, or the rest never comes.
         let breaks_off = number % 97 == 0;
         if breaks_off {
-            octets.truncate(numbers.below(octets.len()));
+            octets.truncate(fuzzer.below(octets.len()));
         }
         let sent = connection.send_octets(&octets).is_ok();
         let goes_on = !breaks_off && number % 16 != 15;

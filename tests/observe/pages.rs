@@ -7,7 +7,7 @@ use anyhow::ensure;
 use portolan_testkit::process::wait_for;
 
 use super::http;
-use crate::cli::site::Site;
+use crate::cli::fixture::ServerFixture;
 
 /// A server with names of a file.
 const COREFILE: &str = ".:@dns {
@@ -27,8 +27,8 @@ const HOSTS: &str = "192.0.2.1 first.example.org
 const MAX_PAGES: usize = 60;
 
 /// Starts it.
-fn start() -> anyhow::Result<Site> {
-    Site::start_with(COREFILE, |launch, _| launch.file("hosts.txt", HOSTS))
+fn start() -> anyhow::Result<ServerFixture> {
+    ServerFixture::start_with(COREFILE, |launch, _| launch.file("hosts.txt", HOSTS))
 }
 
 /// Where a page leads, as it is written there.
@@ -80,7 +80,7 @@ fn every_link_of_every_page_leads_somewhere() -> anyhow::Result<()> {
 }
 
 #[test]
-fn the_pages_say_what_the_api_says() -> anyhow::Result<()> {
+fn pages_show_status_records_and_explanations() -> anyhow::Result<()> {
     let site = start()?;
     let port = site.ports.health;
     let page = |path: &str| {
@@ -140,9 +140,9 @@ fn the_pages_say_what_the_api_says() -> anyhow::Result<()> {
 #[test]
 fn blocks_without_prometheus_are_counted_and_not_exported() -> anyhow::Result<()> {
     let corefile = format!("{COREFILE}example.net:@dns {{\nbind 127.0.0.1\nwhoami\n}}\n");
-    let site = Site::start_with(&corefile, |launch, _| launch.file("hosts.txt", HOSTS))?;
+    let site = ServerFixture::start_with(&corefile, |launch, _| launch.file("hosts.txt", HOSTS))?;
     let counted = wait_for(|| {
-        site.ports.asked("www.example.net")?;
+        site.ports.try_query("www.example.net")?;
         let (_, page) = http::get(site.ports.health, "/").ok()?;
         page.contains("100 %</b> local").then_some(())
     });

@@ -8,13 +8,13 @@ use std::time::Duration;
 use anyhow::Context as _;
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;
-use portolan_testkit::client::Client;
+use portolan_testkit::client::DnsClient;
 use portolan_testkit::client::Query;
 use portolan_testkit::process::wait_for;
 use portolan_testkit::upstream::FakeUpstream;
 use serde_json::Value;
 
-use crate::cli::site::Site;
+use crate::cli::fixture::ServerFixture;
 
 /// A server that logs every query.
 const LOGGING: &str = ".:@dns {
@@ -41,7 +41,7 @@ fn corefile(upstream: SocketAddr) -> String {
 }
 
 /// An upstream that is never asked.
-fn nobody() -> SocketAddr {
+fn unused_upstream() -> SocketAddr {
     (Ipv4Addr::LOCALHOST, 1).into()
 }
 
@@ -60,7 +60,7 @@ fn send(server: SocketAddr, message: &[u8]) -> anyhow::Result<(u16, Option<Vec<u
 }
 
 /// Waits for the line of a client's port and takes its duration off.
-fn line_of(site: &Site, port: u16) -> anyhow::Result<String> {
+fn line_of(site: &ServerFixture, port: u16) -> anyhow::Result<String> {
     let line = site.process.wait_for_line(&format!(":{port} - "))?;
     let (line, duration) = line.rsplit_once(' ').context("no duration")?;
     let seconds: f64 = duration.strip_suffix('s').context("no unit")?.parse()?;
@@ -71,7 +71,7 @@ fn line_of(site: &Site, port: u16) -> anyhow::Result<String> {
 
 #[test]
 fn the_text_of_a_line_is_that_of_coredns() -> anyhow::Result<()> {
-    let site = Site::start(&corefile(nobody()))?;
+    let site = ServerFixture::start(&corefile(unused_upstream()))?;
     site.ports.await_address("a.example", [192, 0, 2, 1])?;
     for (query, in_quotes, result) in [
         (
@@ -113,8 +113,8 @@ fn the_text_of_a_line_is_that_of_coredns() -> anyhow::Result<()> {
 }
 
 #[test]
-fn clients_of_ipv6_stand_in_brackets_and_tcp_takes_65535() -> anyhow::Result<()> {
-    let site = Site::start(&corefile(nobody()))?;
+fn ipv6_clients_are_bracketed_and_tcp_bufsize_is_65535() -> anyhow::Result<()> {
+    let site = ServerFixture::start(&corefile(unused_upstream()))?;
     let v6 = SocketAddr::from(([0, 0, 0, 0, 0, 0, 0, 1], site.ports.dns));
     let query = Query::new("a.example", RecordType::A);
     let (port, _) = send(v6, &query.encode()?)?;
@@ -124,7 +124,7 @@ fn clients_of_ipv6_stand_in_brackets_and_tcp_takes_65535() -> anyhow::Result<()>
         "{line}"
     );
 
-    Client::tcp(site.ports.server()).query("a.example", RecordType::TXT)?;
+    DnsClient::tcp(site.ports.server()).query("a.example", RecordType::TXT)?;
     let line = site.process.wait_for_line("\"TXT IN a.example. tcp ")?;
     ensure!(line.contains(" tcp 27 false 65535\" NOERROR "), "{line}");
     Ok(())
@@ -132,7 +132,7 @@ fn clients_of_ipv6_stand_in_brackets_and_tcp_takes_65535() -> anyhow::Result<()>
 
 #[test]
 fn a_query_without_a_response_has_dashes() -> anyhow::Result<()> {
-    let site = Site::start(&corefile(nobody()))?;
+    let site = ServerFixture::start(&corefile(unused_upstream()))?;
     let query = Query::new("nobody.example", RecordType::A);
     let (port, response) = send(site.ports.server(), &query.encode()?)?;
     ensure!(response.is_none(), "{response:?}");
@@ -147,7 +147,7 @@ fn a_query_without_a_response_has_dashes() -> anyhow::Result<()> {
 #[test]
 fn a_name_cannot_forge_a_line() -> anyhow::Result<()> {
     for format in ["text", "json"] {
-        let site = Site::start_with(&corefile(nobody()), |launch, _| {
+        let site = ServerFixture::start_with(&corefile(unused_upstream()), |launch, _| {
             launch.args(["-log-format", format])
         })?;
         let mut message = Query::new("x.example", RecordType::A).encode()?;
@@ -185,7 +185,7 @@ fn a_name_cannot_forge_a_line() -> anyhow::Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn json_has_typed_fields() -> anyhow::Result<()> {
     let upstream = FakeUpstream::answering().await?;
-    let site = Site::start_with(&corefile(upstream.addr()), |launch, _| launch)?;
+    let site = ServerFixture::start_with(&corefile(upstream.addr()), |launch, _| launch)?;
     let query = Query::new("www.up.example", RecordType::A)
         .edns(1400)
         .dnssec_ok(true);

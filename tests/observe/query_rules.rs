@@ -7,13 +7,13 @@ use hickory_proto::rr::RecordType;
 use portolan_proto::Rcode;
 use portolan_testkit::process::pause;
 use portolan_testkit::upstream::FakeUpstream;
-use portolan_testkit::upstream::Reply;
+use portolan_testkit::upstream::ReplyBuilder;
 
-use crate::cli::site::Site;
+use crate::cli::fixture::ServerFixture;
 
 /// Asks one query of each class, then waits until the last line would be
 /// there: the names that were logged.
-fn logged(site: &Site) -> anyhow::Result<Vec<&'static str>> {
+fn logged(site: &ServerFixture) -> anyhow::Result<Vec<&'static str>> {
     let names = [
         "ok.example",
         "nodata.example",
@@ -35,7 +35,7 @@ fn logged(site: &Site) -> anyhow::Result<Vec<&'static str>> {
 /// An upstream with a name of each class.
 async fn upstream() -> anyhow::Result<FakeUpstream> {
     FakeUpstream::start(|query| {
-        let reply = Reply::to(query);
+        let reply = ReplyBuilder::to(query);
         match query.qname.to_string().as_str() {
             "ok.example." => reply.a([192, 0, 2, 9], 60).send(),
             "nodata.example." => reply.soa(60, 60).send(),
@@ -95,7 +95,7 @@ async fn classes_choose_the_responses_that_are_logged() -> anyhow::Result<()> {
         ),
         ("errors", &[]),
     ] {
-        let site = Site::start(&format!(
+        let site = ServerFixture::start(&format!(
             ".:@dns {{\n bind 127.0.0.1\n {log}\n forward . {}\n}}\n",
             upstream.addr()
         ))?;
@@ -108,7 +108,7 @@ async fn classes_choose_the_responses_that_are_logged() -> anyhow::Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_first_rule_with_the_name_decides() -> anyhow::Result<()> {
     let upstream = upstream().await?;
-    let site = Site::start(&format!(
+    let site = ServerFixture::start(&format!(
         r#".:@dns {{
     bind 127.0.0.1
     log OK.example nodata.example "first {{name}} {{type}} {{rcode}} {{>opcode}} {{local}} {{/forward/upstream}} {{/log/class}} {{/log/type}} {{/none}} {{unknown}}" {{

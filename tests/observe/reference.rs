@@ -14,16 +14,16 @@ use portolan_testkit::kubernetes::FakeKubernetes;
 use portolan_testkit::kubernetes::objects::service;
 use portolan_testkit::process::free_port;
 use portolan_testkit::process::wait_for;
-use portolan_testkit::tls::Authority;
+use portolan_testkit::tls::TestAuthority;
 use portolan_testkit::upstream::FakeUpstream;
 
 use super::exposition::Exposition;
-use crate::cli::site::Site;
-use crate::dns::dnssec::keys::Key;
+use crate::cli::fixture::ServerFixture;
+use crate::dns::dnssec::keys::DnssecKeyFiles;
 use crate::support::needs;
 
 /// Families, with their types and the names of their labels.
-pub(crate) type Reference = BTreeMap<String, (String, Vec<String>)>;
+pub(crate) type MetricCatalog = BTreeMap<String, (String, Vec<String>)>;
 
 /// A Corefile with everything that has metrics: blocks that drop and refuse, a cluster
 /// of one, upstreams in the clear and over TLS.
@@ -171,10 +171,10 @@ const KUBERNETES: &str = "k8s.example:@dns {
 const ZONE: &str = "@ 60 SOA ns admin 1 60 60 60 60\n@ NS ns\nns A 192.0.2.1\n";
 
 /// What docs/reference/metrics.md says.
-pub(crate) fn documented() -> anyhow::Result<Reference> {
+pub(crate) fn documented() -> anyhow::Result<MetricCatalog> {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/reference/metrics.md");
     let text = fs::read_to_string(path)?;
-    let mut reference = Reference::new();
+    let mut reference = MetricCatalog::new();
     for line in text.lines().filter(|line| line.starts_with("| `")) {
         let cells: Vec<&str> = line.split('|').map(str::trim).collect();
         let [_, name, kind, labels, meaning, _] = cells.as_slice() else {
@@ -191,9 +191,9 @@ pub(crate) fn documented() -> anyhow::Result<Reference> {
 }
 
 /// What a scrape has. Families without a series are not in it.
-fn exposed(text: &str) -> anyhow::Result<Reference> {
+fn exposed(text: &str) -> anyhow::Result<MetricCatalog> {
     let found = Exposition::read(text)?;
-    let mut reference = Reference::new();
+    let mut reference = MetricCatalog::new();
     for (name, family) in &found.families {
         let labels = found.labels_of(name)?.into_iter().map(str::to_owned);
         reference.insert(name.clone(), (family.kind.clone(), labels.collect()));
@@ -210,8 +210,8 @@ async fn the_page_names_the_families_that_are_there_and_no_others() -> anyhow::R
     let upstream = FakeUpstream::answering().await?;
     let directory = tempfile::tempdir()?;
     let engine = FakeDocker::start(directory.path().join("docker.sock"))?;
-    let authority = Authority::new()?;
-    let key = Key::new("-a 13 signed.example")?;
+    let authority = TestAuthority::new()?;
+    let key = DnssecKeyFiles::new("-a 13 signed.example")?;
     let encrypted = free_port();
     let corefile =
         corefile(
@@ -221,7 +221,7 @@ async fn the_page_names_the_families_that_are_there_and_no_others() -> anyhow::R
     let corefile = corefile + &SIGNED.replace("KEY", &key.stem) + KUBERNETES;
     let api = FakeKubernetes::start()?;
     api.install("TLSRoute", None);
-    let site = Site::start_with(&corefile, |launch, _| {
+    let site = ServerFixture::start_with(&corefile, |launch, _| {
         launch
             .file("names", "192.0.2.1 a.example\n")
             .file("authority.pem", authority.pem())
@@ -254,9 +254,9 @@ async fn the_page_names_the_families_that_are_there_and_no_others() -> anyhow::R
     let client = site.ports.client();
     client.query("v4.dns64.example", RecordType::AAAA)?;
     for name in ["b.dropped.example", "silent.acl.example"] {
-        ensure!(site.ports.asked(name).is_none(), "not dropped: {name}");
+        ensure!(site.ports.try_query(name).is_none(), "not dropped: {name}");
     }
-    let names = |reference: &Reference| reference.keys().cloned().collect::<BTreeSet<_>>();
+    let names = |reference: &MetricCatalog| reference.keys().cloned().collect::<BTreeSet<_>>();
     let wanted = names(&documented);
     let all = || {
         let found = exposed(&site.metrics().ok()?).ok()?;
@@ -266,10 +266,10 @@ async fn the_page_names_the_families_that_are_there_and_no_others() -> anyhow::R
     let found = exposed(&site.metrics()?)?;
     let absent: Vec<_> = wanted.difference(&names(&found)).cloned().collect();
     ensure!(is_complete && absent.is_empty(), "not there: {absent:?}");
-    let untold: Vec<_> = names(&found).difference(&wanted).cloned().collect();
+    let undocumented: Vec<_> = names(&found).difference(&wanted).cloned().collect();
     ensure!(
-        untold.is_empty(),
-        "not in docs/reference/metrics.md: {untold:?}"
+        undocumented.is_empty(),
+        "not in docs/reference/metrics.md: {undocumented:?}"
     );
     for (name, family) in &documented {
         let real = found.get(name).context("looked for above")?;

@@ -4,24 +4,24 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;
-use portolan_testkit::client::Client;
+use portolan_testkit::client::DnsClient;
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::docker::FakeDocker;
-use portolan_testkit::process::PATIENCE;
+use portolan_testkit::process::TEST_TIMEOUT;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::pause;
 
-use crate::cli::site::Ports;
+use crate::cli::fixture::ServerPorts;
 use crate::support::portolan;
 
 /// Starts a server; the time from there to the first answer.
 fn time_to_answer(corefile: &str, name: &str) -> anyhow::Result<Duration> {
-    let ports = Ports::choose();
+    let ports = ServerPorts::choose();
     let launch = portolan().corefile(&ports.fill(corefile));
-    let client = Client::udp(ports.server()).timeout(Duration::from_millis(50));
+    let client = DnsClient::udp(ports.server()).timeout(Duration::from_millis(50));
     let start = clock();
     let process = launch.start()?;
-    while start.elapsed() < PATIENCE {
+    while start.elapsed() < TEST_TIMEOUT {
         if client
             .query(name, RecordType::A)
             .is_ok_and(|answer| !answer.answers.is_empty())
@@ -77,7 +77,7 @@ async fn timing_the_first_answer_about_a_container_comes_within_a_second() -> an
 }
 
 #[test]
-fn timing_an_engine_that_says_nothing_does_not_hold_up_the_start() -> anyhow::Result<()> {
+fn timing_unresponsive_engine_does_not_delay_startup() -> anyhow::Result<()> {
     let directory = tempfile::tempdir()?;
     let socket = directory.path().join("docker.sock");
     // Accepts connections and never answers.

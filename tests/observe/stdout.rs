@@ -8,32 +8,32 @@ use std::time::Duration;
 use anyhow::Context as _;
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;
-use portolan_testkit::client::Client;
-use portolan_testkit::client::Load;
-use portolan_testkit::client::Plan;
+use portolan_testkit::client::DnsClient;
+use portolan_testkit::client::LoadGenerator;
+use portolan_testkit::client::LoadPlan;
 use portolan_testkit::process::wait_for;
 use tempfile::TempDir;
 
 use super::http;
-use crate::cli::site::BINARY;
-use crate::cli::site::Ports;
+use crate::cli::fixture::BINARY;
+use crate::cli::fixture::ServerPorts;
 
 /// A server whose output is not read by this test's library.
-struct Unread {
+struct UncapturedServer {
     /// The process.
     child: Child,
     /// Its ports.
-    ports: Ports,
+    ports: ServerPorts,
     /// Its directory.
     _directory: TempDir,
 }
 
 // === impl Unread ===
 
-impl Unread {
+impl UncapturedServer {
     /// Starts a server that logs every query to `stdout`.
     fn start(stdout: Stdio) -> anyhow::Result<Self> {
-        let ports = Ports::choose();
+        let ports = ServerPorts::choose();
         let corefile = format!(
             ".:@dns {{
     bind 127.0.0.1
@@ -55,26 +55,26 @@ impl Unread {
             .stdout(stdout)
             .stderr(Stdio::null())
             .spawn()?;
-        let unread = Self {
+        let server = Self {
             child,
             ports,
             _directory: directory,
         };
-        let client = Client::udp(ports.server()).timeout(Duration::from_millis(200));
+        let client = DnsClient::udp(ports.server()).timeout(Duration::from_millis(200));
         wait_for(|| client.query(&long_name(), RecordType::A).ok()).context("does not start")?;
-        Ok(unread)
+        Ok(server)
     }
 
     /// Asks so many queries a second for so long; all have to be answered.
-    fn ask(&self, rate: u32, seconds: u64) -> anyhow::Result<()> {
-        let plan = Plan {
+    fn run_load(&self, rate: u32, seconds: u64) -> anyhow::Result<()> {
+        let plan = LoadPlan {
             names: vec![long_name()],
             qtype: RecordType::A,
             rate,
             duration: Duration::from_secs(seconds),
-            patience: Duration::from_secs(2),
+            timeout: Duration::from_secs(2),
         };
-        let report = Load::start(self.ports.server(), &plan, |_, _| Ok(()))?.wait();
+        let report = LoadGenerator::start(self.ports.server(), &plan, |_, _| Ok(()))?.wait();
         ensure!(report.lost == 0, "{} of {} lost", report.lost, report.sent);
         Ok(())
     }
@@ -103,7 +103,7 @@ impl Unread {
     }
 }
 
-impl Drop for Unread {
+impl Drop for UncapturedServer {
     fn drop(&mut self) {
         drop(self.child.kill());
         drop(self.child.wait());
@@ -117,11 +117,11 @@ fn long_name() -> String {
 }
 
 #[test]
-fn timing_a_reader_that_stalls_stalls_nobody() -> anyhow::Result<()> {
+fn timing_a_reader_that_stalls_does_not_block_queries() -> anyhow::Result<()> {
     // The pipe stays open and is never read.
-    let mut server = Unread::start(Stdio::piped())?;
+    let mut server = UncapturedServer::start(Stdio::piped())?;
     ensure!(server.dropped()? == 0, "dropped already");
-    server.ask(3_000, 5)?;
+    server.run_load(3_000, 5)?;
     ensure!(server.dropped()? > 0, "nothing was dropped, or not counted");
     let (status, _) = http::get(server.ports.health, "/health")?;
     ensure!(status == 200, "{status}");
@@ -131,8 +131,8 @@ fn timing_a_reader_that_stalls_stalls_nobody() -> anyhow::Result<()> {
 #[test]
 fn an_output_that_is_full_is_counted() -> anyhow::Result<()> {
     let full = std::fs::OpenOptions::new().write(true).open("/dev/full")?;
-    let mut server = Unread::start(Stdio::from(full))?;
-    server.ask(200, 1)?;
+    let mut server = UncapturedServer::start(Stdio::from(full))?;
+    server.run_load(200, 1)?;
     let all = || server.dropped().ok().filter(|count| *count >= 200);
     wait_for(all).context("lost lines are not counted")?;
     server.end()
@@ -140,9 +140,9 @@ fn an_output_that_is_full_is_counted() -> anyhow::Result<()> {
 
 #[test]
 fn an_output_that_is_closed_is_counted() -> anyhow::Result<()> {
-    let mut server = Unread::start(Stdio::piped())?;
+    let mut server = UncapturedServer::start(Stdio::piped())?;
     drop(server.child.stdout.take());
-    server.ask(200, 1)?;
+    server.run_load(200, 1)?;
     let most = || server.dropped().ok().filter(|count| *count >= 190);
     wait_for(most).context("lost lines are not counted")?;
     server.end()

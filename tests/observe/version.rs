@@ -4,8 +4,8 @@ use std::net::Ipv4Addr;
 use std::net::TcpListener;
 
 use anyhow::ensure;
-use portolan_testkit::process::Process;
 use portolan_testkit::process::Signal;
+use portolan_testkit::process::TestProcess;
 use portolan_testkit::process::free_port;
 
 use super::http;
@@ -24,7 +24,7 @@ example.org:OTHER {
 ";
 
 #[test]
-fn one_endpoint_tells_the_version_for_all_blocks() -> anyhow::Result<()> {
+fn one_endpoint_serves_the_version_for_all_blocks() -> anyhow::Result<()> {
     for form in ["PORT", ":PORT", "127.0.0.1:PORT"] {
         let port = free_port();
         let process = start(COREFILE, &form.replace("PORT", &port.to_string()))?;
@@ -45,8 +45,8 @@ fn one_endpoint_tells_the_version_for_all_blocks() -> anyhow::Result<()> {
             body.starts_with(&start) && body.ends_with("\"}\n"),
             "{body}"
         );
-        let told: serde_json::Value = serde_json::from_str(&body)?;
-        ensure!(told["build_time"].is_string(), "{body}");
+        let version: serde_json::Value = serde_json::from_str(&body)?;
+        ensure!(version["build_time"].is_string(), "{body}");
 
         for method in ["POST", "PUT", "DELETE"] {
             let refused = http::request(port, method, "/version", &[])?;
@@ -60,7 +60,7 @@ fn one_endpoint_tells_the_version_for_all_blocks() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_port_that_another_program_has_is_an_error_in_the_log_and_no_more() -> anyhow::Result<()> {
+fn port_in_use_is_logged_but_not_fatal() -> anyhow::Result<()> {
     let taken = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
     let address = taken.local_addr()?.to_string();
     let mut process = start(COREFILE, &address)?;
@@ -96,7 +96,7 @@ fn without_names_of_containers_there_is_no_such_endpoint() -> anyhow::Result<()>
 }
 
 /// Starts a server whose version endpoint is to be at `address`.
-fn start(corefile: &str, address: &str) -> anyhow::Result<Process> {
+fn start(corefile: &str, address: &str) -> anyhow::Result<TestProcess> {
     let corefile = corefile
         .replace("DNS", &free_port().to_string())
         .replace("OTHER", &free_port().to_string())
@@ -110,7 +110,7 @@ fn start(corefile: &str, address: &str) -> anyhow::Result<Process> {
 }
 
 /// The errors of its log.
-fn errors(process: &Process) -> Vec<String> {
+fn errors(process: &TestProcess) -> Vec<String> {
     let mut lines = process.lines();
     lines.retain(|line| line.contains("\"level\":\"ERROR\""));
     lines

@@ -8,17 +8,17 @@ use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
 use portolan_testkit::process::{Signal, free_port, pause};
 
-use super::service::Service;
-use super::site::{QUICK, addresses, await_addresses, await_told, corefile, ensure_described};
-use crate::cli::site::{Site, ensure_rcode};
+use super::fixture::{QUICK, addresses, await_addresses, await_output, corefile, ensure_described};
+use super::service::FakeHttpService;
+use crate::cli::fixture::{ServerFixture, ensure_rcode};
 
 /// A zone that has the name of a pool itself, and an alias of it.
 const ZONE: &str = "@ 300 SOA ns admin 1 60 60 600 300\n@ NS ns\nns A 192.0.2.53\nwww A 192.0.2.99\nwww TXT kept\nalias CNAME www\n";
 
 /// Starts a server without the zone, and one with it.
-fn both(pools: &str) -> anyhow::Result<[Site; 2]> {
+fn both(pools: &str) -> anyhow::Result<[ServerFixture; 2]> {
     let start = |zone| {
-        Site::start_with(&corefile(&format!("{zone}; {pools}")), |launch, _| {
+        ServerFixture::start_with(&corefile(&format!("{zone}; {pools}")), |launch, _| {
             launch.file("db", ZONE)
         })
     };
@@ -26,13 +26,13 @@ fn both(pools: &str) -> anyhow::Result<[Site; 2]> {
 }
 
 #[test]
-fn explain_tells_of_a_backup_and_names_dead_targets_first() -> anyhow::Result<()> {
+fn explain_reports_a_backup_and_lists_dead_targets_first() -> anyhow::Result<()> {
     let port = free_port();
-    let _backup = Service::start("127.0.0.6", port)?;
-    let site = Site::start(&corefile(&format!(
+    let _backup = FakeHttpService::start("127.0.0.6", port)?;
+    let site = ServerFixture::start(&corefile(&format!(
         "pool www.example.org {{; target 127.0.0.2 127.0.0.3 127.0.0.4 off; backup 127.0.0.5 127.0.0.6; check tcp {port}; {QUICK}; }}"
     )))?;
-    await_told(
+    await_output(
         &site,
         "explain www.example.org",
         &["answers with a backup. 127.0.0.5 is down"],
@@ -41,21 +41,21 @@ fn explain_tells_of_a_backup_and_names_dead_targets_first() -> anyhow::Result<()
 }
 
 #[test]
-fn a_check_that_is_missing_or_written_as_a_label_is_told() -> anyhow::Result<()> {
-    for (line, told) in [
+fn missing_check_or_label_syntax_is_reported() -> anyhow::Result<()> {
+    for (line, expected) in [
         ("backup 127.0.0.3", "'backup' without 'check'"),
         ("interval 5s", "'interval' without 'check'"),
         ("check http:80/h", "'check http 80/h'"),
     ] {
         let text = format!("example.org {{\npool example.org {{\ntarget 127.0.0.2\n{line}\n}}\n}}");
-        let ended = crate::cli::site::run(&["check", "Corefile"], &[("Corefile", &text)])?;
-        ensure!(ended.stderr.contains(told), "{ended:?}");
+        let ended = crate::cli::fixture::run(&["check", "Corefile"], &[("Corefile", &text)])?;
+        ensure!(ended.stderr.contains(expected), "{ended:?}");
     }
     Ok(())
 }
 
 #[test]
-fn p1_the_first_query_gets_all_targets() -> anyhow::Result<()> {
+fn first_query_gets_all_targets() -> anyhow::Result<()> {
     for site in both(&format!(
         "pool www.example.org *.example.org {{; target 127.0.0.2 127.0.0.3; interval 1h; check tcp {}; }}",
         free_port()
@@ -67,11 +67,11 @@ fn p1_the_first_query_gets_all_targets() -> anyhow::Result<()> {
 }
 
 #[test]
-fn p2_p7_p8_p11_answers_follow_the_targets_and_the_name_always_exists() -> anyhow::Result<()> {
+fn answers_follow_the_targets_and_the_name_always_exists() -> anyhow::Result<()> {
     let port = free_port();
     let (first, backup) = (
-        Service::start("127.0.0.2", port)?,
-        Service::start("127.0.0.4", port)?,
+        FakeHttpService::start("127.0.0.2", port)?,
+        FakeHttpService::start("127.0.0.4", port)?,
     );
     let sites = both(&format!(
         "pool www.example.org {{; target 127.0.0.2 127.0.0.3 ::1; backup 127.0.0.4; check tcp {port}; {QUICK}; ttl 300; all_down nodata; }}"
@@ -92,7 +92,7 @@ fn p2_p7_p8_p11_answers_follow_the_targets_and_the_name_always_exists() -> anyho
                 .ttl
                 == 5
         );
-        await_told(
+        await_output(
             site,
             "explain www.example.org",
             &[
@@ -101,7 +101,7 @@ fn p2_p7_p8_p11_answers_follow_the_targets_and_the_name_always_exists() -> anyho
             ],
         )?;
         ensure!(
-            await_told(
+            await_output(
                 site,
                 "pools",
                 &["127.0.0.2 1 up yes 1/1", "127.0.0.3 1 down no 0/1"]
@@ -122,8 +122,8 @@ fn p2_p7_p8_p11_answers_follow_the_targets_and_the_name_always_exists() -> anyho
                 .ttl
                 == 5
         );
-        await_told(site, "status", &["No target of www.example.org is up."])?;
-        await_told(
+        await_output(site, "status", &["No target of www.example.org is up."])?;
+        await_output(
             site,
             "explain www.example.org",
             &["so its all_down setting applies"],
@@ -148,8 +148,8 @@ fn p2_p7_p8_p11_answers_follow_the_targets_and_the_name_always_exists() -> anyho
             == 1
     );
     let _back = [
-        Service::start("127.0.0.4", port)?,
-        Service::start("127.0.0.3", port)?,
+        FakeHttpService::start("127.0.0.4", port)?,
+        FakeHttpService::start("127.0.0.3", port)?,
     ];
     expect("127.0.0.3")
 }
@@ -166,7 +166,7 @@ fn one_address_is_drawn_by_weight() -> anyhow::Result<()> {
         let query = Query::new(&format!("{name}.example.org"), RecordType::A).dnssec_ok(dnssec_ok);
         let mut heavy = 0;
         for _ in 0..500 {
-            let mut answers = site.ports.client().ask(&query)?.answers;
+            let mut answers = site.ports.client().send_query(&query)?.answers;
             answers.retain(|it| it.record_type() == RecordType::A);
             ensure!(answers.len() == 1, "{answers:?}");
             heavy += usize::from(answers[0].data.to_string() == "192.0.2.1");
@@ -178,18 +178,18 @@ fn one_address_is_drawn_by_weight() -> anyhow::Result<()> {
 }
 
 #[test]
-fn p10_a_reload_keeps_states_and_ends_probes_that_nobody_needs() -> anyhow::Result<()> {
+fn reload_keeps_target_states_and_stops_unused_probes() -> anyhow::Result<()> {
     let port = free_port();
     let (service, off) = (
-        Service::start("127.0.0.2", port)?,
-        Service::start("127.0.0.3", port)?,
+        FakeHttpService::start("127.0.0.2", port)?,
+        FakeHttpService::start("127.0.0.3", port)?,
     );
     let pool = |more| {
         corefile(&format!(
             "pool www.example.org {{; target 127.0.0.2 127.0.0.3 127.0.0.4; check tcp {port}; {QUICK}; {more}; }}"
         ))
     };
-    let site = Site::start(&pool(""))?;
+    let site = ServerFixture::start(&pool(""))?;
     let reload = |text: String, count| {
         site.rewrite(&text)?;
         site.process.signal(Signal::SIGUSR1)?;

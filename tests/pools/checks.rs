@@ -1,25 +1,25 @@
 //! What passes a check, at nginx and Knot DNS.
 
 use anyhow::ensure;
-use portolan_testkit::process::{Launch, free_port};
-use portolan_testkit::tls::{Authority, Validity};
+use portolan_testkit::process::{ProcessBuilder, free_port};
+use portolan_testkit::tls::{CertificateValidity, TestAuthority};
 
-use super::service::Service;
-use super::site::{corefile, json};
-use crate::cli::site::Site;
-use crate::publish::peer::Kind;
-use crate::publish::site::eventually;
+use super::fixture::{corefile, json};
+use super::service::FakeHttpService;
+use crate::cli::fixture::ServerFixture;
+use crate::publish::fixture::eventually;
+use crate::publish::peer::UpdateServerKind;
 use crate::support::needs;
 
 #[test]
-fn p5_a_port_that_closes_at_once_is_down() -> anyhow::Result<()> {
+fn port_that_closes_at_once_is_down() -> anyhow::Result<()> {
     let (good, bad) = (free_port(), free_port());
     let services = [
-        Service::start("127.0.0.1", good)?,
-        Service::start("127.0.0.1", bad)?,
+        FakeHttpService::start("127.0.0.1", good)?,
+        FakeHttpService::start("127.0.0.1", bad)?,
     ];
     services[1].hang_up();
-    judge(
+    await_check_results(
         "",
         &[
             (format!("tcp {good}"), ""),
@@ -29,14 +29,17 @@ fn p5_a_port_that_closes_at_once_is_down() -> anyhow::Result<()> {
 }
 
 #[test]
-fn p6_status_body_and_certificate_of_nginx_decide() -> anyhow::Result<()> {
+fn http_check_evaluates_status_body_and_certificate() -> anyhow::Result<()> {
     if !needs(&["nginx"]) {
         return Ok(());
     }
     let (authority, plain, good, expired) =
-        (Authority::new()?, free_port(), free_port(), free_port());
-    let (mut launch, mut servers) = (Launch::new("nginx"), String::new());
-    for (port, validity) in [(good, Validity::Current), (expired, Validity::Expired)] {
+        (TestAuthority::new()?, free_port(), free_port(), free_port());
+    let (mut launch, mut servers) = (ProcessBuilder::new("nginx"), String::new());
+    for (port, validity) in [
+        (good, CertificateValidity::Current),
+        (expired, CertificateValidity::Expired),
+    ] {
         let identity = authority.issue(&["*.example.org"], validity)?;
         launch = launch.file(
             &format!("{port}.pem"),
@@ -62,7 +65,7 @@ fn p6_status_body_and_certificate_of_nginx_decide() -> anyhow::Result<()> {
         .file("conf", &conf)
         .args(["-p", ".", "-c", "conf", "-e", "stderr"])
         .start()?;
-    judge(
+    await_check_results(
         authority.pem(),
         &[
             (format!("http {plain} body \"is p0.example.org\""), ""),
@@ -86,16 +89,16 @@ fn p6_status_body_and_certificate_of_nginx_decide() -> anyhow::Result<()> {
 }
 
 #[test]
-fn the_response_code_of_knot_decides() -> anyhow::Result<()> {
+fn dns_check_evaluates_the_response_code() -> anyhow::Result<()> {
     if !needs(&["knotd"]) {
         return Ok(());
     }
     let (knot, silent) = (
-        Kind::Knot.start()?,
+        UpdateServerKind::Knot.start()?,
         std::net::UdpSocket::bind("127.0.0.1:0")?,
     );
     let port = knot.addr().port();
-    judge(
+    await_check_results(
         "",
         &[
             (format!("dns {port} example.org SOA"), ""),
@@ -110,9 +113,9 @@ fn the_response_code_of_knot_decides() -> anyhow::Result<()> {
 }
 
 /// Waits until each check of 127.0.0.1 fails for its cause, or passes if that is empty.
-fn judge(authority: &str, checks: &[(String, &str)]) -> anyhow::Result<()> {
+fn await_check_results(authority: &str, checks: &[(String, &str)]) -> anyhow::Result<()> {
     let pools = checks.iter().enumerate().map(|(number, (check, _))| format!("pool p{number}.example.org {{; target 127.0.0.1; check {check}; interval 1s; timeout 950ms; rise 1; fall 1; }};"));
-    let site = Site::start_with(&corefile(&pools.collect::<String>()), |launch, _| {
+    let site = ServerFixture::start_with(&corefile(&pools.collect::<String>()), |launch, _| {
         launch
             .file("ca.pem", authority)
             .env("SSL_CERT_FILE", "ca.pem")

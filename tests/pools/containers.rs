@@ -2,24 +2,24 @@
 
 use anyhow::ensure;
 use portolan_testkit::docker::FakeContainer;
-use portolan_testkit::netns::Namespace;
+use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::process::free_port;
 
-use super::service::Service;
-use super::site::{addresses, await_addresses, await_told, corefile};
-use crate::cli::site::Site;
-use crate::docker::engine::{Engine, IMAGE, SOCKET};
+use super::fixture::{addresses, await_addresses, await_output, corefile};
+use super::service::FakeHttpService;
+use crate::cli::fixture::ServerFixture;
+use crate::docker::engine::{DockerEngine, IMAGE, SOCKET};
 use crate::docker::fake::FakeEngine;
 use crate::support::{needs, needs_root};
 
 #[test]
 fn an_address_that_fails_is_left_out_unless_all_do() -> anyhow::Result<()> {
     let port = free_port();
-    let service = Service::start("127.0.0.2", port)?;
+    let service = FakeHttpService::start("127.0.0.2", port)?;
     let (site, engine) = start(&["127.0.0.2", "127.0.0.3"], port, "linger 0s")?;
 
     await_addresses(&site, "app", "127.0.0.2")?;
-    await_told(
+    await_output(
         &site,
         "explain app.example.org",
         &["The check fails for container", "refused"],
@@ -38,23 +38,23 @@ fn an_address_that_fails_is_left_out_unless_all_do() -> anyhow::Result<()> {
 }
 
 #[test]
-fn the_failing_check_of_an_only_container_is_told_with_its_cause() -> anyhow::Result<()> {
+fn failing_check_of_the_only_container_is_reported_with_its_cause() -> anyhow::Result<()> {
     let port = free_port();
-    let service = Service::start("127.0.0.2", port)?;
+    let service = FakeHttpService::start("127.0.0.2", port)?;
     service.respond("503 Unavailable", "");
     let (site, _engine) = start(&["127.0.0.2"], port, "")?;
 
     for command in ["explain app.example.org", "pools", "status"] {
-        await_told(&site, command, &["container", "status 503"])?;
+        await_output(&site, command, &["container", "status 503"])?;
     }
-    super::site::ensure_described(&site, "/pools")?;
+    super::fixture::ensure_described(&site, "/pools")?;
     service.respond("200 OK", "");
-    await_told(&site, "pools", &["No pools"]).map(drop)
+    await_output(&site, "pools", &["No pools"]).map(drop)
 }
 
 #[test]
 fn a_real_container_keeps_the_address_whose_published_port_has_a_listener() -> anyhow::Result<()> {
-    let Some(engine) = Engine::of_this_machine()? else {
+    let Some(engine) = DockerEngine::local()? else {
         return Ok(());
     };
     let port = free_port();
@@ -75,8 +75,8 @@ fn a_real_container_keeps_the_address_whose_published_port_has_a_listener() -> a
         "docker-cluster {{; docker_socket {SOCKET}; label {label}; host_ip 127.0.0.2 127.0.0.3; }}"
     );
 
-    let outcome =
-        Site::start(&corefile(&text)).and_then(|site| await_addresses(&site, "app", "127.0.0.2"));
+    let outcome = ServerFixture::start(&corefile(&text))
+        .and_then(|site| await_addresses(&site, "app", "127.0.0.2"));
 
     engine.docker(&["kill", &id])?;
     outcome
@@ -88,13 +88,13 @@ fn another_host_is_probed_only_if_the_configuration_allows_it() -> anyhow::Resul
         return Ok(());
     }
     // An address of no interface, which leads to this namespace all the same.
-    let namespace = Namespace::new()?;
+    let namespace = NetworkNamespace::new()?;
     namespace.run(
         &["ip", "-batch", "-"],
         "link set lo up\nroute add local 192.0.2.7 dev lo\n",
     )?;
     namespace.enter(|| {
-        let service = Service::start("192.0.2.7", 8080)?;
+        let service = FakeHttpService::start("192.0.2.7", 8080)?;
         let (site, _engine) = start(&["192.0.2.7", "127.0.0.3"], 8080, "")?;
         site.await_count("target is down", 1)?;
         ensure!(service.connections() == 0 && site.count("address is not checked") == 1);
@@ -107,8 +107,12 @@ fn another_host_is_probed_only_if_the_configuration_allows_it() -> anyhow::Resul
 }
 
 /// Starts a server that has a container with a check for each address.
-fn start(targets: &[&str], port: u16, property: &str) -> anyhow::Result<(Site, FakeEngine)> {
-    let engine = FakeEngine::apart()?;
+fn start(
+    targets: &[&str],
+    port: u16,
+    property: &str,
+) -> anyhow::Result<(ServerFixture, FakeEngine)> {
+    let engine = FakeEngine::in_temp_dir()?;
     for target in targets {
         let container = FakeContainer::new(target, "joyride.host.name", "app.example.org")
             .with("portolan.target", target);
@@ -117,7 +121,7 @@ fn start(targets: &[&str], port: u16, property: &str) -> anyhow::Result<(Site, F
             &format!("http:{port}/healthz interval=1s rise=1 fall=1"),
         ));
     }
-    let site = Site::start(&corefile(&format!(
+    let site = ServerFixture::start(&corefile(&format!(
         "docker-cluster {{; {}; host_ip 127.0.0.1; {property}; }}",
         engine.property()
     )))?;

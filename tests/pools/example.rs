@@ -5,29 +5,30 @@ use std::process::Command;
 use anyhow::ensure;
 use portolan_testkit::process::free_port;
 
-use super::site::await_addresses;
-use crate::cli::site::Site;
-use crate::docker::engine::{Engine, IMAGE, SOCKET};
+use super::fixture::await_addresses;
+use crate::cli::fixture::ServerFixture;
+use crate::docker::engine::{DockerEngine, IMAGE, SOCKET};
 use crate::support::needs;
 
 /// Where the example is.
 const DIRECTORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/deploy/pools");
 
 /// The services of the example at a port; they are removed in the end.
-struct Services(String);
+struct ExampleServices(String);
 
 #[test]
 fn two_services_a_dead_one_a_fallback_and_a_restart_of_all() -> anyhow::Result<()> {
-    if !needs(&["docker-compose"]) || Engine::of_this_machine()?.is_none() {
+    if !needs(&["docker-compose"]) || DockerEngine::local()?.is_none() {
         return Ok(());
     }
-    let services = Services(free_port().to_string());
+    let services = ExampleServices(free_port().to_string());
     services.compose("up -d one two fallback")?;
     let text = std::fs::read_to_string(format!("{DIRECTORY}/Corefile"))?;
     let text = text
         .replace(":1053", ":@dns")
         .replace("health :8080", "health 127.0.0.1:@health");
-    let start = || Site::start_with(&text, |launch, _| launch.env("WEB_PORT", &services.0));
+    let start =
+        || ServerFixture::start_with(&text, |launch, _| launch.env("WEB_PORT", &services.0));
     let site = start()?;
     await_addresses(&site, "www", "127.0.1.1 127.0.1.2")?;
 
@@ -63,7 +64,7 @@ fn the_manifests_have_the_same_corefile() -> anyhow::Result<()> {
 
 // === impl Services ===
 
-impl Services {
+impl ExampleServices {
     /// Runs docker-compose.
     fn compose(&self, arguments: &str) -> anyhow::Result<()> {
         let output = Command::new("docker-compose")
@@ -86,7 +87,7 @@ impl Services {
     }
 }
 
-impl Drop for Services {
+impl Drop for ExampleServices {
     fn drop(&mut self) {
         drop(self.compose("down -t 0"));
     }

@@ -4,15 +4,15 @@ use std::fs::File;
 use std::os::unix::fs::FileExt as _;
 
 use anyhow::ensure;
-use portolan_testkit::netns::Namespace;
-use portolan_testkit::process::{Launch, Signal};
+use portolan_testkit::netns::NetworkNamespace;
+use portolan_testkit::process::{ProcessBuilder, Signal};
 use serde_json::json;
 
-use super::service::Service;
-use super::site::{
-    QUICK, addresses, await_addresses, await_told, corefile, ensure_described, json,
+use super::fixture::{
+    QUICK, addresses, await_addresses, await_output, corefile, ensure_described, json,
 };
-use crate::cli::site::{BINARY, Ports, Site};
+use super::service::FakeHttpService;
+use crate::cli::fixture::{BINARY, ServerFixture, ServerPorts};
 use crate::support::{needs, needs_root};
 
 #[test]
@@ -25,16 +25,16 @@ fn a_pool_follows_and_checks_the_addresses_of_a_host_name() -> anyhow::Result<()
         &pool,
         |site| {
             ensure!(addresses(site, "www")? == "127.0.0.2 127.0.0.3");
-            let _second = Service::start("127.0.0.2", 80)?;
-            let _spare = Service::start("127.0.0.9", 80)?;
+            let _second = FakeHttpService::start("127.0.0.2", 80)?;
+            let _spare = FakeHttpService::start("127.0.0.9", 80)?;
             await_addresses(site, "www", "127.0.0.2")?;
-            await_told(site, "pools", &["127.0.0.3 (web) 1 down"])?;
+            await_output(site, "pools", &["127.0.0.3 (web) 1 down"])?;
 
-            let fourth = Service::start("127.0.0.4", 80)?;
+            let fourth = FakeHttpService::start("127.0.0.4", 80)?;
             write_hosts(site, "127.0.0.4 web\n127.0.0.9 spare")?;
             await_addresses(site, "www", "127.0.0.4")?;
             site.await_count("target addresses changed", 1)?;
-            await_told(site, "status", &["All is well"])?;
+            await_output(site, "status", &["All is well"])?;
             let hosts = &json(site, "/api/v1/pools")?["items"][0]["hosts"];
             ensure!(
                 hosts[0] == json!({ "name": "web", "addresses": ["127.0.0.4"], "error": null })
@@ -56,8 +56,8 @@ fn the_last_addresses_outlast_a_failed_lookup_and_a_reload() -> anyhow::Result<(
     };
     with_hosts("192.0.2.1 web\n2001:db8::1 web", &pool(30), |site| {
         write_hosts(site, "")?;
-        ensure!(await_told(site, "pools", &["web - unresolved"])? == Some(4));
-        await_told(site, "explain www.example.org", &["web cannot be resolved"])?;
+        ensure!(await_output(site, "pools", &["web - unresolved"])? == Some(4));
+        await_output(site, "explain www.example.org", &["web cannot be resolved"])?;
 
         site.rewrite(&pool(40))?;
         site.process.signal(Signal::SIGUSR1)?;
@@ -97,18 +97,18 @@ fn weights_off_and_all_down_apply_to_host_names() -> anyhow::Result<()> {
 pub(crate) fn with_hosts(
     hosts: &str,
     corefile: &str,
-    test: impl FnOnce(&Site) -> anyhow::Result<()> + Send,
+    test: impl FnOnce(&ServerFixture) -> anyhow::Result<()> + Send,
 ) -> anyhow::Result<()> {
     if !needs(&["ip", "mount", "unshare"]) || !needs_root() {
         return Ok(());
     }
-    let namespace = Namespace::new()?;
+    let namespace = NetworkNamespace::new()?;
     namespace.run(&["ip", "link", "set", "lo", "up"], "")?;
     namespace.enter(|| {
         let script = "set -e; for file in hosts nsswitch.conf resolv.conf; \
                       do mount --bind $file /etc/$file; done; exec \"$0\" -log-format text";
-        let ports = Ports::choose();
-        let process = Launch::new("unshare")
+        let ports = ServerPorts::choose();
+        let process = ProcessBuilder::new("unshare")
             .args(["--mount", "sh", "-c", script, BINARY])
             .env("RESOLV_MULTI", "on")
             .file("hosts", &padded(hosts))
@@ -122,14 +122,14 @@ pub(crate) fn with_hosts(
             )
             .corefile(&ports.fill(corefile))
             .start()?;
-        let site = Site { ports, process };
+        let site = ServerFixture { ports, process };
         site.await_count("Portolan-", 1)?;
         test(&site)
     })
 }
 
 /// Replaces the hosts file of a server with a single write, since a bind mount hides a rename.
-pub(crate) fn write_hosts(site: &Site, hosts: &str) -> anyhow::Result<()> {
+pub(crate) fn write_hosts(site: &ServerFixture, hosts: &str) -> anyhow::Result<()> {
     let path = site.process.directory().join("hosts");
     let file = File::options().write(true).open(path)?;
     Ok(file.write_all_at(padded(hosts).as_bytes(), 0)?)

@@ -4,15 +4,15 @@ use anyhow::ensure;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::process::free_port;
 
+use super::fixture::{addresses, await_addresses};
 use super::host_names::with_hosts;
-use super::service::Service;
-use super::site::{addresses, await_addresses};
-use crate::cli::site::{Ended, Site, run};
+use super::service::FakeHttpService;
+use crate::cli::fixture::{CommandOutput, ServerFixture, run};
 
 #[test]
 fn every_flag_gives_a_corefile_that_answers_the_same_names() -> anyhow::Result<()> {
     let port = free_port();
-    let _service = Service::start("127.0.0.2", port)?;
+    let _service = FakeHttpService::start("127.0.0.2", port)?;
     let imported = import(&format!(
         r#"{{"www":{{"ips":["127.0.0.2","127.0.0.3"],"health_port":{port}}},"static":["192.0.2.7"]}}
         --alias-zones ["example.net"] --port 5301 --test-min-interval 1 --test-timeout 1
@@ -26,7 +26,7 @@ fn every_flag_gives_a_corefile_that_answers_the_same_names() -> anyhow::Result<(
         "{checked:?}"
     );
 
-    let site = Site::start(&imported.stdout.replace(":5301", ":@dns"))?;
+    let site = ServerFixture::start(&imported.stdout.replace(":5301", ":@dns"))?;
     ensure!(addresses(&site, "static")? == "192.0.2.7");
     await_addresses(&site, "www", "127.0.0.2")?;
     for (name, rtype, count, first) in [
@@ -72,7 +72,7 @@ fn a_key_that_is_not_there_yet_is_kept_with_a_warning() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_mistake_names_its_flag_and_prints_no_corefile() -> anyhow::Result<()> {
+fn error_names_its_flag_and_prints_no_corefile() -> anyhow::Result<()> {
     for (resolutions, remedy) in [
         ("{www:[]}", "single quotes"),
         (r#"{"www":["192.0.2"]}"#, "neither an address"),
@@ -94,14 +94,14 @@ fn a_mistake_names_its_flag_and_prints_no_corefile() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_bare_name_is_shown_the_form_of_a_list() -> anyhow::Result<()> {
+fn error_for_a_bare_name_shows_the_list_syntax() -> anyhow::Result<()> {
     let ended = import("{} --alias-zones example.net")?;
     ensure!(ended.stderr.contains(r#"'["example.org"]'"#), "{ended:?}");
     Ok(())
 }
 
 /// Imports a command line that ends in `--zone-resolutions` and `rest`.
-fn import(rest: &str) -> anyhow::Result<Ended> {
+fn import(rest: &str) -> anyhow::Result<CommandOutput> {
     let line = format!(
         r#"import a-healthy-dns --hosted-zone example.org --ns ["ns2.example.com","ns1.example.com"] --zone-resolutions {rest}"#
     );

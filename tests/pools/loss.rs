@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use anyhow::ensure;
-use portolan_testkit::netns::Network;
+use portolan_testkit::netns::VirtualNetwork;
 use portolan_testkit::process::{clock, pause};
 
-use super::service::Service;
-use super::site::{addresses, await_addresses, corefile};
-use crate::cli::site::Site;
-use crate::publish::site::{eventually, soak_time};
+use super::fixture::{addresses, await_addresses, corefile};
+use super::service::FakeHttpService;
+use crate::cli::fixture::ServerFixture;
+use crate::publish::fixture::{eventually, soak_time};
 use crate::support::{needs, needs_root};
 
 #[test]
@@ -18,13 +18,13 @@ fn timing_dead_targets_go_in_time_and_in_a_soak_live_ones_stay_despite_loss() ->
     if !needs(&["ip", "iptables-restore"]) || !needs_root() {
         return Ok(());
     }
-    let mut network = Network::start(2)?;
+    let mut network = VirtualNetwork::start(2)?;
     let (far, address) = (network.namespace(1), network.address(1).to_string());
     let [_live, refusing, _silent] = far.enter(|| {
         Ok([
-            Service::start(&address, 80)?,
-            Service::start(&address, 81)?,
-            Service::start(&address, 82)?,
+            FakeHttpService::start(&address, 80)?,
+            FakeHttpService::start(&address, 81)?,
+            FakeHttpService::start(&address, 82)?,
         ])
     })?;
     let pools = [
@@ -37,7 +37,7 @@ fn timing_dead_targets_go_in_time_and_in_a_soak_live_ones_stay_despite_loss() ->
         format!("pool {name}.example.org {{; target {address}; check {check}; all_down nodata; }};")
     });
     network.namespace(0).enter(|| {
-        let site = Site::start(&corefile(&pools.concat()))?;
+        let site = ServerFixture::start(&corefile(&pools.concat()))?;
         // Right after a probe is the worst time to die.
         eventually(|| {
             ensure!(site.metric("portolan_checks_total")? >= 4.0);

@@ -3,21 +3,21 @@
 use anyhow::{Context as _, ensure};
 use portolan_testkit::process::Signal;
 
-use super::site::{await_told, corefile, json};
+use super::fixture::{await_output, corefile, json};
 use super::wan::{await_metric, servers};
-use crate::cli::site::{Site, run};
+use crate::cli::fixture::{ServerFixture, run};
 use crate::observe::http::get;
-use crate::publish::mock::{Mock, TOKEN};
-use crate::publish::site::eventually;
+use crate::publish::fixture::eventually;
+use crate::publish::mock::{MockProviders, TOKEN};
 
 #[test]
-fn w9_a_record_that_is_edited_by_hand_is_out_of_sync_until_it_is_mended() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+fn manually_edited_record_is_out_of_sync_until_it_is_corrected() -> anyhow::Result<()> {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
     let (_services, url) = servers(&[("200 OK", "192.0.2.1")])?;
     let text = |more| configuration(&mock, &url, "wan4", more);
-    let site = Site::start_with(&text(""), |launch, _| launch.file("token", TOKEN))?;
+    let site = ServerFixture::start_with(&text(""), |launch, _| launch.file("token", TOKEN))?;
     let reload = |more, count| {
         site.rewrite(&text(more))?;
         site.process.signal(Signal::SIGUSR1)?;
@@ -47,7 +47,7 @@ fn w9_a_record_that_is_edited_by_hand_is_out_of_sync_until_it_is_mended() -> any
 
 #[test]
 fn the_esddns_deployment_answers_on_its_ports_and_counts_only_writes() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
     let (_services, url) = servers(&[("200 OK", "192.0.2.1")])?;
@@ -65,7 +65,7 @@ fn the_esddns_deployment_answers_on_its_ports_and_counts_only_writes() -> anyhow
     // only changes its TTL.
     mock.control("gandi", "add home.example.org A 192.0.2.66")?;
     for (ttl, updates) in [("300", 1.0), ("300", 0.0), ("900", 0.0)] {
-        let site = Site::start_with(&text, |launch, _| {
+        let site = ServerFixture::start_with(&text, |launch, _| {
             launch
                 .file("token", TOKEN)
                 .env("RECORD_NAME_ROOT", "home")
@@ -99,12 +99,12 @@ fn the_esddns_deployment_answers_on_its_ports_and_counts_only_writes() -> anyhow
 #[test]
 fn a_name_stays_as_it_is_until_the_address_is_known() -> anyhow::Result<()> {
     for (target, more) in [("wan4", ""), ("192.168.1.2", "target wan")] {
-        let Some(mock) = Mock::start()? else {
+        let Some(mock) = MockProviders::start()? else {
             return Ok(());
         };
         let (services, url) = servers(&[("200 OK", "192.0.2.1")])?;
         let text = configuration(&mock, &url, target, more);
-        let filled = crate::cli::site::Ports::choose().fill(&text);
+        let filled = crate::cli::fixture::ServerPorts::choose().fill(&text);
         run(
             &["publish", "--once"],
             &[("Corefile", &filled), ("token", TOKEN)],
@@ -112,8 +112,8 @@ fn a_name_stays_as_it_is_until_the_address_is_known() -> anyhow::Result<()> {
         .ensure_code(0)?;
 
         services[0].respond("500 Broken", "");
-        let site = Site::start_with(&text, |launch, _| launch.file("token", TOKEN))?;
-        await_told(&site, "publish", &["home.example.org. waiting"])?;
+        let site = ServerFixture::start_with(&text, |launch, _| launch.file("token", TOKEN))?;
+        await_output(&site, "publish", &["home.example.org. waiting"])?;
         ensure!(mock.values("gandi", "home")? == "A 192.0.2.1");
 
         services[0].respond("200 OK", "192.0.2.2");
@@ -130,13 +130,13 @@ fn a_restart_that_finds_one_family_keeps_the_record_of_the_other() -> anyhow::Re
         ("192.168.1.2", "target wan", false),
         ("wan6; backup 192.0.2.9", "", true),
     ] {
-        let Some(mock) = Mock::start()? else {
+        let Some(mock) = MockProviders::start()? else {
             return Ok(());
         };
         let (_services, url) = servers(&[("200 OK", "192.0.2.2")])?;
         for (target, more) in [("192.0.2.1 2001:db8::1", ""), (target, more)] {
-            let text =
-                crate::cli::site::Ports::choose().fill(&configuration(&mock, &url, target, more));
+            let text = crate::cli::fixture::ServerPorts::choose()
+                .fill(&configuration(&mock, &url, target, more));
             run(
                 &["publish", "--once"],
                 &[("Corefile", &text), ("token", TOKEN)],
@@ -155,7 +155,7 @@ fn a_restart_that_finds_one_family_keeps_the_record_of_the_other() -> anyhow::Re
 
 #[test]
 fn a_name_of_traefik_waits_for_the_public_address_and_holds_up_no_other() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
     let directory = tempfile::tempdir()?;
@@ -166,14 +166,14 @@ fn a_name_of_traefik_waits_for_the_public_address_and_holds_up_no_other() -> any
         directory.path().display(),
         mock.directive("gandi", "names all; zone example.org")
     ));
-    let site = Site::start_with(&text, |launch, _| launch.file("token", TOKEN))?;
+    let site = ServerFixture::start_with(&text, |launch, _| launch.file("token", TOKEN))?;
 
     mock.await_values("gandi", "home", "A 192.0.2.1")?;
-    await_told(&site, "publish", &["nas.example.org. waiting"]).map(drop)
+    await_output(&site, "publish", &["nas.example.org. waiting"]).map(drop)
 }
 
 /// A Corefile that publishes a pool with one target, with `more` lines for the publisher.
-fn configuration(mock: &Mock, url: &str, target: &str, more: &str) -> String {
+fn configuration(mock: &MockProviders, url: &str, target: &str, more: &str) -> String {
     let publish = mock.directive("gandi", &format!("names all; zone example.org; {more}"));
     corefile(&format!(
         "wan-address {{; http {url}; interval 1s; allow_private; }}; pool home.example.org {{; target {target}; ttl 600; }}; {publish}"

@@ -10,7 +10,7 @@ use std::thread;
 use nix::sys::socket::{Shutdown, shutdown};
 
 /// Answers each request with one text. Its port is closed when it is dropped.
-pub(crate) struct Service {
+pub(crate) struct FakeHttpService {
     /// The socket.
     listener: TcpListener,
     /// The response; without one, connections are closed at once.
@@ -21,7 +21,7 @@ pub(crate) struct Service {
 
 // === impl Service ===
 
-impl Service {
+impl FakeHttpService {
     /// Listens, and answers with status 200.
     pub(crate) fn start(address: &str, port: u16) -> anyhow::Result<Self> {
         let listener = TcpListener::bind((address, port))?;
@@ -86,7 +86,7 @@ impl Service {
     }
 }
 
-impl Drop for Service {
+impl Drop for FakeHttpService {
     fn drop(&mut self) {
         // This ends the thread that waits in accept(2).
         let _ = shutdown(self.listener.as_raw_fd(), Shutdown::Both);

@@ -2,29 +2,29 @@
 
 use anyhow::ensure;
 use portolan_testkit::docker::FakeContainer;
-use portolan_testkit::netns::Namespace;
-use portolan_testkit::process::{Launch, clock, free_port};
+use portolan_testkit::netns::NetworkNamespace;
+use portolan_testkit::process::{ProcessBuilder, clock, free_port};
 use serde_json::json;
 
-use super::service::Service;
-use super::site::{
-    QUICK, addresses, await_addresses, await_told, corefile, ensure_described, json,
+use super::fixture::{
+    QUICK, addresses, await_addresses, await_output, corefile, ensure_described, json,
 };
-use crate::cli::site::{BINARY, Ports, Site};
+use super::service::FakeHttpService;
+use crate::cli::fixture::{BINARY, ServerFixture, ServerPorts};
 use crate::docker::fake::FakeEngine;
 use crate::observe::http::get;
-use crate::publish::site::eventually;
+use crate::publish::fixture::eventually;
 use crate::support::{needs, needs_root};
 
 /// A pool of the public addresses. Without a check nothing is sent to them.
 const HOME: &str = "pool home.example.org {; target wan; ttl 300; }";
 
 #[test]
-fn w1_without_the_directive_nobody_is_contacted() -> anyhow::Result<()> {
+fn no_service_is_contacted_without_wan_address() -> anyhow::Result<()> {
     if !needs(&["ip", "strace"]) || !needs_root() {
         return Ok(());
     }
-    let namespace = Namespace::new()?;
+    let namespace = NetworkNamespace::new()?;
     namespace.run(&["ip", "link", "set", "lo", "up"], "")?;
     // Without a route a socket fails to connect, and nothing would be sent on it anyway. These
     // routes end in the namespace.
@@ -37,7 +37,7 @@ fn w1_without_the_directive_nobody_is_contacted() -> anyhow::Result<()> {
         )?;
     }
     namespace.enter(|| {
-        let ports = Ports::choose();
+        let ports = ServerPorts::choose();
         let text = corefile(&format!(
             "{HOME}; pool www.example.org {{; target 127.0.0.2; check tcp 80; {QUICK}; }}"
         ));
@@ -50,9 +50,9 @@ fn w1_without_the_directive_nobody_is_contacted() -> anyhow::Result<()> {
             "trace=connect,sendto,sendmsg,sendmmsg",
             BINARY,
         ];
-        let site = Site {
+        let site = ServerFixture {
             ports,
-            process: Launch::new("strace")
+            process: ProcessBuilder::new("strace")
                 .args(trace)
                 .corefile(&ports.fill(&text))
                 .start()?,
@@ -88,7 +88,7 @@ fn w1_without_the_directive_nobody_is_contacted() -> anyhow::Result<()> {
 }
 
 #[test]
-fn w8_coturn_tells_both_families_and_one_fails_alone() -> anyhow::Result<()> {
+fn stun_detects_both_families_and_they_fail_independently() -> anyhow::Result<()> {
     if !needs(&["turnserver"]) {
         return Ok(());
     }
@@ -97,11 +97,13 @@ fn w8_coturn_tells_both_families_and_one_fails_alone() -> anyhow::Result<()> {
         let line = format!(
             "-n --stun-only --no-tls --no-dtls --no-cli --no-rfc5780 -m 1 -l stdout --pidfile pid -b db -L {address} -p {port}"
         );
-        Launch::new("turnserver").args(line.split(' ')).start()
+        ProcessBuilder::new("turnserver")
+            .args(line.split(' '))
+            .start()
     };
     let (_v4, v6) = (coturn("127.0.0.1")?, coturn("::1")?);
     let servers = format!("127.0.0.1:{port} [::1]:{port}");
-    let site = Site::start(&corefile(&format!(
+    let site = ServerFixture::start(&corefile(&format!(
         "{HOME}; pool nas.example.org {{; target wan6+::99; }}; wan-address {{; stun {servers}; stun_tcp {servers}; interval 1s; suffix ::53; allow_private; }}"
     )))?;
 
@@ -109,13 +111,13 @@ fn w8_coturn_tells_both_families_and_one_fails_alone() -> anyhow::Result<()> {
     await_addresses(&site, "nas", "::99")?;
     drop(v6);
 
-    ensure!(await_told(&site, "wan", &["wan4 is 127.0.0.1", "wan6 stays ::53"])? == Some(4));
+    ensure!(await_output(&site, "wan", &["wan4 is 127.0.0.1", "wan6 stays ::53"])? == Some(4));
     ensure!(addresses(&site, "home")? == "127.0.0.1 ::53");
     ensure_described(&site, "/wan")
 }
 
 #[test]
-fn w4_w5_what_is_no_public_address_is_no_answer() -> anyhow::Result<()> {
+fn responses_without_a_public_address_are_rejected() -> anyhow::Result<()> {
     let large = format!("1.2.3.4{}", " ".repeat(10 << 20));
     let cases = [
         ("200 OK", "100.64.0.1", "100.64.0.1 is refused"),
@@ -132,22 +134,22 @@ fn w4_w5_what_is_no_public_address_is_no_answer() -> anyhow::Result<()> {
     let (site, _engine) = start(&format!("http {urls}; quorum 1"))?;
 
     for (service, (.., error)) in services.iter().zip(cases) {
-        await_told(
+        await_output(
             &site,
             "wan",
             &["wan4 is not known", &format!("{}: {error}", service.url()?)],
         )?;
     }
-    await_told(&site, "wan", &["allow_private"])?;
+    await_output(&site, "wan", &["allow_private"])?;
     for name in ["home", "label", "host"] {
         ensure!(addresses(&site, name)?.is_empty());
-        await_told(
+        await_output(
             &site,
             &format!("explain {name}.example.org"),
             &["public address, which is unknown"],
         )?;
     }
-    await_told(
+    await_output(
         &site,
         "status",
         &["The public IPv4 address cannot be found."],
@@ -158,7 +160,7 @@ fn w4_w5_what_is_no_public_address_is_no_answer() -> anyhow::Result<()> {
 }
 
 #[test]
-fn w2_w7_timing_a_change_is_served_and_counted_and_a_liar_changes_nothing() -> anyhow::Result<()> {
+fn timing_address_change_is_served_and_counted_and_an_outlier_is_ignored() -> anyhow::Result<()> {
     let (services, urls) = servers(&[
         ("200 OK", "192.0.2.1\n"),
         ("200 OK", r#"{"ip":"192.0.2.1"}"#),
@@ -224,8 +226,8 @@ fn the_console_keeps_its_page_at_an_address_that_is_the_endpoint_too() -> anyhow
 
 #[test]
 fn the_name_of_the_host_exists_before_its_public_address_is_known() -> anyhow::Result<()> {
-    let engine = FakeEngine::apart()?;
-    let site = Site::start(&corefile(&format!(
+    let engine = FakeEngine::in_temp_dir()?;
+    let site = ServerFixture::start(&corefile(&format!(
         "docker-cluster {{; {}; host_ip wan; }}; zone example.org",
         engine.property()
     )))?;
@@ -249,7 +251,7 @@ fn raw_prefers_a_pool_of_the_public_address_to_a_name_that_has_it_written_out() 
 }
 
 /// Waits until the series of esddns that begin so have this sum.
-pub(super) fn await_metric(site: &Site, series: &str, value: f64) -> anyhow::Result<()> {
+pub(super) fn await_metric(site: &ServerFixture, series: &str, value: f64) -> anyhow::Result<()> {
     eventually(|| {
         let series = format!("esddns_{series}");
         let found = site.metric(&series)?;
@@ -263,10 +265,12 @@ pub(super) fn await_metric(site: &Site, series: &str, value: f64) -> anyhow::Res
 }
 
 /// Servers with these responses, and their URLs.
-pub(super) fn servers(responses: &[(&str, &str)]) -> anyhow::Result<(Vec<Service>, String)> {
+pub(super) fn servers(
+    responses: &[(&str, &str)],
+) -> anyhow::Result<(Vec<FakeHttpService>, String)> {
     let (mut services, mut urls) = (Vec::new(), Vec::new());
     for (head, body) in responses {
-        let service = Service::start("127.0.0.1", 0)?;
+        let service = FakeHttpService::start("127.0.0.1", 0)?;
         service.respond(head, body);
         urls.push(service.url()?);
         services.push(service);
@@ -275,8 +279,8 @@ pub(super) fn servers(responses: &[(&str, &str)]) -> anyhow::Result<(Vec<Service
 }
 
 /// Starts a server where a pool, a label and `host_ip` name the public address.
-fn start(properties: &str) -> anyhow::Result<(Site, FakeEngine)> {
-    let engine = FakeEngine::apart()?;
+fn start(properties: &str) -> anyhow::Result<(ServerFixture, FakeEngine)> {
+    let engine = FakeEngine::in_temp_dir()?;
     let container =
         |name| FakeContainer::new(name, "joyride.host.name", &format!("{name}.example.org"));
     engine.control().put(container("host"));
@@ -287,5 +291,5 @@ fn start(properties: &str) -> anyhow::Result<(Site, FakeEngine)> {
         "{HOME}; docker-cluster {{; {}; host_ip wan; }}; wan-address {{; interval 2s; {properties}; }}",
         engine.property()
     );
-    Ok((Site::start(&corefile(&text))?, engine))
+    Ok((ServerFixture::start(&corefile(&text))?, engine))
 }

@@ -4,25 +4,25 @@ use std::net::UdpSocket;
 
 use anyhow::ensure;
 use portolan_testkit::docker::FakeContainer;
-use portolan_testkit::netns::Namespace;
+use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::process::{Signal, free_port};
 
 use super::{await_cleared, await_raised};
-use crate::cli::site::Site;
-use crate::console::house::Engine;
-use crate::console::lists::told;
-use crate::publish::site::{container, eventually};
+use crate::cli::fixture::ServerFixture;
+use crate::console::fixture::EngineFixture;
+use crate::console::lists::api_get;
+use crate::publish::fixture::{container, eventually};
 use crate::support::{needs, needs_root};
 
 /// A server on a loopback address of its own, with its engine.
-struct Member {
-    site: Site,
-    engine: Engine,
+struct TestMember {
+    site: ServerFixture,
+    engine: EngineFixture,
     /// The properties that stay the same on a reload.
     fixed: String,
 }
 
-impl Member {
+impl TestMember {
     /// Starts the member `host{number}` at 127.0.0.`number`. A semicolon ends a line.
     fn start(number: u8, port: u16, properties: &str) -> anyhow::Result<Self> {
         let name = match properties.contains("node_name") {
@@ -35,11 +35,12 @@ impl Member {
     }
 
     fn with(fixed: String, properties: &str) -> anyhow::Result<Self> {
-        let engine = Engine::start()?;
-        let site = Site::start_with(&corefile(&engine, &fixed, properties), |launch, _| {
-            let launch = launch.file("one", "1111111111111111");
-            launch.file("two", "2222222222222222")
-        })?;
+        let engine = EngineFixture::start()?;
+        let site =
+            ServerFixture::start_with(&corefile(&engine, &fixed, properties), |launch, _| {
+                let launch = launch.file("one", "1111111111111111");
+                launch.file("two", "2222222222222222")
+            })?;
         Ok(Self {
             site,
             engine,
@@ -55,7 +56,7 @@ impl Member {
 
     fn await_healthy(&self) -> anyhow::Result<()> {
         eventually(|| {
-            let status = told(&self.site, "status")?;
+            let status = api_get(&self.site, "status")?;
             let is_well = status["state"] == "healthy" && status["problem_count"] == 0;
             ensure!(is_well, "{status:#}");
             Ok(())
@@ -68,9 +69,9 @@ const SEEDS: &str = "cluster_seeds 127.0.0.1 127.0.0.2";
 #[test]
 fn a_member_is_alone_until_another_joins_and_reports_its_failure() -> anyhow::Result<()> {
     let port = free_port();
-    let first = Member::start(1, port, SEEDS)?;
+    let first = TestMember::start(1, port, SEEDS)?;
     await_raised(&first.site, "alone", &format!("reach port {port} over"))?;
-    let second = Member::start(2, port, SEEDS)?;
+    let second = TestMember::start(2, port, SEEDS)?;
     await_cleared(&first.site, "alone")?;
     first.await_healthy()?;
     second.await_healthy()?;
@@ -78,9 +79,9 @@ fn a_member_is_alone_until_another_joins_and_reports_its_failure() -> anyhow::Re
     drop(second);
     let problem = await_raised(&first.site, "member_failed", &format!("port {port} over"))?;
     ensure!(problem["subject"] == "host2", "{problem}");
-    let status = told(&first.site, "status")?;
+    let status = api_get(&first.site, "status")?;
     ensure!(status["problem_count"] == 1, "{status:#}");
-    let _second = Member::start(2, port, SEEDS)?;
+    let _second = TestMember::start(2, port, SEEDS)?;
     await_cleared(&first.site, "member_failed")?;
     first.await_healthy()
 }
@@ -97,15 +98,15 @@ fn a_different_setting_is_named_as_the_cause_instead_of_the_firewall() -> anyhow
         ),
     ] {
         let port = free_port();
-        let first = Member::start(1, port, &format!("{SEEDS}; {own}"))?;
-        let second = Member::start(2, port, &format!("{SEEDS}; {other}"))?;
+        let first = TestMember::start(1, port, &format!("{SEEDS}; {own}"))?;
+        let second = TestMember::start(2, port, &format!("{SEEDS}; {other}"))?;
         for site in [&first.site, &second.site] {
             await_raised(site, "member_refused", cause)?;
             let problem = await_raised(site, "alone", cause)?;
             ensure!(!problem.to_string().contains("firewall"), "{problem}");
         }
         drop(second);
-        let _second = Member::start(2, port, &format!("{SEEDS}; {own}"))?;
+        let _second = TestMember::start(2, port, &format!("{SEEDS}; {own}"))?;
         await_cleared(&first.site, "member_refused")?;
         first.await_healthy()?;
     }
@@ -115,16 +116,16 @@ fn a_different_setting_is_named_as_the_cause_instead_of_the_firewall() -> anyhow
 #[test]
 fn a_seed_outside_the_allowed_networks_is_named_as_the_cause() -> anyhow::Result<()> {
     let properties = format!("{SEEDS}; cluster_networks 127.0.0.1/32");
-    let member = Member::start(1, free_port(), &properties)?;
+    let member = TestMember::start(1, free_port(), &properties)?;
     await_raised(&member.site, "alone", "outside cluster_networks").map(drop)
 }
 
 #[test]
 fn another_cluster_that_tries_to_join_is_no_problem() -> anyhow::Result<()> {
     let port = free_port();
-    let first = Member::start(1, port, SEEDS)?;
-    let _second = Member::start(2, port, SEEDS)?;
-    let _other = Member::start(3, port, "cluster_seeds 127.0.0.1; cluster_label lab")?;
+    let first = TestMember::start(1, port, SEEDS)?;
+    let _second = TestMember::start(2, port, SEEDS)?;
+    let _other = TestMember::start(3, port, "cluster_seeds 127.0.0.1; cluster_label lab")?;
     first.site.await_count("refused to talk", 1)?;
     // Problems are reviewed after each change, such as this one.
     first.engine.run("a", "a.example.org");
@@ -138,18 +139,18 @@ fn another_cluster_that_tries_to_join_is_no_problem() -> anyhow::Result<()> {
 #[test]
 fn a_seed_that_is_down_is_a_problem_although_other_members_are_there() -> anyhow::Result<()> {
     let port = free_port();
-    let first = Member::start(1, port, &format!("{SEEDS} 127.0.0.3"))?;
-    let _second = Member::start(2, port, SEEDS)?;
+    let first = TestMember::start(1, port, &format!("{SEEDS} 127.0.0.3"))?;
+    let _second = TestMember::start(2, port, SEEDS)?;
     await_raised(&first.site, "seed_unreachable", "127.0.0.3")?;
-    let _third = Member::start(3, port, SEEDS)?;
+    let _third = TestMember::start(3, port, SEEDS)?;
     await_cleared(&first.site, "seed_unreachable")
 }
 
 #[test]
 fn two_members_with_one_name_are_a_problem_until_one_leaves() -> anyhow::Result<()> {
     let (port, properties) = (free_port(), format!("{SEEDS}; node_name nas"));
-    let first = Member::start(1, port, &properties)?;
-    let mut second = Member::start(2, port, &properties)?;
+    let first = TestMember::start(1, port, &properties)?;
+    let mut second = TestMember::start(2, port, &properties)?;
     await_raised(&first.site, "name_clash", "called nas")?;
     second.site.end()?;
     await_cleared(&first.site, "name_clash")
@@ -157,7 +158,7 @@ fn two_members_with_one_name_are_a_problem_until_one_leaves() -> anyhow::Result<
 
 #[test]
 fn a_secret_that_needs_a_restart_is_a_problem_until_it_is_taken_back() -> anyhow::Result<()> {
-    let member = Member::start(1, free_port(), SEEDS)?;
+    let member = TestMember::start(1, free_port(), SEEDS)?;
     await_raised(&member.site, "alone", "host1")?;
     member.reload(&format!("{SEEDS}; cluster_secret_file one"))?;
     await_raised(&member.site, "cluster_secret_not_applied", "Restart")?;
@@ -168,12 +169,12 @@ fn a_secret_that_needs_a_restart_is_a_problem_until_it_is_taken_back() -> anyhow
 #[test]
 fn records_that_are_ignored_or_not_shared_are_problems_while_they_exist() -> anyhow::Result<()> {
     let port = free_port();
-    let first = Member::start(
+    let first = TestMember::start(
         1,
         port,
         &format!("{SEEDS}; cluster_allowed_zones example.org"),
     )?;
-    let second = Member::start(2, port, SEEDS)?;
+    let second = TestMember::start(2, port, SEEDS)?;
     second.engine.run("a", "a.example.net");
     let labels = [
         ("joyride.host.name", "b.example.org"),
@@ -187,7 +188,7 @@ fn records_that_are_ignored_or_not_shared_are_problems_while_they_exist() -> any
     )?;
     await_raised(&second.site, "records_host_local", "loopback")?;
     for name in ["a", "b"] {
-        second.engine.0.control().destroy(&Engine::id(name));
+        second.engine.0.control().destroy(&EngineFixture::id(name));
     }
     await_cleared(&first.site, "member_records_ignored")?;
     await_cleared(&second.site, "records_host_local")
@@ -196,14 +197,14 @@ fn records_that_are_ignored_or_not_shared_are_problems_while_they_exist() -> any
 #[test]
 fn localhost_is_not_shared_and_a_public_wildcard_of_a_member_is_reported() -> anyhow::Result<()> {
     let port = free_port();
-    let first = Member::start(1, port, SEEDS)?;
-    let second = Member::start(2, port, SEEDS)?;
+    let first = TestMember::start(1, port, SEEDS)?;
+    let second = TestMember::start(2, port, SEEDS)?;
     second.engine.run("a", "a.localhost,*.dev");
     await_raised(&second.site, "records_host_local", "localhost")?;
     let title = "host2 has the sensitive name *.dev";
     await_raised(&first.site, "member_sensitive_name", title)?;
     first.site.ports.await_address("a.dev", [192, 0, 2, 2])?;
-    let records = told(&first.site, "records")?.to_string();
+    let records = api_get(&first.site, "records")?.to_string();
     ensure!(
         records.contains("*.dev") && !records.contains("a.localhost"),
         "{records}"
@@ -221,17 +222,17 @@ fn too_many_records_are_a_problem_until_the_limit_is_raised() -> anyhow::Result<
         "}}; publish rfc2136 127.0.0.1:{} {{; owner home; zone example.org",
         free_port()
     );
-    let first = Member::start(
+    let first = TestMember::start(
         1,
         port,
         &format!("{SEEDS}; cluster_max_records 2; {publisher}"),
     )?;
-    let second = Member::start(2, port, SEEDS)?;
+    let second = TestMember::start(2, port, SEEDS)?;
     let names = "a.example.org,b.example.org,c.example.org";
     first.engine.run("a", names);
     second.engine.run("a", names);
-    let wishes = container("b", names, "192.0.2.2");
-    second.engine.0.control().run(wishes);
+    let published = container("b", names, "192.0.2.2");
+    second.engine.0.control().run(published);
     for text in [
         "This host has more",
         "host2 has more records",
@@ -246,8 +247,8 @@ fn too_many_records_are_a_problem_until_the_limit_is_raised() -> anyhow::Result<
 #[test]
 fn services_of_two_projects_with_one_name_are_a_problem() -> anyhow::Result<()> {
     let (port, properties) = (free_port(), format!("{SEEDS}; names {{service}}.lan"));
-    let first = Member::start(1, port, &properties)?;
-    let second = Member::start(2, port, &properties)?;
+    let first = TestMember::start(1, port, &properties)?;
+    let second = TestMember::start(2, port, &properties)?;
     for (member, project) in [(&first, "shop"), (&second, "blog")] {
         let mut service = FakeContainer::new("c1", "com.docker.compose.service", "db")
             .with("com.docker.compose.project", project);
@@ -265,12 +266,12 @@ fn a_member_without_a_working_network_reports_each_obstacle() -> anyhow::Result<
         return Ok(());
     }
     // No route leads out of the namespace, so neither broadcasts nor lookups leave it.
-    let namespace = Namespace::new()?;
+    let namespace = NetworkNamespace::new()?;
     namespace.run(&["ip", "link", "set", "lo", "up"], "")?;
     namespace.enter(|| {
         let taken = UdpSocket::bind("0.0.0.0:8890")?;
         let enabled = "cluster_enabled true; discovery_port 8890";
-        let member = Member::with("host_ip 198.18.0.1".to_owned(), enabled)?;
+        let member = TestMember::with("host_ip 198.18.0.1".to_owned(), enabled)?;
         let site = &member.site;
         await_raised(site, "alone", "cluster_advertise_addr")?;
 
@@ -295,7 +296,7 @@ fn a_member_without_a_working_network_reports_each_obstacle() -> anyhow::Result<
     })
 }
 
-fn corefile(engine: &Engine, fixed: &str, properties: &str) -> String {
+fn corefile(engine: &EngineFixture, fixed: &str, properties: &str) -> String {
     let text = format!(
         ".:@dns {{; bind 127.0.0.1; health 127.0.0.1:@health; docker-cluster {{; docker_socket {}; \
          linger 0s; {fixed}; {properties}; }}; }}",

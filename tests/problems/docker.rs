@@ -7,15 +7,15 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, ensure};
 use portolan_testkit::docker::{FakeContainer, FakeService};
-use portolan_testkit::netns::{self, Namespace};
+use portolan_testkit::netns::{self, NetworkNamespace};
 use portolan_testkit::process::{Signal, free_port};
-use portolan_testkit::tls::{Authority, TlsFront, Validity};
+use portolan_testkit::tls::{CertificateValidity, TestAuthority, TlsFront};
 use tempfile::TempDir;
 
 use super::{await_cleared, await_raised};
-use crate::cli::site::Site;
-use crate::console::house::Engine;
-use crate::console::lists::told;
+use crate::cli::fixture::ServerFixture;
+use crate::console::fixture::EngineFixture;
+use crate::console::lists::api_get;
 use crate::support::{needs, needs_root, skip};
 
 pub(super) const LABEL: &str = "coredns.host.name";
@@ -23,7 +23,7 @@ pub(super) const APP: &str = "app.example.org";
 
 #[test]
 fn each_state_of_an_engine_has_its_own_remedy() -> anyhow::Result<()> {
-    let mut engine = Engine::start()?;
+    let mut engine = EngineFixture::start()?;
     engine.0.end();
     fs::remove_file(socket(&engine))?;
     let site = engine.serve("", &[])?;
@@ -40,14 +40,14 @@ fn each_state_of_an_engine_has_its_own_remedy() -> anyhow::Result<()> {
     engine
         .0
         .control()
-        .let_pass(|path| !path.contains("/containers"));
+        .restrict_paths(|path| !path.contains("/containers"));
     engine.0.restart()?;
     let problem = await_raised(&site, "docker_away", "CONTAINERS=1")?;
     ensure!(
         !problem.to_string().contains("Start the engine"),
         "{problem}"
     );
-    engine.0.control().let_pass(|_| true);
+    engine.0.control().restrict_paths(|_| true);
     await_cleared(&site, "docker_away")
 }
 
@@ -56,14 +56,14 @@ fn a_socket_without_permission_names_its_mode_or_its_group() -> anyhow::Result<(
     if !needs_root() {
         return Ok(());
     }
-    let mut engine = Engine::start()?;
+    let mut engine = EngineFixture::start()?;
     let path = socket(&engine);
     let set_mode = |path: &Path, mode| fs::set_permissions(path, Permissions::from_mode(mode));
     set_mode(path.parent().context("no directory")?, 0o755)?;
     // The server would take the group of a socket that exists when it starts.
     engine.0.end();
     fs::remove_file(&path)?;
-    let site = Site::start_with(
+    let site = ServerFixture::start_with(
         &corefile(&engine.host(), "host_ip 192.0.2.10"),
         |launch, _| launch.args(["--user", "65534:65534"]),
     )?;
@@ -78,11 +78,11 @@ fn a_socket_without_permission_names_its_mode_or_its_group() -> anyhow::Result<(
 }
 
 #[test]
-fn each_fault_of_tls_has_its_own_remedy() -> anyhow::Result<()> {
-    let (ours, theirs) = (Authority::new()?, Authority::new()?);
+fn each_tls_error_has_its_own_remedy() -> anyhow::Result<()> {
+    let (ours, theirs) = (TestAuthority::new()?, TestAuthority::new()?);
     let certificates = TempDir::new()?;
     let directory = certificates.path().display().to_string();
-    let site = Site::start_with(
+    let site = ServerFixture::start_with(
         &corefile("https://127.0.0.1:@ready", "host_ip 192.0.2.10"),
         |launch, _| launch.env("DOCKER_CERT_PATH", &directory),
     )?;
@@ -95,28 +95,38 @@ fn each_fault_of_tls_has_its_own_remedy() -> anyhow::Result<()> {
     let runtime = tokio::runtime::Runtime::new()?;
     let backend = TcpListener::bind("127.0.0.1:0")?;
     for (authority, name, validity, remedy) in [
-        (&theirs, "127.0.0.1", Validity::Current, "Put the authority"),
+        (
+            &theirs,
+            "127.0.0.1",
+            CertificateValidity::Current,
+            "Put the authority",
+        ),
         (
             &ours,
             "other.example.org",
-            Validity::Current,
+            CertificateValidity::Current,
             "Connect by a name",
         ),
-        (&ours, "127.0.0.1", Validity::Expired, "Check the clock"),
+        (
+            &ours,
+            "127.0.0.1",
+            CertificateValidity::Expired,
+            "Check the clock",
+        ),
     ] {
         let identity = authority.issue(&[name], validity)?;
         let front = runtime.block_on(TlsFront::start(&identity, backend.local_addr()?))?;
         switch_to(&format!("https://{}", front.addr()))?;
         await_raised(&site, "docker_away", remedy)?;
     }
-    let engine = Engine::start()?;
+    let engine = EngineFixture::start()?;
     switch_to(&engine.host())?;
     await_cleared(&site, "docker_away")
 }
 
 #[test]
 fn bad_labels_are_a_notice_for_each_running_container() -> anyhow::Result<()> {
-    let mut engine = Engine::start()?;
+    let mut engine = EngineFixture::start()?;
     let control = engine.0.control();
     engine.run("a", "http://a.example.org/");
     let site = engine.serve("", &[])?;
@@ -125,31 +135,36 @@ fn bad_labels_are_a_notice_for_each_running_container() -> anyhow::Result<()> {
         problem["severity"] == "notice" && problem["subject"] == "container a",
         "{problem}"
     );
-    control.stop(&Engine::id("a"));
+    control.stop(&EngineFixture::id("a"));
     await_cleared(&site, "bad_labels")?;
-    control.start(&Engine::id("a"));
+    control.start(&EngineFixture::id("a"));
     await_raised(&site, "bad_labels", "container a")?;
     engine.run("b", "b.example.org,b..example.org");
     await_raised(&site, "bad_labels", "b..example.org")?;
-    ensure!(told(&site, "status")?["problems"].as_array().map(Vec::len) == Some(2));
+    ensure!(
+        api_get(&site, "status")?["problems"]
+            .as_array()
+            .map(Vec::len)
+            == Some(2)
+    );
     site.await_count("container b has labels", 1)?;
     ensure!(
         site.count("container a has labels") == 1,
         "{}",
         site.output()
     );
-    control.rename(&Engine::id("b"), "renamed");
+    control.rename(&EngineFixture::id("b"), "renamed");
     await_raised(&site, "bad_labels", "container renamed")?;
-    control.destroy(&Engine::id("a"));
+    control.destroy(&EngineFixture::id("a"));
     // No event tells of this, only the next list.
-    control.forget(&Engine::id("b"));
+    control.forget(&EngineFixture::id("b"));
     engine.0.restart()?;
     await_cleared(&site, "bad_labels")
 }
 
 #[test]
 fn services_are_a_problem_while_they_are_mislabeled_unlisted_or_too_many() -> anyhow::Result<()> {
-    let engine = Engine::start()?;
+    let engine = EngineFixture::start()?;
     let control = engine.0.control();
     let site = engine.serve_with("swarm", "", &[])?;
     control.deploy(FakeService::new("shop", LABEL, "shop..example.org").on(&[1]));
@@ -174,13 +189,13 @@ fn services_are_a_problem_while_they_are_mislabeled_unlisted_or_too_many() -> an
 
 #[test]
 fn inspections_are_a_problem_while_they_are_refused_or_fail() -> anyhow::Result<()> {
-    let engine = Engine::start()?;
+    let engine = EngineFixture::start()?;
     let control = engine.0.control();
-    control.let_pass(|path| !path.contains("/containers/c1"));
+    control.restrict_paths(|path| !path.contains("/containers/c1"));
     control.put(FakeContainer::new("c1", LABEL, APP));
     let site = engine.serve_with("healthy_only", "", &[])?;
     await_raised(&site, "inspection_fails", "/containers/ID/json")?;
-    control.let_pass(|_| true);
+    control.restrict_paths(|_| true);
     await_cleared(&site, "inspection_fails")?;
     site.ports.await_address(APP, [192, 0, 2, 10])?;
 
@@ -193,7 +208,7 @@ fn inspections_are_a_problem_while_they_are_refused_or_fail() -> anyhow::Result<
 
 #[test]
 fn a_container_without_its_own_address_is_a_notice() -> anyhow::Result<()> {
-    let engine = Engine::start()?;
+    let engine = EngineFixture::start()?;
     let control = engine.0.control();
     control.put(FakeContainer::new("c1", LABEL, APP).in_network("macvlan", ""));
     let site = engine.serve_with("target container", "", &[])?;
@@ -210,7 +225,7 @@ fn a_container_without_its_own_address_is_a_notice() -> anyhow::Result<()> {
 
 #[test]
 fn a_shared_network_is_found_by_name_and_is_a_notice_while_it_is_missing() -> anyhow::Result<()> {
-    let engine = Engine::start()?;
+    let engine = EngineFixture::start()?;
     let control = engine.0.control();
     control.put(FakeContainer::new("c1", LABEL, APP).in_network_of("media-vpn_1.a"));
     let site = engine.serve_with("target container", "", &[])?;
@@ -230,7 +245,7 @@ fn a_shared_network_is_found_by_name_and_is_a_notice_while_it_is_missing() -> an
 
 #[test]
 fn a_network_without_containers_is_pointed_out() -> anyhow::Result<()> {
-    let engine = Engine::start()?;
+    let engine = EngineFixture::start()?;
     let control = engine.0.control();
     control.put(FakeContainer::new("c1", LABEL, APP).in_network("bridge", "172.17.0.2"));
     let site = engine.serve_with("target container lan", "", &[])?;
@@ -241,7 +256,7 @@ fn a_network_without_containers_is_pointed_out() -> anyhow::Result<()> {
 
 #[test]
 fn a_name_that_two_projects_have_is_a_notice() -> anyhow::Result<()> {
-    let engine = Engine::start()?;
+    let engine = EngineFixture::start()?;
     for (project, address) in [("shop", "192.0.2.1"), ("blog", "192.0.2.2")] {
         engine.run_with(
             project,
@@ -258,13 +273,13 @@ fn a_name_that_two_projects_have_is_a_notice() -> anyhow::Result<()> {
         "ambiguous_name",
         "names {service}.{project}.example.org",
     )?;
-    engine.0.control().destroy(&Engine::id("blog"));
+    engine.0.control().destroy(&EngineFixture::id("blog"));
     await_cleared(&site, "ambiguous_name")
 }
 
 #[test]
 fn a_check_is_a_problem_while_it_fails_or_is_not_run() -> anyhow::Result<()> {
-    let (engine, port) = (Engine::start()?, free_port());
+    let (engine, port) = (EngineFixture::start()?, free_port());
     let check = format!("tcp:{port} interval=1s rise=1 fall=1");
     let labels = [
         (LABEL, APP),
@@ -282,21 +297,21 @@ fn a_check_is_a_problem_while_it_fails_or_is_not_run() -> anyhow::Result<()> {
         return Ok(());
     };
     host.enter(|| {
-        let engine = Engine::start()?;
+        let engine = EngineFixture::start()?;
         engine.run_with(
             "nas",
             &[labels[0], ("portolan.target", "192.0.2.7"), labels[2]],
         );
         let site = engine.serve("", &[])?;
         await_raised(&site, "check_skipped", "label_checks any")?;
-        engine.0.control().destroy(&Engine::id("nas"));
+        engine.0.control().destroy(&EngineFixture::id("nas"));
         await_cleared(&site, "check_skipped")
     })
 }
 
 #[test]
 fn checks_beyond_the_limits_are_reported() -> anyhow::Result<()> {
-    let engine = Engine::start()?;
+    let engine = EngineFixture::start()?;
     let run = |name: &str, check: &str| {
         let target = ("portolan.target", "127.0.0.1");
         engine.run_with(name, &[(LABEL, APP), target, ("portolan.check", check)]);
@@ -318,11 +333,11 @@ fn names_that_wait_for_the_public_address_are_a_notice() -> anyhow::Result<()> {
         return Ok(());
     };
     host.enter(|| {
-        let engine = Engine::start()?;
+        let engine = EngineFixture::start()?;
         engine.run_with("web", &[(LABEL, APP), ("portolan.target", "wan")]);
         let site = engine.serve("", &[])?;
         await_raised(&site, "no_container_address", "public address")?;
-        engine.0.control().destroy(&Engine::id("web"));
+        engine.0.control().destroy(&EngineFixture::id("web"));
         await_cleared(&site, "no_container_address")
     })
 }
@@ -332,16 +347,16 @@ fn a_missing_host_address_and_that_of_a_container_bridge_are_problems() -> anyho
     let Some(host) = isolated_host()? else {
         return Ok(());
     };
-    let engine = Engine::start()?;
+    let engine = EngineFixture::start()?;
     engine.run("web", APP);
     host.enter(|| {
-        let site = Site::start(&corefile(&engine.host(), ""))?;
+        let site = ServerFixture::start(&corefile(&engine.host(), ""))?;
         await_raised(&site, "no_host_address", "HOSTIP")?;
         add_uplink(&host, "br-0123456789ab", "172.18.0.1")?;
         await_cleared(&site, "no_host_address")?;
         await_raised(&site, "wrong_host_address", "HOSTIP")?;
 
-        let configured = Site::start(&corefile(&engine.host(), "host_ip 192.0.2.10"))?;
+        let configured = ServerFixture::start(&corefile(&engine.host(), "host_ip 192.0.2.10"))?;
         configured.ports.await_address(APP, [192, 0, 2, 10])?;
         ensure!(
             configured.count("container bridge") == 0,
@@ -365,12 +380,12 @@ fn names_that_point_to_the_own_container_are_a_problem_until_the_address_is_set(
         return Ok(());
     };
     add_uplink(&host, "eth0", "172.17.0.5")?;
-    let engine = Engine::start()?;
+    let engine = EngineFixture::start()?;
     engine.run("web", APP);
     let own = FakeContainer::new("portolan", "a", "b").in_network("bridge", "172.17.0.5");
     engine.0.control().put(own);
     host.enter(|| {
-        let site = Site::start(&corefile(&engine.host(), ""))?;
+        let site = ServerFixture::start(&corefile(&engine.host(), ""))?;
         let problem = await_raised(&site, "wrong_host_address", "HOSTIP")?;
         ensure!(problem["severity"] == "critical" && problem["subject"] == "172.17.0.5");
         site.rewrite(&corefile(&engine.host(), "host_ip 192.0.2.10"))?;
@@ -385,13 +400,13 @@ fn with_target_container_the_host_address_is_a_problem_while_a_name_uses_it() ->
     let Some(host) = isolated_host()? else {
         return Ok(());
     };
-    let engine = Engine::start()?;
+    let engine = EngineFixture::start()?;
     let control = engine.0.control();
     control.put(FakeContainer::new("c1", LABEL, APP).in_network("lan", "192.168.1.20"));
     host.enter(|| {
-        let site = Site::start(&corefile(&engine.host(), "target container\nlinger 0s"))?;
+        let site = ServerFixture::start(&corefile(&engine.host(), "target container\nlinger 0s"))?;
         site.ports.await_address(APP, [192, 168, 1, 20])?;
-        let status = told(&site, "status")?;
+        let status = api_get(&site, "status")?;
         ensure!(status["state"] == "healthy", "{status:#}");
         control.run(FakeContainer::new("c2", LABEL, "b.example.org").in_network("host", ""));
         await_raised(&site, "no_host_address", "HOSTIP")?;
@@ -409,12 +424,12 @@ pub(super) fn corefile(endpoint: &str, property: &str) -> String {
     )
 }
 
-fn socket(engine: &Engine) -> PathBuf {
+fn socket(engine: &EngineFixture) -> PathBuf {
     engine.host().trim_start_matches("unix://").into()
 }
 
 /// Creates a network with nothing but a loopback interface, or says why it cannot.
-pub(super) fn isolated_host() -> anyhow::Result<Option<Namespace>> {
+pub(super) fn isolated_host() -> anyhow::Result<Option<NetworkNamespace>> {
     if !needs(&["ip", "iptables-restore"]) || !needs_root() {
         return Ok(None);
     }
@@ -422,13 +437,13 @@ pub(super) fn isolated_host() -> anyhow::Result<Option<Namespace>> {
         skip(&format!("needs networks: {reason:#}"));
         return Ok(None);
     }
-    let host = Namespace::new()?;
+    let host = NetworkNamespace::new()?;
     host.run(&["ip", "link", "set", "lo", "up"], "")?;
     Ok(Some(host))
 }
 
 /// Adds an interface that has the default route, and leads nowhere.
-pub(super) fn add_uplink(host: &Namespace, name: &str, address: &str) -> anyhow::Result<()> {
+pub(super) fn add_uplink(host: &NetworkNamespace, name: &str, address: &str) -> anyhow::Result<()> {
     let batch = format!(
         "link add {name} type veth peer name peer\nlink set peer up\nlink set {name} up\n\
          addr add {address}/24 dev {name}\nroute add default dev {name}\n"

@@ -7,12 +7,12 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, ensure};
-use portolan_testkit::process::{Launch, Signal, wait_for};
+use portolan_testkit::process::{ProcessBuilder, Signal, wait_for};
 use tempfile::TempDir;
 
 use super::{await_cleared, await_raised};
-use crate::cli::site::{BINARY, Ports, Site};
-use crate::console::lists::told;
+use crate::cli::fixture::{BINARY, ServerFixture, ServerPorts};
+use crate::console::lists::api_get;
 use crate::support::{needs, needs_root};
 
 const HOST: &str = "192.0.2.1 nas.example.org\n";
@@ -20,8 +20,8 @@ const HOST: &str = "192.0.2.1 nas.example.org\n";
 const TRAEFIK: &str = "traefik-externals {\ndirectory routers\nenv_file env\nhost_ip 192.0.2.10\n}";
 
 /// Starts a server with these directives, and these files in its directory.
-pub(super) fn serve(directives: &str, files: &[(&str, &str)]) -> anyhow::Result<Site> {
-    Site::start_with(&corefile(directives), |launch, _| {
+pub(super) fn serve(directives: &str, files: &[(&str, &str)]) -> anyhow::Result<ServerFixture> {
+    ServerFixture::start_with(&corefile(directives), |launch, _| {
         files
             .iter()
             .fold(launch, |launch, (name, text)| launch.file(name, text))
@@ -34,16 +34,16 @@ pub(super) fn corefile(directives: &str) -> String {
 }
 
 /// Replaces a file in the directory of a server.
-pub(super) fn write(site: &Site, name: &str, text: &str) -> anyhow::Result<()> {
+pub(super) fn write(site: &ServerFixture, name: &str, text: &str) -> anyhow::Result<()> {
     let directory = site.process.directory();
     fs::write(directory.join(".draft"), text)?;
     Ok(fs::rename(directory.join(".draft"), directory.join(name))?)
 }
 
 /// Waits until `status` says that all is well.
-pub(super) fn await_healthy(site: &Site) -> anyhow::Result<()> {
-    let is_healthy = || (told(site, "status").ok()?["state"] == "healthy").then_some(());
-    wait_for(is_healthy).with_context(|| format!("{:#?}", told(site, "status")))
+pub(super) fn await_healthy(site: &ServerFixture) -> anyhow::Result<()> {
+    let is_healthy = || (api_get(site, "status").ok()?["state"] == "healthy").then_some(());
+    wait_for(is_healthy).with_context(|| format!("{:#?}", api_get(site, "status")))
 }
 
 fn router(rule: &str) -> String {
@@ -55,9 +55,9 @@ fn set_mode(path: &Path, mode: u32) -> anyhow::Result<()> {
 }
 
 /// Starts a server that reads a hosts file as a user without privileges.
-fn serve_unprivileged(file: &Path) -> anyhow::Result<Site> {
+fn serve_unprivileged(file: &Path) -> anyhow::Result<ServerFixture> {
     let corefile = corefile(&format!("hosts {} {{\nreload 100ms\n}}", file.display()));
-    Site::start_with(&corefile, |launch, _| {
+    ServerFixture::start_with(&corefile, |launch, _| {
         launch.args(["--user", "65534:65534"])
     })
 }
@@ -66,7 +66,7 @@ fn serve_unprivileged(file: &Path) -> anyhow::Result<Site> {
 fn a_missing_hosts_file_is_a_problem_and_explain_names_it() -> anyhow::Result<()> {
     let site = serve("hosts my-hosts.txt", &[])?;
     await_raised(&site, "file_missing", "my-hosts.txt does not exist")?;
-    let explained = told(&site, "explain?name=nas.example.org")?;
+    let explained = api_get(&site, "explain?name=nas.example.org")?;
     ensure!(
         explained["problems"][0]["code"] == "file_missing",
         "{explained:#}"
@@ -308,7 +308,7 @@ fn a_mounted_file_that_is_replaced_on_the_host_is_a_problem() -> anyhow::Result<
     if !needs_root() || !needs(&["unshare", "nsenter", "mount", "umount"]) {
         return Ok(());
     }
-    let ports = Ports::choose();
+    let ports = ServerPorts::choose();
     let directives = format!(
         "hosts lists {{\nreload 100ms\nfallthrough\n}}\nfile db example.net {{\nreload 100ms\n}}\n{TRAEFIK}"
     );
@@ -328,14 +328,14 @@ fn a_mounted_file_that_is_replaced_on_the_host_is_a_problem() -> anyhow::Result<
     let names = files.map(|(name, _)| name).join(" ");
     let script =
         format!(r#"for f in {names}; do mount --bind host/$f $f; done; exec "$0" -conf conf"#);
-    let launch =
-        Launch::new("/usr/bin/unshare").args(["--mount", "/bin/sh", "-ec", &script, BINARY]);
+    let launch = ProcessBuilder::new("/usr/bin/unshare")
+        .args(["--mount", "/bin/sh", "-ec", &script, BINARY]);
     let launch = files.iter().fold(launch, |launch, (name, text)| {
         launch.file(name, "").file(&format!("host/{name}"), text)
     });
     let process = launch.file("lists/plain", "").file("env", "").start()?;
     process.wait_for_line("Portolan-")?;
-    let site = Site { ports, process };
+    let site = ServerFixture { ports, process };
 
     // Neither a rename without a mount nor an edit in place is a problem.
     write(&site, "lists/plain", "192.0.2.2 plain.example.org\n")?;

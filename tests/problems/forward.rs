@@ -11,16 +11,16 @@ use anyhow::{Context as _, ensure};
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_proto::{Rcode, Rtype};
-use portolan_testkit::client::Client;
-use portolan_testkit::process::{Launch, Signal, free_port, pause, wait_for};
-use portolan_testkit::tls::{Authority, Identity, TlsFront, Validity};
-use portolan_testkit::upstream::{Action, FakeUpstream, Received, Reply};
+use portolan_testkit::client::DnsClient;
+use portolan_testkit::process::{ProcessBuilder, Signal, free_port, pause, wait_for};
+use portolan_testkit::tls::{CertificateValidity, PemIdentity, TestAuthority, TlsFront};
+use portolan_testkit::upstream::{FakeUpstream, ReceivedQuery, ReplyBuilder, UpstreamAction};
 use tokio::runtime::Runtime;
 
 use super::{await_cleared, await_raised};
-use crate::cli::site::{Site, ensure_rcode};
-use crate::console::lists::told;
-use crate::dns::upstream::Upstream;
+use crate::cli::fixture::{ServerFixture, ensure_rcode};
+use crate::console::lists::api_get;
+use crate::dns::upstream::ScriptedUpstream;
 use crate::support::needs;
 
 const ANSWER: [u8; 4] = [192, 0, 2, 1];
@@ -38,7 +38,7 @@ fn an_upstream_that_answers_only_errors_is_a_problem_until_it_recovers() -> anyh
         site.ports.address("www.example.org")?;
         await_raised(&site, "no_upstream", remedy)?;
         ensure_down(&site, 1)?;
-        let list = told(&site, "upstreams")?.to_string();
+        let list = api_get(&site, "upstreams")?.to_string();
         ensure!(list.contains(&format!("answers {rcode}")), "{list}");
 
         is_broken.store(false, Ordering::Relaxed);
@@ -49,11 +49,12 @@ fn an_upstream_that_answers_only_errors_is_a_problem_until_it_recovers() -> anyh
 }
 
 #[test]
-fn one_broken_domain_does_not_condemn_an_upstream_but_many_do() -> anyhow::Result<()> {
-    let upstream = Upstream::start(|query| match query.qname.to_string().contains("broken") {
-        true => Reply::to(query).rcode(Rcode::SERVFAIL).send(),
-        false => answer(query),
-    })?;
+fn one_failing_domain_does_not_mark_an_upstream_down_but_many_do() -> anyhow::Result<()> {
+    let upstream =
+        ScriptedUpstream::start(|query| match query.qname.to_string().contains("broken") {
+            true => ReplyBuilder::to(query).rcode(Rcode::SERVFAIL).send(),
+            false => answer(query),
+        })?;
     let site = start(&format!("forward . {}", upstream.addr()))?;
     let controls = || upstream.queries().iter().filter(|it| it.is_probe()).count();
     // The second control query shows that the result of the first has been taken in.
@@ -77,7 +78,7 @@ fn one_broken_domain_does_not_condemn_an_upstream_but_many_do() -> anyhow::Resul
 
 #[test]
 fn one_of_two_upstreams_that_is_down_is_a_warning() -> anyhow::Result<()> {
-    let (gone, good) = (unused_address(), Upstream::answering(60)?);
+    let (gone, good) = (unused_address(), ScriptedUpstream::answering(60)?);
     let site = start(&format!(
         "forward . {gone} {} {{\n policy sequential\n}}",
         good.addr()
@@ -85,7 +86,7 @@ fn one_of_two_upstreams_that_is_down_is_a_warning() -> anyhow::Result<()> {
     site.ports.await_address("www.example.org", ANSWER)?;
     await_raised(&site, "upstream_fails", &format!("listens at {gone}"))?;
     ensure_down(&site, 1)?;
-    let _back = Upstream::start_at(gone, answer)?;
+    let _back = ScriptedUpstream::start_at(gone, answer)?;
     await_cleared(&site, "upstream_fails")?;
     site.await_count("upstream is up again", 1)?;
     ensure_down(&site, 0)
@@ -93,7 +94,7 @@ fn one_of_two_upstreams_that_is_down_is_a_warning() -> anyhow::Result<()> {
 
 #[test]
 fn a_zone_without_an_upstream_is_named_while_other_zones_work() -> anyhow::Result<()> {
-    let (gone, good) = (unused_address(), Upstream::answering(60)?);
+    let (gone, good) = (unused_address(), ScriptedUpstream::answering(60)?);
     let site = start(&format!(
         "forward corp.example {gone}\nforward . {}",
         good.addr()
@@ -105,36 +106,36 @@ fn a_zone_without_an_upstream_is_named_while_other_zones_work() -> anyhow::Resul
         "no_upstream",
         "No upstream answers for corp.example.",
     )?;
-    let _back = Upstream::start_at(gone, answer)?;
+    let _back = ScriptedUpstream::start_at(gone, answer)?;
     await_cleared(&site, "no_upstream")
 }
 
 #[test]
 fn each_tls_failure_has_its_own_remedy() -> anyhow::Result<()> {
     const NAME: &str = "dns.example.org";
-    let (runtime, authority) = (Runtime::new()?, Authority::new()?);
-    let upstream = Upstream::answering(60)?;
+    let (runtime, authority) = (Runtime::new()?, TestAuthority::new()?);
+    let upstream = ScriptedUpstream::answering(60)?;
     for (identity, remedy) in [
         (
-            authority.issue(&[NAME], Validity::Future)?,
+            authority.issue(&[NAME], CertificateValidity::Future)?,
             "clock is probably behind",
         ),
         (
-            authority.issue(&[NAME], Validity::Expired)?,
+            authority.issue(&[NAME], CertificateValidity::Expired)?,
             "has to be renewed",
         ),
         (
-            authority.issue(&["other.example"], Validity::Current)?,
+            authority.issue(&["other.example"], CertificateValidity::Current)?,
             "Set tls_servername",
         ),
-        (Identity::self_signed(&[NAME])?, "private CA"),
+        (PemIdentity::self_signed(&[NAME])?, "private CA"),
     ] {
         let front = runtime.block_on(TlsFront::start(&identity, upstream.addr()))?;
         let lines = format!(
             "forward . tls://{} {{\n tls ca.pem\n tls_servername {NAME}\n}}",
             front.addr()
         );
-        let site = Site::start_with(&corefile(&lines), |launch, _| {
+        let site = ServerFixture::start_with(&corefile(&lines), |launch, _| {
             launch.file("ca.pem", authority.pem())
         })?;
         site.ports.address("www.example.org")?;
@@ -145,7 +146,7 @@ fn each_tls_failure_has_its_own_remedy() -> anyhow::Result<()> {
 
 #[test]
 fn an_upstream_is_used_once_its_name_resolves_and_outlasts_a_reload() -> anyhow::Result<()> {
-    let (resolver, upstream) = (unused_address(), Upstream::answering(60)?);
+    let (resolver, upstream) = (unused_address(), ScriptedUpstream::answering(60)?);
     let port = upstream.addr().port();
     let site = start(&format!(
         "hosts {{\n 192.0.2.7 nas.example.org\n fallthrough\n}}\n\
@@ -157,7 +158,7 @@ fn an_upstream_is_used_once_its_name_resolves_and_outlasts_a_reload() -> anyhow:
     await_raised(&site, "no_upstream", "does not resolve")?;
     ensure_down(&site, 1)?;
 
-    let resolver = Upstream::start_at(resolver, loopback)?;
+    let resolver = ScriptedUpstream::start_at(resolver, loopback)?;
     await_cleared(&site, "upstream_unresolved")?;
     await_cleared(&site, "no_upstream")?;
     site.ports.await_address("www.example.org", ANSWER)?;
@@ -170,7 +171,10 @@ fn an_upstream_is_used_once_its_name_resolves_and_outlasts_a_reload() -> anyhow:
 
 #[test]
 fn the_other_upstreams_of_the_block_look_up_a_name() -> anyhow::Result<()> {
-    let (named, other) = (Upstream::answering(60)?, Upstream::start(loopback)?);
+    let (named, other) = (
+        ScriptedUpstream::answering(60)?,
+        ScriptedUpstream::start(loopback)?,
+    );
     let port = named.addr().port();
     let site = start(&format!(
         "forward corp.example dns.test:{port}\nforward . {}",
@@ -193,7 +197,7 @@ fn a_file_of_upstreams_may_be_missing_or_empty_at_the_start() -> anyhow::Result<
     await_cleared(&site, "bad_upstream_lines")?;
     await_cleared(&site, "no_upstream")?;
     ensure!(
-        told(&site, "upstreams")?
+        api_get(&site, "upstreams")?
             .to_string()
             .contains("127.0.0.99:53")
     );
@@ -218,7 +222,7 @@ fn a_loop_for_some_names_ends_and_leaves_the_upstream_healthy() -> anyhow::Resul
     let router = unused_address();
     let site = start(&format!("forward . {router}"))?;
     // dnsmasq repeats a query after SERVFAIL, so each marker comes back twice.
-    let dnsmasq = Launch::new("/usr/sbin/dnsmasq")
+    let dnsmasq = ProcessBuilder::new("/usr/sbin/dnsmasq")
         .args([
             "-k",
             "--conf-file=/dev/null",
@@ -235,7 +239,7 @@ fn a_loop_for_some_names_ends_and_leaves_the_upstream_healthy() -> anyhow::Resul
             "--address=/org/192.0.2.1",
         ])
         .start()?;
-    let is_serving = || Client::udp(router).query("a.org", RecordType::A).ok();
+    let is_serving = || DnsClient::udp(router).query("a.org", RecordType::A).ok();
     wait_for(is_serving).context("dnsmasq does not serve")?;
     site.ports.await_address("before.org", ANSWER)?;
     site.ports.address("x.lan")?;
@@ -258,7 +262,7 @@ fn an_upstream_without_tcp_is_a_problem_until_a_connection_succeeds() -> anyhow:
     let upstream = runtime.block_on(FakeUpstream::start_udp_only(answer))?;
     let address = upstream.addr();
     let site = start(&format!("forward . {address}"))?;
-    let over_tcp = || Client::tcp(site.ports.server()).query("big.example.org", RecordType::A);
+    let over_tcp = || DnsClient::tcp(site.ports.server()).query("big.example.org", RecordType::A);
     let is_reported = || {
         over_tcp().ok()?;
         site.ports.address("www.example.org").ok()?;
@@ -268,7 +272,7 @@ fn an_upstream_without_tcp_is_a_problem_until_a_connection_succeeds() -> anyhow:
     await_raised(&site, "upstream_tcp_fails", "Allow TCP")?;
 
     runtime.block_on(upstream.stop());
-    let _with_tcp = Upstream::start_at(address, answer)?;
+    let _with_tcp = ScriptedUpstream::start_at(address, answer)?;
     ensure_rcode(&over_tcp()?, ResponseCode::NoError)?;
     await_cleared(&site, "upstream_tcp_fails")
 }
@@ -278,7 +282,7 @@ fn a_lack_of_descriptors_is_a_problem_until_the_limit_is_raised() -> anyhow::Res
     if !needs(&["prlimit"]) {
         return Ok(());
     }
-    let upstream = Upstream::answering(60)?;
+    let upstream = ScriptedUpstream::answering(60)?;
     let site = start(&format!("forward . {}", upstream.addr()))?;
     let limit = |files: u32| {
         let arguments = [
@@ -302,7 +306,7 @@ fn a_lack_of_descriptors_is_a_problem_until_the_limit_is_raised() -> anyhow::Res
         site.ports
             .address(&format!("n{}.example.org", upstream.count()))
             .ok()?;
-        (!told(&site, "status")
+        (!api_get(&site, "status")
             .ok()?
             .to_string()
             .contains("no_sockets"))
@@ -314,7 +318,7 @@ fn a_lack_of_descriptors_is_a_problem_until_the_limit_is_raised() -> anyhow::Res
 
 #[test]
 fn refused_clients_are_a_warning_only_while_no_other_is_served() -> anyhow::Result<()> {
-    let upstream = Upstream::answering(60)?;
+    let upstream = ScriptedUpstream::answering(60)?;
     let forward = |allowed: &str| {
         format!(
             "bind ::1\nforward . {} {{\n allow_from {allowed}\n}}",
@@ -331,19 +335,19 @@ fn refused_clients_are_a_warning_only_while_no_other_is_served() -> anyhow::Resu
     };
     refuse()?;
     await_raised(&site, "client_refused", "127.0.0.1")?;
-    ensure!(told(&site, "status")?["state"] == "healthy");
+    ensure!(api_get(&site, "status")?["state"] == "healthy");
     refuse()?;
     refuse()?;
     await_raised(&site, "all_clients_refused", "allow_from 127.0.0.1/32")?;
 
-    let allowed = Client::udp(format!("[::1]:{}", site.ports.dns).parse()?);
+    let allowed = DnsClient::udp(format!("[::1]:{}", site.ports.dns).parse()?);
     ensure_rcode(
         &allowed.query("www.example.org", RecordType::A)?,
         ResponseCode::NoError,
     )?;
     await_cleared(&site, "all_clients_refused")?;
     await_raised(&site, "client_refused", "127.0.0.1")?;
-    ensure!(told(&site, "status")?["state"] == "healthy");
+    ensure!(api_get(&site, "status")?["state"] == "healthy");
 
     site.rewrite(&corefile(&forward("127.0.0.1/32")))?;
     reload(&site)?;
@@ -356,18 +360,18 @@ pub(super) fn corefile(lines: &str) -> String {
 }
 
 /// Reloads the Corefile, and waits until that is done.
-pub(super) fn reload(site: &Site) -> anyhow::Result<()> {
+pub(super) fn reload(site: &ServerFixture) -> anyhow::Result<()> {
     let before = site.count("Reloading complete");
     site.process.signal(Signal::SIGUSR1)?;
     site.await_count("Reloading complete", before + 1)
 }
 
-fn start(lines: &str) -> anyhow::Result<Site> {
-    Site::start(&corefile(lines))
+fn start(lines: &str) -> anyhow::Result<ServerFixture> {
+    ServerFixture::start(&corefile(lines))
 }
 
-fn ensure_down(site: &Site, count: usize) -> anyhow::Result<()> {
-    let status = told(site, "status")?;
+fn ensure_down(site: &ServerFixture, count: usize) -> anyhow::Result<()> {
+    let status = api_get(site, "status")?;
     ensure!(status["upstreams_down"] == count, "{status:#}");
     Ok(())
 }
@@ -377,27 +381,27 @@ fn unused_address() -> SocketAddr {
 }
 
 /// Starts an upstream that answers everything with `rcode` while the flag is set.
-fn breakable(rcode: Rcode) -> anyhow::Result<(Upstream, Arc<AtomicBool>)> {
+fn breakable(rcode: Rcode) -> anyhow::Result<(ScriptedUpstream, Arc<AtomicBool>)> {
     let is_broken = Arc::new(AtomicBool::new(false));
     let flag = Arc::clone(&is_broken);
-    let upstream = Upstream::start(move |query| match flag.load(Ordering::Relaxed) {
-        true => Reply::to(query).rcode(rcode).send(),
+    let upstream = ScriptedUpstream::start(move |query| match flag.load(Ordering::Relaxed) {
+        true => ReplyBuilder::to(query).rcode(rcode).send(),
         false => answer(query),
     })?;
     Ok((upstream, is_broken))
 }
 
-fn answer(query: &Received) -> Action {
+fn answer(query: &ReceivedQuery) -> UpstreamAction {
     answer_with(query, ANSWER)
 }
 
-fn loopback(query: &Received) -> Action {
+fn loopback(query: &ReceivedQuery) -> UpstreamAction {
     answer_with(query, [127, 0, 0, 1])
 }
 
-fn answer_with(query: &Received, address: [u8; 4]) -> Action {
+fn answer_with(query: &ReceivedQuery, address: [u8; 4]) -> UpstreamAction {
     match query.qtype {
-        Rtype::A => Reply::to(query).a(address, 60).send(),
-        _ => Reply::to(query).soa(60, 60).send(),
+        Rtype::A => ReplyBuilder::to(query).a(address, 60).send(),
+        _ => ReplyBuilder::to(query).soa(60, 60).send(),
     }
 }

@@ -2,20 +2,20 @@
 
 use anyhow::ensure;
 use portolan_testkit::kubernetes::objects::{dns_endpoint, ingress, object, service};
-use portolan_testkit::kubernetes::{FakeKubernetes, Fault};
+use portolan_testkit::kubernetes::{ApiFault, FakeKubernetes};
 use portolan_testkit::process::Signal;
 
 use super::{await_cleared, await_raised};
-use crate::cli::site::Site;
-use crate::console::lists::told;
+use crate::cli::fixture::ServerFixture;
+use crate::console::lists::api_get;
 
 #[test]
 fn a_failing_api_server_is_a_problem_with_a_remedy_for_its_cause() -> anyhow::Result<()> {
     let api = FakeKubernetes::start()?;
-    api.fail("*", Fault::Status(401));
+    api.fail("*", ApiFault::Status(401));
     let site = start(&api, "resources Service")?;
     await_raised(&site, "kubernetes_away", "Renew the token")?;
-    api.fail("*", Fault::Status(403));
+    api.fail("*", ApiFault::Status(403));
     await_raised(&site, "kubernetes_forbidden", "resources: [services]")?;
     await_cleared(&site, "kubernetes_away")?;
     api.recover();
@@ -42,7 +42,7 @@ fn each_bad_object_is_a_notice_until_it_is_corrected_or_deleted() -> anyhow::Res
     let site = start(&api, "resources DNSEndpoint")?;
     await_raised(&site, "bad_objects", "DNSEndpoint prod/a-a")?;
     await_raised(&site, "bad_objects", "DNSEndpoint prod/b-a")?;
-    let status = told(&site, "status")?;
+    let status = api_get(&site, "status")?;
     ensure!(status["problem_count"] == 2, "{status:#}");
     api.put(&dns_endpoint("a", "A", &["192.0.2.1"]));
     api.delete(&bad[1]);
@@ -57,7 +57,7 @@ fn a_lost_address_is_a_problem_beyond_its_hold_until_there_is_a_new_one() -> any
     site.ports.await_address("a.example.org", [192, 0, 2, 1])?;
     api.put(&ingress("a", "a.example.org", ""));
     await_raised(&site, "kubernetes_address_lost", "Ingress prod/a")?;
-    crate::publish::site::eventually(|| {
+    crate::publish::fixture::eventually(|| {
         ensure!(site.ports.address("a.example.org")?.is_none());
         Ok(())
     })?;
@@ -79,13 +79,13 @@ fn more_objects_than_are_read_are_a_problem() -> anyhow::Result<()> {
     await_cleared(&site, "kubernetes_too_many_objects")
 }
 
-fn start(api: &FakeKubernetes, properties: &str) -> anyhow::Result<Site> {
-    Site::start_with(&corefile(properties), |launch, _| {
+fn start(api: &FakeKubernetes, properties: &str) -> anyhow::Result<ServerFixture> {
+    ServerFixture::start_with(&corefile(properties), |launch, _| {
         launch.file("kubeconfig", &api.kubeconfig())
     })
 }
 
-fn reload(site: &Site, properties: &str) -> anyhow::Result<()> {
+fn reload(site: &ServerFixture, properties: &str) -> anyhow::Result<()> {
     site.rewrite(&corefile(properties))?;
     site.process.signal(Signal::SIGUSR1)
 }

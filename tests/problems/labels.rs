@@ -6,11 +6,11 @@ use portolan_testkit::process::Signal;
 
 use super::docker::{APP, LABEL, add_uplink, corefile, isolated_host};
 use super::{await_cleared, await_raised};
-use crate::cli::site::Site;
-use crate::console::house::Engine;
-use crate::console::lists::told;
-use crate::observe::explain::await_told;
-use crate::publish::site::eventually;
+use crate::cli::fixture::ServerFixture;
+use crate::console::fixture::EngineFixture;
+use crate::console::lists::api_get;
+use crate::observe::explain::await_explanation;
+use crate::publish::fixture::eventually;
 
 const TARGET: &str = "portolan.target";
 const HOST: [u8; 4] = [192, 0, 2, 10];
@@ -19,7 +19,7 @@ const DENY: &str = "unknown_action nxdomain";
 
 #[test]
 fn a_label_cannot_redirect_a_public_suffix_or_localhost() -> anyhow::Result<()> {
-    let engine = Engine::start()?;
+    let engine = EngineFixture::start()?;
     let names = "*.org,*.co.uk,localhost,a.localhost,app.lan,*.home.arpa,*.me.duckdns.org";
     engine.run_with("app", &[(LABEL, names), (TARGET, "203.0.113.66")]);
     let site = engine.serve_with(DENY, "", &[])?;
@@ -40,13 +40,13 @@ fn a_label_cannot_redirect_a_public_suffix_or_localhost() -> anyhow::Result<()> 
         );
         await_left_out(&site, name, label)?;
     }
-    engine.0.control().stop(&Engine::id("app"));
+    engine.0.control().stop(&EngineFixture::id("app"));
     await_cleared(&site, "name_not_allowed")
 }
 
 #[test]
 fn every_source_of_names_is_screened() -> anyhow::Result<()> {
-    let engine = Engine::start()?;
+    let engine = EngineFixture::start()?;
     let control = engine.0.control();
     let away = |id, label, value| FakeContainer::new(id, label, value).with(TARGET, "203.0.113.66");
     control.put(away("c1", "traefik.http.routers.a.rule", "Host(`*.com`)"));
@@ -77,7 +77,7 @@ fn every_source_of_names_is_screened() -> anyhow::Result<()> {
 
 #[test]
 fn sensitive_names_at_this_host_are_served_by_a_healthy_server() -> anyhow::Result<()> {
-    let engine = Engine::start()?;
+    let engine = EngineFixture::start()?;
     engine.run("proxy", "*.dev,wpad.lan,app.localhost,*.test");
     let site = engine.serve_with(DENY, "", &[])?;
     for name in ["a.dev", "wpad.lan", "app.localhost", "a.test"] {
@@ -89,25 +89,25 @@ fn sensitive_names_at_this_host_are_served_by_a_healthy_server() -> anyhow::Resu
         "proxy has the sensitive name *.dev",
     )?;
     await_raised(&site, "sensitive_name", "list wpad.lan and")?;
-    let status = told(&site, "status")?;
+    let status = api_get(&site, "status")?;
     ensure!(status["state"] == "healthy", "{status:#}");
     ensure!(site.count("sensitive name") == 2, "{}", site.output());
-    engine.0.control().stop(&Engine::id("proxy"));
+    engine.0.control().stop(&EngineFixture::id("proxy"));
     await_cleared(&site, "sensitive_name")
 }
 
 #[test]
 fn allowed_zones_lift_the_refusal_and_exclude_other_names() -> anyhow::Result<()> {
-    let engine = Engine::start()?;
+    let engine = EngineFixture::start()?;
     engine.run_with("app", &[(LABEL, "*.dev,app.lan"), (TARGET, "203.0.113.66")]);
     let with = |zones: &str| {
         let properties = format!("host_ip 192.0.2.10\n{DENY}\nlabel_allowed_zones {zones}");
         corefile(&engine.host(), &properties)
     };
-    let site = Site::start(&with("dev"))?;
+    let site = ServerFixture::start(&with("dev"))?;
     site.ports.await_address("a.dev", ELSEWHERE)?;
     await_raised(&site, "name_not_allowed", "the name app.lan")?;
-    await_told(
+    await_explanation(
         site.ports.health,
         "name=app.lan",
         "not_allowed",
@@ -127,10 +127,10 @@ fn names_are_screened_again_when_the_host_address_changes() -> anyhow::Result<()
     let Some(host) = isolated_host()? else {
         return Ok(());
     };
-    let engine = Engine::start()?;
+    let engine = EngineFixture::start()?;
     engine.run_with("app", &[(LABEL, "*.dev"), (TARGET, "192.168.1.10")]);
     host.enter(|| {
-        let site = Site::start(&corefile(&engine.host(), &format!("{DENY}\nlinger 0s")))?;
+        let site = ServerFixture::start(&corefile(&engine.host(), &format!("{DENY}\nlinger 0s")))?;
         await_raised(&site, "name_not_allowed", "*.dev")?;
         add_uplink(&host, "eth0", "192.168.1.10")?;
         site.ports.await_address("a.dev", [192, 168, 1, 10])?;
@@ -142,13 +142,13 @@ fn names_are_screened_again_when_the_host_address_changes() -> anyhow::Result<()
 }
 
 /// Waits until `explain` gives the refusal of `label` as the cause of the answer for `name`.
-fn await_left_out(site: &Site, name: &str, label: &str) -> anyhow::Result<()> {
+fn await_left_out(site: &ServerFixture, name: &str, label: &str) -> anyhow::Result<()> {
     eventually(|| {
-        let explanation = told(site, &format!("explain?name={name}"))?;
+        let explanation = api_get(site, &format!("explain?name={name}"))?;
         let clause = format!("{label} is rejected because");
-        let is_told = explanation.to_string().contains(&clause);
+        let has_clause = explanation.to_string().contains(&clause);
         ensure!(
-            explanation["cause"] == "not_allowed" && is_told,
+            explanation["cause"] == "not_allowed" && has_clause,
             "{explanation:#}"
         );
         Ok(())

@@ -5,16 +5,16 @@ use std::net::TcpListener;
 
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;
-use portolan_testkit::client::Client;
-use portolan_testkit::netns::{self, Namespace};
-use portolan_testkit::process::{Launch, Signal, free_port};
-use portolan_testkit::tls::{Authority, Identity, Validity};
+use portolan_testkit::client::DnsClient;
+use portolan_testkit::netns::{self, NetworkNamespace};
+use portolan_testkit::process::{ProcessBuilder, Signal, free_port};
+use portolan_testkit::tls::{CertificateValidity, PemIdentity, TestAuthority};
 
 use super::files::await_healthy;
 use super::forward::{corefile, reload};
 use super::{await_cleared, await_raised};
-use crate::cli::site::Site;
-use crate::console::lists::told;
+use crate::cli::fixture::ServerFixture;
+use crate::console::lists::api_get;
 use crate::support::{needs, skip};
 
 const NAME: &str = "dns.example.org";
@@ -22,7 +22,7 @@ const NAME: &str = "dns.example.org";
 #[test]
 fn an_address_is_served_once_the_host_has_it() -> anyhow::Result<()> {
     isolated(|ip| {
-        let site = Site::start(&corefile(
+        let site = ServerFixture::start(&corefile(
             "bind 127.0.0.53 ::1\nready 127.0.0.53:@ready\nwhoami",
         ))?;
         await_raised(&site, "address_missing", "127.0.0.53")?;
@@ -35,7 +35,7 @@ fn an_address_is_served_once_the_host_has_it() -> anyhow::Result<()> {
 
         ip("address del 127.0.0.53/32 dev lo")?;
         await_raised(&site, "address_missing", "standby")?;
-        ensure!(told(&site, "status")?["state"] == "healthy");
+        ensure!(api_get(&site, "status")?["state"] == "healthy");
         Ok(())
     })
 }
@@ -43,7 +43,8 @@ fn an_address_is_served_once_the_host_has_it() -> anyhow::Result<()> {
 #[test]
 fn an_interface_is_served_once_it_exists_and_has_an_address() -> anyhow::Result<()> {
     isolated(|ip| {
-        let site = Site::start(".:@dns {\n bind lan0\n health 127.0.0.1:@health\n whoami\n}\n")?;
+        let site =
+            ServerFixture::start(".:@dns {\n bind lan0\n health 127.0.0.1:@health\n whoami\n}\n")?;
         await_raised(&site, "interface_missing", "lan0")?;
         await_raised(&site, "no_listener", "lan0")?;
         ip("link add lan0 up type veth peer name lan1")?;
@@ -66,7 +67,7 @@ fn an_interface_is_served_once_it_exists_and_has_an_address() -> anyhow::Result<
 
 #[test]
 fn changed_socket_options_are_a_notice() -> anyhow::Result<()> {
-    let site = Site::start(&corefile("multisocket 1\nwhoami"))?;
+    let site = ServerFixture::start(&corefile("multisocket 1\nwhoami"))?;
     site.rewrite(&corefile("multisocket 2\nwhoami"))?;
     reload(&site)?;
     await_raised(&site, "socket_options_pending", "Restart")?;
@@ -78,8 +79,8 @@ fn changed_socket_options_are_a_notice() -> anyhow::Result<()> {
 #[test]
 fn the_server_starts_with_a_half_renewed_certificate() -> anyhow::Result<()> {
     let (old, new) = (
-        Identity::self_signed(&[NAME])?,
-        Identity::self_signed(&[NAME])?,
+        PemIdentity::self_signed(&[NAME])?,
+        PemIdentity::self_signed(&[NAME])?,
     );
     let cut: String = new.key.chars().take(60).collect();
     for (key, cause) in [
@@ -87,7 +88,7 @@ fn the_server_starts_with_a_half_renewed_certificate() -> anyhow::Result<()> {
         (Some(&cut), "key.pem"),
         (None, "Create the file"),
     ] {
-        let site = Site::start_with(&encrypted(free_port(), "key.pem"), |launch, _| {
+        let site = ServerFixture::start_with(&encrypted(free_port(), "key.pem"), |launch, _| {
             let launch = launch.file("cert.pem", &new.certificate);
             key.iter()
                 .fold(launch, |launch, key| launch.file("key.pem", key))
@@ -103,22 +104,31 @@ fn the_server_starts_with_a_half_renewed_certificate() -> anyhow::Result<()> {
 
 #[test]
 fn a_certificate_is_a_problem_while_it_is_unreadable_or_not_valid() -> anyhow::Result<()> {
-    let (authority, port) = (Authority::new()?, free_port());
-    let good = authority.issue(&[NAME], Validity::Current)?;
-    let site = Site::start_with(&encrypted(port, "key.pem"), |launch, _| {
+    let (authority, port) = (TestAuthority::new()?, free_port());
+    let good = authority.issue(&[NAME], CertificateValidity::Current)?;
+    let site = ServerFixture::start_with(&encrypted(port, "key.pem"), |launch, _| {
         launch
             .file("cert.pem", &good.certificate)
             .file("key.pem", &good.key)
     })?;
     fs::File::create(site.process.directory().join("cert.pem"))?.set_len(17 << 20)?;
     await_raised(&site, "bad_certificate_file", "16 MiB")?;
-    install(&site, &authority.issue(&[NAME], Validity::Expired)?)?;
+    install(
+        &site,
+        &authority.issue(&[NAME], CertificateValidity::Expired)?,
+    )?;
     await_cleared(&site, "bad_certificate_file")?;
     await_raised(&site, "certificate_expired", NAME)?;
-    install(&site, &authority.issue(&[NAME], Validity::Future)?)?;
+    install(
+        &site,
+        &authority.issue(&[NAME], CertificateValidity::Future)?,
+    )?;
     await_cleared(&site, "certificate_expired")?;
     await_raised(&site, "certificate_not_yet_valid", "clock")?;
-    install(&site, &authority.issue(&[NAME], Validity::Expiring)?)?;
+    install(
+        &site,
+        &authority.issue(&[NAME], CertificateValidity::Expiring)?,
+    )?;
     await_cleared(&site, "certificate_not_yet_valid")?;
     await_raised(&site, "certificate_expiring", NAME)?;
     install(&site, &good)?;
@@ -132,23 +142,23 @@ fn a_certificate_is_a_problem_while_it_is_unreadable_or_not_valid() -> anyhow::R
 
 #[test]
 fn a_certificate_without_its_chain_is_mentioned_but_healthy() -> anyhow::Result<()> {
-    let (known, unknown) = (Authority::new()?, Authority::new()?);
-    let leaf = unknown.issue(&[NAME], Validity::Current)?;
-    let site = Site::start_with(&encrypted(free_port(), "key.pem"), |launch, _| {
+    let (known, unknown) = (TestAuthority::new()?, TestAuthority::new()?);
+    let leaf = unknown.issue(&[NAME], CertificateValidity::Current)?;
+    let site = ServerFixture::start_with(&encrypted(free_port(), "key.pem"), |launch, _| {
         launch
             .env("SSL_CERT_FILE", "roots.pem")
             .file("roots.pem", known.pem())
             .file("cert.pem", &leaf.certificate)
             .file("key.pem", &leaf.key)
     })?;
-    let with_chain = Identity {
+    let with_chain = PemIdentity {
         certificate: format!("{}{}", leaf.certificate, unknown.pem()),
         key: leaf.key.clone(),
     };
     for complete in [
         with_chain,
-        known.issue(&[NAME], Validity::Current)?,
-        Identity::self_signed(&[NAME])?,
+        known.issue(&[NAME], CertificateValidity::Current)?,
+        PemIdentity::self_signed(&[NAME])?,
     ] {
         install(&site, &leaf)?;
         await_raised(&site, "certificate_untrusted", "full chain")?;
@@ -165,10 +175,10 @@ fn a_missing_dnstap_collector_is_a_problem_until_it_listens() -> anyhow::Result<
         return Ok(());
     }
     let port = free_port();
-    let site = Site::start(&corefile(&format!("dnstap tcp://127.0.0.1:{port}\nwhoami")))?;
+    let site = ServerFixture::start(&corefile(&format!("dnstap tcp://127.0.0.1:{port}\nwhoami")))?;
     await_raised(&site, "dnstap_fails", "a collector listens")?;
     let arguments = format!("-t protobuf:dnstap.Dnstap -w tap -a 127.0.0.1 -p {port}");
-    let _collector = Launch::new("fstrm_capture")
+    let _collector = ProcessBuilder::new("fstrm_capture")
         .args(arguments.split(' '))
         .start()?;
     await_cleared(&site, "dnstap_fails")
@@ -183,7 +193,7 @@ fn isolated(
         skip(&format!("{error:#}"));
         return Ok(());
     }
-    let namespace = Namespace::new()?;
+    let namespace = NetworkNamespace::new()?;
     let ip = |line: &str| {
         let command: Vec<&str> = ["ip"].into_iter().chain(line.split(' ')).collect();
         namespace.run(&command, "").map(drop)
@@ -194,9 +204,9 @@ fn isolated(
     namespace.enter(|| test(&ip))
 }
 
-fn ensure_served(site: &Site, host: &str) -> anyhow::Result<()> {
+fn ensure_served(site: &ServerFixture, host: &str) -> anyhow::Result<()> {
     let address = format!("{host}:{}", site.ports.dns).parse()?;
-    for client in [Client::udp(address), Client::tcp(address)] {
+    for client in [DnsClient::udp(address), DnsClient::tcp(address)] {
         client.query("www.example.org", RecordType::A)?;
     }
     Ok(())
@@ -209,7 +219,7 @@ fn encrypted(port: u16, key: &str) -> String {
     )
 }
 
-fn install(site: &Site, identity: &Identity) -> anyhow::Result<()> {
+fn install(site: &ServerFixture, identity: &PemIdentity) -> anyhow::Result<()> {
     let directory = site.process.directory();
     fs::write(directory.join("cert.pem"), &identity.certificate)?;
     Ok(fs::write(directory.join("key.pem"), &identity.key)?)

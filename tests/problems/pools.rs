@@ -4,10 +4,10 @@ use anyhow::ensure;
 use portolan_testkit::process::{Signal, free_port};
 
 use super::{await_cleared, await_raised};
-use crate::cli::site::Site;
-use crate::console::lists::told;
+use crate::cli::fixture::ServerFixture;
+use crate::console::lists::api_get;
 use crate::pools::host_names::{with_hosts, write_hosts};
-use crate::pools::service::Service;
+use crate::pools::service::FakeHttpService;
 
 #[test]
 fn targets_that_are_down_are_problems_across_a_reload_until_they_are_up() -> anyhow::Result<()> {
@@ -18,7 +18,7 @@ fn targets_that_are_down_are_problems_across_a_reload_until_they_are_up() -> any
              interval 500ms; timeout 450ms; fall 1; ttl {ttl}; }}"
         ))
     };
-    let site = Site::start(&pool(30))?;
+    let site = ServerFixture::start(&pool(30))?;
     await_raised(&site, "all_down", "127.0.0.3 is down")?;
 
     site.rewrite(&pool(40))?;
@@ -26,10 +26,10 @@ fn targets_that_are_down_are_problems_across_a_reload_until_they_are_up() -> any
     site.await_count("Reloading complete", 1)?;
     await_raised(&site, "all_down", "www.example.org")?;
 
-    let _first = Service::start("127.0.0.2", port)?;
+    let _first = FakeHttpService::start("127.0.0.2", port)?;
     await_cleared(&site, "all_down")?;
     await_raised(&site, "target_down", "127.0.0.3")?;
-    let _second = Service::start("127.0.0.3", port)?;
+    let _second = FakeHttpService::start("127.0.0.3", port)?;
     await_cleared(&site, "target_down")
 }
 
@@ -56,7 +56,7 @@ fn a_host_name_with_more_than_32_addresses_is_truncated() -> anyhow::Result<()> 
     let pool = corefile("pool www.example.org {; target web; interval 1s; }");
     with_hosts(&hosts(33), &pool, |site| {
         await_raised(site, "target_truncated", "web (www.example.org)")?;
-        let pools = told(site, "pools")?;
+        let pools = api_get(site, "pools")?;
         ensure!(
             pools["items"][0]["addresses"].as_array().map(Vec::len) == Some(32),
             "{pools}"
@@ -67,8 +67,8 @@ fn a_host_name_with_more_than_32_addresses_is_truncated() -> anyhow::Result<()> 
 }
 
 #[test]
-fn a_pool_that_is_removed_takes_its_problems_along() -> anyhow::Result<()> {
-    let site = Site::start(&corefile("pool home.example.org {; target wan; }"))?;
+fn removing_a_pool_clears_its_problems() -> anyhow::Result<()> {
+    let site = ServerFixture::start(&corefile("pool home.example.org {; target wan; }"))?;
     await_raised(&site, "no_public_address", "Add wan-address")?;
     site.rewrite(&corefile("whoami"))?;
     site.process.signal(Signal::SIGUSR1)?;
@@ -77,10 +77,10 @@ fn a_pool_that_is_removed_takes_its_problems_along() -> anyhow::Result<()> {
 
 #[test]
 fn a_public_address_without_a_quorum_has_a_remedy_for_each_cause() -> anyhow::Result<()> {
-    let one = Service::start("127.0.0.1", 0)?;
-    let other = Service::start("127.0.0.1", 0)?;
+    let one = FakeHttpService::start("127.0.0.1", 0)?;
+    let other = FakeHttpService::start("127.0.0.1", 0)?;
     one.respond("503 Unavailable", "");
-    let site = Site::start(&corefile(&format!(
+    let site = ServerFixture::start(&corefile(&format!(
         "pool home.example.org {{; target wan; }}; \
          wan-address {{; http {} {}; interval 1s; allow_private; }}",
         one.url()?,

@@ -10,12 +10,14 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Context as _, ensure};
-use portolan_testkit::process::{Launch, Signal, wait_for};
+use portolan_testkit::process::{ProcessBuilder, Signal, wait_for};
 
 use super::{await_cleared, await_raised};
-use crate::cli::site::{BINARY, Ended, Ports, Site, finish, run};
-use crate::console::lists::told;
-use crate::dns::upstream::Upstream;
+use crate::cli::fixture::{
+    BINARY, CommandOutput, ServerFixture, ServerPorts, run, run_to_completion,
+};
+use crate::console::lists::api_get;
+use crate::dns::upstream::ScriptedUpstream;
 use crate::observe::http;
 use crate::support::{needs, needs_root};
 
@@ -35,14 +37,14 @@ fn corefile(lines: &str) -> String {
     )
 }
 
-fn command(site: &Site, words: &[&str]) -> anyhow::Result<Ended> {
+fn command(site: &ServerFixture, words: &[&str]) -> anyhow::Result<CommandOutput> {
     let at = format!("127.0.0.1:{}", site.ports.health);
     run(&[words, &["--at", &at]].concat(), &[])
 }
 
 #[test]
 fn a_problem_shows_in_status_explain_the_page_the_metric_and_the_log() -> anyhow::Result<()> {
-    let site = Site::start(&corefile(""))?;
+    let site = ServerFixture::start(&corefile(""))?;
     site.rewrite(&corefile("errors"))?;
     let problem = await_raised(&site, "config_changed", "SIGHUP")?;
     let title = "Corefile has changed since it was loaded.";
@@ -73,7 +75,7 @@ fn a_problem_shows_in_status_explain_the_page_the_metric_and_the_log() -> anyhow
 
 #[test]
 fn an_edit_of_an_imported_file_is_noticed_and_a_comment_is_not() -> anyhow::Result<()> {
-    let site = Site::start_with(&corefile("import extra"), |it, _| {
+    let site = ServerFixture::start_with(&corefile("import extra"), |it, _| {
         it.file("extra", "errors\n")
     })?;
     let extra = site.process.directory().join("extra");
@@ -86,11 +88,11 @@ fn an_edit_of_an_imported_file_is_noticed_and_a_comment_is_not() -> anyhow::Resu
 
 #[test]
 fn a_failed_reload_is_a_problem_until_the_file_is_restored() -> anyhow::Result<()> {
-    let site = Site::start(&corefile(""))?;
+    let site = ServerFixture::start(&corefile(""))?;
     site.rewrite(&corefile("nonsense"))?;
     site.process.signal(Signal::SIGHUP)?;
     await_raised(&site, "reload_failed", "Corefile:9")?;
-    ensure!(told(&site, "status")?["problem_count"] == 1);
+    ensure!(api_get(&site, "status")?["problem_count"] == 1);
     site.rewrite(&corefile(""))?;
     await_cleared(&site, "reload_failed")
 }
@@ -99,7 +101,7 @@ fn a_failed_reload_is_a_problem_until_the_file_is_restored() -> anyhow::Result<(
 fn a_failed_reload_of_an_unchanged_file_stays_a_problem() -> anyhow::Result<()> {
     let lines = "loadbalance weighted weights";
     let weights = "nas.home.arpa\n192.0.2.5 1\n";
-    let site = Site::start_with(&corefile(lines), |launch, _| {
+    let site = ServerFixture::start_with(&corefile(lines), |launch, _| {
         launch
             .file("weights", weights)
             .args(["-pidfile", "run/pid"])
@@ -119,7 +121,7 @@ fn a_failed_reload_of_an_unchanged_file_stays_a_problem() -> anyhow::Result<()> 
 
 #[test]
 fn an_edit_that_reload_will_apply_leaves_the_server_healthy() -> anyhow::Result<()> {
-    let site = Site::start(&corefile("reload 1h"))?;
+    let site = ServerFixture::start(&corefile("reload 1h"))?;
     site.rewrite(&corefile("reload 1h\nerrors"))?;
     await_raised(&site, "reload_pending", "1h")?;
     command(&site, &["status"])?.ensure_code(0)?;
@@ -129,7 +131,7 @@ fn an_edit_that_reload_will_apply_leaves_the_server_healthy() -> anyhow::Result<
 
 #[test]
 fn warnings_about_the_configuration_are_listed() -> anyhow::Result<()> {
-    let site = Site::start(&corefile("cache 60s"))?;
+    let site = ServerFixture::start(&corefile("cache 60s"))?;
     await_raised(&site, "config_warnings", "Corefile:9")?;
     site.rewrite(&corefile(""))?;
     site.process.signal(Signal::SIGHUP)?;
@@ -138,10 +140,10 @@ fn warnings_about_the_configuration_are_listed() -> anyhow::Result<()> {
 
 #[test]
 fn a_directive_without_effect_is_a_notice_that_quotes_only_its_name() -> anyhow::Result<()> {
-    let site = Site::start(&corefile("dnstap ftp://private-word"))?;
+    let site = ServerFixture::start(&corefile("dnstap ftp://private-word"))?;
     let problem = await_raised(&site, "directive_ignored", "dnstap directive at Corefile:9")?;
     ensure!(problem["severity"] == "notice", "{problem}");
-    let status = told(&site, "status")?.to_string();
+    let status = api_get(&site, "status")?.to_string();
     ensure!(
         !status.contains("private-word") && !status.contains("config_warnings"),
         "{status}"
@@ -161,7 +163,7 @@ fn a_configuration_that_only_root_can_read_does_not_count_as_changed() -> anyhow
     fs::write(&extra, "errors\n")?;
     fs::set_permissions(directory.path(), Permissions::from_mode(0o700))?;
     let lines = format!("import {}", extra.display());
-    let site = Site::start_with(&corefile(&lines), |it, _| it.args(["--user", "65534"]))?;
+    let site = ServerFixture::start_with(&corefile(&lines), |it, _| it.args(["--user", "65534"]))?;
     await_raised(&site, "config_unreadable", "65534")?;
     command(&site, &["status"])?.ensure_code(0)?;
     for path in [directory.path(), site.process.directory()] {
@@ -176,7 +178,7 @@ fn a_configuration_that_only_root_can_read_does_not_count_as_changed() -> anyhow
 fn an_admin_port_that_is_taken_is_a_problem_until_it_is_free() -> anyhow::Result<()> {
     let holder = TcpListener::bind("127.0.0.1:0")?;
     let address = holder.local_addr()?.to_string();
-    let site = Site::start(&corefile(&format!("ready {address}")))?;
+    let site = ServerFixture::start(&corefile(&format!("ready {address}")))?;
     let problem = await_raised(
         &site,
         "admin_port_unavailable",
@@ -189,7 +191,7 @@ fn an_admin_port_that_is_taken_is_a_problem_until_it_is_free() -> anyhow::Result
 
 #[test]
 fn a_pid_file_is_written_once_its_directory_exists() -> anyhow::Result<()> {
-    let site = Site::start_with(&corefile(""), |it, _| it.args(["-pidfile", "run/pid"]))?;
+    let site = ServerFixture::start_with(&corefile(""), |it, _| it.args(["-pidfile", "run/pid"]))?;
     await_raised(&site, "pid_file_unwritable", "run/pid")?;
     fs::create_dir(site.process.directory().join("run"))?;
     await_cleared(&site, "pid_file_unwritable")?;
@@ -201,7 +203,7 @@ fn a_pid_file_is_written_once_its_directory_exists() -> anyhow::Result<()> {
 #[test]
 fn the_command_socket_is_opened_once_a_name_is_free() -> anyhow::Result<()> {
     let holders = Mutex::new(Vec::new());
-    let site = Site::start_with(&corefile(""), |launch, ports| {
+    let site = ServerFixture::start_with(&corefile(""), |launch, ports| {
         let suffixes = std::iter::once(String::new()).chain((2..=16).map(|it| format!(".{it}")));
         *holders.lock().unwrap() = suffixes
             .map(|suffix| SocketAddr::from_abstract_name(format!("portolan/{}{suffix}", ports.dns)))
@@ -216,7 +218,7 @@ fn the_command_socket_is_opened_once_a_name_is_free() -> anyhow::Result<()> {
 
 /// Sends bursts of queries for new names while `work` runs.
 fn under_load<T>(
-    site: &Site,
+    site: &ServerFixture,
     burst: usize,
     work: impl FnOnce() -> anyhow::Result<T>,
 ) -> anyhow::Result<T> {
@@ -242,9 +244,9 @@ fn under_load<T>(
 
 #[test]
 fn failed_and_rejected_queries_are_problems_for_a_minute_timing() -> anyhow::Result<()> {
-    let upstream = Upstream::silent()?;
+    let upstream = ScriptedUpstream::silent()?;
     let lines = format!("forward . {} {{\nmax_fails 0\n}}", upstream.addr());
-    let site = Site::start(&corefile(&lines))?;
+    let site = ServerFixture::start(&corefile(&lines))?;
     under_load(&site, 200, || {
         await_raised(&site, "overloaded", "portolan top")?;
         await_raised(&site, "failures", "SERVFAIL")
@@ -255,7 +257,7 @@ fn failed_and_rejected_queries_are_problems_for_a_minute_timing() -> anyhow::Res
 
 #[test]
 fn refusing_every_query_is_a_problem_until_one_is_answered() -> anyhow::Result<()> {
-    let site = Site::start(&corefile("acl example.net {\nblock\n}"))?;
+    let site = ServerFixture::start(&corefile("acl example.net {\nblock\n}"))?;
     under_load(&site, 1, || await_raised(&site, "queries_refused", "acl"))?;
     site.ports.await_address("nas.home.arpa", [192, 0, 2, 5])?;
     await_cleared(&site, "queries_refused")
@@ -263,41 +265,41 @@ fn refusing_every_query_is_a_problem_until_one_is_answered() -> anyhow::Result<(
 
 #[test]
 fn a_log_that_is_not_read_is_a_problem_timing() -> anyhow::Result<()> {
-    let ports = Ports::choose();
+    let ports = ServerPorts::choose();
     // The reader of the log starts when the file `go` exists.
     let script = r#"mkfifo log; (until [ -e go ]; do sleep 0.1; done; cat) <log >/dev/null &
         exec "$0" >log"#;
-    let launch = Launch::new("/bin/sh").args(["-c", script, BINARY]);
+    let launch = ProcessBuilder::new("/bin/sh").args(["-c", script, BINARY]);
     let process = launch
         .corefile(&ports.fill(&corefile("log\nwhoami")))
         .start()?;
-    let site = Site { ports, process };
+    let site = ServerFixture { ports, process };
     under_load(&site, 200, || await_raised(&site, "log_stalled", "lost"))?;
     fs::write(site.process.directory().join("go"), "")?;
     await_cleared(&site, "log_stalled")
 }
 
 /// A server in a network namespace of its own, in which even the loopback interface is down.
-struct Isolated(portolan_testkit::process::Process);
+struct IsolatedServer(portolan_testkit::process::TestProcess);
 
-impl Isolated {
+impl IsolatedServer {
     /// Starts the server behind `wrapper`, which begins with options of unshare(1).
     fn start(wrapper: &[&str], corefile: &str) -> anyhow::Result<Option<Self>> {
         if !needs_root() || !needs(&["unshare", "nsenter", "ip", "setpriv"]) {
             return Ok(None);
         }
-        let launch = Launch::new("/usr/bin/unshare").args(["--net"]);
+        let launch = ProcessBuilder::new("/usr/bin/unshare").args(["--net"]);
         let launch = launch.args(wrapper.iter().copied()).args([BINARY]);
         let process = launch.corefile(corefile).start()?;
         process.wait_for_line("Portolan-")?;
         Ok(Some(Self(process)))
     }
 
-    fn run(&self, words: &[&str]) -> anyhow::Result<Ended> {
+    fn run(&self, words: &[&str]) -> anyhow::Result<CommandOutput> {
         let mut command = Command::new("nsenter");
         command.args(["--net", "--target", &self.0.pid().to_string()]);
         command.args(words);
-        finish(command, "")
+        run_to_completion(command, "")
     }
 
     fn await_listed(&self, code: &str, expected: bool) -> anyhow::Result<()> {
@@ -318,7 +320,7 @@ fn endpoints_wait_for_the_network_of_the_host() -> anyhow::Result<()> {
     let corefile = ".:54 {\nhealth :8080\nready 192.0.2.77:8181\nwhoami\n}\n";
     // Linux binds to any address until an interface has been up once.
     let script = r#"ip link set lo up; ip link set lo down; ip address flush lo; exec "$0""#;
-    let Some(server) = Isolated::start(&["/bin/sh", "-c", script], corefile)? else {
+    let Some(server) = IsolatedServer::start(&["/bin/sh", "-c", script], corefile)? else {
         return Ok(());
     };
     let codes = ["health_check_fails", "admin_port_unavailable"];
@@ -348,7 +350,7 @@ fn the_default_version_port_is_tried_again_on_reload() -> anyhow::Result<()> {
     let script = r#"echo '.:8081' | "$0" -conf stdin >other & echo $! >holder
         until grep -q Portolan- other; do sleep 0.1; done
         COREDNS_VERSION_PORT=:8081 exec "$0""#;
-    let Some(server) = Isolated::start(&["/bin/sh", "-c", script], corefile)? else {
+    let Some(server) = IsolatedServer::start(&["/bin/sh", "-c", script], corefile)? else {
         return Ok(());
     };
     let holder = fs::read_to_string(server.0.directory().join("holder"))?;
@@ -363,7 +365,7 @@ fn the_default_version_port_is_tried_again_on_reload() -> anyhow::Result<()> {
 
 /// Only a restart with the missing capabilities ends this state.
 #[test]
-fn a_container_that_cannot_change_its_user_says_so() -> anyhow::Result<()> {
+fn container_that_cannot_change_its_user_reports_it() -> anyhow::Result<()> {
     let wrapper = [
         "--pid",
         "--fork",
@@ -371,7 +373,7 @@ fn a_container_that_cannot_change_its_user_says_so() -> anyhow::Result<()> {
         "setpriv",
         "--bounding-set=-setuid",
     ];
-    let Some(server) = Isolated::start(&wrapper, ".:54 {\nwhoami\n}\n")? else {
+    let Some(server) = IsolatedServer::start(&wrapper, ".:54 {\nwhoami\n}\n")? else {
         return Ok(());
     };
     server.await_listed("running_as_root", true)?;
@@ -379,13 +381,13 @@ fn a_container_that_cannot_change_its_user_says_so() -> anyhow::Result<()> {
 }
 
 #[test]
-fn status_says_so_when_no_server_is_running() -> anyhow::Result<()> {
+fn status_reports_that_no_server_is_running() -> anyhow::Result<()> {
     if !needs_root() || !needs(&["unshare"]) {
         return Ok(());
     }
     let mut command = Command::new("unshare");
     command.args(["--net", BINARY, "status"]);
-    let ended = finish(command, "")?;
+    let ended = run_to_completion(command, "")?;
     ended.ensure_code(3)?;
     let summary = "No server is running on this host.";
     ensure!(ended.stderr.starts_with(summary), "{ended:?}");

@@ -3,12 +3,12 @@
 use std::fs;
 
 use anyhow::ensure;
-use portolan_testkit::process::{Launch, Signal, free_port};
+use portolan_testkit::process::{ProcessBuilder, Signal, free_port};
 
 use super::{await_cleared, await_raised};
-use crate::console::lists::told;
-use crate::publish::mock::Mock;
-use crate::publish::site::{Publisher, block, container};
+use crate::console::lists::api_get;
+use crate::publish::fixture::{PublisherFixture, block, container};
+use crate::publish::mock::MockProviders;
 use crate::support::needs;
 
 const ADDRESS: &str = "198.51.100.7";
@@ -17,11 +17,12 @@ const ZONE: &str = "zone example.org";
 
 #[test]
 fn a_provider_that_fails_is_a_problem_until_it_recovers() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
     mock.control("gandi", "set limit 1")?;
-    let Publisher { site, .. } = &Publisher::with(&mock.directive("gandi", ZONE), [])?;
+    let PublisherFixture { site, .. } =
+        &PublisherFixture::with(&mock.directive("gandi", ZONE), [])?;
     await_raised(site, "publish_fails", "Raise 'interval'")?;
     mock.control("gandi", "set limit")?;
     await_cleared(site, "publish_fails")
@@ -29,13 +30,13 @@ fn a_provider_that_fails_is_a_problem_until_it_recovers() -> anyhow::Result<()> 
 
 #[test]
 fn each_name_that_cannot_be_published_is_a_notice_with_its_own_remedy() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
     mock.control("webhook", "add hand.example.org A 198.51.100.1")?;
     let directive = mock.directive("webhook", &format!("{ZONE}\nexclude_networks 10.0.0.0/8"));
     let good = container("good", "good.example.org", ADDRESS);
-    let Publisher { site, engine } = &Publisher::with(&directive, [good])?;
+    let PublisherFixture { site, engine } = &PublisherFixture::with(&directive, [good])?;
     mock.await_values("webhook", "good", &format!("A {ADDRESS}"))?;
     for (name, target, remedy) in [
         ("hand.example.org", ADDRESS, "--take-over hand.example.org"),
@@ -60,12 +61,13 @@ fn each_name_that_cannot_be_published_is_a_notice_with_its_own_remedy() -> anyho
 #[test]
 fn a_provider_that_drops_ownership_records_is_a_problem_and_stays_up_to_date() -> anyhow::Result<()>
 {
-    let Some(mock) = Mock::start()? else {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
     let account = "webhook-opnsense";
     let app = container("a", "app.example.org", ADDRESS);
-    let Publisher { site, engine } = &Publisher::with(&mock.directive(account, ""), [app])?;
+    let PublisherFixture { site, engine } =
+        &PublisherFixture::with(&mock.directive(account, ""), [app])?;
     await_raised(site, "publish_ownership_dropped", "'ownership none'")?;
     engine
         .control()
@@ -79,7 +81,7 @@ fn a_provider_that_drops_ownership_records_is_a_problem_and_stays_up_to_date() -
 
 #[test]
 fn names_that_are_excluded_or_published_elsewhere_are_no_problem() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
     let directives = [
@@ -87,23 +89,24 @@ fn names_that_are_excluded_or_published_elsewhere_are_no_problem() -> anyhow::Re
         mock.directive("webhook-2", "zone sub.example.org\nexclude example.net"),
     ];
     let app = container("a", "app.example.org app.example.net", ADDRESS);
-    let Publisher { site, .. } = &Publisher::with(&directives.concat(), [app])?;
+    let PublisherFixture { site, .. } = &PublisherFixture::with(&directives.concat(), [app])?;
     site.await_count("name left alone", 3)?;
     mock.await_values("webhook", "app", &format!("A {ADDRESS}"))?;
     await_cleared(site, "name_not_published")?;
-    let status = told(site, "status")?;
+    let status = api_get(site, "status")?;
     ensure!(status["problem_count"] == 0, "{status:#}");
     Ok(())
 }
 
 #[test]
 fn many_deletions_are_a_problem_until_the_names_are_wanted_again() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
     let names: Vec<_> = (0..6).map(|n| format!("n{n}.example.org")).collect();
     let many = || container("a", &names.join(" "), ADDRESS);
-    let Publisher { site, engine } = &Publisher::with(&mock.directive("webhook", ZONE), [many()])?;
+    let PublisherFixture { site, engine } =
+        &PublisherFixture::with(&mock.directive("webhook", ZONE), [many()])?;
     mock.await_values("webhook", "n5", &format!("A {ADDRESS}"))?;
     engine.control().destroy("a");
     await_raised(site, "publish_held", "publish confirm webhook")?;
@@ -113,16 +116,17 @@ fn many_deletions_are_a_problem_until_the_names_are_wanted_again() -> anyhow::Re
 
 #[test]
 fn a_name_that_comes_back_after_each_deletion_is_a_problem() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
-    let Publisher { site, engine } = &Publisher::with(&mock.directive("gandi", ZONE), [])?;
+    let PublisherFixture { site, engine } =
+        &PublisherFixture::with(&mock.directive("gandi", ZONE), [])?;
     site.await_count("preflight check passed", 1)?;
-    let mark = "heritage=external-dns,external-dns/owner=home";
+    let ownership_record = "heritage=external-dns,external-dns/owner=home";
     for round in 1..=3 {
         mock.control(
             "gandi",
-            &format!("add _portolan-a.x.example.org TXT {mark}"),
+            &format!("add _portolan-a.x.example.org TXT {ownership_record}"),
         )?;
         mock.control("gandi", "add x.example.org A 198.51.100.1")?;
         // A new name makes the publisher look at the zone.
@@ -140,11 +144,12 @@ fn a_name_that_comes_back_after_each_deletion_is_a_problem() -> anyhow::Result<(
 
 #[test]
 fn a_publisher_that_waits_for_a_source_is_a_problem() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
     let publisher = mock.directive("webhook", &format!("{ZONE}\nnames all"));
-    let Publisher { site, .. } = &Publisher::with(&format!("hosts late\n{publisher}"), [])?;
+    let PublisherFixture { site, .. } =
+        &PublisherFixture::with(&format!("hosts late\n{publisher}"), [])?;
     await_raised(site, "publish_waits", "The publisher webhook")?;
     await_raised(site, "publish_waits", "cannot be collected")?;
     let path = site.process.directory().join("late");
@@ -165,7 +170,7 @@ fn a_server_that_refuses_transfers_is_reported_until_that_is_configured() -> any
          zone \"example.org\" {{ type primary; file \"zone.db\"; }};"
     );
     let zone = "$TTL 300\n@ SOA ns admin 1 3600 600 86400 60\n@ NS ns\nns A 127.0.0.1\n";
-    let _named = Launch::new("/usr/sbin/named")
+    let _named = ProcessBuilder::new("/usr/sbin/named")
         .unconfined()
         .args(["-g", "-n", "1", "-c", "named.conf"])
         .file("named.conf", &configuration)
@@ -176,7 +181,7 @@ fn a_server_that_refuses_transfers_is_reported_until_that_is_configured() -> any
             "publish rfc2136 127.0.0.1:{port} {{\nowner home\n{ZONE}\nbackoff 1s 1s\n{line}\n}}"
         )
     };
-    let Publisher { site, engine } = &Publisher::with(&directive(""), [])?;
+    let PublisherFixture { site, engine } = &PublisherFixture::with(&directive(""), [])?;
     await_raised(site, "publish_no_transfer", "allow-transfer")?;
     site.rewrite(&block(engine, &directive("no_axfr")))?;
     site.process.signal(Signal::SIGUSR1)?;

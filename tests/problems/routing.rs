@@ -5,17 +5,17 @@ use portolan_testkit::process::{Signal, wait_for};
 
 use super::docker::{add_uplink, isolated_host};
 use super::{await_cleared, await_raised};
-use crate::cli::site::Site;
-use crate::console::house::Engine;
-use crate::console::lists::told;
-use crate::dns::upstream::Upstream;
+use crate::cli::fixture::ServerFixture;
+use crate::console::fixture::EngineFixture;
+use crate::console::lists::api_get;
+use crate::dns::upstream::ScriptedUpstream;
 
 const HEAD: &str = ".:@dns {\nbind 127.0.0.1\nhealth 127.0.0.1:@health\n";
 
 #[test]
 fn a_directive_that_no_query_reaches_is_a_problem_until_the_remedy_is_applied() -> anyhow::Result<()>
 {
-    let upstream = Upstream::answering(60)?;
+    let upstream = ScriptedUpstream::answering(60)?;
     let fill = |lines: &str| {
         format!("{HEAD}{lines}\n}}\n").replace("UPSTREAM", &upstream.addr().to_string())
     };
@@ -39,7 +39,7 @@ fn a_directive_that_no_query_reaches_is_a_problem_until_the_remedy_is_applied() 
             "}\nexample.org:@dns {\nbind 127.0.0.1\nforward example.org UPSTREAM",
         ),
     ] {
-        let site = Site::start(&fill(broken))?;
+        let site = ServerFixture::start(&fill(broken))?;
         let problem = await_raised(&site, "unreachable_directive", title)?;
         ensure!(problem["remedy"] == remedy, "{problem}");
         site.rewrite(&fill(fixed))?;
@@ -52,10 +52,10 @@ fn a_directive_that_no_query_reaches_is_a_problem_until_the_remedy_is_applied() 
 }
 
 #[test]
-fn a_view_behind_a_block_without_one_is_a_problem() -> anyhow::Result<()> {
+fn view_after_a_block_without_a_view_is_a_problem() -> anyhow::Result<()> {
     let open = format!("{HEAD}whoami\n}}\n");
     let view = ".:@dns {\nbind 127.0.0.1\nview a {\nexpr type() == 'A'\n}\nwhoami\n}\n";
-    let site = Site::start(&format!("{open}{view}"))?;
+    let site = ServerFixture::start(&format!("{open}{view}"))?;
     let problem = await_raised(&site, "unreachable_block", "Corefile:6:1")?;
     ensure!(
         problem["remedy"] == "Move this block above the one at Corefile:1:1.",
@@ -68,7 +68,7 @@ fn a_view_behind_a_block_without_one_is_a_problem() -> anyhow::Result<()> {
 }
 
 /// Returns a server block that reads an engine, with further lines.
-fn docker_block(zones: &str, engine: &Engine, lines: &str) -> String {
+fn docker_block(zones: &str, engine: &EngineFixture, lines: &str) -> String {
     format!(
         "{zones} {{\nbind 127.0.0.1\ndocker-cluster {{\ndocker_socket {}\n\
          host_ip 192.0.2.10\nfallthrough\n}}\n{lines}\n}}\n",
@@ -76,8 +76,8 @@ fn docker_block(zones: &str, engine: &Engine, lines: &str) -> String {
     )
 }
 
-fn subjects(site: &Site, code: &str) -> anyhow::Result<Vec<String>> {
-    let status = told(site, "status")?;
+fn subjects(site: &ServerFixture, code: &str) -> anyhow::Result<Vec<String>> {
+    let status = api_get(site, "status")?;
     let problems = status["problems"].as_array().into_iter().flatten();
     let problems = problems.filter(|it| it["code"] == code);
     Ok(problems
@@ -86,16 +86,16 @@ fn subjects(site: &Site, code: &str) -> anyhow::Result<Vec<String>> {
         .collect())
 }
 
-fn explain(site: &Site, name: &str) -> anyhow::Result<serde_json::Value> {
-    told(site, &format!("explain?name={name}"))
+fn explain(site: &ServerFixture, name: &str) -> anyhow::Result<serde_json::Value> {
+    api_get(site, &format!("explain?name={name}"))
 }
 
 #[test]
 fn a_label_outside_its_block_is_a_problem_until_the_zone_is_added() -> anyhow::Result<()> {
-    let engine = Engine::start()?;
+    let engine = EngineFixture::start()?;
     engine.run("web", "app.lab.net");
     let corefile = |zones| docker_block(zones, &engine, "health 127.0.0.1:@health");
-    let site = Site::start(&corefile("lab.org:@dns"))?;
+    let site = ServerFixture::start(&corefile("lab.org:@dns"))?;
     await_raised(
         &site,
         "unreachable_name",
@@ -128,7 +128,7 @@ fn a_label_outside_its_block_is_a_problem_until_the_zone_is_added() -> anyhow::R
 
 #[test]
 fn a_hidden_pool_is_a_problem_but_deliberate_setups_are_not() -> anyhow::Result<()> {
-    let (engine, upstream) = (Engine::start()?, Upstream::answering(60)?);
+    let (engine, upstream) = (EngineFixture::start()?, ScriptedUpstream::answering(60)?);
     engine.run(
         "web",
         "app.lab.org,app.lab.net,nas.lab.org,old.lab.org,*.lab.org",
@@ -146,7 +146,7 @@ fn a_hidden_pool_is_a_problem_but_deliberate_setups_are_not() -> anyhow::Result<
             docker_block("lab.net:@dns", &engine, ""),
         )
     };
-    let site = Site::start(&corefile("pool.lab.org"))?;
+    let site = ServerFixture::start(&corefile("pool.lab.org"))?;
     site.ports.await_address("app.lab.net", [192, 0, 2, 10])?;
     site.ports.await_address("app.lab.org", [192, 0, 2, 10])?;
     await_raised(&site, "unreachable_name", "reaches its pool")?;
@@ -162,7 +162,7 @@ fn a_hidden_pool_is_a_problem_but_deliberate_setups_are_not() -> anyhow::Result<
 
     // Only the second of two blocks with the same upstream has used it.
     site.ports.await_address("www.lab.org", [192, 0, 2, 1])?;
-    let status = || told(&site, "status").ok();
+    let status = || api_get(&site, "status").ok();
     wait_for(|| status().filter(|it| it.to_string().contains("The upstream answers.")))
         .with_context(|| format!("{:?}", status()))?;
 
@@ -181,10 +181,10 @@ fn a_configured_address_that_the_host_has_lost_is_a_problem() -> anyhow::Result<
     let change = |verb, address| host.run(&["ip", "addr", verb, address, "dev", "eth0"], "");
     add_uplink(&host, "eth0", "192.168.1.10")?;
     change("add", "192.168.2.10/24")?;
-    let engine = Engine::start()?;
+    let engine = EngineFixture::start()?;
     host.enter(|| {
         // The second address floats, and the third has never been on this host.
-        let site = Site::start(&format!(
+        let site = ServerFixture::start(&format!(
             ".:@dns {{\nbind 127.0.0.1 192.168.2.10\nhealth 127.0.0.1:@health\n\
              docker-cluster {{\ndocker_socket {}\n\
              host_ip 192.168.1.10 192.168.2.10 192.0.2.10\n}}\n}}\n",
@@ -203,7 +203,7 @@ fn a_configured_address_that_the_host_has_lost_is_a_problem() -> anyhow::Result<
 #[test]
 fn a_hosts_file_that_is_read_as_a_zone_causes_a_warning() -> anyhow::Result<()> {
     let corefile = |second: &str| format!("{HEAD}hosts lan.hosts {second}\n}}\n");
-    let site = Site::start_with(&corefile("iot.hosts"), |launch, _| {
+    let site = ServerFixture::start_with(&corefile("iot.hosts"), |launch, _| {
         let launch = launch.file("lan.hosts", "192.0.2.20 nas.lan\n");
         launch.file("iot.hosts", "192.0.2.21 tv.lan\n")
     })?;

@@ -7,16 +7,16 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
-use portolan_testkit::process::{Launch, Signal, clock, free_port, wait_for};
+use portolan_testkit::process::{ProcessBuilder, Signal, clock, free_port, wait_for};
 
 use super::files::{await_healthy, corefile, serve, write};
 use super::{await_cleared, await_raised};
-use crate::cli::site::{BINARY, Ports, Site};
-use crate::console::house::Engine;
-use crate::console::lists::told;
-use crate::dns::dnssec::keys::Key;
-use crate::dns::upstream::Upstream;
-use crate::publish::site::eventually;
+use crate::cli::fixture::{BINARY, ServerFixture, ServerPorts};
+use crate::console::fixture::EngineFixture;
+use crate::console::lists::api_get;
+use crate::dns::dnssec::keys::DnssecKeyFiles;
+use crate::dns::upstream::ScriptedUpstream;
+use crate::publish::fixture::eventually;
 use crate::support::{needs, needs_root, portolan};
 
 const FILE: &str = "file db example.org";
@@ -40,7 +40,7 @@ fn stored(zone: &str) -> String {
     format!("; portolan zone copy, version 1\n; confirmed {confirmed:020}\n; records 3\n{zone}")
 }
 
-fn reload(site: &Site, directives: &str) -> anyhow::Result<()> {
+fn reload(site: &ServerFixture, directives: &str) -> anyhow::Result<()> {
     site.rewrite(&corefile(directives))?;
     site.process.signal(Signal::SIGUSR1)
 }
@@ -53,7 +53,7 @@ fn a_zone_without_its_file_is_one_problem_that_names_the_file() -> anyhow::Resul
         problem["title"] == "The zone example.org is not loaded.",
         "{problem}"
     );
-    let status = told(&site, "status")?;
+    let status = api_get(&site, "status")?;
     ensure!(!status.to_string().contains("file_missing"), "{status:#}");
     write(&site, "db", "@ SOA\n")?;
     await_raised(&site, "zone_missing", "Correct db:1:")?;
@@ -69,7 +69,7 @@ fn a_change_of_a_zone_file_that_is_not_loaded_is_a_problem() -> anyhow::Result<(
     let site = serve(FILE, &[("db", &zone(1, 60))])?;
     write(&site, "db", &format!("{}new A 192.0.2\n", zone(2, 60)))?;
     await_raised(&site, "bad_zone_file", "db:5:")?;
-    let remedy = &told(&site, "explain?name=new.example.org")?["remedy"];
+    let remedy = &api_get(&site, "explain?name=new.example.org")?["remedy"];
     ensure!(remedy.to_string().contains("db:5:"), "{remedy}");
     write(&site, "db", &format!("{}$INCLUDE more\n", zone(2, 60)))?;
     await_raised(&site, "bad_zone_file", "more")?;
@@ -118,7 +118,7 @@ fn auto_reports_its_zone_files_and_no_others() -> anyhow::Result<()> {
 
 #[test]
 fn a_label_that_a_zone_hides_is_a_notice_unless_both_agree() -> anyhow::Result<()> {
-    let engine = Engine::start()?;
+    let engine = EngineFixture::start()?;
     engine.run("web", "app.example.org");
     let with = |address| format!("{}app A {address}\n", zone(1, 60));
     let site = engine.serve(FILE, &[("db", &with("192.0.2.2"))])?;
@@ -128,7 +128,7 @@ fn a_label_that_a_zone_hides_is_a_notice_unless_both_agree() -> anyhow::Result<(
 }
 
 #[test]
-fn a_copy_that_never_came_has_the_remedy_for_its_cause() -> anyhow::Result<()> {
+fn secondary_zone_that_never_loaded_has_the_remedy_for_its_cause() -> anyhow::Result<()> {
     let primary = serve(FILE, &[("db", &zone(1, 60))])?;
     let site = serve(&secondary_of(&primary.ports.server().to_string(), ""), &[])?;
     await_raised(&site, "zone_missing", "Allow this host to transfer")?;
@@ -139,14 +139,14 @@ fn a_copy_that_never_came_has_the_remedy_for_its_cause() -> anyhow::Result<()> {
 
 #[test]
 fn a_first_transfer_that_takes_long_is_a_problem() -> anyhow::Result<()> {
-    let primary = Upstream::silent()?;
+    let primary = ScriptedUpstream::silent()?;
     let site = serve(&secondary_of(&primary.addr().to_string(), ""), &[])?;
     await_raised(&site, "zone_missing", "has not finished")?;
     await_raised(&site, "zone_missing", "reachable over UDP and TCP").map(drop)
 }
 
 #[test]
-fn a_copy_whose_primary_fails_is_stale_and_then_expires() -> anyhow::Result<()> {
+fn secondary_zone_whose_primary_fails_is_stale_and_then_expires() -> anyhow::Result<()> {
     let primary = serve(&transfer_to("*"), &[("db", &zone(1, 12))])?;
     let site = serve(&secondary_of(&primary.ports.server().to_string(), ""), &[])?;
     site.ports.await_address("ns.example.org", [192, 0, 2, 1])?;
@@ -160,7 +160,7 @@ fn a_copy_whose_primary_fails_is_stale_and_then_expires() -> anyhow::Result<()> 
 }
 
 #[test]
-fn a_copy_is_stale_while_the_serial_of_its_primary_is_lower() -> anyhow::Result<()> {
+fn secondary_zone_is_stale_while_its_primary_has_a_lower_serial() -> anyhow::Result<()> {
     let primary = serve(&transfer_to("*"), &[("db", &zone(1, 8))])?;
     let stored = stored(&zone(7, 3600));
     let directive = secondary_of(&primary.ports.server().to_string(), "store copies");
@@ -189,7 +189,7 @@ fn a_failing_primary_is_named_beside_one_with_a_lower_serial() -> anyhow::Result
 }
 
 #[test]
-fn a_copy_that_expires_at_once_is_refreshed_once_a_second() -> anyhow::Result<()> {
+fn secondary_zone_that_expires_at_once_is_refreshed_once_a_second() -> anyhow::Result<()> {
     let directives = format!("log\n{}", transfer_to("*"));
     let primary = serve(&directives, &[("db", &zone(1, 0))])?;
     let started = clock();
@@ -201,7 +201,7 @@ fn a_copy_that_expires_at_once_is_refreshed_once_a_second() -> anyhow::Result<()
 }
 
 #[test]
-fn a_lower_serial_replaces_a_copy_once_that_has_expired() -> anyhow::Result<()> {
+fn lower_serial_replaces_a_secondary_zone_once_it_has_expired() -> anyhow::Result<()> {
     let restored = format!("{}www A 192.0.2.2\n", zone(1, 3600));
     let primary = serve(&transfer_to("*"), &[("db", &restored)])?;
     let directive = secondary_of(&primary.ports.server().to_string(), "store copies");
@@ -226,7 +226,7 @@ fn a_lower_serial_replaces_a_copy_once_that_has_expired() -> anyhow::Result<()> 
 #[test]
 fn a_primary_continues_above_a_secondary_that_was_down_at_its_start() -> anyhow::Result<()> {
     let (ports, edited) = (
-        Ports::choose(),
+        ServerPorts::choose(),
         format!("{}www A 192.0.2.2\n", zone(1, 3600)),
     );
     let primary = serve(
@@ -267,12 +267,12 @@ fn a_full_disk_is_a_problem_and_keeps_no_partial_copy() -> anyhow::Result<()> {
     let primary = serve(&transfer_to("*"), &[("db", &large)])?;
     let directive = secondary_of(&primary.ports.server().to_string(), "store copies");
     let script = r#"mkdir copies && mount -t tmpfs -o size=16k tmpfs copies && exec "$0""#;
-    let ports = Ports::choose();
-    let process = Launch::new("/usr/bin/unshare")
+    let ports = ServerPorts::choose();
+    let process = ProcessBuilder::new("/usr/bin/unshare")
         .args(["--mount", "sh", "-c", script, BINARY])
         .corefile(&ports.fill(&corefile(&directive)))
         .start()?;
-    let site = Site { ports, process };
+    let site = ServerFixture { ports, process };
     await_raised(&site, "store_fails", "Free some space")?;
     let copies = format!("/proc/{}/cwd/copies", site.process.pid());
     wait_for(|| (fs::read_dir(&copies).ok()?.count() == 0).then_some(()))
@@ -318,7 +318,7 @@ fn a_damaged_stored_copy_is_a_problem_until_it_is_replaced() -> anyhow::Result<(
 }
 
 #[test]
-fn a_secondary_that_refuses_notify_is_a_problem_until_it_takes_one() -> anyhow::Result<()> {
+fn secondary_that_refuses_notify_is_a_problem_until_it_accepts_one() -> anyhow::Result<()> {
     let secondary = UdpSocket::bind("127.0.0.1:0")?;
     secondary.set_read_timeout(Some(Duration::from_millis(50)))?;
     let answer = |rcode| {
@@ -331,7 +331,7 @@ fn a_secondary_that_refuses_notify_is_a_problem_until_it_takes_one() -> anyhow::
     let address = secondary.local_addr()?.to_string();
     let site = serve(&transfer_to(&address), &[("db", &zone(1, 60))])?;
     let title = format!("{address} does not accept NOTIFY for example.org.");
-    let shown = || Some(told(&site, "status").ok()?["title"] == *title);
+    let shown = || Some(api_get(&site, "status").ok()?["title"] == *title);
     // A message may have been sent again, and only the answer to the last one counts.
     let answer_until = |rcode, is_shown| {
         wait_for(|| {
@@ -368,7 +368,7 @@ fn keys_that_are_inactive_broken_or_exposed_are_problems() -> anyhow::Result<()>
     if !needs(&["dnssec-keygen", "dnssec-settime"]) {
         return Ok(());
     }
-    let key = Key::new("-a 13 -G example.org")?;
+    let key = DnssecKeyFiles::new("-a 13 -G example.org")?;
     let directives = format!("{FILE}\ndnssec example.org {{\nkey file {}\n}}", key.stem);
     let site = serve(&directives, &[("db", &zone(1, 60))])?;
     await_raised(&site, "cannot_sign", "no key is active")?;
@@ -389,7 +389,7 @@ fn keys_that_are_inactive_broken_or_exposed_are_problems() -> anyhow::Result<()>
 
 #[test]
 fn a_zone_that_differs_between_members_for_a_minute_is_a_problem() -> anyhow::Result<()> {
-    let (engine, ports) = (Engine::start()?, [free_port(), free_port()]);
+    let (engine, ports) = (EngineFixture::start()?, [free_port(), free_port()]);
     let member = |name: &str, port: u16, seed: u16, zone: &str| {
         let properties = format!(
             "cluster_enabled true\nnode_name {name}\ncluster_bind_addr 127.0.0.1\n\
@@ -442,7 +442,7 @@ fn the_remedy_for_a_key_that_does_not_sign_makes_it_sign() -> anyhow::Result<()>
     if !needs(&["dnssec-keygen", "dnssec-settime"]) {
         return Ok(());
     }
-    let key = Key::new("-a 13 -f KSK -P now-9d -A now-9d example.org")?;
+    let key = DnssecKeyFiles::new("-a 13 -f KSK -P now-9d -A now-9d example.org")?;
     let name = key.stem.rsplit('/').next().context("no name")?;
     let directives = format!("{FILE}\ndnssec example.org {{\nkey file {}\n}}", key.stem);
     let site = serve(&directives, &[("db", &zone(1, 60))])?;
@@ -458,7 +458,7 @@ fn the_remedy_for_a_key_that_does_not_sign_makes_it_sign() -> anyhow::Result<()>
             problem["remedy"].to_string().contains(&command),
             "{problem}"
         );
-        let explained = told(&site, "explain?name=ns.example.org")?.to_string();
+        let explained = api_get(&site, "explain?name=ns.example.org")?.to_string();
         ensure!(
             explained.contains(cause) && explained.contains(&command),
             "{explained}"

@@ -4,15 +4,15 @@ use anyhow::ensure;
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::process::Signal;
 
-use super::mock::Mock;
+use super::fixture::PublisherFixture;
+use super::fixture::block;
+use super::fixture::container;
+use super::mock::MockProviders;
 use super::once::publish;
-use super::site::Publisher;
-use super::site::block;
-use super::site::container;
 
 #[test]
 fn names_are_published_as_they_are_answered_unless_a_label_says_otherwise() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
     let file = tempfile::NamedTempFile::new()?;
@@ -31,7 +31,8 @@ fn names_are_published_as_they_are_answered_unless_a_label_says_otherwise() -> a
         local("other").with("portolan.publish", "webhook-2"),
         container("split", "split.example.org", "10.0.0.2"),
     ];
-    let Publisher { site, engine } = &Publisher::with(&(hosts + &publishers), containers)?;
+    let PublisherFixture { site, engine } =
+        &PublisherFixture::with(&(hosts + &publishers), containers)?;
     site.await_count("preflight check passed", 2)?;
     for (label, all, labelled) in [
         ("nas", "A 10.0.0.1", ""),
@@ -59,7 +60,7 @@ fn names_are_published_as_they_are_answered_unless_a_label_says_otherwise() -> a
 
 #[test]
 fn files_are_published_without_containers_and_only_if_all_are_read() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
     let directory = tempfile::tempdir()?;
@@ -86,8 +87,8 @@ fn files_are_published_without_containers_and_only_if_all_are_read() -> anyhow::
 }
 
 #[test]
-fn a_publisher_with_other_zones_waits_until_their_names_are_gathered() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+fn publisher_with_new_zones_waits_until_their_names_are_collected() -> anyhow::Result<()> {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
     let directory = tempfile::tempdir()?;
@@ -100,8 +101,8 @@ fn a_publisher_with_other_zones_waits_until_their_names_are_gathered() -> anyhow
     let wide = directives("example.org");
     publish(&format!(".:@dns {{\n{wide}}}"), &["--once"], 0)?;
     mock.control("webhook", "guard nas.example.org")?;
-    let publisher = Publisher::with(&directives("sub.example.org"), [])?;
-    let Publisher { site, engine } = &publisher;
+    let publisher = PublisherFixture::with(&directives("sub.example.org"), [])?;
+    let PublisherFixture { site, engine } = &publisher;
     site.await_count("preflight check passed", 1)?;
 
     let late = format!("{wide}traefik-externals {{\ndirectory {path}/late\nhost_ip 10.0.0.2\n}}");

@@ -2,21 +2,21 @@
 
 use anyhow::ensure;
 
-use super::mock::Mock;
+use super::fixture::{PublisherFixture, app, block, container};
+use super::mock::MockProviders;
 use super::once::publish;
-use super::site::{Publisher, app, block, container};
 use crate::docker::fake::FakeEngine;
 
-const MARK: &str = "heritage=external-dns,external-dns/owner=home";
+const OWNERSHIP: &str = "heritage=external-dns,external-dns/owner=home";
 
 #[test]
 fn an_update_keeps_notes_tags_and_settings() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
     for (account, lines, comment) in [
-        ("cloudflare", "", format!("{MARK} for the shop")),
-        ("cloudflare-2", "comment ours", format!("shop {MARK}")),
+        ("cloudflare", "", format!("{OWNERSHIP} for the shop")),
+        ("cloudflare-2", "comment ours", format!("shop {OWNERSHIP}")),
         (
             "cloudflare-3",
             "comment ours\nownership txt",
@@ -24,7 +24,7 @@ fn an_update_keeps_notes_tags_and_settings() -> anyhow::Result<()> {
         ),
     ] {
         let directive = mock.directive(account, lines);
-        let publisher = Publisher::with(&directive, [app("app", "198.51.100.1")])?;
+        let publisher = PublisherFixture::with(&directive, [app("app", "198.51.100.1")])?;
         publisher.await_line(&["preflight check passed"])?;
         let fields = [
             ("comment", format!("\"{comment}\"")),
@@ -46,27 +46,27 @@ fn an_update_keeps_notes_tags_and_settings() -> anyhow::Result<()> {
 }
 
 #[test]
-fn an_alias_is_adopted_beside_its_old_mark() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+fn alias_is_adopted_through_its_old_ownership_record() -> anyhow::Result<()> {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
     mock.control("cloudflare", "add app.example.org CNAME old.example.net")?;
-    for place in ["app", "cname-app"] {
-        let words = format!("add {place}.example.org TXT \"{MARK}-old\"");
+    for label in ["app", "cname-app"] {
+        let words = format!("add {label}.example.org TXT \"{OWNERSHIP}-old\"");
         mock.control("cloudflare", &words)?;
     }
     let directive = mock.directive("cloudflare", "adopt external-dns home-old");
-    let _publisher = Publisher::with(&directive, [app("app", "lb.example.net")])?;
-    let adopted = format!("app.example.org CNAME lb.example.net 300 {MARK}");
+    let _publisher = PublisherFixture::with(&directive, [app("app", "lb.example.net")])?;
+    let adopted = format!("app.example.org CNAME lb.example.net 300 {OWNERSHIP}");
     mock.await_zone("cloudflare", &adopted)
 }
 
 #[test]
 fn zones_outside_the_domain_are_not_listed() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
-    let engine = FakeEngine::apart()?;
+    let engine = FakeEngine::in_temp_dir()?;
     engine.control().run(app("app", "198.51.100.1"));
     mock.control("cloudflare", "set closed example.net")?;
     for (lines, code) in [("", 1), ("domain example.org", 0), ("exclude net", 0)] {

@@ -6,20 +6,20 @@ use anyhow::Context as _;
 use anyhow::ensure;
 use portolan_testkit::process::wait_for;
 
-use super::peer::Kind;
-use super::site::Publisher;
-use super::site::container;
-use crate::cli::site;
-use crate::cli::site::BINARY;
-use crate::cli::site::Ports;
+use super::fixture::PublisherFixture;
+use super::fixture::container;
+use super::peer::UpdateServerKind;
+use crate::cli::fixture;
+use crate::cli::fixture::BINARY;
+use crate::cli::fixture::ServerPorts;
 use crate::observe::explain::check_shown;
 use crate::problems::await_raised;
 
 /// A zone with 12 names that are ours.
 fn zone() -> String {
     let name = |n: u8| {
-        let mark = "\"heritage=external-dns,external-dns/owner=home\"";
-        format!("n{n} A 198.51.100.{n}\n_portolan-a.n{n} TXT {mark}\n")
+        let ownership_record = "\"heritage=external-dns,external-dns/owner=home\"";
+        format!("n{n} A 198.51.100.{n}\n_portolan-a.n{n} TXT {ownership_record}\n")
     };
     let names: String = (0..12).map(name).collect();
     format!(
@@ -29,12 +29,12 @@ fn zone() -> String {
 }
 
 #[test]
-fn names_are_listed_and_many_deletions_wait_for_a_word() -> anyhow::Result<()> {
-    if !Kind::Bind.is_there() {
+fn names_are_listed_and_mass_deletions_wait_for_confirmation() -> anyhow::Result<()> {
+    if !UpdateServerKind::Bind.is_installed() {
         return Ok(());
     }
-    let peer = Kind::Bind.start_with(&zone())?;
-    let publisher = Publisher::start(peer.addr(), "")?;
+    let peer = UpdateServerKind::Bind.start_with(&zone())?;
+    let publisher = PublisherFixture::start(peer.addr(), "")?;
     let engine = publisher.engine.control();
     engine.run(container("a", "n0.example.org", "198.51.100.1"));
     engine.run(container("b", "hand.example.org", "198.51.100.1"));
@@ -42,13 +42,13 @@ fn names_are_listed_and_many_deletions_wait_for_a_word() -> anyhow::Result<()> {
     let run = |arguments: &[&str]| {
         let mut command = Command::new(BINARY);
         let output = command.args(arguments).args(["--at", &at]).output()?;
-        let said = [output.stdout, output.stderr].concat();
-        let said = String::from_utf8_lossy(&said).into_owned();
-        Ok::<_, anyhow::Error>((output.status.success(), said))
+        let text = [output.stdout, output.stderr].concat();
+        let text = String::from_utf8_lossy(&text).into_owned();
+        Ok::<_, anyhow::Error>((output.status.success(), text))
     };
     peer.await_values("n0.example.org", "A", "198.51.100.1")?;
-    let listed = || run(&["publish"]).ok().map(|(_, said)| said);
-    let listed = wait_for(|| listed().filter(|said| said.contains("hand.example.org.  manual")));
+    let listed = || run(&["publish"]).ok().map(|(_, text)| text);
+    let listed = wait_for(|| listed().filter(|text| text.contains("hand.example.org.  manual")));
     let listed = listed.with_context(|| format!("{:?}", run(&["publish"])))?;
     for wanted in [
         "rfc2136 in example.org.: 12 of 13 names not published",
@@ -70,16 +70,16 @@ fn names_are_listed_and_many_deletions_wait_for_a_word() -> anyhow::Result<()> {
     )?;
     ensure!(!run(&["publish", "confirm", "other"])?.0);
     // The configuration of a server that does not run leads to no other.
-    let ports = Ports::choose();
+    let ports = ServerPorts::choose();
     let other = ports.fill(".:@dns {\nhealth 127.0.0.1:@health\nwhoami\n}");
     let arguments = ["--conf", "Corefile", "publish", "confirm", "rfc2136"];
-    let said = site::run(&arguments, &[("Corefile", &other)])?.stderr;
+    let text = fixture::run(&arguments, &[("Corefile", &other)])?.stderr;
     ensure!(
-        said.contains(&format!("cannot connect to 127.0.0.1:{}", ports.health)),
-        "{said}"
+        text.contains(&format!("cannot connect to 127.0.0.1:{}", ports.health)),
+        "{text}"
     );
-    let (is_good, said) = run(&["publish", "confirm", "rfc2136"])?;
-    ensure!(is_good, "{said}");
+    let (is_good, text) = run(&["publish", "confirm", "rfc2136"])?;
+    ensure!(is_good, "{text}");
     peer.await_values("n1.example.org", "A", "")?;
     peer.await_values("n11.example.org", "A", "")?;
     peer.await_values("n0.example.org", "A", "198.51.100.1")?;

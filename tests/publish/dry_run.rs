@@ -3,31 +3,31 @@
 use anyhow::{Context as _, ensure};
 use serde_json::Value;
 
-use super::mock::Mock;
+use super::fixture::{app, block};
+use super::mock::MockProviders;
 use super::once::publish;
-use super::site::{app, block};
 use crate::docker::fake::FakeEngine;
 
-const MARK: &str = "heritage=external-dns,external-dns/owner";
+const OWNERSHIP: &str = "heritage=external-dns,external-dns/owner";
 
 #[test]
 fn a_dry_run_shows_the_old_and_the_new_state_of_each_record() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
-    let engine = FakeEngine::apart()?;
+    let engine = FakeEngine::in_temp_dir()?;
     for (label, address) in [("same", 1), ("moved", 2), ("shielded", 1), ("slow", 1)] {
         let record = format!("add {label}.example.org A 198.51.100.{address}");
         mock.control("cloudflare", &record)?;
-        let mark = format!("add a-{label}.example.org TXT \"{MARK}=old\"");
-        mock.control("cloudflare", &mark)?;
+        let add_ownership = format!("add a-{label}.example.org TXT \"{OWNERSHIP}=old\"");
+        mock.control("cloudflare", &add_ownership)?;
     }
     for words in [
         "edit shielded.example.org proxied true",
         "edit slow.example.org ttl 3600",
         "add both.example.org A 198.51.100.1",
         "add both.example.org AAAA 2001:db8::1",
-        &format!("edit both.example.org comment \"{MARK}=home\""),
+        &format!("edit both.example.org comment \"{OWNERSHIP}=home\""),
     ] {
         mock.control("cloudflare", words)?;
     }

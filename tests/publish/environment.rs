@@ -3,18 +3,18 @@
 use anyhow::Context as _;
 use anyhow::ensure;
 use portolan_testkit::docker::FakeContainer;
-use portolan_testkit::process::Launch;
+use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::process::Signal;
 use portolan_testkit::process::free_port;
 use portolan_testkit::process::wait_for;
 
-use super::peer::Kind;
+use super::fixture::container;
 use super::peer::SECRET;
-use super::site::container;
-use crate::cli::site::BINARY;
-use crate::cli::site::Ports;
-use crate::cli::site::Site;
-use crate::cli::site::run;
+use super::peer::UpdateServerKind;
+use crate::cli::fixture::BINARY;
+use crate::cli::fixture::ServerFixture;
+use crate::cli::fixture::ServerPorts;
+use crate::cli::fixture::run;
 use crate::docker::fake::FakeEngine;
 use crate::observe::http;
 
@@ -31,15 +31,15 @@ update add external-dns-docker-owner.old.example.org 300 TXT \"heritage=external
 
 #[test]
 fn the_variables_of_external_dns_docker_are_enough() -> anyhow::Result<()> {
-    for kind in Kind::all() {
+    for kind in UpdateServerKind::all() {
         let peer = kind.start()?;
         peer.update(BEFORE)?;
-        let engine = FakeEngine::apart()?;
+        let engine = FakeEngine::in_temp_dir()?;
         let run = |id, name: &str, target| engine.control().run(container(id, name, target));
         run("a", "app.example.org", "198.51.100.7");
         let port = peer.addr().port().to_string();
         let health = free_port();
-        let site = Site::start_with(COREFILE, |launch, _| {
+        let site = ServerFixture::start_with(COREFILE, |launch, _| {
             launch
                 .file("tsig_secret", SECRET)
                 .env("EXTERNAL_DNS_RFC2136_HOST", "127.0.0.1")
@@ -55,12 +55,12 @@ fn the_variables_of_external_dns_docker_are_enough() -> anyhow::Result<()> {
         let context = || format!("{kind:?}:\n{}", site.output());
 
         // Its record is ours now, and was there all the time.
-        let mark = "\"heritage=external-dns,external-dns/owner=dock\"";
+        let ownership_record = "\"heritage=external-dns,external-dns/owner=dock\"";
         let is = |name: &str, rtype: &str, wanted: &str| {
             peer.await_values(&format!("{name}.example.org"), rtype, wanted)
                 .with_context(context)
         };
-        is("_portolan-a.app", "TXT", mark)?;
+        is("_portolan-a.app", "TXT", ownership_record)?;
         is("external-dns-docker-owner.app", "TXT", "")?;
         is("app", "A", "198.51.100.7")?;
         // Another host may have the name that no container here has.
@@ -83,7 +83,7 @@ fn the_variables_of_external_dns_docker_are_enough() -> anyhow::Result<()> {
 }
 
 #[test]
-fn the_default_owner_is_warned_of_when_it_is_written_out() -> anyhow::Result<()> {
+fn explicit_default_owner_causes_a_warning() -> anyhow::Result<()> {
     let variables = [
         ("EXTERNAL_DNS_RFC2136_HOST", "127.0.0.1"),
         ("EXTERNAL_DNS_RFC2136_ZONE", "example.org"),
@@ -91,8 +91,8 @@ fn the_default_owner_is_warned_of_when_it_is_written_out() -> anyhow::Result<()>
     ];
     let mut command = std::process::Command::new(BINARY);
     let output = command.arg("check").env_clear().envs(variables).output()?;
-    let said = String::from_utf8([output.stdout, output.stderr].concat())?;
-    ensure!(said.contains("hosts that share a zone"), "{said}");
+    let text = String::from_utf8([output.stdout, output.stderr].concat())?;
+    ensure!(text.contains("hosts that share a zone"), "{text}");
     Ok(())
 }
 
@@ -109,8 +109,8 @@ fn a_value_that_cannot_be_read_is_an_error() -> anyhow::Result<()> {
             (name, value),
         ];
         let output = command.env_clear().envs(variables).output()?;
-        let said = String::from_utf8_lossy(&output.stderr).into_owned();
-        Ok::<_, anyhow::Error>((output.status.success(), said))
+        let text = String::from_utf8_lossy(&output.stderr).into_owned();
+        Ok::<_, anyhow::Error>((output.status.success(), text))
     };
     for (name, value, wanted) in [
         (
@@ -139,19 +139,19 @@ fn a_value_that_cannot_be_read_is_an_error() -> anyhow::Result<()> {
             "are both set",
         ),
     ] {
-        let (is_good, said) = run(name, value)?;
-        ensure!(!is_good && said.contains(wanted), "{name}={value}: {said}");
-        ensure!(!said.contains("secret!"), "{said}");
+        let (is_good, text) = run(name, value)?;
+        ensure!(!is_good && text.contains(wanted), "{name}={value}: {text}");
+        ensure!(!text.contains("secret!"), "{text}");
     }
-    let (is_good, said) = run("EXTERNAL_DNS_ONCE", "false")?;
-    ensure!(is_good, "{said}");
+    let (is_good, text) = run("EXTERNAL_DNS_ONCE", "false")?;
+    ensure!(is_good, "{text}");
     Ok(())
 }
 
 #[test]
 fn the_log_level_and_the_shutdown_timeout_apply_while_the_dns_server_is_down() -> anyhow::Result<()>
 {
-    let engine = FakeEngine::apart()?;
+    let engine = FakeEngine::in_temp_dir()?;
     // A container that is found at the start is logged at DEBUG.
     let web = FakeContainer::new("a", "joyride.host.name", "web.example.org");
     engine.control().run(web);
@@ -164,8 +164,8 @@ fn the_log_level_and_the_shutdown_timeout_apply_while_the_dns_server_is_down() -
         ("WARN", "WARN ERROR"),
         ("error", "ERROR"),
     ] {
-        let ports = Ports::choose();
-        let mut process = Launch::new(BINARY)
+        let ports = ServerPorts::choose();
+        let mut process = ProcessBuilder::new(BINARY)
             .corefile(&ports.fill(&corefile))
             .env("EXTERNAL_DNS_RFC2136_HOST", "127.0.0.1")
             .env("EXTERNAL_DNS_RFC2136_PORT", &free_port().to_string())

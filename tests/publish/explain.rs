@@ -8,26 +8,26 @@ use portolan_testkit::process::free_port;
 use portolan_testkit::process::wait_for;
 use serde_json::Value;
 
-use super::mock::Mock;
+use super::fixture::PublisherFixture;
+use super::fixture::container;
+use super::mock::MockProviders;
 use super::mock::PROVIDERS;
-use super::peer::Kind;
-use super::site::Publisher;
-use super::site::container;
-use crate::cli::site::Site;
-use crate::console::lists::told;
-use crate::console::schema::Api;
-use crate::observe::explain::await_told;
+use super::peer::UpdateServerKind;
+use crate::cli::fixture::ServerFixture;
+use crate::console::lists::api_get;
+use crate::console::schema::OpenApiDocument;
+use crate::observe::explain::await_explanation;
 use crate::observe::explain::check_shown;
 use crate::observe::http;
 use crate::problems::await_raised;
 
 #[test]
-fn each_name_is_told_with_why_it_is_not_published() -> anyhow::Result<()> {
-    if !Kind::Bind.is_there() {
+fn each_unpublished_name_is_explained() -> anyhow::Result<()> {
+    if !UpdateServerKind::Bind.is_installed() {
         return Ok(());
     }
-    let peer = Kind::Bind.start()?;
-    let Publisher { site, engine } = &Publisher::start(peer.addr(), "")?;
+    let peer = UpdateServerKind::Bind.start()?;
+    let PublisherFixture { site, engine } = &PublisherFixture::start(peer.addr(), "")?;
     let names = "app.example.org hand.example.org app.example.net";
     engine.control().run(container("a", names, "198.51.100.7"));
     for (name, state, expected) in [
@@ -58,7 +58,7 @@ fn each_name_is_told_with_why_it_is_not_published() -> anyhow::Result<()> {
         await_state(site, name, state, expected)?;
     }
     let port = site.ports.health;
-    await_told(
+    await_explanation(
         port,
         "name=app.example.org",
         "only_published",
@@ -66,7 +66,7 @@ fn each_name_is_told_with_why_it_is_not_published() -> anyhow::Result<()> {
          publishes it to other DNS servers. Clients get no answer. -> To serve the name here too, \
          add the label joyride.host.name=app.example.org.",
     )?;
-    let elsewhere = told(site, "explain?name=www.example.com")?;
+    let elsewhere = api_get(site, "explain?name=www.example.com")?;
     ensure!(elsewhere["publications"][0].is_null(), "{elsewhere}");
     let (_, page) = http::get(port, "/")?;
     ensure!(
@@ -74,12 +74,12 @@ fn each_name_is_told_with_why_it_is_not_published() -> anyhow::Result<()> {
         "{page}"
     );
 
-    let api = Api(told(site, "openapi.json")?);
-    api.check("get", "/publish", &told(site, "publish")?)?;
+    let api = OpenApiDocument(api_get(site, "openapi.json")?);
+    api.check("get", "/publish", &api_get(site, "publish")?)?;
     api.check(
         "get",
         "/explain",
-        &told(site, "explain?name=app.example.org")?,
+        &api_get(site, "explain?name=app.example.org")?,
     )?;
     let take_over = |fields| {
         let path = "/api/v1/publish/take-over?name=hand.example.org";
@@ -99,9 +99,9 @@ fn each_name_is_told_with_why_it_is_not_published() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_target_that_cannot_be_used_is_told_as_the_reason() -> anyhow::Result<()> {
-    let nobody = SocketAddr::from(([127, 0, 0, 1], free_port()));
-    let Publisher { site, engine } = &Publisher::start(nobody, "")?;
+fn invalid_target_is_reported_as_the_reason() -> anyhow::Result<()> {
+    let closed_port = SocketAddr::from(([127, 0, 0, 1], free_port()));
+    let PublisherFixture { site, engine } = &PublisherFixture::start(closed_port, "")?;
     engine
         .control()
         .run(container("a", "bad.example.org", "192.168.7.300"));
@@ -114,12 +114,12 @@ fn a_target_that_cannot_be_used_is_told_as_the_reason() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_dry_run_is_not_told_as_published() -> anyhow::Result<()> {
-    if !Kind::Bind.is_there() {
+fn dry_run_is_not_reported_as_published() -> anyhow::Result<()> {
+    if !UpdateServerKind::Bind.is_installed() {
         return Ok(());
     }
-    let peer = Kind::Bind.start()?;
-    let Publisher { site, engine } = &Publisher::start(peer.addr(), "dry_run")?;
+    let peer = UpdateServerKind::Bind.start()?;
+    let PublisherFixture { site, engine } = &PublisherFixture::start(peer.addr(), "dry_run")?;
     engine
         .control()
         .run(container("a", "app.example.org", "198.51.100.7"));
@@ -132,9 +132,9 @@ fn a_dry_run_is_not_told_as_published() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_server_that_is_not_there_is_a_reason_and_a_problem() -> anyhow::Result<()> {
-    let nobody = SocketAddr::from(([127, 0, 0, 1], free_port()));
-    let Publisher { site, engine } = &Publisher::start(nobody, "")?;
+fn unreachable_server_is_a_reason_and_a_problem() -> anyhow::Result<()> {
+    let closed_port = SocketAddr::from(([127, 0, 0, 1], free_port()));
+    let PublisherFixture { site, engine } = &PublisherFixture::start(closed_port, "")?;
     engine
         .control()
         .run(container("a", "app.example.org", "198.51.100.7"));
@@ -149,13 +149,14 @@ fn a_server_that_is_not_there_is_a_reason_and_a_problem() -> anyhow::Result<()> 
 }
 
 #[test]
-fn names_are_told_in_zones_that_the_provider_names() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+fn names_are_explained_in_zones_that_the_provider_lists() -> anyhow::Result<()> {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
     for account in PROVIDERS {
         let app = container("a", "app.example.org app.example.net", "198.51.100.7");
-        let Publisher { site, .. } = &Publisher::with(&mock.directive(account, ""), [app])?;
+        let PublisherFixture { site, .. } =
+            &PublisherFixture::with(&mock.directive(account, ""), [app])?;
         await_state(site, "app.example.org", "published", "publishes this name.")?;
         await_state(
             site,
@@ -168,10 +169,15 @@ fn names_are_told_in_zones_that_the_provider_names() -> anyhow::Result<()> {
 }
 
 /// Waits until a name is in a state, and checks what people are told of it.
-fn await_state(site: &Site, name: &str, state: &str, expected: &str) -> anyhow::Result<()> {
+fn await_state(
+    site: &ServerFixture,
+    name: &str,
+    state: &str,
+    expected: &str,
+) -> anyhow::Result<()> {
     let mut last = Value::Null;
     let found = wait_for(|| {
-        last = told(site, &format!("explain?name={name}")).ok()?;
+        last = api_get(site, &format!("explain?name={name}")).ok()?;
         (last["publications"][0]["state"] == state).then_some(())
     });
     found.with_context(|| format!("{name} is not {state}: {last:#}"))?;

@@ -16,21 +16,21 @@ use anyhow::Context as _;
 use anyhow::ensure;
 use portolan_testkit::process::wait_for;
 
-use super::peer::Kind;
-use super::site::Publisher;
-use super::site::container;
+use super::fixture::PublisherFixture;
+use super::fixture::container;
+use super::peer::UpdateServerKind;
 
 /// Between a client and a server: it passes messages on, and spoils one of each transfer.
-struct Middleman {
+struct FaultyProxy {
     /// Where it listens.
     addr: SocketAddr,
     /// What it has seen.
-    seen: Arc<Seen>,
+    stats: Arc<ProxyStats>,
 }
 
 /// What went through.
 #[derive(Default)]
-struct Seen {
+struct ProxyStats {
     /// Transfers that were spoiled.
     spoiled: AtomicUsize,
     /// Updates.
@@ -41,7 +41,7 @@ struct Seen {
 
 /// What happens to a message of a transfer.
 #[derive(Clone, Copy, Debug)]
-enum Fault {
+enum TransferFault {
     /// Nothing.
     None,
     /// The connection ends before the message with this number.
@@ -54,30 +54,35 @@ enum Fault {
 
 // === impl Middleman ===
 
-impl Middleman {
+impl FaultyProxy {
     /// Stands in front of a server.
-    fn start(server: SocketAddr, fault: Fault) -> anyhow::Result<Self> {
+    fn start(server: SocketAddr, fault: TransferFault) -> anyhow::Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
-        let (addr, seen) = (listener.local_addr()?, Arc::<Seen>::default());
-        let shared = Arc::clone(&seen);
+        let (addr, stats) = (listener.local_addr()?, Arc::<ProxyStats>::default());
+        let shared = Arc::clone(&stats);
         thread::spawn(move || {
             for client in listener.incoming().map_while(Result::ok) {
-                let seen = Arc::clone(&shared);
+                let stats = Arc::clone(&shared);
                 // The end of a connection is no failure of the test.
-                thread::spawn(move || drop(pass(client, server, fault, &seen)));
+                thread::spawn(move || drop(pass(client, server, fault, &stats)));
             }
         });
-        Ok(Self { addr, seen })
+        Ok(Self { addr, stats })
     }
 }
 
 /// Passes questions on, and their answers back.
-fn pass(mut client: TcpStream, server: SocketAddr, fault: Fault, seen: &Seen) -> io::Result<()> {
+fn pass(
+    mut client: TcpStream,
+    server: SocketAddr,
+    fault: TransferFault,
+    stats: &ProxyStats,
+) -> io::Result<()> {
     let mut server = TcpStream::connect(server)?;
     loop {
         let question = receive(&mut client)?;
         if question.get(2).is_some_and(|octet| octet >> 3 & 15 == 5) {
-            seen.updates.fetch_add(1, Ordering::Relaxed);
+            stats.updates.fetch_add(1, Ordering::Relaxed);
         }
         send(&mut server, &question)?;
         // The type stands behind the name `example.org`.
@@ -89,19 +94,19 @@ fn pass(mut client: TcpStream, server: SocketAddr, fault: Fault, seen: &Seen) ->
         }
         for number in 0.. {
             let mut message = receive(&mut server)?;
-            seen.messages.fetch_max(number + 1, Ordering::Relaxed);
+            stats.messages.fetch_max(number + 1, Ordering::Relaxed);
             match fault {
-                Fault::Cut(at) if at == number => {
-                    seen.spoiled.fetch_add(1, Ordering::Relaxed);
+                TransferFault::Cut(at) if at == number => {
+                    stats.spoiled.fetch_add(1, Ordering::Relaxed);
                     return Ok(());
                 }
-                Fault::Alter(at) if at == number => {
-                    seen.spoiled.fetch_add(1, Ordering::Relaxed);
+                TransferFault::Alter(at) if at == number => {
+                    stats.spoiled.fetch_add(1, Ordering::Relaxed);
                     let middle = message.len() / 2;
                     message[middle] ^= 1;
                 }
-                Fault::Omit(at) if at == number => {
-                    seen.spoiled.fetch_add(1, Ordering::Relaxed);
+                TransferFault::Omit(at) if at == number => {
+                    stats.spoiled.fetch_add(1, Ordering::Relaxed);
                     continue;
                 }
                 _ => {}
@@ -140,42 +145,39 @@ fn zone() -> String {
 
 #[test]
 fn a_transfer_that_is_cut_or_altered_anywhere_changes_nothing() -> anyhow::Result<()> {
-    if !Kind::Bind.is_there() {
+    if !UpdateServerKind::Bind.is_installed() {
         return Ok(());
     }
-    let peer = Kind::Bind.start_with(&zone())?;
+    let peer = UpdateServerKind::Bind.start_with(&zone())?;
     let serial = peer.look_up("example.org", "SOA")?;
     let run = |fault| {
-        let middleman = Middleman::start(peer.addr(), fault)?;
-        let publisher = Publisher::start(middleman.addr, "dry_run")?;
+        let proxy = FaultyProxy::start(peer.addr(), fault)?;
+        let publisher = PublisherFixture::start(proxy.addr, "dry_run")?;
         let new = container("a", "new.example.org", "198.51.100.7");
         publisher.engine.control().run(new);
-        Ok::<_, anyhow::Error>((middleman, publisher))
+        Ok::<_, anyhow::Error>((proxy, publisher))
     };
-    let (middleman, publisher) = run(Fault::None)?;
+    let (proxy, publisher) = run(TransferFault::None)?;
     wait_for(|| publisher.site.line("would delete")).with_context(|| publisher.site.output())?;
-    let messages = middleman.seen.messages.load(Ordering::Relaxed);
+    let messages = proxy.stats.messages.load(Ordering::Relaxed);
     ensure!(messages > 3, "{messages} messages");
     drop(publisher);
     for number in 0..messages {
         for fault in [
-            Fault::Cut(number),
-            Fault::Alter(number),
-            Fault::Omit(number),
+            TransferFault::Cut(number),
+            TransferFault::Alter(number),
+            TransferFault::Omit(number),
         ] {
             // The last message is what the others wait for.
-            if matches!(fault, Fault::Omit(last) if last + 1 == messages) {
+            if matches!(fault, TransferFault::Omit(last) if last + 1 == messages) {
                 continue;
             }
-            let middleman = Middleman::start(peer.addr(), fault)?;
-            let publisher = Publisher::start(middleman.addr, "timeout 1s")?;
+            let proxy = FaultyProxy::start(peer.addr(), fault)?;
+            let publisher = PublisherFixture::start(proxy.addr, "timeout 1s")?;
             let line = wait_for(|| publisher.site.line("reconciliation failed"));
             line.with_context(|| format!("{fault:?}: {}", publisher.site.output()))?;
-            ensure!(
-                middleman.seen.spoiled.load(Ordering::Relaxed) > 0,
-                "{fault:?}"
-            );
-            let updates = middleman.seen.updates.load(Ordering::Relaxed);
+            ensure!(proxy.stats.spoiled.load(Ordering::Relaxed) > 0, "{fault:?}");
+            let updates = proxy.stats.updates.load(Ordering::Relaxed);
             ensure!(updates == 0, "{fault:?}: {updates} updates");
         }
     }
@@ -184,25 +186,26 @@ fn a_transfer_that_is_cut_or_altered_anywhere_changes_nothing() -> anyhow::Resul
 }
 
 #[test]
-fn an_engine_that_is_away_deletes_nothing() -> anyhow::Result<()> {
-    if !Kind::Bind.is_there() {
+fn unreachable_engine_deletes_nothing() -> anyhow::Result<()> {
+    if !UpdateServerKind::Bind.is_installed() {
         return Ok(());
     }
-    let peer = Kind::Bind.start_with(&zone())?;
+    let peer = UpdateServerKind::Bind.start_with(&zone())?;
     let serial = peer.look_up("example.org", "SOA")?;
-    let middleman = Middleman::start(peer.addr(), Fault::None)?;
+    let proxy = FaultyProxy::start(peer.addr(), TransferFault::None)?;
     let corefile = format!(
         ".:@dns {{\n bind 127.0.0.1\n docker-cluster {{\n docker_socket /nowhere/docker.sock\n \
          host_ip 192.0.2.5\n }}\n publish rfc2136 {} {{\n owner home\n zone example.org\n \
          key_file portolan.key\n linger 0s\n debounce 0s\n }}\n}}\n",
-        middleman.addr
+        proxy.addr
     );
-    let site =
-        crate::cli::site::Site::start_with(&corefile, |launch, _| super::site::with_key(launch))?;
+    let site = crate::cli::fixture::ServerFixture::start_with(&corefile, |launch, _| {
+        super::fixture::with_key(launch)
+    })?;
     // It has tried, and says so.
     wait_for(|| site.line("docker.sock")).with_context(|| site.output())?;
     portolan_testkit::process::pause(std::time::Duration::from_secs(3));
-    let updates = middleman.seen.updates.load(Ordering::Relaxed);
+    let updates = proxy.stats.updates.load(Ordering::Relaxed);
     ensure!(updates == 0, "{}", site.output());
     ensure!(peer.look_up("example.org", "SOA")? == serial);
     Ok(())

@@ -6,21 +6,21 @@ use anyhow::Context as _;
 use anyhow::ensure;
 use portolan_testkit::process::clock;
 
-use super::peer::Kind;
-use super::site::Publisher;
-use super::site::container;
+use super::fixture::PublisherFixture;
+use super::fixture::container;
+use super::peer::UpdateServerKind;
 
 /// Containers that start, one after the other.
 const CONTAINERS: u32 = 8;
 
 /// A record is there within this.
-const LIMIT: Duration = Duration::from_secs(2);
+const MAX_DELAY: Duration = Duration::from_secs(2);
 
 #[test]
 fn timing_a_record_is_there_within_two_seconds() -> anyhow::Result<()> {
-    for kind in Kind::all() {
+    for kind in UpdateServerKind::all() {
         let peer = kind.start()?;
-        let publisher = Publisher::start(peer.addr(), "")?;
+        let publisher = PublisherFixture::start(peer.addr(), "")?;
         let mut longest = Duration::ZERO;
         for number in 0..CONTAINERS {
             let name = format!("n{number}.example.org");
@@ -32,7 +32,7 @@ fn timing_a_record_is_there_within_two_seconds() -> anyhow::Result<()> {
                 .with_context(|| publisher.site.output())?;
             longest = longest.max(begin.elapsed());
         }
-        ensure!(longest < LIMIT, "{kind:?}: {longest:?}");
+        ensure!(longest < MAX_DELAY, "{kind:?}: {longest:?}");
     }
     Ok(())
 }

@@ -2,10 +2,10 @@
 
 use anyhow::Context as _;
 use anyhow::ensure;
-use portolan_testkit::process::Launch;
-use portolan_testkit::process::Process;
+use portolan_testkit::process::ProcessBuilder;
+use portolan_testkit::process::TestProcess;
 
-use super::site::eventually;
+use super::fixture::eventually;
 use crate::observe::http::get;
 use crate::support::needs;
 
@@ -16,16 +16,16 @@ pub(crate) const TOKEN: &str = "token-that-may-write";
 pub(super) const PROVIDERS: [&str; 3] = ["cloudflare", "gandi", "webhook"];
 
 /// Any number of accounts, each named after its provider: `gandi`, `gandi-2`.
-pub(crate) struct Mock {
+pub(crate) struct MockProviders {
     /// Where it listens.
     pub(crate) port: u16,
     /// The process.
-    _process: Process,
+    _process: TestProcess,
 }
 
 // === impl Mock ===
 
-impl Mock {
+impl MockProviders {
     /// Starts it; nothing without Python, which is said.
     pub(crate) fn start() -> anyhow::Result<Option<Self>> {
         Self::start_at("127.0.0.1")
@@ -36,7 +36,7 @@ impl Mock {
         if !needs(&["python3"]) {
             return Ok(None);
         }
-        let process = Launch::new("/usr/bin/env")
+        let process = ProcessBuilder::new("/usr/bin/env")
             .env("PATH", &std::env::var("PATH")?)
             .args(["python3", "providers.py", address])
             .file("providers.py", include_str!("providers.py"))

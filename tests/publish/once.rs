@@ -2,25 +2,25 @@
 
 use anyhow::ensure;
 
-use super::mock::Mock;
+use super::fixture::block;
+use super::fixture::container;
+use super::fixture::corefile;
+use super::fixture::key_file;
+use super::mock::MockProviders;
 use super::mock::PROVIDERS;
 use super::mock::TOKEN;
-use super::peer::Kind;
-use super::site::block;
-use super::site::container;
-use super::site::corefile;
-use super::site::key_file;
-use crate::cli::site::Ended;
-use crate::cli::site::Ports;
-use crate::cli::site::run;
+use super::peer::UpdateServerKind;
+use crate::cli::fixture::CommandOutput;
+use crate::cli::fixture::ServerPorts;
+use crate::cli::fixture::run;
 use crate::docker::fake::FakeEngine;
 
 #[test]
 fn one_cycle_publishes_and_a_withdrawal_leaves_the_zone_as_it_was() -> anyhow::Result<()> {
-    if !Kind::Bind.is_there() {
+    if !UpdateServerKind::Bind.is_installed() {
         return Ok(());
     }
-    let (peer, mut engine) = (Kind::Bind.start()?, FakeEngine::apart()?);
+    let (peer, mut engine) = (UpdateServerKind::Bind.start()?, FakeEngine::in_temp_dir()?);
     let before = peer.records()?;
     for n in 0..8 {
         engine.control().run(container(
@@ -77,10 +77,10 @@ fn one_cycle_publishes_and_a_withdrawal_leaves_the_zone_as_it_was() -> anyhow::R
 
 #[test]
 fn a_withdrawal_at_each_provider_spares_other_owners() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
-    let engine = FakeEngine::apart()?;
+    let engine = FakeEngine::in_temp_dir()?;
     let ours = block(
         &engine,
         &PROVIDERS.map(|it| mock.directive(it, "")).concat(),
@@ -115,10 +115,10 @@ fn a_withdrawal_at_each_provider_spares_other_owners() -> anyhow::Result<()> {
 
 #[test]
 fn the_log_claims_no_change_and_no_further_attempt_that_is_not_made() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
-    let engine = FakeEngine::apart()?;
+    let engine = FakeEngine::in_temp_dir()?;
     engine
         .control()
         .run(container("a", "refused.example.org", "198.51.100.1"));
@@ -134,8 +134,8 @@ fn the_log_claims_no_change_and_no_further_attempt_that_is_not_made() -> anyhow:
 }
 
 /// Runs `portolan publish`, which has to end with a code.
-pub(super) fn publish(corefile: &str, flags: &[&str], code: i32) -> anyhow::Result<Ended> {
-    let (corefile, key) = (Ports::choose().fill(corefile), key_file());
+pub(super) fn publish(corefile: &str, flags: &[&str], code: i32) -> anyhow::Result<CommandOutput> {
+    let (corefile, key) = (ServerPorts::choose().fill(corefile), key_file());
     let files = [
         ("Corefile", &*corefile),
         ("portolan.key", &key),

@@ -7,11 +7,11 @@ use std::process::Command;
 
 use anyhow::Context as _;
 use anyhow::ensure;
-use portolan_testkit::process::Launch;
-use portolan_testkit::process::Process;
+use portolan_testkit::process::ProcessBuilder;
+use portolan_testkit::process::TestProcess;
 use portolan_testkit::process::free_port;
 use portolan_testkit::process::wait_for;
-use portolan_testkit::tls::Identity;
+use portolan_testkit::tls::PemIdentity;
 
 use crate::support::dig;
 use crate::support::needs;
@@ -37,7 +37,7 @@ alias CNAME hand
 
 /// Which server it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum UpdateServerKind {
     /// BIND.
     Bind,
     /// Knot DNS.
@@ -48,24 +48,24 @@ pub(crate) enum Kind {
 
 /// A server with the zone `example.org`.
 #[derive(Debug)]
-pub(crate) struct Peer {
+pub(crate) struct UpdateServer {
     /// The process.
-    process: Process,
+    process: TestProcess,
     /// Where it answers.
     addr: SocketAddr,
 }
 
 // === impl Kind ===
 
-impl Kind {
+impl UpdateServerKind {
     /// Those that are installed, with what asks them.
     pub(super) fn all() -> Vec<Self> {
         let all = [Self::Bind, Self::Knot, Self::PowerDns].into_iter();
-        all.filter(|kind| kind.is_there()).collect()
+        all.filter(|kind| kind.is_installed()).collect()
     }
 
     /// Whether it is installed.
-    pub(super) fn is_there(self) -> bool {
+    pub(super) fn is_installed(self) -> bool {
         needs(match self {
             Self::Bind => &["named", "dig"],
             Self::Knot => &["knotd", "dig"],
@@ -74,12 +74,12 @@ impl Kind {
     }
 
     /// Starts it with the zone.
-    pub(crate) fn start(self) -> anyhow::Result<Peer> {
+    pub(crate) fn start(self) -> anyhow::Result<UpdateServer> {
         self.start_with(ZONE)
     }
 
     /// Starts it with a zone of this text.
-    pub(super) fn start_with(self, zone: &str) -> anyhow::Result<Peer> {
+    pub(super) fn start_with(self, zone: &str) -> anyhow::Result<UpdateServer> {
         let port = free_port();
         let launch = match self {
             Self::Bind => bind(port, "", ""),
@@ -90,7 +90,10 @@ impl Kind {
     }
 
     /// Starts BIND, which also speaks TLS at a port.
-    pub(super) fn bind_with_tls(identity: &Identity, tls_port: u16) -> anyhow::Result<Peer> {
+    pub(super) fn bind_with_tls(
+        identity: &PemIdentity,
+        tls_port: u16,
+    ) -> anyhow::Result<UpdateServer> {
         let port = free_port();
         let statement = "tls own { key-file \"key.pem\"; cert-file \"cert.pem\"; };";
         let option = format!("listen-on port {tls_port} tls own {{ 127.0.0.1; }};");
@@ -101,7 +104,7 @@ impl Kind {
     }
 
     /// Starts BIND with the reverse zone of 192.0.2.0/24 too, in which .9 has a name.
-    pub(super) fn bind_with_reverse() -> anyhow::Result<Peer> {
+    pub(super) fn bind_with_reverse() -> anyhow::Result<UpdateServer> {
         let port = free_port();
         let statement = "zone \"2.0.192.in-addr.arpa\" { type primary; file \"reverse.db\"; \
                          allow-transfer { key portolan; }; allow-update { key portolan; }; };";
@@ -115,10 +118,10 @@ impl Kind {
     }
 
     /// Runs it, and waits until it has the zone.
-    fn launch(self, launch: Launch, port: u16, zone: &str) -> anyhow::Result<Peer> {
+    fn launch(self, launch: ProcessBuilder, port: u16, zone: &str) -> anyhow::Result<UpdateServer> {
         let process = launch.file("zone.db", zone).start()?;
         let addr = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-        let peer = Peer { process, addr };
+        let peer = UpdateServer { process, addr };
         let soa = || peer.look_up("example.org", "SOA").ok();
         wait_for(|| soa().filter(|soa| soa.contains("admin")))
             .with_context(|| format!("{self:?}:\n{}", peer.output()))?;
@@ -128,7 +131,7 @@ impl Kind {
 
 // === impl Peer ===
 
-impl Peer {
+impl UpdateServer {
     /// Where it answers.
     pub(crate) fn addr(&self) -> SocketAddr {
         self.addr
@@ -179,14 +182,14 @@ impl Peer {
             .args(["-y", &format!("hmac-sha256:portolan:{SECRET}")])
             .arg(&file)
             .output()?;
-        let said = String::from_utf8_lossy(&output.stderr);
-        ensure!(output.status.success(), "{said}");
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        ensure!(output.status.success(), "{stderr}");
         Ok(())
     }
 }
 
 /// BIND, with further statements and options.
-fn bind(port: u16, statements: &str, options: &str) -> Launch {
+fn bind(port: u16, statements: &str, options: &str) -> ProcessBuilder {
     let configuration = format!(
         "{statements} options {{ {options} \
          directory \".\"; managed-keys-directory \".\"; pid-file none; \
@@ -199,14 +202,14 @@ fn bind(port: u16, statements: &str, options: &str) -> Launch {
          allow-transfer {{ key portolan; key reader; }}; \
          update-policy {{ grant portolan zonesub ANY; }}; }};\n"
     );
-    Launch::new("/usr/sbin/named")
+    ProcessBuilder::new("/usr/sbin/named")
         .unconfined()
         .args(["-g", "-n", "1", "-c", "peer.conf"])
         .file("peer.conf", &configuration)
 }
 
 /// Knot DNS.
-fn knot(port: u16) -> Launch {
+fn knot(port: u16) -> ProcessBuilder {
     let configuration = format!(
         "server:\n rundir: run\n listen: 127.0.0.1@{port}\n udp-workers: 1\n tcp-workers: 2\n \
          background-workers: 1\nlog:\n - target: stderr\n   any: info\ndatabase:\n storage: db\n\
@@ -217,7 +220,7 @@ fn knot(port: u16) -> Launch {
          zone:\n - domain: example.org\n   storage: .\n   file: zone.db\n   acl: [all, read]\n   \
          zonefile-sync: -1\n   zonefile-load: difference\n   journal-content: changes\n"
     );
-    Launch::new("/usr/sbin/knotd")
+    ProcessBuilder::new("/usr/sbin/knotd")
         .args(["-c", "peer.conf"])
         .file("peer.conf", &configuration)
         .file("run/.keep", "")
@@ -225,7 +228,7 @@ fn knot(port: u16) -> Launch {
 }
 
 /// PowerDNS, whose database is made first.
-fn power_dns(port: u16) -> Launch {
+fn power_dns(port: u16) -> ProcessBuilder {
     let configuration = format!(
         "launch=gsqlite3\ngsqlite3-database=pdns.db\nlocal-address=127.0.0.1\nlocal-port={port}\n\
          dnsupdate=yes\nallow-dnsupdate-from=127.0.0.0/8\nsocket-dir=.\ndaemon=no\nguardian=no\n\
@@ -242,7 +245,7 @@ fn power_dns(port: u16) -> Launch {
          {tool} set-meta example.org TSIG-ALLOW-DNSUPDATE portolan\n\
          exec pdns_server --config-dir=.\n"
     );
-    Launch::new("/bin/sh")
+    ProcessBuilder::new("/bin/sh")
         .args(["start"])
         .file("start", &script)
         .file("pdns.conf", &configuration)

@@ -9,13 +9,13 @@ use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::process::pause;
 use portolan_testkit::process::wait_for;
 
-use super::peer::Kind;
-use super::peer::Peer;
-use super::site::Publisher;
-use super::site::container;
+use super::fixture::PublisherFixture;
+use super::fixture::container;
+use super::peer::UpdateServer;
+use super::peer::UpdateServerKind;
 
 /// The records of a zone that are not ours.
-fn others(peer: &Peer) -> anyhow::Result<BTreeSet<String>> {
+fn others(peer: &UpdateServer) -> anyhow::Result<BTreeSet<String>> {
     let ours = ["app.", "six.", "own.", "web.", "_portolan-"];
     let is_ours = |record: &String| ours.iter().any(|name| record.starts_with(name));
     let records = peer.records()?.into_iter();
@@ -24,10 +24,10 @@ fn others(peer: &Peer) -> anyhow::Result<BTreeSet<String>> {
 
 #[test]
 fn names_come_and_change_and_go_with_containers_and_the_rest_stays() -> anyhow::Result<()> {
-    for kind in Kind::all() {
+    for kind in UpdateServerKind::all() {
         let peer = kind.start()?;
         let before = others(&peer)?;
-        let publisher = Publisher::start(peer.addr(), "")?;
+        let publisher = PublisherFixture::start(peer.addr(), "")?;
         let engine = publisher.engine.control();
         let context = || format!("{kind:?}:\n{}", publisher.site.output());
 
@@ -44,8 +44,8 @@ fn names_come_and_change_and_go_with_containers_and_the_rest_stays() -> anyhow::
         is("app", "A", "198.51.100.7")?;
         is("six", "AAAA", "2001:db8::7")?;
         is("own", "A", "192.0.2.5")?;
-        let mark = "\"heritage=external-dns,external-dns/owner=home\"";
-        is("_portolan-a.app", "TXT", mark)?;
+        let ownership_record = "\"heritage=external-dns,external-dns/owner=home\"";
+        is("_portolan-a.app", "TXT", ownership_record)?;
 
         // A second container has the name as well, and then the first has it no more.
         engine.run(container("d", "app.example.org", "198.51.100.8"));
@@ -91,11 +91,11 @@ fn names_come_and_change_and_go_with_containers_and_the_rest_stays() -> anyhow::
 }
 
 #[test]
-fn a_zone_that_is_not_handed_over_is_looked_up() -> anyhow::Result<()> {
-    for kind in Kind::all() {
+fn zone_is_queried_name_by_name_without_axfr() -> anyhow::Result<()> {
+    for kind in UpdateServerKind::all() {
         let peer = kind.start()?;
         let before = peer.records()?;
-        let publisher = Publisher::start(peer.addr(), "no_axfr")?;
+        let publisher = PublisherFixture::start(peer.addr(), "no_axfr")?;
         let engine = publisher.engine.control();
         // A wildcard has an answer for the second one.
         for (id, name) in [("a", "app"), ("b", "x.w")] {
@@ -116,9 +116,9 @@ fn a_zone_that_is_not_handed_over_is_looked_up() -> anyhow::Result<()> {
 
 #[test]
 fn records_outlive_the_server_and_are_known_again() -> anyhow::Result<()> {
-    for kind in Kind::all() {
+    for kind in UpdateServerKind::all() {
         let peer = kind.start()?;
-        let mut publisher = Publisher::start(peer.addr(), "")?;
+        let mut publisher = PublisherFixture::start(peer.addr(), "")?;
         publisher
             .engine
             .control()
@@ -128,7 +128,7 @@ fn records_outlive_the_server_and_are_known_again() -> anyhow::Result<()> {
         let serial = peer.look_up("example.org", "SOA")?;
 
         // Nothing is written where nothing has changed, and what is gone goes.
-        let publisher = Publisher::start(peer.addr(), "linger 1s")?;
+        let publisher = PublisherFixture::start(peer.addr(), "linger 1s")?;
         let is_known = || publisher.site.line("DNS preflight check passed");
         wait_for(is_known).with_context(|| publisher.site.output())?;
         ensure!(peer.look_up("example.org", "SOA")? == serial, "{kind:?}");
@@ -139,12 +139,12 @@ fn records_outlive_the_server_and_are_known_again() -> anyhow::Result<()> {
 
 #[test]
 fn a_container_or_an_engine_that_restarts_changes_nothing() -> anyhow::Result<()> {
-    if !Kind::Bind.is_there() {
+    if !UpdateServerKind::Bind.is_installed() {
         return Ok(());
     }
-    let peer = Kind::Bind.start()?;
+    let peer = UpdateServerKind::Bind.start()?;
     // With a time to linger, as it is without configuration.
-    let mut publisher = Publisher::start(peer.addr(), "linger 5m")?;
+    let mut publisher = PublisherFixture::start(peer.addr(), "linger 5m")?;
     let engine = publisher.engine.control();
     engine.run(container("a", "app.example.org", "198.51.100.7"));
     peer.await_values("app.example.org", "A", "198.51.100.7")?;
@@ -159,16 +159,16 @@ fn a_container_or_an_engine_that_restarts_changes_nothing() -> anyhow::Result<()
 }
 
 #[test]
-fn an_address_points_back_to_one_of_its_names() -> anyhow::Result<()> {
-    if !Kind::Bind.is_there() {
+fn address_gets_a_ptr_record_for_one_of_its_names() -> anyhow::Result<()> {
+    if !UpdateServerKind::Bind.is_installed() {
         return Ok(());
     }
-    let peer = Kind::bind_with_reverse()?;
+    let peer = UpdateServerKind::bind_with_reverse()?;
     for line in ["", "no_axfr"] {
         let lines = format!(
             "zone 2.0.192.in-addr.arpa\ntypes A PTR\ndebounce 0s\nexclude 0.example.org\n{line}"
         );
-        let publisher = Publisher::start(peer.addr(), &lines)?;
+        let publisher = PublisherFixture::start(peer.addr(), &lines)?;
         let engine = publisher.engine.control();
         engine.run(container(
             "b",

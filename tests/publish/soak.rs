@@ -14,21 +14,21 @@ use std::thread;
 use std::time::Duration;
 
 use anyhow::ensure;
-use portolan_testkit::cluster::Series;
+use portolan_testkit::cluster::DurationSeries;
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::pause;
 
 use super::faults::receive;
 use super::faults::send;
-use super::mock::Mock;
+use super::fixture::PublisherFixture;
+use super::fixture::container;
+use super::fixture::eventually;
+use super::fixture::soak_time;
+use super::mock::MockProviders;
 use super::mock::PROVIDERS;
-use super::peer::Kind;
-use super::peer::Peer;
-use super::site::Publisher;
-use super::site::container;
-use super::site::eventually;
-use super::site::soak_time;
+use super::peer::UpdateServer;
+use super::peer::UpdateServerKind;
 
 /// The faults. Each has the names below its own in `example.org`.
 const FAULTS: [&str; 4] = ["hang", "refuse", "lie", "lose"];
@@ -38,19 +38,22 @@ const TARGET: &str = "198.51.100.1";
 
 #[test]
 fn timing_faulty_providers_cost_no_record_and_no_answer() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
-    if !Kind::Bind.is_there() {
+    if !UpdateServerKind::Bind.is_installed() {
         return Ok(());
     }
-    let (peer, is_faulty) = (Kind::Bind.start()?, Arc::new(AtomicBool::new(false)));
+    let (peer, is_faulty) = (
+        UpdateServerKind::Bind.start()?,
+        Arc::new(AtomicBool::new(false)),
+    );
     let mut directives = String::new();
     for fault in FAULTS {
         peer.update(&format!(
             "update add hand.{fault}.example.org 300 A 203.0.113.1"
         ))?;
-        let server = spoiler(peer.addr(), fault, Arc::clone(&is_faulty))?;
+        let server = start_faulty_proxy(peer.addr(), fault, Arc::clone(&is_faulty))?;
         directives += &format!(
             "publish rfc2136 {server} {{\nname rfc2136-{fault}\nowner {fault}\nzone example.org\n\
              key_file portolan.key\nlinger 0s\ndebounce 0s\nbackoff 1s 1s\n{}\n}}\n",
@@ -66,10 +69,10 @@ fn timing_faulty_providers_cost_no_record_and_no_answer() -> anyhow::Result<()> 
     }
     let local = FakeContainer::new("local", "joyride.host.name", "local.test");
     let containers = ["hand", "keep", "move"].map(|label| container(label, &names(label), TARGET));
-    let publisher = Publisher::with(&directives, containers.into_iter().chain([local]))?;
+    let publisher = PublisherFixture::with(&directives, containers.into_iter().chain([local]))?;
     await_everywhere(&mock, &peer, "keep", TARGET)?;
     await_everywhere(&mock, &peer, "move", TARGET)?;
-    let before = lasting(&peer)?;
+    let before = stable_records(&peer)?;
     for (account, fault) in accounts() {
         let names = [
             "hand",
@@ -84,7 +87,11 @@ fn timing_faulty_providers_cost_no_record_and_no_answer() -> anyhow::Result<()> 
     }
     is_faulty.store(true, Ordering::Relaxed);
 
-    let (engine, begin, mut answers) = (publisher.engine.control(), clock(), Series::default());
+    let (engine, begin, mut answers) = (
+        publisher.engine.control(),
+        clock(),
+        DurationSeries::default(),
+    );
     let mut running = "move".to_owned();
     let mut replace = |next: FakeContainer| {
         let before = std::mem::replace(&mut running, next.id.clone());
@@ -101,7 +108,7 @@ fn timing_faulty_providers_cost_no_record_and_no_answer() -> anyhow::Result<()> 
             answers.add(asked.elapsed());
             pause(Duration::from_millis(200));
         }
-        ensure!(lasting(&peer)? == before, "{:#?}", peer.records()?);
+        ensure!(stable_records(&peer)? == before, "{:#?}", peer.records()?);
     }
 
     is_faulty.store(false, Ordering::Relaxed);
@@ -124,7 +131,7 @@ fn timing_faulty_providers_cost_no_record_and_no_answer() -> anyhow::Result<()> 
         })?;
     }
     let failures = publisher.site.count("reconciliation failed");
-    ensure!(failures > 0 && lasting(&peer)? == before);
+    ensure!(failures > 0 && stable_records(&peer)? == before);
     let memory = publisher.site.process.anonymous_kib()?;
     eprintln!("{failures} cycles failed; {memory} KiB; local answers: {answers}");
     Ok(())
@@ -150,7 +157,12 @@ fn names(label: &str) -> String {
 }
 
 /// Waits until all providers have the address of a container.
-fn await_everywhere(mock: &Mock, peer: &Peer, label: &str, target: &str) -> anyhow::Result<()> {
+fn await_everywhere(
+    mock: &MockProviders,
+    peer: &UpdateServer,
+    label: &str,
+    target: &str,
+) -> anyhow::Result<()> {
     for (account, fault) in accounts() {
         mock.await_values(
             &account,
@@ -165,14 +177,14 @@ fn await_everywhere(mock: &Mock, peer: &Peer, label: &str, target: &str) -> anyh
 }
 
 /// The records of a peer that must not change.
-fn lasting(peer: &Peer) -> anyhow::Result<BTreeSet<String>> {
+fn stable_records(peer: &UpdateServer) -> anyhow::Result<BTreeSet<String>> {
     let mut records = peer.records()?;
     records.retain(|it| !it.starts_with("move") && !it.contains("brief"));
     Ok(records)
 }
 
 /// Stands in front of a server, and spoils two of three connections while it `is_faulty`.
-fn spoiler(
+fn start_faulty_proxy(
     server: SocketAddr,
     fault: &'static str,
     is_faulty: Arc<AtomicBool>,
@@ -183,14 +195,14 @@ fn spoiler(
         for (number, client) in listener.incoming().map_while(Result::ok).enumerate() {
             let fault = (is_faulty.load(Ordering::Relaxed) && number % 3 != 0).then_some(fault);
             // The end of a connection is no failure of the test.
-            thread::spawn(move || drop(spoil(client, server, fault, number % 7)));
+            thread::spawn(move || drop(relay_with_fault(client, server, fault, number % 7)));
         }
     });
     Ok(address)
 }
 
 /// Passes messages on, and spoils the answers to updates and all after the first `good` ones.
-fn spoil(
+fn relay_with_fault(
     mut client: TcpStream,
     server: SocketAddr,
     fault: Option<&str>,

@@ -2,17 +2,17 @@
 
 use anyhow::ensure;
 
-use super::mock::{Mock, PROVIDERS};
+use super::fixture::{PublisherFixture, app, block};
+use super::mock::{MockProviders, PROVIDERS};
 use super::once::publish;
-use super::peer::Kind;
-use super::site::{Publisher, app, block};
-use crate::cli::site::{Ended, run};
+use super::peer::UpdateServerKind;
+use crate::cli::fixture::{CommandOutput, run};
 use crate::docker::fake::FakeEngine;
 use crate::problems::{await_cleared, await_raised};
 
 #[test]
 fn status_names_the_command_that_takes_a_record_over_without_a_gap() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
     for account in PROVIDERS {
@@ -25,7 +25,7 @@ fn status_names_the_command_that_takes_a_record_over_without_a_gap() -> anyhow::
     mock.control("cloudflare", note)?;
     let directives = PROVIDERS.map(|it| mock.directive(it, "")).concat();
     let containers = ["home", "other"].map(|it| app(it, "198.51.100.1"));
-    let publisher = Publisher::with(&directives, containers)?;
+    let publisher = PublisherFixture::with(&directives, containers)?;
     publisher.site.await_count("preflight check passed", 3)?;
     let command = "portolan publish --take-over home.example.org";
     await_raised(&publisher.site, "name_not_published", command)?;
@@ -33,8 +33,11 @@ fn status_names_the_command_that_takes_a_record_over_without_a_gap() -> anyhow::
     take_over(&publisher, &["home.example.org", "--publisher", "gandi"], 0)?;
     ensure!(mock.values("gandi", "home")? == "A 198.51.100.1");
     ensure!(mock.values("webhook", "home")? == "A 203.0.113.1");
-    let said = take_over(&publisher, &["home.example.org"], 0)?.stdout;
-    ensure!(said.matches("publishes this name.").count() == 3, "{said}");
+    let output = take_over(&publisher, &["home.example.org"], 0)?.stdout;
+    ensure!(
+        output.matches("publishes this name.").count() == 3,
+        "{output}"
+    );
     for account in PROVIDERS {
         ensure!(mock.values(account, "home")? == "A 198.51.100.1");
         ensure!(mock.control(account, "damage")?.is_empty(), "{account}");
@@ -44,13 +47,13 @@ fn status_names_the_command_that_takes_a_record_over_without_a_gap() -> anyhow::
             .contains("owner=home my router")
     );
 
-    let said = take_over(&publisher, &["typo.example.org"], 1)?.stderr;
+    let output = take_over(&publisher, &["typo.example.org"], 1)?.stderr;
     ensure!(
-        said.contains("no publisher is configured to publish"),
-        "{said}"
+        output.contains("no publisher is configured to publish"),
+        "{output}"
     );
-    let said = take_over(&publisher, &["a..b"], 1)?.stderr;
-    ensure!(said.contains("is not a name"), "{said}");
+    let output = take_over(&publisher, &["a..b"], 1)?.stderr;
+    ensure!(output.contains("is not a name"), "{output}");
 
     publisher.engine.control().destroy("other");
     publisher.engine.control().destroy("home");
@@ -62,21 +65,24 @@ fn status_names_the_command_that_takes_a_record_over_without_a_gap() -> anyhow::
 
 #[test]
 fn real_servers_take_addresses_and_aliases_over_in_one_update() -> anyhow::Result<()> {
-    for kind in Kind::all() {
+    for kind in UpdateServerKind::all() {
         let peer = kind.start()?;
         peer.update(
             "update add home.example.org 300 A 203.0.113.1\n\
              update add link.example.org 300 CNAME old.example.net.",
         )?;
-        let publisher = Publisher::start(peer.addr(), "policy create-only")?;
+        let publisher = PublisherFixture::start(peer.addr(), "policy create-only")?;
         for label in ["home", "link"] {
             let name = format!("{label}.example.org");
             publisher.engine.control().run(app(label, "198.51.100.1"));
             publisher.await_line(&[&name, "name left alone"])?;
             take_over(&publisher, &[&name], 0)?;
             peer.await_values(&name, "A", "198.51.100.1")?;
-            let mark = peer.look_up(&format!("_portolan-a.{name}"), "TXT")?;
-            ensure!(mark.contains("owner=home"), "{mark}");
+            let ownership_record = peer.look_up(&format!("_portolan-a.{name}"), "TXT")?;
+            ensure!(
+                ownership_record.contains("owner=home"),
+                "{ownership_record}"
+            );
         }
     }
     Ok(())
@@ -84,16 +90,16 @@ fn real_servers_take_addresses_and_aliases_over_in_one_update() -> anyhow::Resul
 
 #[test]
 fn a_takeover_does_not_switch_the_proxy_off() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
     mock.control("cloudflare", "add home.example.org A 203.0.113.1")?;
     mock.control("cloudflare", "edit home.example.org proxied true")?;
     let directive = mock.directive("cloudflare", "");
-    let publisher = Publisher::with(&directive, [app("home", "198.51.100.1")])?;
+    let publisher = PublisherFixture::with(&directive, [app("home", "198.51.100.1")])?;
     publisher.await_line(&["name left alone"])?;
-    let said = take_over(&publisher, &["home.example.org"], 4)?.stdout;
-    ensure!(said.contains("add the name to 'proxied'"), "{said}");
+    let output = take_over(&publisher, &["home.example.org"], 4)?.stdout;
+    ensure!(output.contains("add the name to 'proxied'"), "{output}");
 
     let corefile = block(&publisher.engine, &mock.directive("cloudflare", "proxied"));
     publish(&corefile, &["--once", "--take-over", "home.example.org"], 0)?;
@@ -104,11 +110,11 @@ fn a_takeover_does_not_switch_the_proxy_off() -> anyhow::Result<()> {
 
 #[test]
 fn a_takeover_works_without_a_server_and_has_a_dry_run() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
     mock.control("gandi", "add home.example.org A 203.0.113.1")?;
-    let engine = FakeEngine::apart()?;
+    let engine = FakeEngine::in_temp_dir()?;
     engine.control().run(app("home", "198.51.100.1"));
     let corefile = block(&engine, &mock.directive("gandi", ""));
     let typo = publish(&corefile, &["--once", "--take-over", "typo.example.org"], 1)?;
@@ -123,7 +129,11 @@ fn a_takeover_works_without_a_server_and_has_a_dry_run() -> anyhow::Result<()> {
 }
 
 /// Runs the command against a server, and checks its exit code.
-fn take_over(publisher: &Publisher, words: &[&str], code: i32) -> anyhow::Result<Ended> {
+fn take_over(
+    publisher: &PublisherFixture,
+    words: &[&str],
+    code: i32,
+) -> anyhow::Result<CommandOutput> {
     let at = format!("127.0.0.1:{}", publisher.site.ports.health);
     let ended = run(
         &[&["publish", "--at", &at, "--take-over"], words].concat(),

@@ -4,33 +4,37 @@ use std::net::Ipv4Addr;
 use std::net::SocketAddr;
 
 use portolan_testkit::process::free_port;
-use portolan_testkit::tls::Authority;
+use portolan_testkit::tls::CertificateValidity;
+use portolan_testkit::tls::TestAuthority;
 use portolan_testkit::tls::TlsFront;
-use portolan_testkit::tls::Validity;
 use tokio::runtime::Runtime;
 
-use super::mock::Mock;
+use super::fixture::PublisherFixture;
+use super::fixture::block;
+use super::fixture::container;
+use super::fixture::with_key;
+use super::mock::MockProviders;
 use super::mock::TOKEN;
-use super::peer::Kind;
-use super::site::Publisher;
-use super::site::block;
-use super::site::container;
-use super::site::with_key;
-use crate::cli::site::Site;
+use super::peer::UpdateServerKind;
+use crate::cli::fixture::ServerFixture;
 use crate::docker::fake::FakeEngine;
 
 #[test]
-fn only_a_server_with_a_trusted_certificate_is_told() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+fn updates_go_only_to_servers_with_a_trusted_certificate() -> anyhow::Result<()> {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
-    if !Kind::Bind.is_there() {
+    if !UpdateServerKind::Bind.is_installed() {
         return Ok(());
     }
-    let (authority, stranger, runtime) = (Authority::new()?, Authority::new()?, Runtime::new()?);
-    let identity = authority.issue(&["127.0.0.1"], Validity::Current)?;
+    let (authority, stranger, runtime) = (
+        TestAuthority::new()?,
+        TestAuthority::new()?,
+        Runtime::new()?,
+    );
+    let identity = authority.issue(&["127.0.0.1"], CertificateValidity::Current)?;
     let port = free_port();
-    let peer = Kind::bind_with_tls(&identity, port)?;
+    let peer = UpdateServerKind::bind_with_tls(&identity, port)?;
     let api = SocketAddr::from((Ipv4Addr::LOCALHOST, mock.port));
     let https = runtime.block_on(TlsFront::start(&identity, api))?;
     let gandi = mock.directive("gandi", "").replace(
@@ -43,17 +47,17 @@ fn only_a_server_with_a_trusted_certificate_is_told() -> anyhow::Result<()> {
         (&stranger, "TLS connection failed"),
         (&authority, "preflight check passed"),
     ] {
-        let engine = FakeEngine::apart()?;
+        let engine = FakeEngine::in_temp_dir()?;
         engine
             .control()
             .run(container("a", "a.example.org", "198.51.100.1"));
-        let site = Site::start_with(&block(&engine, &directives), |launch, _| {
+        let site = ServerFixture::start_with(&block(&engine, &directives), |launch, _| {
             with_key(launch)
                 .file("token", TOKEN)
                 .file("ca.pem", trusted.pem())
                 .env("SSL_CERT_FILE", "ca.pem")
         })?;
-        let publisher = Publisher { site, engine };
+        let publisher = PublisherFixture { site, engine };
         for name in ["gandi", "rfc2136"] {
             publisher.await_line(&[name, wanted])?;
         }

@@ -8,22 +8,22 @@ use anyhow::ensure;
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::process::pause;
 
-use super::mock::Mock;
+use super::fixture::PublisherFixture;
+use super::fixture::app;
+use super::fixture::container;
+use super::fixture::eventually;
+use super::mock::MockProviders;
 use super::mock::PROVIDERS;
 use super::mock::TOKEN;
-use super::site::Publisher;
-use super::site::app;
-use super::site::container;
-use super::site::eventually;
 use crate::observe::http::get;
 use crate::support::skip;
 
 /// The text of our marks.
-const MARK: &str = "heritage=external-dns,external-dns/owner=home";
+const OWNERSHIP: &str = "heritage=external-dns,external-dns/owner=home";
 
 #[test]
 fn names_come_and_change_and_go_and_the_rest_stays() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
     for (account, lines) in [
@@ -45,7 +45,7 @@ fn names_come_and_change_and_go_and_the_rest_stays() -> anyhow::Result<()> {
         }
         let before = mock.control(account, "zone")?;
         let names = "hand.example.org,odd.example.org,*.example.org,example.org,far.example.net";
-        let publisher = Publisher::with(
+        let publisher = PublisherFixture::with(
             &mock.directive(account, lines),
             [container("b", names, "198.51.100.9")],
         )?;
@@ -76,7 +76,7 @@ fn names_come_and_change_and_go_and_the_rest_stays() -> anyhow::Result<()> {
         ] {
             publisher.await_line(&texts)?;
         }
-        ensure!(mock.values(account, "p-a.any")?.contains(MARK) == (account == "webhook"));
+        ensure!(mock.values(account, "p-a.any")?.contains(OWNERSHIP) == (account == "webhook"));
         last.inspect(|id| engine.destroy(id));
         engine.destroy("b");
         mock.await_zone(account, &before)?;
@@ -86,7 +86,7 @@ fn names_come_and_change_and_go_and_the_rest_stays() -> anyhow::Result<()> {
 
 #[test]
 fn records_of_external_dns_are_taken_over() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
     for account in PROVIDERS {
@@ -95,9 +95,9 @@ fn records_of_external_dns_are_taken_over() -> anyhow::Result<()> {
         mock.control(account, "add app.example.org A 198.51.100.1")?;
         mock.control(
             account,
-            &format!("add a-app.example.org TXT \"{MARK}-old\""),
+            &format!("add a-app.example.org TXT \"{OWNERSHIP}-old\""),
         )?;
-        let publisher = Publisher::with(
+        let publisher = PublisherFixture::with(
             &mock.directive(account, "adopt external-dns home-old"),
             [app("app", "198.51.100.1")],
         )?;
@@ -110,14 +110,14 @@ fn records_of_external_dns_are_taken_over() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_record_made_between_listing_and_write_does_not_become_ours() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+fn record_created_between_listing_and_write_is_not_adopted() -> anyhow::Result<()> {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
     for account in PROVIDERS {
         mock.control(account, "set rival app.example.org A 203.0.113.1")?;
         let publisher =
-            Publisher::with(&mock.directive(account, ""), [app("app", "198.51.100.1")])?;
+            PublisherFixture::with(&mock.directive(account, ""), [app("app", "198.51.100.1")])?;
         publisher.await_line(&["preflight check passed"])?;
         publisher.engine.control().run(app("next", "198.51.100.2"));
         mock.await_values(account, "next", "A 198.51.100.2")?;
@@ -136,7 +136,7 @@ fn a_record_made_between_listing_and_write_does_not_become_ours() -> anyhow::Res
 
 #[test]
 fn a_change_that_is_refused_stops_no_other_and_loses_no_name() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
     for account in PROVIDERS {
@@ -145,7 +145,8 @@ fn a_change_that_is_refused_stops_no_other_and_loses_no_name() -> anyhow::Result
             _ => "this name is not allowed",
         };
         let containers = ["app", "refused", "z"].map(|name| app(name, "198.51.100.1"));
-        let publisher = Publisher::with(&mock.directive(account, "backoff 1h 1h"), containers)?;
+        let publisher =
+            PublisherFixture::with(&mock.directive(account, "backoff 1h 1h"), containers)?;
         publisher.await_line(&["refused.example.org", refusal])?;
         ensure!(mock.values(account, "z")? == "A 198.51.100.1");
         let before = mock.control(account, "zone")?;
@@ -161,8 +162,8 @@ fn a_change_that_is_refused_stops_no_other_and_loses_no_name() -> anyhow::Result
 }
 
 #[test]
-fn an_equal_record_of_a_rival_is_neither_rolled_back_nor_marked() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+fn identical_record_of_another_writer_is_neither_rolled_back_nor_claimed() -> anyhow::Result<()> {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
     for (when, count) in [("early", 1), ("early", 2), ("late", 1)] {
@@ -170,7 +171,7 @@ fn an_equal_record_of_a_rival_is_neither_rolled_back_nor_marked() -> anyhow::Res
         mock.control(account, &format!("set duplicates {when}"))?;
         mock.control(account, "set rival n0.example.org A 198.51.100.1")?;
         let containers = (0..count).map(|n| app(&format!("n{n}"), "198.51.100.1"));
-        let publisher = Publisher::with(&mock.directive(account, ""), containers)?;
+        let publisher = PublisherFixture::with(&mock.directive(account, ""), containers)?;
         publisher.await_line(&["preflight check passed"])?;
         ensure!(mock.values(account, "n0")? == "A 198.51.100.1", "{account}");
         ensure!(
@@ -183,7 +184,7 @@ fn an_equal_record_of_a_rival_is_neither_rolled_back_nor_marked() -> anyhow::Res
 
 #[test]
 fn no_private_address_reaches_a_public_provider() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
     let targets = [
@@ -199,7 +200,7 @@ fn no_private_address_reaches_a_public_provider() -> anyhow::Result<()> {
         let containers = (0..)
             .zip(targets)
             .map(|(n, target)| app(&format!("n{n}"), target).with("portolan.publish", account));
-        let publisher = Publisher::with(&mock.directive(account, ""), containers)?;
+        let publisher = PublisherFixture::with(&mock.directive(account, ""), containers)?;
         publisher.await_line(&["n0.example.org", "private"])?;
         let zone = mock.control(account, "zone")?;
         ensure!(zone.lines().all(|line| line.contains("n6.")), "{zone}");
@@ -209,8 +210,8 @@ fn no_private_address_reaches_a_public_provider() -> anyhow::Result<()> {
 }
 
 #[test]
-fn cloudflare_proxies_what_is_asked_for_but_no_private_address() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+fn cloudflare_proxies_requested_names_but_no_private_address() -> anyhow::Result<()> {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
     let direct =
@@ -218,12 +219,12 @@ fn cloudflare_proxies_what_is_asked_for_but_no_private_address() -> anyhow::Resu
     let containers = [app("a", "198.51.100.1"), direct("b"), app("c", "10.0.0.1")];
     let lines = "proxied\nnetworks any\nttl 30\ncomment ours\n\
                  zone_id example.org 0123456789abcdef0123456789abcdef";
-    let publisher = Publisher::with(&mock.directive("cloudflare", lines), containers)?;
+    let publisher = PublisherFixture::with(&mock.directive("cloudflare", lines), containers)?;
     let zone = |first| {
         format!(
-            "a.example.org A 198.51.100.1 {first} {MARK} ours\n\
-             b.example.org A 198.51.100.1 60 {MARK} ours\n\
-             c.example.org A 10.0.0.1 60 {MARK} ours"
+            "a.example.org A 198.51.100.1 {first} {OWNERSHIP} ours\n\
+             b.example.org A 198.51.100.1 60 {OWNERSHIP} ours\n\
+             c.example.org A 10.0.0.1 60 {OWNERSHIP} ours"
         )
     };
     mock.await_zone("cloudflare", &zone("1 proxied"))?;
@@ -243,7 +244,7 @@ fn cloudflare_proxies_what_is_asked_for_but_no_private_address() -> anyhow::Resu
 
 #[test]
 fn five_hundred_names_take_few_requests_also_if_the_zone_is_full() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
     mock.control("cloudflare-full", "set quota 200")?;
@@ -253,7 +254,7 @@ fn five_hundred_names_take_few_requests_also_if_the_zone_is_full() -> anyhow::Re
         ("cloudflare-full", "", 200, 11),
     ] {
         let containers = (0..500).map(|n| app(&format!("n{n}"), "198.51.100.1"));
-        let publisher = Publisher::with(&mock.directive(account, lines), containers)?;
+        let publisher = PublisherFixture::with(&mock.directive(account, lines), containers)?;
         publisher.await_line(&["preflight check passed"])?;
         let count = |what| anyhow::Ok(mock.control(account, what)?.lines().count());
         let found = (count("zone")?, count("requests")?);
@@ -264,7 +265,7 @@ fn five_hundred_names_take_few_requests_also_if_the_zone_is_full() -> anyhow::Re
 
 #[test]
 fn an_idle_cycle_is_one_listing() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
     mock.control("webhook", "set simple")?;
@@ -273,7 +274,7 @@ fn an_idle_cycle_is_one_listing() -> anyhow::Result<()> {
             app("a", "2001:DB8:0::1"),
             app("b", "a.example.org").with("external-dns.io/cloudflare-proxied", "true"),
         ];
-        let publisher = Publisher::with(&mock.directive(account, "ttl 30"), containers)?;
+        let publisher = PublisherFixture::with(&mock.directive(account, "ttl 30"), containers)?;
         publisher.await_line(&["preflight check passed"])?;
         let count = || anyhow::Ok(mock.control(account, "requests")?.lines().count());
         let before = count()?;
@@ -292,8 +293,8 @@ fn an_idle_cycle_is_one_listing() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_webhook_gets_what_it_says_that_it_takes() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+fn webhook_receives_only_what_it_reports_as_supported() -> anyhow::Result<()> {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
     mock.control("webhook", "set simple")?;
@@ -302,7 +303,8 @@ fn a_webhook_gets_what_it_says_that_it_takes() -> anyhow::Result<()> {
         container("a", "a.example.org,*.example.org", "10.0.0.1,10.0.0.2"),
         app("equal", "10.0.0.3"),
     ];
-    let publisher = Publisher::with(&mock.directive("webhook", "ownership none"), containers)?;
+    let publisher =
+        PublisherFixture::with(&mock.directive("webhook", "ownership none"), containers)?;
     publisher.await_line(&["*.example.org", "refused"])?;
     publisher.engine.control().destroy("equal");
     mock.await_zone("webhook", "a.example.org A 10.0.0.1 0")
@@ -310,13 +312,13 @@ fn a_webhook_gets_what_it_says_that_it_takes() -> anyhow::Result<()> {
 
 #[test]
 fn timing_after_a_429_nothing_is_sent_and_other_publishers_go_on() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
     mock.control("cloudflare", "set limit 300")?;
     let directives =
         mock.directive("cloudflare", "zone example.org example.net") + &mock.directive("gandi", "");
-    let publisher = Publisher::with(&directives, [])?;
+    let publisher = PublisherFixture::with(&directives, [])?;
     publisher.await_line(&["requests are paused for 300s"])?;
     publisher.engine.control().run(app("app", "198.51.100.1"));
     mock.await_values("gandi", "app", "A 198.51.100.1")?;
@@ -326,8 +328,8 @@ fn timing_after_a_429_nothing_is_sent_and_other_publishers_go_on() -> anyhow::Re
 }
 
 #[test]
-fn a_mistake_in_right_zone_or_address_is_named_and_no_token_shown() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+fn wrong_permission_zone_or_url_is_named_without_showing_the_token() -> anyhow::Result<()> {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
     for (account, lines, path, wanted) in [
@@ -357,7 +359,7 @@ fn a_mistake_in_right_zone_or_address_is_named_and_no_token_shown() -> anyhow::R
         let directive = mock
             .directive(account, lines)
             .replace(&format!("/{account}"), &format!("{path}{account}"));
-        let publisher = Publisher::with(&format!("debug\n{directive}"), [])?;
+        let publisher = PublisherFixture::with(&format!("debug\n{directive}"), [])?;
         publisher.await_line(&["reconciliation failed", wanted, "\"hint\":\"check"])?;
         ensure!(!publisher.site.output().contains(TOKEN));
     }
@@ -366,7 +368,7 @@ fn a_mistake_in_right_zone_or_address_is_named_and_no_token_shown() -> anyhow::R
 
 #[test]
 fn timing_a_refused_token_is_named_never_shown_and_read_again() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
     for account in ["cloudflare", "gandi"] {
@@ -374,18 +376,18 @@ fn timing_a_refused_token_is_named_never_shown_and_read_again() -> anyhow::Resul
         std::fs::write(&file, "token-that-is-wrong")?;
         let directive = mock.directive(account, &format!("token_file {}", file.path().display()));
         let publisher =
-            Publisher::with(&format!("debug\n{directive}"), [app("app", "198.51.100.1")])?;
+            PublisherFixture::with(&format!("debug\n{directive}"), [app("app", "198.51.100.1")])?;
         // The mock repeats the token in its answer.
-        let told = eventually(|| {
-            let (_, told) = get(publisher.site.ports.health, "/api/v1/publish")?;
-            ensure!(told.contains("does not accept the token"), "{told}");
-            Ok(told)
+        let report = eventually(|| {
+            let (_, report) = get(publisher.site.ports.health, "/api/v1/publish")?;
+            ensure!(report.contains("does not accept the token"), "{report}");
+            Ok(report)
         })?;
         std::fs::write(&file, "token-that-may-read")?;
         publisher.await_line(&["the token lacks permission", "DNS:Edit"])?;
         std::fs::write(&file, TOKEN)?;
         mock.await_values(account, "app", "A 198.51.100.1")?;
-        let all = told + &publisher.site.output() + &publisher.site.metrics()?;
+        let all = report + &publisher.site.output() + &publisher.site.metrics()?;
         ensure!(!all.contains("token-that"), "{all}");
     }
     Ok(())
@@ -399,12 +401,12 @@ fn the_sdk_of_cloudflare_and_octodns_work_with_the_mocks() -> anyhow::Result<()>
         skip("needs octoDNS: run scripts/setup test");
         return Ok(());
     }
-    let Some(mock) = Mock::start()? else {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
     let accounts = ["cloudflare", "gandi"];
     let directives = accounts.map(|account| mock.directive(account, "")).concat();
-    let publisher = Publisher::with(&directives, [app("app", "198.51.100.1,198.51.100.2")])?;
+    let publisher = PublisherFixture::with(&directives, [app("app", "198.51.100.1,198.51.100.2")])?;
     for account in accounts {
         publisher.await_line(&[account, "preflight check passed"])?;
         mock.control(account, "set page 2")?;
@@ -428,11 +430,11 @@ fn the_sdk_of_cloudflare_and_octodns_work_with_the_mocks() -> anyhow::Result<()>
 }
 
 #[test]
-fn events_and_bad_labels_are_told_in_the_words_of_external_dns_docker() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+fn events_and_bad_labels_are_reported_as_in_external_dns_docker() -> anyhow::Result<()> {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
-    let publisher = Publisher::with(&mock.directive("webhook", ""), [])?;
+    let publisher = PublisherFixture::with(&mock.directive("webhook", ""), [])?;
     publisher.await_line(&["preflight check passed"])?;
     publisher.engine.control().run(app("app", "1.2.3"));
     publisher.await_line(&["container has invalid", "name-app"])?;
@@ -448,25 +450,25 @@ fn events_and_bad_labels_are_told_in_the_words_of_external_dns_docker() -> anyho
 }
 
 #[test]
-fn an_alias_that_gives_way_to_addresses_is_told() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+fn alias_that_loses_to_addresses_is_logged() -> anyhow::Result<()> {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
     let containers = [
         app("a", "10.0.0.1"),
         container("b", "a.example.org", "far.example.net"),
     ];
-    let publisher = Publisher::with(&mock.directive("webhook", ""), containers)?;
+    let publisher = PublisherFixture::with(&mock.directive("webhook", ""), containers)?;
     publisher.await_line(&["a.example.org", "addresses come first"])?;
     mock.await_values("webhook", "a", "A 10.0.0.1")
 }
 
 #[test]
 fn gandi_gets_the_old_record_back_if_it_fails_at_the_new_one() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
-    let publisher = Publisher::with(
+    let publisher = PublisherFixture::with(
         &mock.directive("gandi", "backoff 1h 1h"),
         [app("app", "198.51.100.1")],
     )?;
@@ -481,12 +483,12 @@ fn gandi_gets_the_old_record_back_if_it_fails_at_the_new_one() -> anyhow::Result
 
 #[test]
 fn a_pending_zone_takes_no_names_from_an_active_one() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
     for (account, lines) in [("cloudflare", ""), ("cloudflare-2", "zone example.org")] {
         mock.control(account, "set pending example.org app.example.org")?;
-        let publisher = Publisher::with(
+        let publisher = PublisherFixture::with(
             &mock.directive(account, lines),
             [app("app", "198.51.100.1")],
         )?;
@@ -498,12 +500,12 @@ fn a_pending_zone_takes_no_names_from_an_active_one() -> anyhow::Result<()> {
 
 #[test]
 fn after_a_pause_the_zone_is_listed_again_before_a_write() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
     mock.control("cloudflare", "set scarce 3")?;
     let lines = "zone_id example.org 0123456789abcdef0123456789abcdef";
-    let _publisher = Publisher::with(
+    let _publisher = PublisherFixture::with(
         &mock.directive("cloudflare", lines),
         [app("app", "198.51.100.1")],
     )?;
@@ -517,13 +519,13 @@ fn after_a_pause_the_zone_is_listed_again_before_a_write() -> anyhow::Result<()>
 }
 
 #[test]
-fn a_provider_that_refuses_all_names_is_not_asked_for_each() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+fn provider_that_refuses_all_names_is_not_retried_for_each() -> anyhow::Result<()> {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
     let lines = format!("backoff 1h 1h\ncomment {}", "x".repeat(90));
     let containers = (0..100).map(|n| app(&format!("n{n}"), "198.51.100.1"));
-    let publisher = Publisher::with(&mock.directive("cloudflare", &lines), containers)?;
+    let publisher = PublisherFixture::with(&mock.directive("cloudflare", &lines), containers)?;
     publisher.await_line(&["the comment is too long"])?;
     let requests = mock.control("cloudflare", "requests")?.lines().count();
     ensure!(requests <= 40, "{requests}");
@@ -532,12 +534,12 @@ fn a_provider_that_refuses_all_names_is_not_asked_for_each() -> anyhow::Result<(
 
 #[test]
 fn a_name_that_a_webhook_does_not_adjust_stops_no_other() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
     mock.control("webhook", "set simple")?;
     let containers = ["app", "refused"].map(|name| app(name, "10.0.0.1,10.0.0.2"));
-    let publisher = Publisher::with(&mock.directive("webhook", ""), containers)?;
+    let publisher = PublisherFixture::with(&mock.directive("webhook", ""), containers)?;
     publisher.await_line(&["refused.example.org", "500"])?;
     ensure!(mock.values("webhook", "app")? == "A 10.0.0.1");
     Ok(())
@@ -545,7 +547,7 @@ fn a_name_that_a_webhook_does_not_adjust_stops_no_other() -> anyhow::Result<()> 
 
 #[test]
 fn a_revoked_token_and_a_silent_server_are_named() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
     let silent = std::net::TcpListener::bind("127.0.0.1:0")?;
@@ -558,7 +560,7 @@ fn a_revoked_token_and_a_silent_server_are_named() -> anyhow::Result<()> {
         mock.control(account, "set revoked")?;
         directives += &mock.directive(account, "");
     }
-    let publisher = Publisher::with(&directives, [])?;
+    let publisher = PublisherFixture::with(&directives, [])?;
     for name in ["webhook", "rfc2136"] {
         publisher.await_line(&[name, &format!("within 1s from {address}")])?;
     }
@@ -567,11 +569,11 @@ fn a_revoked_token_and_a_silent_server_are_named() -> anyhow::Result<()> {
 }
 
 #[test]
-fn marks_with_a_suffix_come_and_go_and_the_apex_gets_none() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+fn ownership_records_with_a_suffix_come_and_go_and_the_apex_gets_none() -> anyhow::Result<()> {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
-    for (account, suffix, place) in [
+    for (account, suffix, ownership_name) in [
         ("gandi", "-own-%{record_type}", "app-own-a"),
         ("webhook", ".%{record_type}.own", "_any.a.own"),
     ] {
@@ -580,12 +582,12 @@ fn marks_with_a_suffix_come_and_go_and_the_apex_gets_none() -> anyhow::Result<()
             "app.example.org,*.example.org,example.org",
             "198.51.100.1",
         );
-        let publisher = Publisher::with(
+        let publisher = PublisherFixture::with(
             &mock.directive(account, &format!("txt_suffix {suffix}")),
             [app],
         )?;
         publisher.await_line(&["\"name\":\"example.org.", "too long or outside the zone"])?;
-        ensure!(mock.values(account, place)?.contains(MARK));
+        ensure!(mock.values(account, ownership_name)?.contains(OWNERSHIP));
         ensure!(mock.control(account, "zone")?.lines().count() == 4);
         publisher.engine.control().destroy("app");
         mock.await_zone(account, "")?;

@@ -4,8 +4,8 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use anyhow::ensure;
 
-use super::mock::Mock;
-use super::site::{Publisher, app, container};
+use super::fixture::{PublisherFixture, app, container};
+use super::mock::MockProviders;
 use crate::problems::{await_cleared, await_raised};
 
 /// The accounts of the routers, and the properties that they need.
@@ -23,7 +23,7 @@ const ROUNDS: u32 = 5;
 
 #[test]
 fn a_webhook_that_refuses_random_names_loses_no_other_name() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
     let rounds = std::env::var("PORTOLAN_WEBHOOK_ROUNDS").map_or(Ok(ROUNDS), |it| it.parse())?;
@@ -37,7 +37,7 @@ fn a_webhook_that_refuses_random_names_loses_no_other_name() -> anyhow::Result<(
     for (account, lines) in ROUTERS {
         directives += &mock.directive(account, &format!("names all\nmax_delete 100%\n{lines}"));
     }
-    let _publisher = Publisher::with(&directives, [])?;
+    let _publisher = PublisherFixture::with(&directives, [])?;
     let name = |n: &u8| format!("n{n}.example.org");
     for round in 0..=rounds {
         // The last round refuses nothing, so the names that were refused have to recover.
@@ -68,12 +68,12 @@ fn a_webhook_that_refuses_random_names_loses_no_other_name() -> anyhow::Result<(
 
 #[test]
 fn a_refused_wildcard_alias_is_set_aside_without_a_failure() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
     let account = "webhook-unifi";
     let wildcards = container("w", "*.a.example.org,*.b.example.org", "lb.example.net");
-    let publisher = Publisher::with(&mock.directive(account, ""), [wildcards])?;
+    let publisher = PublisherFixture::with(&mock.directive(account, ""), [wildcards])?;
     await_raised(&publisher.site, "name_not_published", "*.b.example.org")?;
     publisher.engine.control().run(app("web", "10.0.0.1"));
     mock.await_values(account, "web", "A 10.0.0.1")?;
@@ -83,37 +83,39 @@ fn a_refused_wildcard_alias_is_set_aside_without_a_failure() -> anyhow::Result<(
 
 #[test]
 fn a_name_that_is_stored_before_a_refused_one_is_also_served() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
     let account = "webhook-opnsense";
     let containers = ["a", "refused"].map(|label| app(label, "10.0.0.1"));
-    let _publisher = Publisher::with(&mock.directive(account, "ownership none"), containers)?;
+    let _publisher =
+        PublisherFixture::with(&mock.directive(account, "ownership none"), containers)?;
     mock.await_values(account, "a", "A 10.0.0.1")
 }
 
 #[test]
 fn a_name_that_is_stored_before_a_failed_reload_is_also_served() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
     let account = "webhook-opnsense";
     mock.control(account, "set busy")?;
     let directive = mock.directive(account, "ownership none");
-    let _publisher = Publisher::with(&directive, [app("a", "10.0.0.1")])?;
+    let _publisher = PublisherFixture::with(&directive, [app("a", "10.0.0.1")])?;
     mock.await_values(account, "a", "A 10.0.0.1")
 }
 
 #[test]
 fn a_webhook_that_is_down_gets_no_name_set_aside() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
     for (outage, error) in [("all", "answers 500"), ("writes", "fails to write any")] {
         let account = &format!("webhook-{outage}");
         mock.control(account, &format!("set outage {outage}"))?;
         let containers = (0..20).map(|n| app(&format!("n{n}"), "10.0.0.1"));
-        let Publisher { site, .. } = &Publisher::with(&mock.directive(account, ""), containers)?;
+        let PublisherFixture { site, .. } =
+            &PublisherFixture::with(&mock.directive(account, ""), containers)?;
         await_raised(site, "publish_fails", error)?;
         mock.control(account, "set outage")?;
         await_cleared(site, "publish_fails")?;
@@ -125,24 +127,25 @@ fn a_webhook_that_is_down_gets_no_name_set_aside() -> anyhow::Result<()> {
 
 #[test]
 fn a_single_name_is_retried_soon_after_an_error() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
     mock.control("webhook", "set outage writes")?;
     let directive = mock.directive("webhook", "interval 1h");
-    let publisher = Publisher::with(&directive, [app("app", "10.0.0.1")])?;
+    let publisher = PublisherFixture::with(&directive, [app("app", "10.0.0.1")])?;
     publisher.await_line(&["app.example.org", "500"])?;
     mock.control("webhook", "set outage")?;
     mock.await_values("webhook", "app", "A 10.0.0.1")
 }
 
 #[test]
-fn a_write_that_is_made_despite_an_error_keeps_its_mark() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+fn write_that_succeeds_despite_an_error_keeps_its_ownership_record() -> anyhow::Result<()> {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
     mock.control("webhook", "set late")?;
-    let publisher = Publisher::with(&mock.directive("webhook", ""), [app("app", "10.0.0.1")])?;
+    let publisher =
+        PublisherFixture::with(&mock.directive("webhook", ""), [app("app", "10.0.0.1")])?;
     publisher.await_line(&["app.example.org", "published name changed"])?;
     ensure!(!mock.values("webhook", "_portolan-a.app")?.is_empty());
     Ok(())
@@ -150,13 +153,13 @@ fn a_write_that_is_made_despite_an_error_keeps_its_mark() -> anyhow::Result<()> 
 
 #[test]
 fn a_router_that_only_deletes_is_not_sent_all_updates() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
     let names: Vec<String> = (0..10).map(|n| format!("n{n}.example.org")).collect();
     let all = |id, address| container(id, &names.join(","), address);
     let directive = mock.directive("webhook", "backoff 1h 1h");
-    let publisher = Publisher::with(&directive, [all("a", "10.0.0.1")])?;
+    let publisher = PublisherFixture::with(&directive, [all("a", "10.0.0.1")])?;
     publisher.await_line(&["preflight check passed"])?;
     mock.control("webhook", "set outage creations")?;
     publisher.engine.control().run(all("b", "10.0.0.2"));
@@ -168,11 +171,11 @@ fn a_router_that_only_deletes_is_not_sent_all_updates() -> anyhow::Result<()> {
 
 #[test]
 fn a_name_whose_second_value_is_refused_gets_its_old_record_back() -> anyhow::Result<()> {
-    let Some(mock) = Mock::start()? else {
+    let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
     let directive = mock.directive("webhook", "backoff 1h 1h");
-    let publisher = Publisher::with(&directive, [app("app", "10.0.0.3")])?;
+    let publisher = PublisherFixture::with(&directive, [app("app", "10.0.0.3")])?;
     publisher.await_line(&["preflight check passed"])?;
     // The name, its mark and one more record fit.
     mock.control("webhook", "set quota 3")?;

@@ -11,12 +11,12 @@ use std::time::{Duration, Instant};
 use anyhow::{anyhow, ensure};
 use hickory_proto::op::Message;
 use hickory_proto::rr::RecordType;
-use portolan_testkit::client::{Client, Query};
-use portolan_testkit::process::{PATIENCE, clock, pause};
+use portolan_testkit::client::{DnsClient, Query};
+use portolan_testkit::process::{TEST_TIMEOUT, clock, pause};
 
 use super::member::{NUMBERS, addr};
 use crate::dns::answer::{addresses, rcode};
-use crate::publish::site::eventually;
+use crate::publish::fixture::eventually;
 
 /// What upstreams answer.
 pub(super) const FORWARDED: &str = "192.0.2.99";
@@ -25,7 +25,7 @@ pub(super) const FORWARDED: &str = "192.0.2.99";
 pub(super) const GONE: &str = "NXDomain";
 
 /// Names whose answers never change. Each query has another number for `#`.
-const LASTING: [(&str, &str); 11] = [
+const STABLE_ANSWERS: [(&str, &str); 11] = [
     ("localhost", "127.0.0.1"),
     ("nas.example", "192.0.2.1"),
     ("nas.example.org", "192.0.2.1"),
@@ -40,12 +40,12 @@ const LASTING: [(&str, &str); 11] = [
 ];
 
 /// The pause between two queries.
-const GAP: Duration = Duration::from_millis(40);
+const QUERY_INTERVAL: Duration = Duration::from_millis(40);
 
 /// The clients of both members.
-pub(super) struct Clients {
+pub(super) struct SoakClients {
     /// What is right. It is locked while a query is out, so that no change overtakes the answer.
-    truth: Mutex<Truth>,
+    expected: Mutex<ExpectedAnswers>,
     /// When the run began.
     begin: Instant,
     /// Whether it has ended.
@@ -61,7 +61,7 @@ pub(super) struct Clients {
 }
 
 /// Who has to answer what.
-struct Truth {
+struct ExpectedAnswers {
     /// The members that run.
     members: Vec<u16>,
     /// The right answers of each name: two while it changes.
@@ -70,11 +70,11 @@ struct Truth {
 
 // === impl Clients ===
 
-impl Clients {
+impl SoakClients {
     /// Clients that know no name yet.
     pub(super) fn new() -> Self {
         Self {
-            truth: Mutex::new(Truth {
+            expected: Mutex::new(ExpectedAnswers {
                 members: NUMBERS.to_vec(),
                 answers: BTreeMap::new(),
             }),
@@ -88,8 +88,8 @@ impl Clients {
     }
 
     /// Waits for the names that never change.
-    pub(super) fn await_lasting(&self) -> anyhow::Result<()> {
-        self.settle(&LASTING)
+    pub(super) fn await_stable_answers(&self) -> anyhow::Result<()> {
+        self.settle(&STABLE_ANSWERS)
     }
 
     /// Does something that gives names other answers. Until all members have a new answer, the old
@@ -100,7 +100,7 @@ impl Clients {
         action: impl FnOnce() -> anyhow::Result<()>,
     ) -> anyhow::Result<()> {
         for (name, answer) in answers {
-            if let Some(right) = self.truth().answers.get_mut(*name) {
+            if let Some(right) = self.expected().answers.get_mut(*name) {
                 right.push((*answer).to_owned());
             }
         }
@@ -110,12 +110,12 @@ impl Clients {
 
     /// Waits until all members give these answers. From then on no others are right.
     pub(super) fn settle(&self, answers: &[(&str, &str)]) -> anyhow::Result<()> {
-        let members = self.truth().members.clone();
+        let members = self.expected().members.clone();
         for (name, answer) in answers {
             for number in &members {
                 await_answer(addr(*number), &self.numbered(name), answer)?;
             }
-            self.truth()
+            self.expected()
                 .answers
                 .insert((*name).to_owned(), vec![(*answer).to_owned()]);
         }
@@ -124,38 +124,41 @@ impl Clients {
 
     /// Asks for a name no more.
     pub(super) fn forget(&self, name: &str) {
-        self.truth().answers.remove(name);
+        self.expected().answers.remove(name);
     }
 
     /// Asks these members from now on.
-    pub(super) fn turn_to(&self, members: &[u16]) {
-        self.truth().members = members.to_vec();
+    pub(super) fn set_members(&self, members: &[u16]) {
+        self.expected().members = members.to_vec();
     }
 
     /// Asks each member for each name in turn, until the run is over.
-    pub(super) fn keep_asking(&self) {
+    pub(super) fn run_queries(&self) {
         for turn in (0_usize..).take_while(|_| !self.is_over()) {
-            pause(GAP);
-            let truth = self.truth();
-            let member = truth.members[turn % truth.members.len()];
-            let position = turn / truth.members.len() % truth.answers.len();
-            if let Some((name, right)) = truth.answers.iter().nth(position) {
-                self.ask(member, name, right);
+            pause(QUERY_INTERVAL);
+            let expected = self.expected();
+            let member = expected.members[turn % expected.members.len()];
+            let position = turn / expected.members.len() % expected.answers.len();
+            if let Some((name, right)) = expected.answers.iter().nth(position) {
+                self.query_and_check(member, name, right);
             }
         }
     }
 
     /// Asks a member once, now and then over TCP or for signatures, and judges the answer.
-    pub(super) fn ask(&self, member: u16, name: &str, right: &[String]) {
+    pub(super) fn query_and_check(&self, member: u16, name: &str, right: &[String]) {
         let (count, name) = (self.queries.fetch_add(1, Relaxed), self.numbered(name));
         // The periods are primes above the number of names, so that each name is asked in each way.
         let client = if count % 37 < 4 {
-            Client::tcp
+            DnsClient::tcp
         } else {
-            Client::udp
+            DnsClient::udp
         };
         let query = Query::new(&name, RecordType::A).dnssec_ok(count % 41 < 10);
-        let (counter, fault) = match client(addr(member)).timeout(PATIENCE).ask(&query) {
+        let (counter, fault) = match client(addr(member))
+            .timeout(TEST_TIMEOUT)
+            .send_query(&query)
+        {
             Ok(response) if right.contains(&summary(&response)) => return,
             Ok(response) => (
                 &self.wrong,
@@ -179,7 +182,7 @@ impl Clients {
     }
 
     /// Whether they have asked, and found no fault.
-    pub(super) fn are_content(&self) -> bool {
+    pub(super) fn have_passed(&self) -> bool {
         self.queries.load(Relaxed) > 100 && self.faults.load(Relaxed) == 0
     }
 
@@ -199,12 +202,12 @@ impl Clients {
     }
 
     /// What is right.
-    fn truth(&self) -> MutexGuard<'_, Truth> {
-        self.truth.lock().unwrap_or_else(PoisonError::into_inner)
+    fn expected(&self) -> MutexGuard<'_, ExpectedAnswers> {
+        self.expected.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl fmt::Display for Clients {
+impl fmt::Display for SoakClients {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let [queries, wrong, lost, faults] =
             [&self.queries, &self.wrong, &self.lost, &self.faults].map(|it| it.load(Relaxed));
@@ -219,7 +222,7 @@ impl fmt::Display for Clients {
 /// Waits until a server gives an answer.
 pub(super) fn await_answer(server: SocketAddr, name: &str, answer: &str) -> anyhow::Result<()> {
     eventually(|| {
-        let found = summary(&Client::udp(server).query(name, RecordType::A)?);
+        let found = summary(&DnsClient::udp(server).query(name, RecordType::A)?);
         ensure!(
             found == answer,
             "{name} at {server} stays {found}, not {answer}"

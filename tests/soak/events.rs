@@ -6,20 +6,20 @@ use std::thread;
 
 use anyhow::ensure;
 use portolan_testkit::kubernetes::objects::service;
-use portolan_testkit::process::{Process, Signal};
+use portolan_testkit::process::{Signal, TestProcess};
 
-use super::clients::{Clients, FORWARDED, GONE, await_answer};
-use super::member::{Member, NUMBERS, addr, edited_address, zone};
-use super::neighbors::{Neighbors, secondaries};
-use crate::dns::transfers::peer::{Peer, SECRET, transfer};
-use crate::docker::engine::Container;
-use crate::publish::site::eventually;
+use super::clients::{FORWARDED, GONE, SoakClients, await_answer};
+use super::member::{NUMBERS, SoakMember, addr, edited_address, zone};
+use super::neighbors::{ExternalServices, secondaries};
+use crate::dns::transfers::peer::{SECRET, TransferPeer, transfer};
+use crate::docker::engine::TestContainer;
+use crate::publish::fixture::eventually;
 
 /// Something that happens, and is over when the function returns.
-type Event = fn(&mut Site<'_>) -> anyhow::Result<()>;
+type SoakEvent = fn(&mut SoakEnvironment<'_>) -> anyhow::Result<()>;
 
 /// The events, in their order.
-pub(super) const EVENTS: [(&str, Event); 6] = [
+pub(super) const EVENTS: [(&str, SoakEvent); 6] = [
     ("frozen upstreams", |site| site.freeze_upstreams()),
     ("edited files", |site| site.edit_files()),
     ("failed target", |site| site.fail_target()),
@@ -42,17 +42,17 @@ const WHOLE_POOL: [(&str, &str); 1] = [("pool.example.org", "127.0.1.1 127.0.1.2
 const RUNNING: usize = 3;
 
 /// Everything that runs.
-pub(super) struct Site<'a> {
+pub(super) struct SoakEnvironment<'a> {
     /// The containers, oldest first. They are removed before their engines end.
-    containers: VecDeque<(usize, Container)>,
+    containers: VecDeque<(usize, TestContainer)>,
     /// The members.
-    pub(super) members: [Member; 2],
+    pub(super) members: [SoakMember; 2],
     /// Their neighbors.
-    neighbors: Neighbors,
+    neighbors: ExternalServices,
     /// Their secondaries, each with its primary.
-    secondaries: Vec<(Peer, SocketAddr)>,
+    secondaries: Vec<(TransferPeer, SocketAddr)>,
     /// Their clients.
-    clients: &'a Clients,
+    clients: &'a SoakClients,
     /// How many containers were started.
     started: usize,
     /// The numbers of those removed since the followers were last asked.
@@ -63,11 +63,12 @@ pub(super) struct Site<'a> {
 
 // === impl Site ===
 
-impl<'a> Site<'a> {
+impl<'a> SoakEnvironment<'a> {
     /// Starts everything, and tells the clients what to expect.
-    pub(super) fn start(clients: &'a Clients) -> anyhow::Result<Self> {
-        let neighbors = Neighbors::start()?;
-        let [one, two] = NUMBERS.map(|number| Member::start(number, neighbors.variables(number)));
+    pub(super) fn start(clients: &'a SoakClients) -> anyhow::Result<Self> {
+        let neighbors = ExternalServices::start()?;
+        let [one, two] =
+            NUMBERS.map(|number| SoakMember::start(number, neighbors.variables(number)));
         let mut site = Self {
             containers: VecDeque::new(),
             members: [one?, two?],
@@ -78,7 +79,7 @@ impl<'a> Site<'a> {
             removed: Vec::new(),
             version: 1,
         };
-        clients.await_lasting()?;
+        clients.await_stable_answers()?;
         clients.settle(&UPSTREAM_NAMES)?;
         clients.settle(&WHOLE_POOL)?;
         site.replace_container()?;
@@ -143,25 +144,25 @@ impl<'a> Site<'a> {
     /// Freezes one upstream, which no client may notice, and then the other one too.
     fn freeze_upstreams(&self) -> anyhow::Result<()> {
         let [one, two] = &self.neighbors.upstreams;
-        self.ask_while_frozen(one, &[FORWARDED.to_owned()])?;
+        self.query_while_frozen(one, &[FORWARDED.to_owned()])?;
         for (name, _) in UPSTREAM_NAMES {
             self.clients.forget(name);
         }
         // dnsmasq has a process for each TCP connection, which goes on answering.
-        self.ask_while_frozen(two, &[FORWARDED.to_owned(), "ServFail".to_owned()])?;
+        self.query_while_frozen(two, &[FORWARDED.to_owned(), "ServFail".to_owned()])?;
         one.signal(Signal::SIGCONT)?;
         two.signal(Signal::SIGCONT)?;
         self.clients.settle(&UPSTREAM_NAMES)
     }
 
     /// Freezes an upstream, and asks for many new names at once.
-    fn ask_while_frozen(&self, upstream: &Process, right: &[String]) -> anyhow::Result<()> {
+    fn query_while_frozen(&self, upstream: &TestProcess, right: &[String]) -> anyhow::Result<()> {
         upstream.signal(Signal::SIGSTOP)?;
         let clients = self.clients;
         thread::scope(|scope| {
             for member in NUMBERS.repeat(10) {
                 for (name, _) in &UPSTREAM_NAMES[1..] {
-                    scope.spawn(move || clients.ask(member, name, right));
+                    scope.spawn(move || clients.query_and_check(member, name, right));
                 }
             }
         });
@@ -217,7 +218,7 @@ impl<'a> Site<'a> {
             .map(|(name, address)| (&**name, &**address))
             .collect();
         let member = &mut self.members[1];
-        self.clients.turn_to(&[1]);
+        self.clients.set_members(&[1]);
         let withdrawn = self
             .clients
             .change(&gone, || member.process().signal(Signal::SIGKILL));
@@ -225,7 +226,7 @@ impl<'a> Site<'a> {
             member.restart(self.version)?;
             // Readiness does not wait for the public address.
             await_answer(addr(member.number), "wan.example.org", "192.0.2.7")?;
-            self.clients.turn_to(&NUMBERS);
+            self.clients.set_members(&NUMBERS);
             Ok(())
         });
         withdrawn.and(returned)

@@ -6,14 +6,14 @@ use std::path::PathBuf;
 use std::{env, fs};
 
 use anyhow::{Context as _, ensure};
-use portolan_testkit::process::{Launch, Process, Signal};
+use portolan_testkit::process::{ProcessBuilder, Signal, TestProcess};
 use tempfile::NamedTempFile;
 
-use crate::cli::site::BINARY;
+use crate::cli::fixture::BINARY;
 use crate::docker::dockerd::Dockerd;
 use crate::observe::http::get;
+use crate::publish::fixture::eventually;
 use crate::publish::mock::TOKEN;
-use crate::publish::site::eventually;
 
 /// The numbers of the members. Their ports and addresses end in them.
 pub(super) const NUMBERS: [u16; 2] = [1, 2];
@@ -25,27 +25,27 @@ pub(super) const COREFILE: &str = include_str!("Corefile");
 pub(super) const CHOSEN_BINARY: &str = "PORTOLAN_SOAK_BINARY";
 
 /// Variables of the Corefile, with their values.
-pub(super) type Variables = Vec<(&'static str, String)>;
+pub(super) type CorefileVariables = Vec<(&'static str, String)>;
 
 /// One of the two.
-pub(super) struct Member {
+pub(super) struct SoakMember {
     /// Its process, which may have been killed.
-    process: Process,
+    process: TestProcess,
     /// Its engine.
     pub(super) dockerd: Dockerd,
     /// Its number.
     pub(super) number: u16,
     /// Its environment.
-    variables: Variables,
+    variables: CorefileVariables,
     /// What it wrote before it was last killed.
     past: Vec<String>,
 }
 
 // === impl Member ===
 
-impl Member {
+impl SoakMember {
     /// Starts the engine and the server.
-    pub(super) fn start(number: u16, mut variables: Variables) -> anyhow::Result<Self> {
+    pub(super) fn start(number: u16, mut variables: CorefileVariables) -> anyhow::Result<Self> {
         let dockerd = Dockerd::start(false)?.context("no engine")?;
         variables.push(("ENGINE", dockerd.engine().host().to_owned()));
         variables.push(("N", number.to_string()));
@@ -59,7 +59,7 @@ impl Member {
     }
 
     /// Its process.
-    pub(super) fn process(&self) -> &Process {
+    pub(super) fn process(&self) -> &TestProcess {
         &self.process
     }
 
@@ -178,8 +178,8 @@ fn files(version: u32) -> [(&'static str, String); 3] {
 }
 
 /// Starts a server, and waits until it is ready.
-fn launch(number: u16, variables: &Variables, version: u32) -> anyhow::Result<Process> {
-    let mut launch = Launch::new(binary())
+fn launch(number: u16, variables: &CorefileVariables, version: u32) -> anyhow::Result<TestProcess> {
+    let mut launch = ProcessBuilder::new(binary())
         .corefile(COREFILE)
         .env("CLUSTER_SECRET", "0123456789abcdef")
         .file("reloaded", "")

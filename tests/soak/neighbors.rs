@@ -4,76 +4,76 @@ use std::net::SocketAddr;
 
 use anyhow::Context as _;
 use portolan_testkit::kubernetes::FakeKubernetes;
-use portolan_testkit::process::{Launch, Process};
+use portolan_testkit::process::{ProcessBuilder, TestProcess};
 use tempfile::NamedTempFile;
 
 use super::clients::FORWARDED;
-use super::member::{self, Variables};
-use crate::dns::dnssec::keys::Key;
-use crate::dns::transfers::peer::{Kind, Peer, SECRET};
-use crate::pools::service::Service;
+use super::member::{self, CorefileVariables};
+use crate::dns::dnssec::keys::DnssecKeyFiles;
+use crate::dns::transfers::peer::{PeerKind, SECRET, TransferPeer};
+use crate::pools::service::FakeHttpService;
 use crate::publish;
-use crate::publish::mock::Mock;
+use crate::publish::mock::MockProviders;
 
 /// The secondaries of `example.org`: the port of each, and the member that is its primary.
-const SECONDARIES: [(Kind, u16, u16); 3] = [
-    (Kind::Bind, 5501, 1),
-    (Kind::Nsd, 5502, 1),
-    (Kind::Knot, 5503, 2),
+const SECONDARIES: [(PeerKind, u16, u16); 3] = [
+    (PeerKind::Bind, 5501, 1),
+    (PeerKind::Nsd, 5502, 1),
+    (PeerKind::Knot, 5503, 2),
 ];
 
 /// The servers that are there before the members start.
-pub(super) struct Neighbors {
+pub(super) struct ExternalServices {
     /// The upstreams, dnsmasq.
-    pub(super) upstreams: [Process; 2],
+    pub(super) upstreams: [TestProcess; 2],
     /// The primary of `copied.example`.
-    pub(super) primary: Peer,
+    pub(super) primary: TransferPeer,
     /// The server that takes dynamic updates.
-    pub(super) updated: publish::peer::Peer,
+    pub(super) updated: publish::peer::UpdateServer,
     /// The providers that speak HTTP.
-    pub(super) providers: Mock,
+    pub(super) providers: MockProviders,
     /// The targets of the pool.
-    pub(super) targets: [Service; 2],
+    pub(super) targets: [FakeHttpService; 2],
     /// The Kubernetes API server.
     pub(super) kubernetes: FakeKubernetes,
     /// Leads to it.
     kubeconfig: NamedTempFile,
     /// Tells the public address.
-    _echo: Service,
+    _echo: FakeHttpService,
     /// Signs `example.org`.
-    key: Key,
+    key: DnssecKeyFiles,
 }
 
 // === impl Neighbors ===
 
-impl Neighbors {
+impl ExternalServices {
     /// Starts them.
     pub(super) fn start() -> anyhow::Result<Self> {
-        let providers = Mock::start()?.context("no providers")?;
+        let providers = MockProviders::start()?.context("no providers")?;
         providers.control("webhook", "set fault hang")?;
-        let echo = Service::start("127.0.0.1", 8000)?;
+        let echo = FakeHttpService::start("127.0.0.1", 8000)?;
         echo.respond("200 OK", "192.0.2.7");
         let copied = ["copied.example".to_owned()];
         let (kubernetes, kubeconfig) = (FakeKubernetes::start()?, NamedTempFile::new()?);
         std::fs::write(&kubeconfig, kubernetes.kubeconfig())?;
         Ok(Self {
             upstreams: [upstream(5401)?, upstream(5402)?],
-            primary: Kind::Knot.primary(&copied, &member::zone(1), member::addr(1))?,
-            updated: publish::peer::Kind::Bind.start()?,
+            primary: PeerKind::Knot.primary(&copied, &member::zone(1), member::addr(1))?,
+            updated: publish::peer::UpdateServerKind::Bind.start()?,
             providers,
             targets: [
-                Service::start("127.0.1.1", 8000)?,
-                Service::start("127.0.1.2", 8000)?,
+                FakeHttpService::start("127.0.1.1", 8000)?,
+                FakeHttpService::start("127.0.1.2", 8000)?,
             ],
             kubernetes,
             kubeconfig,
             _echo: echo,
-            key: Key::usual()?,
+            key: DnssecKeyFiles::recommended()?,
         })
     }
 
     /// What the Corefile of a member has to know of them.
-    pub(super) fn variables(&self, number: u16) -> Variables {
+    pub(super) fn variables(&self, number: u16) -> CorefileVariables {
         let own = SECONDARIES
             .iter()
             .filter(|(.., primary)| *primary == number);
@@ -97,8 +97,8 @@ impl Neighbors {
 }
 
 /// Starts the secondaries; each comes with the address of its primary.
-pub(super) fn secondaries() -> anyhow::Result<Vec<(Peer, SocketAddr)>> {
-    let start = |(kind, port, number): (Kind, u16, u16)| {
+pub(super) fn secondaries() -> anyhow::Result<Vec<(TransferPeer, SocketAddr)>> {
+    let start = |(kind, port, number): (PeerKind, u16, u16)| {
         let primary = member::addr(number);
         Ok((
             kind.secondary((primary.ip(), port).into(), primary, true)?,
@@ -109,12 +109,12 @@ pub(super) fn secondaries() -> anyhow::Result<Vec<(Peer, SocketAddr)>> {
 }
 
 /// Starts a dnsmasq that has one address for every name.
-fn upstream(port: u16) -> anyhow::Result<Process> {
+fn upstream(port: u16) -> anyhow::Result<TestProcess> {
     let arguments = format!(
         "--keep-in-foreground --log-facility=- --pid-file= --conf-file=/dev/null --no-resolv --no-hosts \
          --bind-interfaces --listen-address=127.0.0.1 --port={port} --local-ttl=30 --local=/#/ --address=/#/{FORWARDED}"
     );
-    let process = Launch::new("/usr/sbin/dnsmasq")
+    let process = ProcessBuilder::new("/usr/sbin/dnsmasq")
         .args(arguments.split(' '))
         .start()?;
     process.wait_for_line("started")?;

@@ -4,12 +4,12 @@ use std::time::Duration;
 use std::{env, fmt, fs};
 
 use anyhow::ensure;
-use portolan_testkit::process::Process;
+use portolan_testkit::process::TestProcess;
 
 use super::member::CHOSEN_BINARY;
 
 /// The limit of memory, 50 MB, in KiB.
-const LIMIT: u64 = 50_000_000 / 1024;
+const MEMORY_LIMIT_KIB: u64 = 50_000_000 / 1024;
 
 /// The number of samples, about twenty minutes, from which on memory has to level off.
 const LONG_RUN: usize = 12;
@@ -21,7 +21,7 @@ const BUSY_DESCRIPTORS: usize = 8;
 const SPARE_THREADS: usize = 12;
 
 /// One sample.
-pub(super) struct Usage {
+pub(super) struct ResourceUsage {
     /// Resident memory in KiB.
     resident: u64,
     /// The part of it that is no code.
@@ -40,9 +40,9 @@ pub(super) struct Usage {
 
 // === impl Usage ===
 
-impl Usage {
+impl ResourceUsage {
     /// Takes a sample.
-    pub(super) fn of(process: &Process) -> anyhow::Result<Self> {
+    pub(super) fn sample(process: &TestProcess) -> anyhow::Result<Self> {
         let count = |path: &str| fs::read_dir(process.directory().join(path)).map(Iterator::count);
         Ok(Self {
             resident: process.resident_kib()?,
@@ -56,7 +56,7 @@ impl Usage {
     }
 
     /// Fails if there are more threads, descriptors or files than at first, beyond the margins.
-    pub(super) fn ensure_nothing_stays(&self, first: &Self) -> anyhow::Result<()> {
+    pub(super) fn ensure_no_leaks(&self, first: &Self) -> anyhow::Result<()> {
         ensure!(
             self.threads <= first.threads + SPARE_THREADS
                 && self.descriptors <= first.descriptors + BUSY_DESCRIPTORS
@@ -67,7 +67,7 @@ impl Usage {
     }
 }
 
-impl fmt::Display for Usage {
+impl fmt::Display for ResourceUsage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
@@ -84,7 +84,7 @@ impl fmt::Display for Usage {
 }
 
 /// Fails if memory passed the limit, or the last quarter of a long run took 5 % more than the third.
-pub(super) fn judge_memory(samples: &[Usage]) -> anyhow::Result<()> {
+pub(super) fn check_memory(samples: &[ResourceUsage]) -> anyhow::Result<()> {
     // The code of a build for tests is several times as long, and does not count.
     let counts_code = env::var_os(CHOSEN_BINARY).is_some();
     for sample in samples {
@@ -93,11 +93,12 @@ pub(super) fn judge_memory(samples: &[Usage]) -> anyhow::Result<()> {
         } else {
             sample.anonymous
         };
-        ensure!(memory < LIMIT, "{sample}");
+        ensure!(memory < MEMORY_LIMIT_KIB, "{sample}");
     }
     if samples.len() >= LONG_RUN {
-        let mean =
-            |part: &[Usage]| part.iter().map(|it| it.resident).sum::<u64>() / part.len() as u64;
+        let mean = |part: &[ResourceUsage]| {
+            part.iter().map(|it| it.resident).sum::<u64>() / part.len() as u64
+        };
         let quarters: Vec<u64> = samples.rchunks_exact(samples.len() / 4).map(mean).collect();
         ensure!(
             quarters[0] * 100 <= quarters[1] * 105,

@@ -2,30 +2,35 @@
 
 use portolan_testkit::process;
 
-use super::Place;
-use super::Plan;
-use super::Role;
-use super::Server;
+use super::BenchServer;
+use super::ServerCommand;
+use super::ServerPlacement;
+use super::ServerRole;
 use crate::encrypted;
-use crate::encrypted::Encryption;
-use crate::names::Names;
+use crate::encrypted::EncryptedTransport;
+use crate::names::NameSet;
 use crate::names::ZONE;
 
 /// dnsmasq: a hosts file, or a forwarder with a cache.
-pub(crate) fn dnsmasq(role: Role<'_>, place: Place) -> anyhow::Result<Option<Server>> {
-    let address = place.address();
+pub(crate) fn dnsmasq(
+    role: ServerRole<'_>,
+    placement: ServerPlacement,
+) -> anyhow::Result<Option<BenchServer>> {
+    let address = placement.address();
     let (ip, port) = (address.ip(), address.port());
     let (arguments, files) = match role {
-        Role::Knows(names) => (
+        ServerRole::Local(names) => (
             "--addn-hosts=\"$PWD/hosts.txt\" --local-ttl=60".to_owned(),
             vec![("hosts.txt", names.hosts())],
         ),
-        Role::Asks(upstream, kept) => (
-            format!("--server=127.0.0.1#{upstream} --cache-size={kept} --dns-forward-max=10000"),
+        ServerRole::Forwarder(upstream, cache_size) => (
+            format!(
+                "--server=127.0.0.1#{upstream} --cache-size={cache_size} --dns-forward-max=10000"
+            ),
             Vec::new(),
         ),
     };
-    Plan {
+    ServerCommand {
         name: DNSMASQ.to_owned(),
         program: "dnsmasq".to_owned(),
         arguments: format!(
@@ -35,37 +40,43 @@ pub(crate) fn dnsmasq(role: Role<'_>, place: Place) -> anyhow::Result<Option<Ser
         files,
         address,
     }
-    .start_if_installed(place)
+    .start_if_installed(placement)
 }
 
 /// Knot: an authoritative server. It moves to the first core by itself.
-pub(crate) fn knot(names: &Names, place: Place) -> anyhow::Result<Option<Server>> {
-    let address = place.address();
+pub(crate) fn knot(
+    names: &NameSet,
+    placement: ServerPlacement,
+) -> anyhow::Result<Option<BenchServer>> {
+    let address = placement.address();
     let (ip, port) = (address.ip(), address.port());
-    let workers = place.workers;
+    let workers = placement.workers;
     let configuration = format!(
         "server:\n  rundir: .\n  listen: {ip}@{port}\n  udp-workers: {workers}\n  tcp-workers: 1\n  \
          background-workers: 1\nlog:\n- target: stderr\n  any: warning\n\
          database:\n  storage: .\nzone:\n- domain: {ZONE}\n  storage: .\n  file: zone.txt\n  \
          journal-content: none\n  zonefile-sync: -1\n"
     );
-    Plan {
+    ServerCommand {
         name: KNOT.to_owned(),
         program: "knotd".to_owned(),
         arguments: "-c knot.conf".to_owned(),
         files: vec![("zone.txt", names.zone()), ("knot.conf", configuration)],
         address,
     }
-    .start_if_installed(place)
+    .start_if_installed(placement)
 }
 
 /// NSD: an authoritative server. Debian's default limits the rate to 200 a
 /// second, so that it has to be told not to; by itself it names the servers of
 /// the zone in each response.
-pub(crate) fn nsd(names: &Names, place: Place) -> anyhow::Result<Option<Server>> {
-    let address = place.address();
+pub(crate) fn nsd(
+    names: &NameSet,
+    placement: ServerPlacement,
+) -> anyhow::Result<Option<BenchServer>> {
+    let address = placement.address();
     let (ip, port) = (address.ip(), address.port());
-    let workers = place.workers;
+    let workers = placement.workers;
     let configuration = format!(
         "server:\n  server-count: {workers}\n  reuseport: yes\n  ip-address: {ip}@{port}\n  username: \"\"\n  \
          chroot: \"\"\n  zonesdir: \".\"\n  database: \"\"\n  pidfile: \"\"\n  \
@@ -73,36 +84,39 @@ pub(crate) fn nsd(names: &Names, place: Place) -> anyhow::Result<Option<Server>>
          minimal-responses: yes\n  rrl-ratelimit: 0\n  rrl-whitelist-ratelimit: 0\nremote-control:\n  control-enable: no\n\
          zone:\n  name: {ZONE}\n  zonefile: zone.txt\n"
     );
-    Plan {
+    ServerCommand {
         name: NSD.to_owned(),
         program: "nsd".to_owned(),
         arguments: "-d -c nsd.conf".to_owned(),
         files: vec![("zone.txt", names.zone()), ("nsd.conf", configuration)],
         address,
     }
-    .start_if_installed(place)
+    .start_if_installed(placement)
 }
 
 /// unbound: local data, or a forwarder with a cache.
-pub(crate) fn unbound(role: Role<'_>, place: Place) -> anyhow::Result<Option<Server>> {
-    let address = place.address();
+pub(crate) fn unbound(
+    role: ServerRole<'_>,
+    placement: ServerPlacement,
+) -> anyhow::Result<Option<BenchServer>> {
+    let address = placement.address();
     let (ip, port) = (address.ip(), address.port());
     let role = match role {
-        Role::Knows(names) => {
+        ServerRole::Local(names) => {
             format!("  local-zone: \"{ZONE}.\" static\n{}", names.local_data())
         }
-        Role::Asks(upstream, _) => format!(
+        ServerRole::Forwarder(upstream, _) => format!(
             "  do-not-query-localhost: no\n  outgoing-range: 4096\n  \
              num-queries-per-thread: 4096\n  msg-cache-size: 128m\n  rrset-cache-size: 256m\n\
              forward-zone:\n  name: \".\"\n  forward-addr: 127.0.0.1@{upstream}\n"
         ),
     };
-    let workers = place.workers;
-    let tls = place.encryption.map_or_else(String::new, |encryption| {
+    let workers = placement.workers;
+    let tls = placement.encryption.map_or_else(String::new, |encryption| {
         let port = encrypted::address(address).port();
         let kind = match encryption {
-            Encryption::Tls => "tls",
-            Encryption::Https => "https",
+            EncryptedTransport::Tls => "tls",
+            EncryptedTransport::Https => "https",
         };
         format!(
             "  interface: {ip}@{port}\n  {kind}-port: {port}\n  tls-service-pem: cert.pem\n  \
@@ -116,27 +130,31 @@ pub(crate) fn unbound(role: Role<'_>, place: Place) -> anyhow::Result<Option<Ser
          infra-cache-slabs: {workers}\n  module-config: \"iterator\"\n  minimal-responses: yes\n{role}\
          remote-control:\n  control-enable: no\n"
     );
-    Plan {
+    ServerCommand {
         name: UNBOUND.to_owned(),
         program: "unbound".to_owned(),
         arguments: "-d -c unbound.conf".to_owned(),
         files: vec![("unbound.conf", configuration)],
         address,
     }
-    .start_if_installed(place)
+    .start_if_installed(placement)
 }
 
 /// BIND: an authoritative server, or a forwarder with a cache.
-pub(crate) fn named(role: Role<'_>, names: &Names, place: Place) -> anyhow::Result<Option<Server>> {
-    let address = place.address();
+pub(crate) fn named(
+    role: ServerRole<'_>,
+    names: &NameSet,
+    placement: ServerPlacement,
+) -> anyhow::Result<Option<BenchServer>> {
+    let address = placement.address();
     let (ip, port) = (address.ip(), address.port());
     let (role, zone) = match role {
-        Role::Knows(_) => (
+        ServerRole::Local(_) => (
             "  recursion no;\n".to_owned(),
             format!("zone \"{ZONE}\" {{ type primary; file \"zone.txt\"; }};\n"),
         ),
         // It cannot be told to keep nothing.
-        Role::Asks(upstream, _) => (
+        ServerRole::Forwarder(upstream, _) => (
             format!(
                 "  recursion yes;\n  forward only;\n  dnssec-validation no;\n  \
                  recursive-clients 20000;\n  \
@@ -145,7 +163,7 @@ pub(crate) fn named(role: Role<'_>, names: &Names, place: Place) -> anyhow::Resu
             String::new(),
         ),
     };
-    let listen = if place.v6 {
+    let listen = if placement.v6 {
         format!("listen-on {{ none; }};\n  listen-on-v6 port {port} {{ {ip}; }};")
     } else {
         format!("listen-on port {port} {{ {ip}; }};\n  listen-on-v6 {{ none; }};")
@@ -155,56 +173,64 @@ pub(crate) fn named(role: Role<'_>, names: &Names, place: Place) -> anyhow::Resu
          managed-keys-directory \".\";\n  {listen}\n  minimal-responses yes;\n  notify no;\n{role}}};\n\
          controls {{ }};\nlogging {{ category default {{ null; }}; }};\n{zone}"
     );
-    Plan {
+    ServerCommand {
         name: NAMED.to_owned(),
         program: "named".to_owned(),
-        arguments: format!("-f -n {} -c named.conf", place.workers),
+        arguments: format!("-f -n {} -c named.conf", placement.workers),
         files: vec![("zone.txt", names.zone()), ("named.conf", configuration)],
         address,
     }
-    .start_if_installed(place)
+    .start_if_installed(placement)
 }
 
 /// dnsdist: a load balancer with a cache.
-pub(crate) fn dnsdist(role: Role<'_>, place: Place) -> anyhow::Result<Option<Server>> {
-    let Role::Asks(upstream, kept) = role else {
+pub(crate) fn dnsdist(
+    role: ServerRole<'_>,
+    placement: ServerPlacement,
+) -> anyhow::Result<Option<BenchServer>> {
+    let ServerRole::Forwarder(upstream, cache_size) = role else {
         return Ok(None);
     };
-    let address = place.address();
+    let address = placement.address();
     let (ip, port) = (address.ip(), address.port());
-    let cache = match kept {
+    let cache = match cache_size {
         0 => String::new(),
-        kept => format!("getPool(\"\"):setCache(newPacketCache({kept}))\n"),
+        cache_size => format!("getPool(\"\"):setCache(newPacketCache({cache_size}))\n"),
     };
     let other = encrypted::address(address);
-    let tls = match place.encryption {
+    let tls = match placement.encryption {
         None => String::new(),
-        Some(Encryption::Tls) => format!("addTLSLocal('{other}', 'cert.pem', 'key.pem')\n"),
-        Some(Encryption::Https) => format!("addDOHLocal('{other}', 'cert.pem', 'key.pem')\n"),
+        Some(EncryptedTransport::Tls) => format!("addTLSLocal('{other}', 'cert.pem', 'key.pem')\n"),
+        Some(EncryptedTransport::Https) => {
+            format!("addDOHLocal('{other}', 'cert.pem', 'key.pem')\n")
+        }
     };
     // It would ask its makers whether its version is safe.
     let configuration = format!(
         "setSecurityPollSuffix(\"\")\nsetLocal(\"{ip}:{port}\")\nsetMaxUDPOutstanding(65535)\n\
          newServer{{address=\"127.0.0.1:{upstream}\", sockets=8, healthCheckMode=\"up\"}}\n{cache}{tls}"
     );
-    Plan {
+    ServerCommand {
         name: DNSDIST.to_owned(),
         program: "dnsdist".to_owned(),
         arguments: "--supervised --disable-syslog -C dnsdist.conf".to_owned(),
         files: vec![("dnsdist.conf", configuration)],
         address,
     }
-    .start_if_installed(place)
+    .start_if_installed(placement)
 }
 
 /// The recursor of `PowerDNS`, as a forwarder with a cache.
-pub(crate) fn recursor(role: Role<'_>, place: Place) -> anyhow::Result<Option<Server>> {
-    let Role::Asks(upstream, kept) = role else {
+pub(crate) fn recursor(
+    role: ServerRole<'_>,
+    placement: ServerPlacement,
+) -> anyhow::Result<Option<BenchServer>> {
+    let ServerRole::Forwarder(upstream, cache_size) = role else {
         return Ok(None);
     };
-    let address = place.address();
+    let address = placement.address();
     let (ip, port) = (address.ip(), address.port());
-    let cache = match kept {
+    let cache = match cache_size {
         0 => "disable-packetcache=yes\n",
         _ => "",
     };
@@ -213,37 +239,37 @@ pub(crate) fn recursor(role: Role<'_>, place: Place) -> anyhow::Result<Option<Se
          security-poll-suffix=\n{cache}dnssec=off\ndont-query=\nquiet=yes\n\
          forward-zones-recurse=.=127.0.0.1:{upstream}\n"
     );
-    Plan {
+    ServerCommand {
         name: RECURSOR.to_owned(),
         program: "pdns_recursor".to_owned(),
         arguments: "--config-dir=. --daemon=no --disable-syslog".to_owned(),
         files: vec![("recursor.conf", configuration)],
         address,
     }
-    .start_if_installed(place)
+    .start_if_installed(placement)
 }
 
 /// The CoreDNS that `PORTOLAN_BENCH_COREDNS` names: with what the role needs
 /// only, or with plugins that it usually has.
 pub(crate) fn coredns(
-    role: Role<'_>,
-    place: Place,
+    role: ServerRole<'_>,
+    placement: ServerPlacement,
     is_usual: bool,
-) -> anyhow::Result<Option<Server>> {
+) -> anyhow::Result<Option<BenchServer>> {
     let Ok(program) = std::env::var("PORTOLAN_BENCH_COREDNS") else {
         return Ok(None);
     };
-    let address = place.address();
+    let address = placement.address();
     let (ip, port) = (address.ip(), address.port());
     let (stage, files) = match role {
-        Role::Knows(names) => (
+        ServerRole::Local(names) => (
             "hosts hosts.txt {\n  ttl 60\n  no_reverse\n  reload 0\n }".to_owned(),
             vec![("hosts.txt", names.hosts())],
         ),
-        Role::Asks(upstream, kept) => {
-            let cache = match kept {
+        ServerRole::Forwarder(upstream, cache_size) => {
+            let cache = match cache_size {
                 0 => String::new(),
-                kept => format!("cache 3600 {{\n  success {kept}\n }}\n "),
+                cache_size => format!("cache 3600 {{\n  success {cache_size}\n }}\n "),
             };
             let forward = format!("forward . 127.0.0.1:{upstream}");
             (
@@ -259,17 +285,17 @@ pub(crate) fn coredns(
         String::new()
     };
     let corefile = format!(".:{port} {{\n bind {ip}\n {usual} {stage}\n}}\n");
-    Plan {
+    ServerCommand {
         name: if is_usual { USUAL_COREDNS } else { COREDNS }.to_owned(),
         program: "sh".to_owned(),
         arguments: format!(
             "-c 'GOMAXPROCS={} exec \"{program}\" -conf Corefile'",
-            place.workers
+            placement.workers
         ),
         files: [files, vec![("Corefile", corefile)]].concat(),
         address,
     }
-    .start(place)
+    .start(placement)
     .map(Some)
 }
 

@@ -5,10 +5,10 @@ use std::io;
 use std::path::Path;
 use std::path::PathBuf;
 
-use crate::LoadError;
+use crate::CertificateLoadError;
 
 /// The files of each certificate, chain and key, in the order of their names.
-pub(crate) fn files(data: &Path) -> Result<Vec<[PathBuf; 2]>, LoadError> {
+pub(crate) fn files(data: &Path) -> Result<Vec<[PathBuf; 2]>, CertificateLoadError> {
     // The volume of Caddy's image is one level above the data directory.
     let below = data.join("caddy");
     let data = if below.is_dir() { &below } else { data };
@@ -23,10 +23,11 @@ pub(crate) fn files(data: &Path) -> Result<Vec<[PathBuf; 2]>, LoadError> {
 }
 
 /// The directories in one, sorted.
-fn directories(parent: &Path) -> Result<Vec<PathBuf>, LoadError> {
+fn directories(parent: &Path) -> Result<Vec<PathBuf>, CertificateLoadError> {
     let paths: io::Result<Vec<_>> =
         fs::read_dir(parent).and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect());
-    let mut paths = paths.map_err(|error| LoadError::Unreadable(parent.to_owned(), error))?;
+    let mut paths =
+        paths.map_err(|error| CertificateLoadError::Unreadable(parent.to_owned(), error))?;
     paths.retain(|path| path.is_dir());
     paths.sort();
     Ok(paths)

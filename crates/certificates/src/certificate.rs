@@ -7,7 +7,7 @@ use std::sync::OnceLock;
 use std::time::Duration;
 use std::time::SystemTime;
 
-use portolan_transport::Identity;
+use portolan_transport::IdentityPaths;
 use tokio_rustls::rustls::sign::CertifiedKey;
 use x509_cert::certificate::CertificateInner;
 use x509_cert::certificate::Raw;
@@ -15,11 +15,11 @@ use x509_cert::der::Decode as _;
 use x509_cert::ext::pkix::SubjectAltName;
 use x509_cert::ext::pkix::name::GeneralName;
 
-use crate::LoadError;
+use crate::CertificateLoadError;
 
 /// A certificate with its key.
 #[derive(Debug)]
-pub struct Certificate {
+pub struct ServerCertificate {
     /// As rustls takes it.
     pub(crate) key: Arc<CertifiedKey>,
     /// The names that it is for, in lower case.
@@ -35,20 +35,25 @@ pub struct Certificate {
 }
 
 /// A certificate as it was read, or why it was not, with what its origin calls it.
-pub(crate) struct Entry {
+pub(crate) struct CertificateEntry {
     /// The same for a certificate and its renewals.
     pub(crate) id: String,
     /// The certificate.
-    pub(crate) certificate: Result<Certificate, LoadError>,
+    pub(crate) certificate: Result<ServerCertificate, CertificateLoadError>,
 }
 
 // === impl Certificate ===
 
-impl Certificate {
+impl ServerCertificate {
     /// Reads a chain and a key in PEM form. Errors name `files`.
-    pub(crate) fn parse(files: Identity<'_>, chain: &[u8], key: &[u8]) -> Result<Self, LoadError> {
+    pub(crate) fn parse(
+        files: IdentityPaths<'_>,
+        chain: &[u8],
+        key: &[u8],
+    ) -> Result<Self, CertificateLoadError> {
         let key = files.parse(chain, key)?;
-        let malformed = |error| LoadError::Malformed(files.certificate.to_owned(), error);
+        let malformed =
+            |error| CertificateLoadError::Malformed(files.certificate.to_owned(), error);
         let leaf = key.cert.first().map_or(&[][..], |leaf| leaf);
         let leaf = CertificateInner::<Raw>::from_der(leaf).map_err(malformed)?;
         let fields = leaf.tbs_certificate();
@@ -105,11 +110,11 @@ impl Certificate {
 
     /// For how long it was issued.
     pub(crate) fn lifetime(&self) -> Duration {
-        self.left(self.validity.start)
+        self.time_left(self.validity.start)
     }
 
     /// How long it stays valid.
-    pub(crate) fn left(&self, now: SystemTime) -> Duration {
+    pub(crate) fn time_left(&self, now: SystemTime) -> Duration {
         self.validity.end.duration_since(now).unwrap_or_default()
     }
 }

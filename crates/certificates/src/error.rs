@@ -8,7 +8,7 @@ use portolan_transport::CertificateError;
 /// A certificate cannot be loaded.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
-pub enum LoadError {
+pub enum CertificateLoadError {
     /// A file or a directory cannot be read.
     #[error("{}: {}{}", .0.display(), .1, remedy(.1))]
     Unreadable(PathBuf, io::Error),
@@ -18,10 +18,10 @@ pub enum LoadError {
          root; do not change the file's mode",
         .0.display()
     )]
-    TraefikClosed(PathBuf),
+    TraefikPermissionDenied(PathBuf),
     /// The certificate or its key is refused.
     #[error(transparent)]
-    Refused(#[from] CertificateError),
+    Invalid(#[from] CertificateError),
     /// The names or times of the certificate cannot be read.
     #[error("{}: the certificate is malformed: {}", .0.display(), .1)]
     Malformed(PathBuf, x509_cert::der::Error),
@@ -33,7 +33,7 @@ pub enum LoadError {
     Empty(PathBuf),
     /// The system gives no randomness.
     #[error("cannot generate a certificate: {0}")]
-    Unmade(rcgen::Error),
+    GenerationFailed(rcgen::Error),
 }
 
 /// What to do about a file that cannot be read, where that is not plain.

@@ -10,7 +10,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::path::PathBuf;
 
-use crate::LoadError;
+use crate::CertificateLoadError;
 
 /// Files that were read, and are kept open. One that only root may open is read again by its
 /// descriptor, for as long as it is written in place.
@@ -19,11 +19,11 @@ pub(crate) struct OpenFiles(BTreeMap<PathBuf, File>);
 
 /// What differs once a file has been written, replaced, or given to somebody else.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Stamp {
+pub(crate) struct FileStamp {
     /// Which file it is.
     inode: u64,
     /// Its length.
-    octets: u64,
+    size: u64,
     /// When it changed last: seconds and nanoseconds.
     changed: (i64, i64),
 }
@@ -32,7 +32,7 @@ pub(crate) struct Stamp {
 
 impl OpenFiles {
     /// What is in a file.
-    pub(crate) fn read(&mut self, path: &Path) -> Result<Vec<u8>, LoadError> {
+    pub(crate) fn read(&mut self, path: &Path) -> Result<Vec<u8>, CertificateLoadError> {
         let read = match portolan_text::file::open(path) {
             Ok(file) => {
                 let read = read_all(&file);
@@ -43,20 +43,20 @@ impl OpenFiles {
                 };
                 read
             }
-            Err(error) => self.kept(path).ok_or(error).and_then(read_all),
+            Err(error) => self.retained(path).ok_or(error).and_then(read_all),
         };
-        read.map_err(|error| LoadError::Unreadable(path.to_owned(), error))
+        read.map_err(|error| CertificateLoadError::Unreadable(path.to_owned(), error))
     }
 
     /// The stamp of a file; `None` if it is out of reach.
-    pub(crate) fn stamp(&self, path: &Path) -> Option<Stamp> {
+    pub(crate) fn stamp(&self, path: &Path) -> Option<FileStamp> {
         let metadata = fs::metadata(path).ok();
-        let metadata = metadata.or_else(|| self.kept(path)?.metadata().ok())?;
-        Some(Stamp::of(&metadata))
+        let metadata = metadata.or_else(|| self.retained(path)?.metadata().ok())?;
+        Some(FileStamp::from_metadata(&metadata))
     }
 
     /// The open file, unless the path is known to lead elsewhere by now.
-    fn kept(&self, path: &Path) -> Option<&File> {
+    fn retained(&self, path: &Path) -> Option<&File> {
         let file = self.0.get(path)?;
         let own = file.metadata().ok()?;
         let is_same = match fs::metadata(path) {
@@ -69,12 +69,12 @@ impl OpenFiles {
 
 // === impl Stamp ===
 
-impl Stamp {
+impl FileStamp {
     /// That of a file.
-    fn of(metadata: &Metadata) -> Self {
+    fn from_metadata(metadata: &Metadata) -> Self {
         Self {
             inode: metadata.ino(),
-            octets: metadata.len(),
+            size: metadata.len(),
             changed: (metadata.ctime(), metadata.ctime_nsec()),
         }
     }

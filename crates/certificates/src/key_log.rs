@@ -10,11 +10,11 @@ use tokio_rustls::rustls::KeyLog;
 
 /// A file that secrets are appended to.
 #[derive(Debug)]
-pub struct KeyFile(File);
+pub struct KeyLogFile(File);
 
 // === impl KeyFile ===
 
-impl KeyFile {
+impl KeyLogFile {
     /// Opens it, or makes it for its owner alone.
     pub(crate) fn open(path: &Path) -> io::Result<Self> {
         File::options()
@@ -28,7 +28,7 @@ impl KeyFile {
     }
 }
 
-impl KeyLog for KeyFile {
+impl KeyLog for KeyLogFile {
     fn log(&self, label: &str, client_random: &[u8], secret: &[u8]) {
         let hex =
             |octets: &[u8]| -> String { octets.iter().map(|it| format!("{it:02x}")).collect() };

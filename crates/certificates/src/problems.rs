@@ -2,52 +2,57 @@
 
 use std::io::ErrorKind;
 
-use portolan_problems::{Kind, Problem};
+use portolan_problems::{Problem, ProblemKind};
 
-use crate::{Flaw, LoadError, Origin};
+use crate::{CertificateLoadError, CertificateSource, CertificateWarning};
 
-pub(crate) const NO_CERTIFICATE: Kind = Kind::warning("no_certificate");
-pub(crate) const BAD_CERTIFICATE_FILE: Kind = Kind::warning("bad_certificate_file");
-pub(crate) const CERTIFICATE_EXPIRED: Kind = Kind::warning("certificate_expired");
-pub(crate) const CERTIFICATE_NOT_YET_VALID: Kind = Kind::warning("certificate_not_yet_valid");
-pub(crate) const CERTIFICATE_EXPIRING: Kind = Kind::info("certificate_expiring");
-pub(crate) const CERTIFICATE_UNTRUSTED: Kind = Kind::info("certificate_untrusted");
+pub(crate) const NO_CERTIFICATE: ProblemKind = ProblemKind::warning("no_certificate");
+pub(crate) const BAD_CERTIFICATE_FILE: ProblemKind = ProblemKind::warning("bad_certificate_file");
+pub(crate) const CERTIFICATE_EXPIRED: ProblemKind = ProblemKind::warning("certificate_expired");
+pub(crate) const CERTIFICATE_NOT_YET_VALID: ProblemKind =
+    ProblemKind::warning("certificate_not_yet_valid");
+pub(crate) const CERTIFICATE_EXPIRING: ProblemKind = ProblemKind::info("certificate_expiring");
+pub(crate) const CERTIFICATE_UNTRUSTED: ProblemKind = ProblemKind::info("certificate_untrusted");
 
 /// An origin cannot be loaded. `is_empty` says that it has not supplied any certificate.
-pub(crate) fn unloadable(origin: &Origin, is_empty: bool, error: &LoadError) -> Problem {
-    let place = match origin {
-        Origin::SelfSigned => "self".to_owned(),
-        Origin::Files { chain: path, .. } | Origin::Traefik(path) | Origin::Caddy(path) => {
-            path.display().to_string()
-        }
+pub(crate) fn unloadable(
+    origin: &CertificateSource,
+    is_empty: bool,
+    error: &CertificateLoadError,
+) -> Problem {
+    let location = match origin {
+        CertificateSource::SelfSigned => "self".to_owned(),
+        CertificateSource::Files { chain: path, .. }
+        | CertificateSource::Traefik(path)
+        | CertificateSource::Caddy(path) => path.display().to_string(),
     };
     let (kind, title, consequence) = match is_empty {
         true => (
             NO_CERTIFICATE,
-            format!("No certificate could be loaded from {place}."),
+            format!("No certificate could be loaded from {location}."),
             "Clients that need the certificate cannot connect over TLS",
         ),
         false => (
             BAD_CERTIFICATE_FILE,
-            format!("A certificate in {place} cannot be loaded."),
+            format!("A certificate in {location} cannot be loaded."),
             "The previously loaded certificates are still used",
         ),
     };
-    Problem::new(kind, place, title)
+    Problem::new(kind, location, title)
         .with_detail(format!("{consequence}: {error}."))
         .with_remedy(remedy(origin, error))
         .with_plugin("tls")
 }
 
 /// A certificate is outside its validity period, or near its end.
-pub(crate) fn untimely(name: &str, flaw: Flaw) -> Problem {
-    let (kind, predicate, remedy) = match flaw {
-        Flaw::Early(_) => (
+pub(crate) fn validity_problem(name: &str, warning: CertificateWarning) -> Problem {
+    let (kind, predicate, remedy) = match warning {
+        CertificateWarning::NotYetValid(_) => (
             CERTIFICATE_NOT_YET_VALID,
             "is not valid yet",
             "Check this host's clock with `date`. If it is right, use a certificate that is valid now.",
         ),
-        Flaw::Expiring(_) => (
+        CertificateWarning::Expiring(_) => (
             CERTIFICATE_EXPIRING,
             "expires soon",
             "Check why the certificate has not been renewed. A new one is loaded without a \
@@ -65,7 +70,7 @@ pub(crate) fn untimely(name: &str, flaw: Flaw) -> Problem {
         name,
         format!("The certificate of {name} {predicate}."),
     )
-    .with_detail(format!("It {flaw}."))
+    .with_detail(format!("It {warning}."))
     .with_remedy(remedy)
     .with_plugin("tls")
 }
@@ -86,11 +91,11 @@ pub(crate) fn untrusted(name: &str) -> Problem {
         .with_plugin("tls")
 }
 
-fn remedy(origin: &Origin, error: &LoadError) -> &'static str {
+fn remedy(origin: &CertificateSource, error: &CertificateLoadError) -> &'static str {
     const WAIT: &str = "Check that the path is right and mounted, and that the proxy has obtained \
                         a certificate. The certificate is loaded as soon as it exists.";
     match error {
-        LoadError::Unreadable(_, error) => match error.kind() {
+        CertificateLoadError::Unreadable(_, error) => match error.kind() {
             ErrorKind::NotFound if origin.is_proxy() => WAIT,
             ErrorKind::NotFound => {
                 "Create the file, or correct its path. It is loaded as soon as it is there."
@@ -101,19 +106,19 @@ fn remedy(origin: &Origin, error: &LoadError) -> &'static str {
             ErrorKind::FileTooLarge => "Check that it is the right file: at most 16 MiB are read.",
             _ => "Check the path, and the source of its mount if it has one.",
         },
-        LoadError::TraefikClosed(_) => {
+        CertificateLoadError::TraefikPermissionDenied(_) => {
             "Start the server as root once the file exists, or start it with --user root. Traefik \
              rejects the file if you change its mode."
         }
-        LoadError::Empty(_) => WAIT,
-        LoadError::NotTraefik(..) => {
+        CertificateLoadError::Empty(_) => WAIT,
+        CertificateLoadError::NotTraefik(..) => {
             "Specify the acme.json that Traefik writes, or restore it if it is damaged."
         }
-        LoadError::Refused(_) | LoadError::Malformed(..) => {
+        CertificateLoadError::Invalid(_) | CertificateLoadError::Malformed(..) => {
             "Finish the renewal, or replace both files with a certificate and its own key in PEM \
              form. They are loaded without a restart."
         }
-        LoadError::Unmade(_) => {
+        CertificateLoadError::GenerationFailed(_) => {
             "Check that the system supplies random numbers, then restart the server."
         }
     }

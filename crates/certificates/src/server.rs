@@ -16,15 +16,15 @@ use tokio_rustls::rustls::server::VerifierBuilderError;
 use tokio_rustls::rustls::server::WebPkiClientVerifier;
 use tokio_rustls::rustls::sign::CertifiedKey;
 
-use crate::Certificate;
-use crate::Store;
-use crate::key_log::KeyFile;
+use crate::CertificateStore;
+use crate::ServerCertificate;
+use crate::key_log::KeyLogFile;
 
 /// TLS of a listener.
 #[derive(Debug)]
 pub struct ServerTls {
     /// The certificates, in the order of the configuration.
-    stores: Arc<[Arc<Store>]>,
+    stores: Arc<[Arc<CertificateStore>]>,
     /// What all connections have in common.
     config: ServerConfig,
 }
@@ -41,20 +41,20 @@ pub struct ClientAuth {
 /// TLS cannot be set up.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
-pub enum SetupError {
+pub enum TlsSetupError {
     /// The system gives no randomness.
     #[error(transparent)]
-    Refused(#[from] rustls::Error),
+    Rustls(#[from] rustls::Error),
     /// Nobody vouches for clients.
     #[error("clients cannot be verified")]
-    Unverifiable(#[from] VerifierBuilderError),
+    ClientVerifier(#[from] VerifierBuilderError),
 }
 
 /// Chooses the certificate of one connection.
 #[derive(Debug)]
-struct Resolver {
+struct CertificateResolver {
     /// The certificates.
-    stores: Arc<[Arc<Store>]>,
+    stores: Arc<[Arc<CertificateStore>]>,
     /// The address that the client has connected to, which rustls does not know.
     address: Option<IpAddr>,
 }
@@ -67,7 +67,10 @@ impl ServerTls {
     /// # Errors
     ///
     /// [`SetupError`].
-    pub fn new(stores: Vec<Arc<Store>>, clients: Option<ClientAuth>) -> Result<Self, SetupError> {
+    pub fn new(
+        stores: Vec<Arc<CertificateStore>>,
+        clients: Option<ClientAuth>,
+    ) -> Result<Self, TlsSetupError> {
         let provider = Arc::new(CryptoProvider {
             // Clients send a share of one of these at once: any other costs a round trip.
             kx_groups: vec![kx_group::X25519, kx_group::SECP256R1],
@@ -88,7 +91,7 @@ impl ServerTls {
             }
         };
         let stores: Arc<[_]> = stores.into();
-        let resolver = Resolver {
+        let resolver = CertificateResolver {
             stores: Arc::clone(&stores),
             address: None,
         };
@@ -105,7 +108,7 @@ impl ServerTls {
     }
 
     /// Appends the secrets of each connection to a file.
-    pub fn log_keys(&mut self, file: Arc<KeyFile>) {
+    pub fn log_keys(&mut self, file: Arc<KeyLogFile>) {
         self.config.key_log = file;
     }
 
@@ -117,7 +120,7 @@ impl ServerTls {
             .iter()
             .map(|name| name.as_bytes().to_vec())
             .collect();
-        config.cert_resolver = Arc::new(Resolver {
+        config.cert_resolver = Arc::new(CertificateResolver {
             stores: Arc::clone(&self.stores),
             address: Some(address),
         });
@@ -129,14 +132,14 @@ impl ServerTls {
         &self,
         name: Option<&str>,
         address: Option<IpAddr>,
-    ) -> Option<Arc<Certificate>> {
+    ) -> Option<Arc<ServerCertificate>> {
         choose(&self.stores, name, address)
     }
 }
 
 // === impl Resolver ===
 
-impl ResolvesServerCert for Resolver {
+impl ResolvesServerCert for CertificateResolver {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         let chosen = choose(&self.stores, hello.server_name(), self.address)?;
         Some(Arc::clone(&chosen.key))
@@ -150,10 +153,10 @@ impl ResolvesServerCert for Resolver {
     reason = "rustls asks without telling the time"
 )]
 fn choose(
-    stores: &[Arc<Store>],
+    stores: &[Arc<CertificateStore>],
     name: Option<&str>,
     address: Option<IpAddr>,
-) -> Option<Arc<Certificate>> {
+) -> Option<Arc<ServerCertificate>> {
     let now = SystemTime::now();
     let certificates = stores.iter().flat_map(|store| store.certificates());
     certificates.min_by_key(|certificate| {

@@ -15,7 +15,7 @@ use std::sync::Weak;
 use std::time::Duration;
 use std::time::SystemTime;
 
-use portolan_problems::Reporter;
+use portolan_problems::ProblemReporter;
 use prometheus::GaugeVec;
 use prometheus::Opts;
 use prometheus::Registry;
@@ -27,27 +27,27 @@ use tracing::error;
 use tracing::info;
 use tracing::warn;
 
-use crate::Certificate;
-use crate::Flaw;
-use crate::KeyFile;
-use crate::LoadError;
-use crate::Origin;
-use crate::Store;
-use crate::flaw::may_lack_intermediate;
+use crate::CertificateLoadError;
+use crate::CertificateSource;
+use crate::CertificateStore;
+use crate::CertificateWarning;
+use crate::KeyLogFile;
+use crate::ServerCertificate;
 use crate::problems;
+use crate::warning::may_lack_intermediate;
 
 /// Follows stores for as long as somebody uses them. A store outlives a reload, by which time
 /// its files may be closed to the process.
 #[derive(Debug)]
-pub struct Watcher {
+pub struct CertificateWatcher {
     /// The stores.
-    stores: Mutex<Vec<Weak<Store>>>,
+    stores: Mutex<Vec<Weak<CertificateStore>>>,
     /// The files of `keylog`, which outlive a reload for the same reason.
-    key_files: Mutex<BTreeMap<PathBuf, Weak<KeyFile>>>,
+    key_files: Mutex<BTreeMap<PathBuf, Weak<KeyLogFile>>>,
     /// The labels of the certificates that the metric has.
     measured: Mutex<BTreeSet<String>>,
     /// Holds the problems of certificates that are not valid, or soon will not be.
-    reporter: Reporter,
+    reporter: ProblemReporter,
     /// `portolan_tls_certificate_expiry_seconds`
     expiry: GaugeVec,
     /// Starts the task with the first store.
@@ -60,7 +60,7 @@ pub struct Watcher {
 
 // === impl Watcher ===
 
-impl Watcher {
+impl CertificateWatcher {
     /// Follows nothing yet.
     ///
     /// # Errors
@@ -81,7 +81,7 @@ impl Watcher {
             stores: Mutex::default(),
             key_files: Mutex::default(),
             measured: Mutex::default(),
-            reporter: Reporter::new(),
+            reporter: ProblemReporter::new(),
             expiry,
             start: Once::new(),
             tasks: tasks.clone(),
@@ -95,15 +95,15 @@ impl Watcher {
     ///
     /// If the origin is new and cannot be loaded although it `is_required`. That of
     /// [a proxy](Origin::is_proxy) never is. A named pipe is always an error.
-    pub fn follow(
+    pub fn watch(
         self: &Arc<Self>,
-        origin: Origin,
+        origin: CertificateSource,
         is_required: bool,
-    ) -> Result<Arc<Store>, LoadError> {
+    ) -> Result<Arc<CertificateStore>, CertificateLoadError> {
         if let Some(known) = self.stores().into_iter().find(|it| *it.origin() == origin) {
             return Ok(known);
         }
-        let (store, mut errors) = Store::load(origin);
+        let (store, mut errors) = CertificateStore::load(origin);
         if let Some(pipe) = errors.iter().position(is_pipe) {
             return Err(errors.swap_remove(pipe));
         }
@@ -129,12 +129,12 @@ impl Watcher {
     /// # Errors
     ///
     /// If it is not open, and cannot be opened.
-    pub fn key_file(&self, path: &Path) -> io::Result<Arc<KeyFile>> {
+    pub fn key_file(&self, path: &Path) -> io::Result<Arc<KeyLogFile>> {
         let mut files = lock(&self.key_files);
         files.retain(|_, file| file.strong_count() > 0);
         let file = match files.get(path).and_then(Weak::upgrade) {
             Some(file) => file,
-            None => Arc::new(KeyFile::open(path)?),
+            None => Arc::new(KeyLogFile::open(path)?),
         };
         files.insert(path.to_owned(), Arc::downgrade(&file));
         Ok(file)
@@ -144,15 +144,15 @@ impl Watcher {
     #[expect(clippy::disallowed_methods, reason = "the shell reads the clock")]
     async fn run(self: Arc<Self>) {
         loop {
-            sleep(INTERVAL).await;
+            sleep(POLL_INTERVAL).await;
             let watcher = Arc::clone(&self);
             // The panic hook has logged what went wrong.
-            drop(spawn_blocking(move || watcher.look(SystemTime::now())).await);
+            drop(spawn_blocking(move || watcher.poll(SystemTime::now())).await);
         }
     }
 
     /// Takes what is new in the files.
-    fn look(&self, now: SystemTime) {
+    fn poll(&self, now: SystemTime) {
         let mut certificates = Vec::new();
         for store in self.stores() {
             let refreshed = store.refresh();
@@ -164,7 +164,7 @@ impl Watcher {
                 );
             }
             let error = refreshed.errors.first().or(refreshed.waiting.as_ref());
-            if refreshed.is_sound || error.is_some() {
+            if refreshed.is_ok || error.is_some() {
                 store.report(error);
             }
             certificates.extend(store.certificates());
@@ -181,24 +181,24 @@ impl Watcher {
     }
 
     /// Tells the metric how long certificates last, and raises problems if that is short.
-    fn report(&self, certificates: &BTreeMap<String, Arc<Certificate>>, now: SystemTime) {
+    fn report(&self, certificates: &BTreeMap<String, Arc<ServerCertificate>>, now: SystemTime) {
         let mut measured = lock(&self.measured);
         for gone in measured.extract_if(.., |name| !certificates.contains_key(name)) {
             drop(self.expiry.remove_label_values(&[gone]));
         }
         let mut raised = Vec::new();
         for (name, certificate) in certificates {
-            let left = certificate.left(now).as_secs_f64().floor();
+            let left = certificate.time_left(now).as_secs_f64().floor();
             self.expiry.with_label_values(&[name]).set(left);
             measured.insert(name.clone());
-            let Some(reason) = Flaw::of_time(certificate, now) else {
+            let Some(reason) = CertificateWarning::check_validity(certificate, now) else {
                 continue;
             };
-            let problem = problems::untimely(name, reason);
+            let problem = problems::validity_problem(name, reason);
             raised.push((problem.kind, name.as_str()));
             self.reporter.raise_with(problem, |problem| {
                 let (problem, hint) = (problem.kind.code, &problem.remedy);
-                if matches!(reason, Flaw::Expiring(_)) {
+                if matches!(reason, CertificateWarning::Expiring(_)) {
                     warn!(plugin = "tls", name, %reason, problem, hint, "certificate expires soon");
                 } else {
                     error!(plugin = "tls", name, %reason, problem, hint, "certificate is not valid");
@@ -222,7 +222,7 @@ impl Watcher {
     }
 
     /// The stores that are in use.
-    fn stores(&self) -> Vec<Arc<Store>> {
+    fn stores(&self) -> Vec<Arc<CertificateStore>> {
         let mut stores = lock(&self.stores);
         stores.retain(|store| store.strong_count() > 0);
         stores.iter().filter_map(Weak::upgrade).collect()
@@ -231,8 +231,8 @@ impl Watcher {
 
 /// Returns whether a file is a named pipe. Unlike a missing file, or the directory or null device
 /// that a container gets in its place, a pipe is not worth waiting for.
-fn is_pipe(error: &LoadError) -> bool {
-    let LoadError::Unreadable(path, _) = error else {
+fn is_pipe(error: &CertificateLoadError) -> bool {
+    let CertificateLoadError::Unreadable(path, _) = error else {
         return false;
     };
     path.metadata().is_ok_and(|it| it.file_type().is_fifo())
@@ -245,4 +245,4 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 /// How often files are looked at. Certificates are renewed by links, by renaming and in
 /// place, on mounts that notify nobody.
-const INTERVAL: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);

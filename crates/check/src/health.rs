@@ -9,11 +9,11 @@
 
 use std::time::Duration;
 
-use portolan_target::Timing;
+use portolan_target::CheckTiming;
 
 /// What the probes of an address have shown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Health {
+pub struct ProbeHealth {
     /// Whether it is up, once that is known.
     pub is_up: Option<bool>,
     /// Failures that `rise` successes have not made good.
@@ -24,9 +24,9 @@ pub struct Health {
 
 // === impl Health ===
 
-impl Health {
+impl ProbeHealth {
     /// Whether results contradict the state.
-    pub fn is_in_doubt(self) -> bool {
+    pub fn is_transitioning(self) -> bool {
         match self.is_up {
             Some(false) => self.successes > 0,
             Some(true) | None => self.failures > 0,
@@ -34,7 +34,7 @@ impl Health {
     }
 
     /// Takes a result.
-    pub(crate) fn note(&mut self, has_passed: bool, timing: &Timing) {
+    pub(crate) fn record_result(&mut self, has_passed: bool, timing: &CheckTiming) {
         if has_passed {
             self.successes = self.successes.saturating_add(1).min(timing.rise);
             self.is_up.get_or_insert(true);
@@ -51,13 +51,13 @@ impl Health {
     }
 
     /// The time from the end of a probe that `took` so long to the next. `chance` is 0 to 1.
-    pub(crate) fn pause(self, timing: &Timing, took: Duration, chance: f64) -> Duration {
+    pub(crate) fn next_delay(self, timing: &CheckTiming, took: Duration, random: f64) -> Duration {
         let interval = timing.interval;
-        if self.is_in_doubt() {
+        if self.is_transitioning() {
             return (interval / 5).max(Duration::from_secs(1)).min(interval);
         }
         // Always a little early, which pays for the time until a result is in the answers.
-        interval.mul_f64(0.97 - 0.07 * chance).saturating_sub(took)
+        interval.mul_f64(0.97 - 0.07 * random).saturating_sub(took)
     }
 }
 
@@ -66,44 +66,44 @@ mod tests {
     use super::*;
 
     #[test]
-    fn p3_a_target_that_fails_every_other_probe_goes_down() {
+    fn a_target_that_fails_every_other_probe_goes_down() {
         assert_eq!(states("+-+-+-+-"), "UuuuuDdD");
     }
 
     #[test]
-    fn p4_single_failures_change_nothing() {
+    fn single_failures_change_nothing() {
         assert_eq!(states("+-++-++-++"), "UuuUuuUuuU");
     }
 
     #[test]
-    fn p8_it_takes_rise_successes_to_come_back() {
+    fn recovery_needs_rise_successes() {
         assert_eq!(states("---++"), "??DdU");
     }
 
     #[test]
-    fn by_default_a_refusal_shows_within_14_seconds_and_silence_within_20() {
-        let timing = Timing::default();
-        for (took, most) in [(Duration::ZERO, 13.75), (timing.timeout, 19.75)] {
-            let mut health = Health::default();
-            health.note(true, &timing);
+    fn by_default_a_refusal_is_detected_within_14_seconds_and_a_timeout_within_20() {
+        let timing = CheckTiming::default();
+        for (took, max_seconds) in [(Duration::ZERO, 13.75), (timing.timeout, 19.75)] {
+            let mut health = ProbeHealth::default();
+            health.record_result(true, &timing);
             let mut time = Duration::ZERO;
             while health.is_up == Some(true) {
-                time += health.pause(&timing, Duration::ZERO, 0.0) + took;
-                health.note(false, &timing);
+                time += health.next_delay(&timing, Duration::ZERO, 0.0) + took;
+                health.record_result(false, &timing);
             }
-            assert!(time.as_secs_f64() < most, "{time:?}");
+            assert!(time.as_secs_f64() < max_seconds, "{time:?}");
         }
     }
 
     /// The state after each result; in lower case while it is in doubt.
     fn states(results: &str) -> String {
-        let mut health = Health::default();
+        let mut health = ProbeHealth::default();
         let states = results.chars().map(|result| {
-            health.note(result == '+', &Timing::default());
+            health.record_result(result == '+', &CheckTiming::default());
             let state = health
                 .is_up
                 .map_or('?', |is_up| if is_up { 'U' } else { 'D' });
-            if health.is_in_doubt() {
+            if health.is_transitioning() {
                 state.to_ascii_lowercase()
             } else {
                 state

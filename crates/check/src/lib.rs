@@ -14,6 +14,6 @@ mod prober;
 mod schedule;
 mod send;
 
-pub use health::Health;
-pub use probe::Probe;
-pub use prober::Prober;
+pub use health::ProbeHealth;
+pub use probe::HealthProbe;
+pub use prober::HealthProber;

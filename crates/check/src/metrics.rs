@@ -5,7 +5,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use prometheus::{Gauge, Histogram, HistogramOpts, IntCounter, IntCounterVec, Opts, Registry};
 
 /// What probes count.
-pub(crate) struct Families {
+pub(crate) struct ProbeMetrics {
     /// `portolan_checks_total`
     results: IntCounterVec,
     /// `portolan_check_seconds`
@@ -18,7 +18,7 @@ pub(crate) struct Families {
 
 // === impl Families ===
 
-impl Families {
+impl ProbeMetrics {
     /// Registers the families.
     pub(crate) fn register(registry: &Registry) -> prometheus::Result<Self> {
         let families = Self {

@@ -6,28 +6,28 @@ use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use portolan_target::{Check, Timing};
+use portolan_target::{CheckTiming, HealthCheck};
 use prometheus::Registry;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::metrics::Families;
-use crate::probe::{Key, Probe};
-use crate::schedule::Schedule;
-use crate::send::{Failure, send};
+use crate::metrics::ProbeMetrics;
+use crate::probe::{HealthProbe, ProbeKey};
+use crate::schedule::ProbeSchedule;
+use crate::send::{ProbeError, send};
 
 /// Sends the probes of the process. Its task and its metrics begin with the first one. Clones
 /// are the same.
 #[derive(Clone, Debug)]
-pub struct Prober(Arc<Shared>);
+pub struct HealthProber(Arc<ProberState>);
 
 /// What the clones share.
 #[derive(Debug)]
-struct Shared {
+struct ProberState {
     /// The probes.
-    schedule: Mutex<Schedule>,
+    schedule: Mutex<ProbeSchedule>,
     /// Tells the task of new ones.
     added: Notify,
     /// Tells holders that the health of some has changed.
@@ -48,20 +48,20 @@ struct Shared {
 const MAX_SOCKETS: usize = 1_024;
 
 /// Probes that are due within this time are sent together: to wake up costs as much as a probe.
-const ROUND: Duration = Duration::from_millis(20);
+const ROUND_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Changes within this time are told together.
-const BATCH: Duration = Duration::from_millis(100);
+const NOTIFY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A probe that waits for longer counts as late.
-const LATE: Duration = Duration::from_secs(1);
+const LATE_THRESHOLD: Duration = Duration::from_secs(1);
 
 /// A probe that takes longer waits with the silent ones.
-const SLOW: Duration = Duration::from_secs(1);
+const SLOW_THRESHOLD: Duration = Duration::from_secs(1);
 
 // === impl Prober ===
 
-impl Prober {
+impl HealthProber {
     /// The prober of a process that may have so many `descriptors`.
     pub fn new(
         descriptors: u64,
@@ -69,7 +69,7 @@ impl Prober {
         tasks: &TaskTracker,
         stop: &CancellationToken,
     ) -> Self {
-        Self(Arc::new(Shared {
+        Self(Arc::new(ProberState {
             schedule: Mutex::default(),
             added: Notify::new(),
             changed: watch::Sender::new(()),
@@ -84,11 +84,16 @@ impl Prober {
     }
 
     /// Probes an address for as long as the result is held.
-    pub fn probe(&self, address: IpAddr, check: &Arc<Check>, timing: Timing) -> Arc<Probe> {
+    pub fn probe(
+        &self,
+        address: IpAddr,
+        check: &Arc<HealthCheck>,
+        timing: CheckTiming,
+    ) -> Arc<HealthProbe> {
         self.0.start.call_once(|| {
             self.0.tasks.spawn(self.clone().run());
         });
-        let key = Key {
+        let key = ProbeKey {
             address,
             check: Arc::clone(check),
             timing,
@@ -105,27 +110,27 @@ impl Prober {
 
     /// Sends probes until told to stop.
     async fn run(self) {
-        let families = Families::register(&self.0.registry).expect("a process has one prober");
+        let families = ProbeMetrics::register(&self.0.registry).expect("a process has one prober");
         let mut busy = FuturesUnordered::new();
         let (mut next_round, mut next_batch) = (Instant::now(), Instant::now());
-        let mut has_news = false;
+        let mut has_changes = false;
         loop {
             let due = self.schedule().due().map(|due| due.max(next_round));
             tokio::select! {
                 biased;
                 () = self.0.stop.cancelled() => return,
-                () = sleep_until(next_batch), if has_news => {
+                () = sleep_until(next_batch), if has_changes => {
                     self.0.changed.send_replace(());
-                    (has_news, next_batch) = (false, Instant::now() + BATCH);
+                    (has_changes, next_batch) = (false, Instant::now() + NOTIFY_INTERVAL);
                 }
-                Some(is_news) = busy.next() => has_news |= is_news,
+                Some(is_changed) = busy.next() => has_changes |= is_changed,
                 () = sleep_until(due.unwrap_or(next_round)), if due.is_some() => {
                     let (now, mut schedule) = (Instant::now(), self.schedule());
-                    while let Some((probe, due)) = schedule.take(now, busy.len(), self.0.sockets) {
-                        families.late.inc_by((now > due + LATE).into());
+                    while let Some((probe, due)) = schedule.pop_due(now, busy.len(), self.0.sockets) {
+                        families.late.inc_by((now > due + LATE_THRESHOLD).into());
                         busy.push(self.send(probe, &families));
                     }
-                    next_round = now + ROUND;
+                    next_round = now + ROUND_INTERVAL;
                 }
                 () = self.0.added.notified() => {}
             }
@@ -133,27 +138,30 @@ impl Prober {
     }
 
     /// Sends a probe, and schedules the next. Says whether its holders have to be told.
-    async fn send(&self, probe: Arc<Probe>, families: &Families) -> bool {
+    async fn send(&self, probe: Arc<HealthProbe>, families: &ProbeMetrics) -> bool {
         let began = Instant::now();
         let outcome = send(&probe.key).await;
         let took = began.elapsed();
-        let was_silent = counts_as_silent(&outcome, took);
-        let (result, is_news) = match outcome {
-            Ok(()) => ("success", probe.note(None)),
-            Err(Failure::Wrong(cause)) => ("failure", probe.note(Some(cause))),
-            Err(Failure::Silent) => ("timeout", probe.note(Some("timed out".to_owned()))),
-            Err(Failure::Unsent) => ("unsent", false),
+        let was_slow = is_slow(&outcome, took);
+        let (result, is_changed) = match outcome {
+            Ok(()) => ("success", probe.record_result(None)),
+            Err(ProbeError::Failed(cause)) => ("failure", probe.record_result(Some(cause))),
+            Err(ProbeError::Timeout) => {
+                ("timeout", probe.record_result(Some("timed out".to_owned())))
+            }
+            Err(ProbeError::NoResources) => ("unsent", false),
         };
         families.count(probe.check().kind(), result, took);
         let pause = probe
             .health()
-            .pause(&probe.key.timing, took, rand::random());
-        self.schedule().put(probe, began + took + pause, was_silent);
-        is_news
+            .next_delay(&probe.key.timing, took, rand::random());
+        self.schedule()
+            .enqueue(probe, began + took + pause, was_slow);
+        is_changed
     }
 
     /// The schedule, locked.
-    fn schedule(&self) -> MutexGuard<'_, Schedule> {
+    fn schedule(&self) -> MutexGuard<'_, ProbeSchedule> {
         self.0
             .schedule
             .lock()
@@ -162,8 +170,8 @@ impl Prober {
 }
 
 /// Whether a probe waits behind the others: a slow answer holds a socket as silence does.
-fn counts_as_silent(outcome: &Result<(), Failure>, took: Duration) -> bool {
-    took > SLOW || matches!(outcome, Err(Failure::Silent))
+fn is_slow(outcome: &Result<(), ProbeError>, took: Duration) -> bool {
+    took > SLOW_THRESHOLD || matches!(outcome, Err(ProbeError::Timeout))
 }
 
 #[cfg(test)]
@@ -171,9 +179,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_slow_answer_waits_with_the_silent_ones() {
-        assert!(counts_as_silent(&Ok(()), SLOW * 2));
-        assert!(counts_as_silent(&Err(Failure::Silent), SLOW / 2));
-        assert!(!counts_as_silent(&Ok(()), SLOW / 2));
+    fn slow_responses_are_treated_like_timeouts() {
+        assert!(is_slow(&Ok(()), SLOW_THRESHOLD * 2));
+        assert!(is_slow(&Err(ProbeError::Timeout), SLOW_THRESHOLD / 2));
+        assert!(!is_slow(&Ok(()), SLOW_THRESHOLD / 2));
     }
 }

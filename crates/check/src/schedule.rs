@@ -9,36 +9,36 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::probe::{Key, Probe};
+use crate::probe::{HealthProbe, ProbeKey};
 
 /// All probes, and when each is due.
 #[derive(Debug, Default)]
-pub(crate) struct Schedule {
+pub(crate) struct ProbeSchedule {
     /// The probes. Each is also in one queue, or under way.
-    probes: BTreeMap<Key, Arc<Probe>>,
+    probes: BTreeMap<ProbeKey, Arc<HealthProbe>>,
     /// Those that have never been due.
-    fresh: VecDeque<Arc<Probe>>,
+    fresh: VecDeque<Arc<HealthProbe>>,
     /// When the first of these is.
     next_fresh: Option<Instant>,
     /// The others by time and number: those that were answered, and those that were not.
-    queues: [BTreeMap<(Instant, u64), Arc<Probe>>; 2],
+    queues: [BTreeMap<(Instant, u64), Arc<HealthProbe>>; 2],
     /// Tells apart those that are due together.
-    number: u64,
+    sequence: u64,
 }
 
 /// Longest time between the first probes of two addresses.
-const FIRST_GAP: Duration = Duration::from_millis(2);
+const MAX_FIRST_GAP: Duration = Duration::from_millis(2);
 
 /// How often the schedule itself holds a probe.
-const OWN_HOLDS: usize = 2;
+const OWN_REFS: usize = 2;
 
 // === impl Schedule ===
 
-impl Schedule {
+impl ProbeSchedule {
     /// The probe with a key: the one that there is, or a new one.
-    pub(crate) fn add(&mut self, key: Key, now: Instant) -> Arc<Probe> {
+    pub(crate) fn add(&mut self, key: ProbeKey, now: Instant) -> Arc<HealthProbe> {
         Arc::clone(self.probes.entry(key).or_insert_with_key(|key| {
-            let probe = Arc::new(Probe::new(key.clone()));
+            let probe = Arc::new(HealthProbe::new(key.clone()));
             self.fresh.push_back(Arc::clone(&probe));
             self.next_fresh.get_or_insert(now);
             probe
@@ -46,25 +46,29 @@ impl Schedule {
     }
 
     /// Takes a probe back that was under way.
-    pub(crate) fn put(&mut self, probe: Arc<Probe>, due: Instant, was_silent: bool) {
-        self.number += 1;
-        self.queues[usize::from(was_silent)].insert((due, self.number), probe);
+    pub(crate) fn enqueue(&mut self, probe: Arc<HealthProbe>, due: Instant, was_slow: bool) {
+        self.sequence += 1;
+        self.queues[usize::from(was_slow)].insert((due, self.sequence), probe);
     }
 
     /// The next probe to send while `busy` of `most` sockets are taken, and when it was due.
-    pub(crate) fn take(
+    pub(crate) fn pop_due(
         &mut self,
         now: Instant,
         busy: usize,
-        most: usize,
-    ) -> Option<(Arc<Probe>, Instant)> {
+        max_sockets: usize,
+    ) -> Option<(Arc<HealthProbe>, Instant)> {
         self.admit(now);
-        for (queue, most) in self.queues.iter_mut().zip([most, most - most / 4]) {
-            while busy < most
+        for (queue, max_sockets) in self
+            .queues
+            .iter_mut()
+            .zip([max_sockets, max_sockets - max_sockets / 4])
+        {
+            while busy < max_sockets
                 && let Some(first) = queue.first_entry().filter(|it| it.key().0 <= now)
             {
                 let ((due, _), probe) = first.remove_entry();
-                if Arc::strong_count(&probe) > OWN_HOLDS {
+                if Arc::strong_count(&probe) > OWN_REFS {
                     return Some((probe, due));
                 }
                 self.probes.remove(&probe.key);
@@ -88,8 +92,8 @@ impl Schedule {
         while let Some(due) = self.next_fresh.take_if(|due| *due <= now)
             && let Some(probe) = self.fresh.pop_front()
         {
-            self.next_fresh = Some(due + FIRST_GAP.min(probe.key.timing.interval / count));
-            self.put(probe, due, false);
+            self.next_fresh = Some(due + MAX_FIRST_GAP.min(probe.key.timing.interval / count));
+            self.enqueue(probe, due, false);
         }
     }
 }
@@ -98,29 +102,31 @@ impl Schedule {
 mod tests {
     use std::net::Ipv4Addr;
 
-    use portolan_target::{Check, Timing};
+    use portolan_target::{CheckTiming, HealthCheck};
 
     use super::*;
 
     #[test]
-    fn p9_silent_targets_do_not_make_the_others_late() {
-        let (mut schedule, start) = (Schedule::default(), Instant::now());
+    fn unresponsive_targets_do_not_delay_the_others() {
+        let (mut schedule, start) = (ProbeSchedule::default(), Instant::now());
         let probes: Vec<_> = (0..5_000)
             .map(|number| schedule.add(key(number), start))
             .collect();
-        let is_silent = |probe: &Probe| probe.key.check.port() == 1;
+        let is_silent = |probe: &HealthProbe| probe.key.check.port() == 1;
         let took =
-            |probe: &Probe| Duration::from_millis(if is_silent(probe) { 2_000 } else { 100 });
-        let mut busy: Vec<(Instant, Arc<Probe>)> = Vec::new();
+            |probe: &HealthProbe| Duration::from_millis(if is_silent(probe) { 2_000 } else { 100 });
+        let mut busy: Vec<(Instant, Arc<HealthProbe>)> = Vec::new();
 
         for now in (0..2_000).map(|step| start + Duration::from_millis(20) * step) {
             for (_, probe) in busy.extract_if(.., |(end, _)| *end <= now) {
                 let was_silent = is_silent(&probe);
-                probe.note(was_silent.then(String::new));
-                let pause = probe.health().pause(&probe.key.timing, took(&probe), 0.5);
-                schedule.put(probe, now + pause, was_silent);
+                probe.record_result(was_silent.then(String::new));
+                let pause = probe
+                    .health()
+                    .next_delay(&probe.key.timing, took(&probe), 0.5);
+                schedule.enqueue(probe, now + pause, was_silent);
             }
-            while let Some((probe, due)) = schedule.take(now, busy.len(), 1_024) {
+            while let Some((probe, due)) = schedule.pop_due(now, busy.len(), 1_024) {
                 assert!(is_silent(&probe) || now - due <= Duration::from_millis(20));
                 busy.push((now + took(&probe), probe));
             }
@@ -135,27 +141,27 @@ mod tests {
     }
 
     #[test]
-    fn p10_a_probe_is_shared_and_ends_with_its_last_holder() {
-        let (mut schedule, start) = (Schedule::default(), Instant::now());
+    fn a_probe_is_shared_and_stops_with_its_last_handle() {
+        let (mut schedule, start) = (ProbeSchedule::default(), Instant::now());
         let (one, other) = (schedule.add(key(1), start), schedule.add(key(1), start));
         let now = start + Duration::from_secs(1);
 
         drop(one);
-        let (probe, _) = schedule.take(now, 0, 8).unwrap();
-        assert!(schedule.take(now, 1, 8).is_none());
-        schedule.put(probe, now, false);
+        let (probe, _) = schedule.pop_due(now, 0, 8).unwrap();
+        assert!(schedule.pop_due(now, 1, 8).is_none());
+        schedule.enqueue(probe, now, false);
         drop(other);
 
-        assert!(schedule.take(now, 0, 8).is_none());
+        assert!(schedule.pop_due(now, 0, 8).is_none());
         assert!(schedule.probes.is_empty() && schedule.due().is_none());
     }
 
     /// A probe that is never sent.
-    fn key(number: u16) -> Key {
-        Key {
+    fn key(number: u16) -> ProbeKey {
+        ProbeKey {
             address: Ipv4Addr::from_bits(number.into()).into(),
-            check: Arc::new(Check::Tcp(number % 2)),
-            timing: Timing::default(),
+            check: Arc::new(HealthCheck::Tcp(number % 2)),
+            timing: CheckTiming::default(),
         }
     }
 }

@@ -6,79 +6,83 @@ use std::time::Duration;
 
 use nix::errno::Errno;
 use portolan_proto::{Flags, Message, Name, Rcode, ResponseWriter, Rtype};
-use portolan_target::{Check, Http};
-use portolan_transport::{Get, Trust, connect_udp};
+use portolan_target::{HealthCheck, HttpCheck};
+use portolan_transport::{GetRequest, TlsVerification, connect_udp};
 use socket2::SockRef;
 use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpStream;
 use tokio::time::error::Elapsed;
 use tokio::time::timeout;
 
-use crate::probe::Key;
+use crate::probe::ProbeKey;
 
 /// Why a probe has not passed.
 #[derive(Debug)]
-pub(crate) enum Failure {
+pub(crate) enum ProbeError {
     /// There was no answer in time.
-    Silent,
+    Timeout,
     /// The answer was wrong, or a refusal.
-    Wrong(String),
+    Failed(String),
     /// This host has no socket to spare, which says nothing of the target.
-    Unsent,
+    NoResources,
 }
 
 /// How long a connection has to last. Docker's userland proxy accepts for a port on which
 /// nobody listens, and then closes.
-const HOLD: Duration = Duration::from_millis(100);
+const HOLD_TIME: Duration = Duration::from_millis(100);
 
 /// How much is read of what a target says, in octets.
 const MAX_BODY: usize = 16 << 10;
 
 /// How often a question is sent within the timeout.
-const QUESTIONS: u32 = 3;
+const DNS_ATTEMPTS: u32 = 3;
 
 // === impl Failure ===
 
-impl From<io::Error> for Failure {
+impl From<io::Error> for ProbeError {
     fn from(error: io::Error) -> Self {
         match error.raw_os_error().map(Errno::from_raw) {
-            Some(Errno::EMFILE | Errno::ENFILE | Errno::ENOBUFS | Errno::ENOMEM) => Self::Unsent,
-            Some(errno) => Self::Wrong(errno.desc().to_ascii_lowercase()),
-            None => Self::Wrong(error.to_string()),
+            Some(Errno::EMFILE | Errno::ENFILE | Errno::ENOBUFS | Errno::ENOMEM) => {
+                Self::NoResources
+            }
+            Some(errno) => Self::Failed(errno.desc().to_ascii_lowercase()),
+            None => Self::Failed(error.to_string()),
         }
     }
 }
 
-impl From<Elapsed> for Failure {
+impl From<Elapsed> for ProbeError {
     fn from(_: Elapsed) -> Self {
-        Self::Silent
+        Self::Timeout
     }
 }
 
 /// Sends a probe.
-pub(crate) async fn send(key: &Key) -> Result<(), Failure> {
-    let (server, patience) = (
+pub(crate) async fn send(key: &ProbeKey) -> Result<(), ProbeError> {
+    let (server, time_limit) = (
         SocketAddr::new(key.address, key.check.port()),
         key.timing.timeout,
     );
     match &*key.check {
-        Check::Tcp(_) => {
-            let stream = timeout(patience, TcpStream::connect(server)).await??;
-            timeout(HOLD, hold(stream)).await.unwrap_or(Ok(()))
+        HealthCheck::Tcp(_) => {
+            let stream = timeout(time_limit, TcpStream::connect(server)).await??;
+            timeout(HOLD_TIME, hold(stream)).await.unwrap_or(Ok(()))
         }
-        Check::Http(_, request) => timeout(patience, Box::pin(http(server, request))).await?,
-        Check::Dns(_, question) => Box::pin(dns(server, question.as_ref(), patience)).await,
+        HealthCheck::Http(_, request) => {
+            timeout(time_limit, Box::pin(http(server, request))).await?
+        }
+        HealthCheck::Dns(_, question) => Box::pin(dns(server, question.as_ref(), time_limit)).await,
     }
 }
 
 /// Fails when the other side ends a connection.
-async fn hold(mut stream: TcpStream) -> Result<(), Failure> {
+async fn hold(mut stream: TcpStream) -> Result<(), ProbeError> {
     // A reset leaves no socket in TIME_WAIT.
     SockRef::from(&stream).set_linger(Some(Duration::ZERO))?;
     let mut greeting = [0; 256];
     for _ in 0..MAX_BODY / greeting.len() {
         if stream.read(&mut greeting).await? == 0 {
-            return Err(Failure::Wrong(
+            return Err(ProbeError::Failed(
                 "the connection was closed immediately".to_owned(),
             ));
         }
@@ -87,27 +91,27 @@ async fn hold(mut stream: TcpStream) -> Result<(), Failure> {
 }
 
 /// Sends a request, and judges the response.
-async fn http(server: SocketAddr, http: &Http) -> Result<(), Failure> {
+async fn http(server: SocketAddr, http: &HttpCheck) -> Result<(), ProbeError> {
     let trust = if http.is_insecure {
-        Trust::Anyone
+        TlsVerification::Insecure
     } else {
-        Trust::System
+        TlsVerification::System
     };
-    let get = Get {
+    let get = GetRequest {
         host: &http.host,
         path: &http.path,
         tls: http.is_tls.then_some(trust),
-        most: if http.body.is_empty() { 0 } else { MAX_BODY },
+        max_body: if http.body.is_empty() { 0 } else { MAX_BODY },
     };
     let response = get.send(TcpStream::connect(server).await?).await;
     // The error may quote the names of a certificate.
-    let (status, body) =
-        response.map_err(|error| Failure::Wrong(error.to_string().chars().take(200).collect()))?;
+    let (status, body) = response
+        .map_err(|error| ProbeError::Failed(error.to_string().chars().take(200).collect()))?;
     if !(http.status.0..=http.status.1).contains(&status) {
-        return Err(Failure::Wrong(format!("status {status}")));
+        return Err(ProbeError::Failed(format!("status {status}")));
     }
     if !String::from_utf8_lossy(&body).contains(&http.body) {
-        return Err(Failure::Wrong(
+        return Err(ProbeError::Failed(
             "the response body does not contain the expected text".to_owned(),
         ));
     }
@@ -118,25 +122,25 @@ async fn http(server: SocketAddr, http: &Http) -> Result<(), Failure> {
 async fn dns(
     server: SocketAddr,
     wanted: Option<&(Name, Rtype)>,
-    patience: Duration,
-) -> Result<(), Failure> {
+    time_limit: Duration,
+) -> Result<(), ProbeError> {
     let (qname, qtype) = wanted
         .cloned()
         .unwrap_or_else(|| (Name::root(), Rtype::SOA));
     let id = rand::random();
     let flags = wanted.map_or(0, |_| Flags::RECURSION_DESIRED);
-    let query = ResponseWriter::query_about(id, flags, &qname, qtype);
+    let query = ResponseWriter::build_query(id, flags, &qname, qtype);
     let is_response = |message: &Message| {
-        let is_asked = message
+        let matches_question = message
             .question()
             .is_some_and(|(name, rtype, _)| name.as_wire() == qname.as_wire() && rtype == qtype);
         // A refusal may come without the question.
         message.id() == id
             && message.flags().has(Flags::RESPONSE)
-            && (is_asked || message.rcode() != Rcode::NOERROR)
+            && (matches_question || message.rcode() != Rcode::NOERROR)
     };
     let socket = connect_udp(server).await?;
-    for _ in 0..QUESTIONS {
+    for _ in 0..DNS_ATTEMPTS {
         socket.send(&query).await?;
         let response = async {
             loop {
@@ -147,12 +151,12 @@ async fn dns(
                 }
             }
         };
-        if let Ok(rcode) = timeout(patience / QUESTIONS, response).await {
+        if let Ok(rcode) = timeout(time_limit / DNS_ATTEMPTS, response).await {
             return match rcode? {
                 rcode if rcode == Rcode::NOERROR || wanted.is_none() => Ok(()),
-                rcode => Err(Failure::Wrong(rcode.to_string())),
+                rcode => Err(ProbeError::Failed(rcode.to_string())),
             };
         }
     }
-    Err(Failure::Silent)
+    Err(ProbeError::Timeout)
 }

@@ -14,18 +14,18 @@ use std::path::Path;
 
 use portolan_proto::{is_documentation, is_private};
 
-use crate::config::Config;
-use crate::interfaces::Interface;
+use crate::config::ClusterConfig;
+use crate::interfaces::LocalInterface;
 use crate::interfaces::interfaces;
 use crate::interfaces::is_bridge;
-use crate::seeds::Seeds;
+use crate::seeds::SeedResolver;
 
 #[cfg(test)]
 mod tests;
 
 /// The address, and why it is that.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Advertised {
+pub(crate) struct AdvertisedAddress {
     /// The address.
     pub(crate) address: SocketAddr,
     /// Why, for people.
@@ -41,12 +41,12 @@ pub struct AdvertiseError {
     /// What is missing.
     reason: &'static str,
     /// Whether there may be an address later.
-    pub(crate) may_pass: bool,
+    pub(crate) is_transient: bool,
 }
 
 /// What the decision is made from.
 #[derive(Clone, Debug)]
-struct Facts {
+struct AdvertiseInputs {
     /// Address that is bound.
     bind: SocketAddr,
     /// What was configured.
@@ -54,18 +54,18 @@ struct Facts {
     /// Where the names of this member point.
     host_ips: Vec<IpAddr>,
     /// The addresses of this machine.
-    interfaces: Vec<Interface>,
+    interfaces: Vec<LocalInterface>,
     /// Whether this is a container.
     container: bool,
     /// The first seed that there is a route to.
-    seed: Option<Route>,
+    seed: Option<SeedRoute>,
     /// What the default routes send from.
     default: Vec<IpAddr>,
 }
 
 /// The way to somebody.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Route {
+struct SeedRoute {
     /// Who it is.
     to: IpAddr,
     /// What we send from.
@@ -74,7 +74,7 @@ struct Route {
 
 /// Addresses behind the default route, to which nothing is sent: for
 /// documentation (RFC 5737, RFC 3849).
-const PROBES: [IpAddr; 2] = [
+const ROUTE_PROBES: [IpAddr; 2] = [
     IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)),
     IpAddr::V6(Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1)),
 ];
@@ -83,34 +83,41 @@ const PROBES: [IpAddr; 2] = [
 const CONTAINER_FILES: [&str; 2] = ["/.dockerenv", "/run/.containerenv"];
 
 /// Finds the address. Looks up seeds, if it takes them to know.
-pub(crate) async fn decide(config: &Config, seeds: &Seeds) -> Result<Advertised, AdvertiseError> {
-    let mut facts = Facts {
+pub(crate) async fn decide(
+    config: &ClusterConfig,
+    seeds: &SeedResolver,
+) -> Result<AdvertisedAddress, AdvertiseError> {
+    let mut facts = AdvertiseInputs {
         bind: config.bind,
         configured: config.advertise,
         host_ips: config.host_ips.clone(),
         interfaces: interfaces().unwrap_or_default(),
         container: CONTAINER_FILES.iter().any(|file| Path::new(file).exists()),
         seed: None,
-        default: PROBES
+        default: ROUTE_PROBES
             .iter()
-            .filter_map(|probe| source(*probe).ok())
+            .filter_map(|probe| source_address_for(*probe).ok())
             .collect(),
     };
-    if let Some(known) = facts.known() {
+    if let Some(known) = facts.without_seeds() {
         return known;
     }
     let found = seeds.resolve(&config.settings.seeds).await;
     let fitting = found
         .iter()
         .map(SocketAddr::ip)
-        .filter(|ip| facts.fits(*ip));
-    let mut routes = fitting.filter_map(|to| source(to).ok().map(|source| Route { to, source }));
+        .filter(|ip| facts.is_supported(*ip));
+    let mut routes = fitting.filter_map(|to| {
+        source_address_for(to)
+            .ok()
+            .map(|source| SeedRoute { to, source })
+    });
     facts.seed = routes.next();
     facts.choose()
 }
 
 /// Returns whether the detected address is public. The configuration warns about a configured one.
-pub(crate) fn is_exposed(config: &Config, advertised: &Advertised) -> bool {
+pub(crate) fn is_exposed(config: &ClusterConfig, advertised: &AdvertisedAddress) -> bool {
     let configured = config.advertise.is_some() || !config.bind.ip().is_unspecified();
     !configured && is_public(advertised.address.ip())
 }
@@ -119,16 +126,16 @@ pub(crate) fn is_exposed(config: &Config, advertised: &Advertised) -> bool {
 /// as there is nothing better. Another interface is considered once it is gone
 /// `for_long`, and a tunnel never: a VPN that takes the default route does not lead
 /// to the other members.
-pub(crate) async fn follow(
-    current: &Advertised,
+pub(crate) async fn find_replacement(
+    current: &AdvertisedAddress,
     for_long: bool,
-    config: &Config,
-    seeds: &Seeds,
-) -> Option<Advertised> {
+    config: &ClusterConfig,
+    seeds: &SeedResolver,
+) -> Option<AdvertisedAddress> {
     let interfaces = interfaces().ok()?;
     if let Some(ip) = successor(current, &interfaces) {
         let address = SocketAddr::new(ip, current.address.port());
-        return Some(Advertised {
+        return Some(AdvertisedAddress {
             address,
             reason: "the current address of its interface".to_owned(),
             interface: current.interface.clone(),
@@ -149,9 +156,9 @@ pub(crate) async fn follow(
 }
 
 /// Whether this machine has lost an address that was found out.
-pub(crate) fn is_lost(current: &Advertised) -> bool {
+pub(crate) fn is_lost(current: &AdvertisedAddress) -> bool {
     // Where the system does not tell, nothing is known to have changed.
-    let has = |interfaces: Vec<Interface>| {
+    let has = |interfaces: Vec<LocalInterface>| {
         let mut addresses = interfaces.iter().map(|interface| interface.address);
         addresses.any(|address| address == current.address.ip())
     };
@@ -159,14 +166,14 @@ pub(crate) fn is_lost(current: &Advertised) -> bool {
 }
 
 /// The address that an interface has in the place of the one it had.
-fn successor(current: &Advertised, interfaces: &[Interface]) -> Option<IpAddr> {
+fn successor(current: &AdvertisedAddress, interfaces: &[LocalInterface]) -> Option<IpAddr> {
     let before = current.address.ip();
-    let is_heir = |it: &&Interface| {
+    let is_replacement = |it: &&LocalInterface| {
         Some(&it.name) == current.interface.as_ref()
             && it.address.is_ipv4() == before.is_ipv4()
             && !is_link_local(it.address)
     };
-    interfaces.iter().find(is_heir).map(|it| it.address)
+    interfaces.iter().find(is_replacement).map(|it| it.address)
 }
 
 /// Whether an address means something on its own link only.
@@ -187,19 +194,19 @@ fn is_public(address: IpAddr) -> bool {
 
 // === impl Facts ===
 
-impl Facts {
+impl AdvertiseInputs {
     /// The address, if it takes no seed to know it.
-    fn known(&self) -> Option<Result<Advertised, AdvertiseError>> {
+    fn without_seeds(&self) -> Option<Result<AdvertisedAddress, AdvertiseError>> {
         if let Some((ip, port)) = self.configured {
             if ip.is_unspecified() {
                 return Some(Err(AdvertiseError {
                     reason: "the advertised address cannot be 0.0.0.0 or ::",
-                    may_pass: false,
+                    is_transient: false,
                 }));
             }
             let address = SocketAddr::new(ip, port.unwrap_or_else(|| self.bind.port()));
             let reason = "configured".to_owned();
-            return Some(Ok(Advertised {
+            return Some(Ok(AdvertisedAddress {
                 address,
                 reason,
                 interface: None,
@@ -207,7 +214,7 @@ impl Facts {
         }
         if !self.bind.ip().is_unspecified() {
             let bound = self.advertise(self.bind.ip(), "the bind address".to_owned());
-            return Some(bound.map(|bound| Advertised {
+            return Some(bound.map(|bound| AdvertisedAddress {
                 interface: None,
                 ..bound
             }));
@@ -216,7 +223,7 @@ impl Facts {
         let host_ip = self
             .host_ips
             .iter()
-            .filter(|ip| self.fits(**ip))
+            .filter(|ip| self.is_supported(**ip))
             .find(ours)?;
         Some(self.advertise(
             *host_ip,
@@ -225,16 +232,16 @@ impl Facts {
     }
 
     /// The address.
-    fn choose(&self) -> Result<Advertised, AdvertiseError> {
-        if let Some(known) = self.known() {
+    fn choose(&self) -> Result<AdvertisedAddress, AdvertiseError> {
+        if let Some(known) = self.without_seeds() {
             return known;
         }
         if let Some(route) = self.seed
-            && let Some((ip, reason)) = self.towards(route)
+            && let Some((ip, reason)) = self.address_for_seed(route)
         {
             return self.advertise(ip, reason);
         }
-        let usable = |ip: &&IpAddr| self.fits(**ip) && self.is_public(**ip);
+        let usable = |ip: &&IpAddr| self.is_supported(**ip) && self.looks_reachable(**ip);
         if let Some(ip) = self.default.iter().find(usable) {
             return self.advertise(*ip, "the source address of the default route".to_owned());
         }
@@ -248,15 +255,15 @@ impl Facts {
                 self.advertise(*ip, "the only usable address of this host".to_owned())
             }
             (Some(_), Some(_)) => {
-                none("this host has several addresses that other members might reach")
+                no_address("this host has several addresses that other members might reach")
             }
-            (None, _) => none("this host has no address that other members can reach"),
+            (None, _) => no_address("this host has no address that other members can reach"),
         }
     }
 
     /// The address that a seed reaches us by, if that can be told.
-    fn towards(&self, route: Route) -> Option<(IpAddr, String)> {
-        let Route { to, source } = route;
+    fn address_for_seed(&self, route: SeedRoute) -> Option<(IpAddr, String)> {
+        let SeedRoute { to, source } = route;
         let interface = self.interface(source);
         let on_link = interface.is_some_and(|interface| interface.network.contains(&to));
         if source.is_loopback() {
@@ -269,7 +276,7 @@ impl Facts {
                 format!("the source address for the seed {to}, which is on the same link"),
             ));
         }
-        let published = self.host_ips.iter().find(|ip| self.fits(**ip));
+        let published = self.host_ips.iter().find(|ip| self.is_supported(**ip));
         if let Some(host_ip) = published.filter(|_| self.container) {
             // The container's own address means nothing beyond its network.
             let reason =
@@ -286,12 +293,12 @@ impl Facts {
     }
 
     /// Whether an address is of a family that is bound.
-    fn fits(&self, ip: IpAddr) -> bool {
+    fn is_supported(&self, ip: IpAddr) -> bool {
         (self.bind.is_ipv6() || ip.is_ipv4()) && !ip.is_unspecified() && !ip.is_multicast()
     }
 
     /// Whether others may reach an address of ours, by what it looks like.
-    fn is_public(&self, ip: IpAddr) -> bool {
+    fn looks_reachable(&self, ip: IpAddr) -> bool {
         let bridge = self
             .interface(ip)
             .is_some_and(|interface| is_bridge(&interface.name));
@@ -299,7 +306,7 @@ impl Facts {
     }
 
     /// The interface that has an address.
-    fn interface(&self, ip: IpAddr) -> Option<&Interface> {
+    fn interface(&self, ip: IpAddr) -> Option<&LocalInterface> {
         self.interfaces
             .iter()
             .find(|interface| interface.address == ip)
@@ -310,8 +317,8 @@ impl Facts {
         clippy::unnecessary_wraps,
         reason = "every way of the decision ends in a result"
     )]
-    fn advertise(&self, ip: IpAddr, reason: String) -> Result<Advertised, AdvertiseError> {
-        Ok(Advertised {
+    fn advertise(&self, ip: IpAddr, reason: String) -> Result<AdvertisedAddress, AdvertiseError> {
+        Ok(AdvertisedAddress {
             address: SocketAddr::new(ip, self.bind.port()),
             reason,
             interface: self.interface(ip).map(|interface| interface.name.clone()),
@@ -320,15 +327,15 @@ impl Facts {
 }
 
 /// No address.
-fn none(reason: &'static str) -> Result<Advertised, AdvertiseError> {
+fn no_address(reason: &'static str) -> Result<AdvertisedAddress, AdvertiseError> {
     Err(AdvertiseError {
         reason,
-        may_pass: true,
+        is_transient: true,
     })
 }
 
 /// The address that is sent from on the way to another. Sends nothing.
-fn source(to: IpAddr) -> io::Result<IpAddr> {
+fn source_address_for(to: IpAddr) -> io::Result<IpAddr> {
     let any: IpAddr = match to {
         IpAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
         IpAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),

@@ -5,9 +5,9 @@ use std::sync::Mutex;
 use std::sync::MutexGuard;
 use std::sync::PoisonError;
 
-use portolan_feed::Feed;
-use portolan_feed::Wishes;
-use portolan_table::Batch;
+use portolan_feed::DesiredState;
+use portolan_feed::SourceFeed;
+use portolan_table::ChangeBatch;
 use portolan_table::LayerId;
 use tokio::sync::Notify;
 use tokio::sync::mpsc;
@@ -17,7 +17,7 @@ use tokio::sync::mpsc;
 ///
 /// Dropping it ends both; rows of others are left in the layer as they are.
 #[derive(Debug)]
-pub struct Attachment(Arc<SharedLayer>);
+pub struct LayerAttachment(Arc<AttachmentState>);
 
 /// A layer of the table, and what its sources say.
 #[derive(Clone, Debug)]
@@ -25,29 +25,29 @@ pub struct LayerFeed {
     /// The layer.
     pub layer: LayerId,
     /// What its sources say.
-    pub feed: Feed,
+    pub feed: SourceFeed,
 }
 
 /// An attached layer, as the cluster sees it.
 #[derive(Debug)]
-pub(crate) struct SharedLayer {
+pub(crate) struct AttachmentState {
     /// The layer of names that somebody wrote out.
     pub(crate) written: LayerFeed,
     /// The layer of names that the sources derived.
     pub(crate) derived: LayerFeed,
     /// The table, which is told what others say.
-    pub(crate) table: mpsc::Sender<Batch>,
+    pub(crate) table: mpsc::Sender<ChangeBatch>,
     /// What its sources want other DNS servers to be told.
-    pub(crate) wishes: Wishes,
+    pub(crate) desired: DesiredState,
     /// How far the attachment has come.
-    stage: Mutex<Stage>,
+    stage: Mutex<AttachmentStage>,
     /// Tells the cluster that it has come further.
     changed: Arc<Notify>,
 }
 
 /// How far an attachment has come.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Stage {
+pub(crate) enum AttachmentStage {
     /// It may yet be discarded: the cluster is told nothing.
     #[default]
     Preparing,
@@ -61,19 +61,19 @@ pub(crate) enum Stage {
 
 // === impl Attachment ===
 
-impl Attachment {
+impl LayerAttachment {
     /// Attaches a layer, and that of the names which its sources derived.
     pub(crate) fn new(
         written: LayerFeed,
         derived: LayerFeed,
-        table: mpsc::Sender<Batch>,
+        table: mpsc::Sender<ChangeBatch>,
         changed: Arc<Notify>,
     ) -> Self {
-        Self(Arc::new(SharedLayer {
+        Self(Arc::new(AttachmentState {
             written,
             derived,
             table,
-            wishes: Wishes::default(),
+            desired: DesiredState::default(),
             stage: Mutex::default(),
             changed,
         }))
@@ -82,41 +82,41 @@ impl Attachment {
     /// Makes its records what this member says, instead of those of the
     /// attachment that was published before.
     pub fn publish(&self) {
-        self.0.advance(Stage::Published);
+        self.0.advance(AttachmentStage::Published);
     }
 
     /// Where its sources note what they want other DNS servers to be told.
-    pub fn wishes(&self) -> Wishes {
-        self.0.wishes.clone()
+    pub fn desired(&self) -> DesiredState {
+        self.0.desired.clone()
     }
 
     /// Says that the first sync of all sources is over.
     pub fn complete(&self) {
-        self.0.advance(Stage::Complete);
+        self.0.advance(AttachmentStage::Complete);
     }
 
     /// The layer.
-    pub(crate) fn shared(&self) -> Arc<SharedLayer> {
+    pub(crate) fn shared(&self) -> Arc<AttachmentState> {
         Arc::clone(&self.0)
     }
 }
 
-impl Drop for Attachment {
+impl Drop for LayerAttachment {
     fn drop(&mut self) {
-        self.0.advance(Stage::Detached);
+        self.0.advance(AttachmentStage::Detached);
     }
 }
 
 // === impl SharedLayer ===
 
-impl SharedLayer {
+impl AttachmentState {
     /// How far the attachment has come.
-    pub(crate) fn stage(&self) -> Stage {
+    pub(crate) fn stage(&self) -> AttachmentStage {
         *self.lock()
     }
 
     /// Goes on to a stage; never back.
-    fn advance(&self, stage: Stage) {
+    fn advance(&self, stage: AttachmentStage) {
         let mut current = self.lock();
         *current = stage.max(*current);
         drop(current);
@@ -124,7 +124,7 @@ impl SharedLayer {
     }
 
     /// The stage, locked.
-    fn lock(&self) -> MutexGuard<'_, Stage> {
+    fn lock(&self) -> MutexGuard<'_, AttachmentStage> {
         self.stage.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -134,19 +134,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_stage_is_never_taken_back() {
+    fn stage_never_goes_backwards() {
         let (table, _incoming) = mpsc::channel(1);
         let layer = |id| LayerFeed {
             layer: LayerId(id),
-            feed: Feed::default(),
+            feed: SourceFeed::default(),
         };
-        let attachment = Attachment::new(layer(2), layer(3), table, Arc::default());
+        let attachment = LayerAttachment::new(layer(2), layer(3), table, Arc::default());
         let layer = attachment.shared();
-        assert_eq!(layer.stage(), Stage::Preparing);
+        assert_eq!(layer.stage(), AttachmentStage::Preparing);
         attachment.complete();
         attachment.publish();
-        assert_eq!(layer.stage(), Stage::Complete);
+        assert_eq!(layer.stage(), AttachmentStage::Complete);
         drop(attachment);
-        assert_eq!(layer.stage(), Stage::Detached);
+        assert_eq!(layer.stage(), AttachmentStage::Detached);
     }
 }

@@ -6,11 +6,11 @@ use std::sync::PoisonError;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use portolan_feed::Board;
-use portolan_problems::Reporter;
-use portolan_table::Batch;
-use portolan_target::Ballot;
-use portolan_target::Count;
+use portolan_feed::PublisherElection;
+use portolan_problems::ProblemReporter;
+use portolan_table::ChangeBatch;
+use portolan_target::HealthBallot;
+use portolan_target::PeerVotes;
 use tokio::runtime::Builder;
 use tokio::runtime::Runtime;
 use tokio::sync::Notify;
@@ -19,28 +19,28 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use crate::attachment::Attachment;
+use crate::attachment::LayerAttachment;
 use crate::attachment::LayerFeed;
-use crate::config::Config;
-use crate::config::Settings;
-use crate::member::Member;
-use crate::metrics::Families;
-use crate::shared::Shared;
+use crate::config::ClusterConfig;
+use crate::config::ClusterSettings;
+use crate::member::MemberStatus;
+use crate::metrics::ClusterMetrics;
+use crate::shared::ClusterShared;
 use crate::shared::report_not_started;
-use crate::start_error::StartError;
+use crate::start_error::ClusterStartError;
 use crate::task::ClusterTask;
-use crate::versions::Versions;
+use crate::versions::ZoneVersionExchange;
 
 /// A member at work.
 ///
 /// It has a thread and a runtime of its own: whatever happens on the network,
 /// or in the membership layer, no query waits for it.
 #[derive(Debug)]
-pub struct Cluster {
+pub struct ClusterHandle {
     /// What the task shares with this handle.
-    shared: Arc<Shared>,
+    shared: Arc<ClusterShared>,
     /// What may change while it is at work.
-    settings: watch::Sender<Settings>,
+    settings: watch::Sender<ClusterSettings>,
     /// Whether it knows what there is to know after the start.
     settled: watch::Receiver<bool>,
     /// Makes it leave.
@@ -50,38 +50,41 @@ pub struct Cluster {
     /// Closed once the task has ended.
     ended: Mutex<std::sync::mpsc::Receiver<()>>,
     /// Its runtime. Last, so that it ends after the rest.
-    _runtime: OwnRuntime,
+    _runtime: BackgroundRuntime,
 }
 
 /// A runtime that can be dropped within another: it ends without waiting.
 #[derive(Debug)]
-struct OwnRuntime(Option<Runtime>);
+struct BackgroundRuntime(Option<Runtime>);
 
 /// How long a member that is dropped may hold up whoever drops it.
-const FAREWELL: Duration = Duration::from_millis(500);
+const DROP_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// How often a machine without a network is looked at.
-const LOOK: Duration = Duration::from_secs(1);
+const NETWORK_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long leaving may take.
-const LEAVE: Duration = Duration::from_secs(2);
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(2);
 
 // === impl Cluster ===
 
-impl Cluster {
+impl ClusterHandle {
     /// Starts a member: once this returns it can be joined, and is joining
     /// others.
     ///
     /// # Errors
     ///
     /// If its port cannot be bound or its address cannot be found out.
-    pub async fn start(config: Config, metrics: Families) -> Result<Self, StartError> {
-        let runtime = OwnRuntime::new()?;
-        let shared = Arc::new(Shared {
+    pub async fn start(
+        config: ClusterConfig,
+        metrics: ClusterMetrics,
+    ) -> Result<Self, ClusterStartError> {
+        let runtime = BackgroundRuntime::new()?;
+        let shared = Arc::new(ClusterShared {
             layers: Mutex::default(),
             changed: Arc::new(Notify::new()),
-            versions: Versions::default(),
-            board: Board::default(),
+            versions: ZoneVersionExchange::default(),
+            election: PublisherElection::default(),
             ballot: watch::Sender::default(),
             count: watch::Sender::default(),
             members: ArcSwap::default(),
@@ -104,7 +107,7 @@ impl Cluster {
             }
         };
         let built = match runtime.run(build()).await? {
-            Err(StartError::Advertise(error)) if error.may_pass => {
+            Err(ClusterStartError::Advertise(error)) if error.is_transient => {
                 // There is nobody to wait for.
                 settled_out.send_replace(true);
                 Err(error.into())
@@ -117,7 +120,7 @@ impl Cluster {
             let task = match built {
                 Ok(task) => Some(task),
                 Err(error) => {
-                    let later = once_there_is_a_network(&config, error, build);
+                    let later = build_when_network_is_up(&config, error, build);
                     stopped.run_until_cancelled(later).await
                 }
             };
@@ -144,10 +147,10 @@ impl Cluster {
         &self,
         written: LayerFeed,
         derived: LayerFeed,
-        table: mpsc::Sender<Batch>,
-    ) -> Attachment {
+        table: mpsc::Sender<ChangeBatch>,
+    ) -> LayerAttachment {
         let changed = Arc::clone(&self.shared.changed);
-        let attachment = Attachment::new(written, derived, table, changed);
+        let attachment = LayerAttachment::new(written, derived, table, changed);
         self.shared.layers().push(attachment.shared());
         self.shared.changed.notify_one();
         attachment
@@ -169,27 +172,27 @@ impl Cluster {
     }
 
     /// Where versions of zones are told to other members.
-    pub fn versions(&self) -> Versions {
+    pub fn versions(&self) -> ZoneVersionExchange {
         self.shared.versions.clone()
     }
 
     /// Where publishers take turns with those of other members.
-    pub fn board(&self) -> Board {
-        self.shared.board.clone()
+    pub fn election(&self) -> PublisherElection {
+        self.shared.election.clone()
     }
 
     /// Where this server votes on the targets of pools, and hears what the others say.
-    pub fn votes(&self) -> (watch::Sender<Ballot>, watch::Receiver<Count>) {
+    pub fn votes(&self) -> (watch::Sender<HealthBallot>, watch::Receiver<PeerVotes>) {
         (self.shared.ballot.clone(), self.shared.count.subscribe())
     }
 
     /// Who there is, this member first.
-    pub fn members(&self) -> Arc<Vec<Member>> {
+    pub fn members(&self) -> Arc<Vec<MemberStatus>> {
         self.shared.members.load_full()
     }
 
     /// Changes what may change.
-    pub fn reconfigure(&self, settings: Settings) {
+    pub fn reconfigure(&self, settings: ClusterSettings) {
         self.settings.send_replace(settings);
     }
 
@@ -202,36 +205,36 @@ impl Cluster {
             .unwrap_or_else(PoisonError::into_inner)
             .take();
         if let Some(task) = task {
-            drop(tokio::time::timeout(LEAVE, task).await);
+            drop(tokio::time::timeout(LEAVE_TIMEOUT, task).await);
         }
     }
 }
 
-impl Drop for Cluster {
+impl Drop for ClusterHandle {
     /// Says good-bye all the same: others would serve its records on until
     /// they find out.
     fn drop(&mut self) {
         self.stop.cancel();
         let ended = self.ended.lock().unwrap_or_else(PoisonError::into_inner);
         // Over, or out of time.
-        let _ = ended.recv_timeout(FAREWELL);
+        let _ = ended.recv_timeout(DROP_TIMEOUT);
     }
 }
 
 /// Builds the task as soon as there is an address that others may reach it by: at
 /// first there was an `error`.
-async fn once_there_is_a_network<B>(
-    config: &Config,
-    mut error: StartError,
+async fn build_when_network_is_up<B>(
+    config: &ClusterConfig,
+    mut error: ClusterStartError,
     build: impl Fn() -> B,
 ) -> ClusterTask
 where
-    B: Future<Output = Result<ClusterTask, StartError>>,
+    B: Future<Output = Result<ClusterTask, ClusterStartError>>,
 {
-    let reporter = Reporter::new();
+    let reporter = ProblemReporter::new();
     loop {
         report_not_started(&reporter, config, &error);
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(NETWORK_POLL_INTERVAL).await;
         match build().await {
             Ok(task) => return task,
             Err(next) => error = next,
@@ -241,16 +244,16 @@ where
 
 // === impl OwnRuntime ===
 
-impl OwnRuntime {
+impl BackgroundRuntime {
     /// Starts it.
-    fn new() -> Result<Self, StartError> {
+    fn new() -> Result<Self, ClusterStartError> {
         Builder::new_multi_thread()
             .worker_threads(1)
             .thread_name("cluster")
             .enable_all()
             .build()
             .map(|runtime| Self(Some(runtime)))
-            .map_err(StartError::Thread)
+            .map_err(ClusterStartError::Thread)
     }
 
     /// Spawns a task on it.
@@ -265,13 +268,13 @@ impl OwnRuntime {
     async fn run<T: Send + 'static>(
         &self,
         task: impl Future<Output = T> + Send + 'static,
-    ) -> Result<T, StartError> {
-        let running = self.spawn(task).ok_or(StartError::Interrupted)?;
-        running.await.map_err(|_| StartError::Interrupted)
+    ) -> Result<T, ClusterStartError> {
+        let running = self.spawn(task).ok_or(ClusterStartError::Interrupted)?;
+        running.await.map_err(|_| ClusterStartError::Interrupted)
     }
 }
 
-impl Drop for OwnRuntime {
+impl Drop for BackgroundRuntime {
     fn drop(&mut self) {
         if let Some(runtime) = self.0.take() {
             runtime.shutdown_background();
@@ -287,7 +290,7 @@ mod tests {
     use crate::config::Seed;
 
     #[tokio::test]
-    async fn a_member_that_breaks_down_has_ended() {
+    async fn ended_returns_after_the_task_is_aborted() {
         let cluster = start("127.44.21.1:0").await;
         let early = tokio::time::timeout(Duration::from_millis(300), cluster.ended()).await;
         assert!(early.is_err(), "it ended by itself");
@@ -311,12 +314,12 @@ mod tests {
             start("127.44.21.4:7946").await,
             start("127.44.21.5:7946").await,
         );
-        other.reconfigure(Settings {
+        other.reconfigure(ClusterSettings {
             seeds: vec![Seed {
                 host: "127.44.21.4".to_owned(),
                 port: 7946,
             }],
-            ..Settings::default()
+            ..ClusterSettings::default()
         });
         let before = next_id(&other, "").await;
 
@@ -329,9 +332,10 @@ mod tests {
     }
 
     /// Waits until a member knows the one at 127.44.21.4 by another id than `before`.
-    async fn next_id(cluster: &Cluster, before: &str) -> String {
-        let is_it =
-            |it: &&Member| it.address.as_deref() == Some("127.44.21.4:7946") && it.id != before;
+    async fn next_id(cluster: &ClusterHandle, before: &str) -> String {
+        let is_it = |it: &&MemberStatus| {
+            it.address.as_deref() == Some("127.44.21.4:7946") && it.id != before
+        };
         for _ in 0..300 {
             if let Some(member) = cluster.members().iter().find(is_it) {
                 return member.id.clone();
@@ -342,8 +346,8 @@ mod tests {
     }
 
     /// A member that has nobody to join.
-    async fn start(bind: &str) -> Cluster {
-        let config = Config {
+    async fn start(bind: &str) -> ClusterHandle {
+        let config = ClusterConfig {
             name: bind.replace(['.', ':'], "-"),
             bind: bind.parse().unwrap(),
             advertise: None,
@@ -351,15 +355,15 @@ mod tests {
             label: String::new(),
             networks: Vec::new(),
             discovery_port: 0,
-            settings: Settings {
+            settings: ClusterSettings {
                 seeds: vec![Seed {
                     host: "127.44.21.3".to_owned(),
                     port: 9,
                 }],
-                ..Settings::default()
+                ..ClusterSettings::default()
             },
         };
-        let families = Families::register(&Registry::new()).unwrap();
-        Cluster::start(config, families).await.unwrap()
+        let families = ClusterMetrics::register(&Registry::new()).unwrap();
+        ClusterHandle::start(config, families).await.unwrap()
     }
 }

@@ -12,7 +12,7 @@ use portolan_proto::Name;
 ///
 /// What is not in [`Settings`] is fixed for the life of the member.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Config {
+pub struct ClusterConfig {
     /// Name of this member, for people; two members may have the same.
     pub name: String,
     /// Address that membership binds, UDP and TCP.
@@ -29,19 +29,19 @@ pub struct Config {
     /// UDP port of discovery by broadcast, which takes place without seeds.
     pub discovery_port: u16,
     /// What may change while the member is at work.
-    pub settings: Settings,
+    pub settings: ClusterSettings,
 }
 
 /// What may change while a member is at work.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Settings {
+pub struct ClusterSettings {
     /// Members to join; none for discovery by broadcast.
     pub seeds: Vec<Seed>,
     /// Keys; the first encrypts, each decrypts. None for plaintext. From none
     /// to some, or back, takes a restart.
-    pub secrets: Vec<Secret>,
+    pub secrets: Vec<GossipSecret>,
     /// What members may claim.
-    pub rules: Rules,
+    pub rules: ReplicationRules,
 }
 
 /// A member to join.
@@ -55,7 +55,7 @@ pub struct Seed {
 
 /// What members may claim, and for how long.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Rules {
+pub struct ReplicationRules {
     /// Zones that the names of other members must be in; none for any.
     pub allowed_zones: Vec<Name>,
     /// How long the records of a member that failed are kept at least. Default 0.
@@ -72,7 +72,7 @@ pub struct Rules {
 
 /// Where a key comes from. Not shown.
 #[derive(Clone, PartialEq, Eq)]
-pub enum Secret {
+pub enum GossipSecret {
     /// A key of 16, 24 or 32 octets.
     Key(Vec<u8>),
     /// A text that a key is derived from.
@@ -90,7 +90,7 @@ pub(crate) const MAX_OCTETS: usize = 8 << 20;
 
 // === impl Rules ===
 
-impl Default for Rules {
+impl Default for ReplicationRules {
     fn default() -> Self {
         Self {
             allowed_zones: Vec::new(),
@@ -104,7 +104,7 @@ impl Default for Rules {
 
 // === impl Secret ===
 
-impl fmt::Debug for Secret {
+impl fmt::Debug for GossipSecret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Key(_) => "Key(…)",

@@ -16,7 +16,7 @@ use std::net::SocketAddr;
 use std::net::SocketAddrV4;
 use std::time::Duration;
 
-use portolan_problems::Reporter;
+use portolan_problems::ProblemReporter;
 use socket2::Domain;
 use socket2::Protocol;
 use socket2::Socket;
@@ -29,23 +29,23 @@ use tokio::time::sleep_until;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::interfaces::Interface;
+use crate::interfaces::LocalInterface;
 use crate::interfaces::interfaces;
 use crate::member::MemberId;
 use crate::problems;
 
-use ears::Ears;
-use packet::Packet;
+use packet::DiscoveryPacket;
+use seen_peers::SeenPeers;
 
-mod ears;
 mod packet;
+mod seen_peers;
 
 #[cfg(test)]
 mod tests;
 
 /// Somebody who was heard.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Heard {
+pub(crate) enum DiscoveredPeer {
     /// A member, told of every second at most.
     Member {
         /// The member.
@@ -64,37 +64,37 @@ pub(crate) enum Heard {
 
 /// Where to listen, and whom to tell.
 #[derive(Clone, Debug)]
-struct Plan {
+struct DiscoveryOptions {
     /// Address that is listened on.
     listen: SocketAddrV4,
     /// Where to broadcast to.
-    targets: Targets,
+    targets: BroadcastTargets,
     /// What is broadcast.
-    packet: Packet,
+    packet: DiscoveryPacket,
 }
 
 /// Where a broadcast goes.
 #[derive(Clone, Debug)]
-enum Targets {
+enum BroadcastTargets {
     /// To all hosts of every LAN, and to where the default route leads.
     Networks,
     /// To these, for tests.
     #[cfg(test)]
-    These(Vec<Ipv4Addr>),
+    Fixed(Vec<Ipv4Addr>),
 }
 
 /// When datagrams are sent after the start; then every [`PERIOD`].
-const BURST: [Duration; 3] = [
+const INITIAL_BURST: [Duration; 3] = [
     Duration::ZERO,
     Duration::from_millis(250),
     Duration::from_millis(750),
 ];
 
 /// How often a datagram is sent. Joyride's.
-const PERIOD: Duration = Duration::from_secs(5);
+const BROADCAST_INTERVAL: Duration = Duration::from_secs(5);
 
 /// When what did not work is tried again.
-const RETRY: Duration = Duration::from_secs(30);
+const RETRY_DELAY: Duration = Duration::from_secs(30);
 
 /// So many that were heard wait to be looked at.
 const MAX_WAITING: usize = 64;
@@ -109,30 +109,34 @@ pub(crate) fn listen(
     port: u16,
     tasks: &TaskTracker,
     stop: CancellationToken,
-) -> mpsc::Receiver<Heard> {
-    let plan = Plan {
+) -> mpsc::Receiver<DiscoveredPeer> {
+    let options = DiscoveryOptions {
         listen: SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, port),
-        targets: Targets::Networks,
-        packet: Packet::new(me, advertise.port()),
+        targets: BroadcastTargets::Networks,
+        packet: DiscoveryPacket::new(me, advertise.port()),
     };
-    start(plan, tasks, stop)
+    start(options, tasks, stop)
 }
 
 /// Listens and broadcasts as planned.
-fn start(plan: Plan, tasks: &TaskTracker, stop: CancellationToken) -> mpsc::Receiver<Heard> {
-    let (heard, receiver) = mpsc::channel(MAX_WAITING);
-    tasks.spawn(stop.run_until_cancelled_owned(run(plan, heard)));
+fn start(
+    options: DiscoveryOptions,
+    tasks: &TaskTracker,
+    stop: CancellationToken,
+) -> mpsc::Receiver<DiscoveredPeer> {
+    let (discovered, receiver) = mpsc::channel(MAX_WAITING);
+    tasks.spawn(stop.run_until_cancelled_owned(run(options, discovered)));
     receiver
 }
 
 /// Listens and broadcasts, or tries to.
-async fn run(plan: Plan, heard: mpsc::Sender<Heard>) {
-    let (reporter, port) = (Reporter::new(), plan.listen.port());
+async fn run(options: DiscoveryOptions, discovered: mpsc::Sender<DiscoveredPeer>) {
+    let (reporter, port) = (ProblemReporter::new(), options.listen.port());
     loop {
-        match open(plan.listen) {
+        match open(options.listen) {
             Ok(socket) => {
                 reporter.replace(problems::DISCOVERY_FAILS, []);
-                let error = serve(&plan, &socket, &heard, &reporter).await;
+                let error = serve(&options, &socket, &discovered, &reporter).await;
                 reporter.raise_with(problems::cannot_listen(port, &error), |problem| {
                     let (problem, hint) = (problem.kind.code, &*problem.remedy);
                     tracing::warn!(plugin = "docker-cluster", %error, problem, hint, "cannot hear members any more");
@@ -140,53 +144,61 @@ async fn run(plan: Plan, heard: mpsc::Sender<Heard>) {
             }
             Err(error) => reporter.raise_with(problems::cannot_listen(port, &error), |problem| {
                 let (problem, hint) = (problem.kind.code, &*problem.remedy);
-                tracing::warn!(plugin = "docker-cluster", address = %plan.listen, %error, problem, hint, "cannot discover members");
+                tracing::warn!(plugin = "docker-cluster", address = %options.listen, %error, problem, hint, "cannot discover members");
             }),
         }
-        sleep(RETRY).await;
+        sleep(RETRY_DELAY).await;
     }
 }
 
 /// Listens and broadcasts as long as the socket works.
 async fn serve(
-    plan: &Plan,
+    options: &DiscoveryOptions,
     socket: &UdpSocket,
-    heard: &mpsc::Sender<Heard>,
-    reporter: &Reporter,
+    discovered: &mpsc::Sender<DiscoveredPeer>,
+    reporter: &ProblemReporter,
 ) -> io::Error {
     let began = Instant::now();
-    let mut ears = Ears::new(plan.packet.clone());
-    let mut times = BURST.into_iter().map(|after| began + after).peekable();
+    let mut seen_peers = SeenPeers::new(options.packet.clone());
+    let mut times = INITIAL_BURST
+        .into_iter()
+        .map(|after| began + after)
+        .peekable();
     let mut due = times.next().unwrap_or(began);
     // One more than a datagram may have, to know one that is longer.
-    let mut buffer = [0; packet::MAX + 1];
+    let mut buffer = [0; packet::MAX_PACKET_SIZE + 1];
     loop {
         tokio::select! {
             received = socket.recv_from(&mut buffer) => match received {
                 Ok((length, from)) => {
                     let octets = buffer.get(..length).unwrap_or_default();
-                    let Some(answer) = ears.hear(octets, from, Instant::now(), heard) else {
+                    let Some(answer) = seen_peers.on_datagram(octets, from, Instant::now(), discovered) else {
                         continue;
                     };
                     if answer {
-                        let to = SocketAddr::new(from.ip(), plan.listen.port());
+                        let to = SocketAddr::new(from.ip(), options.listen.port());
                         // A broadcast follows within seconds.
-                        drop(socket.send_to(&plan.packet.encode(), to).await);
+                        drop(socket.send_to(&options.packet.encode(), to).await);
                     }
                 }
                 Err(error) => return error,
             },
             () = sleep_until(due) => {
-                let to = plan.targets.addresses(plan.listen.port());
-                broadcast(socket, &plan.packet, &to, reporter).await;
-                due = times.next().unwrap_or_else(|| Instant::now() + PERIOD);
+                let to = options.targets.addresses(options.listen.port());
+                broadcast(socket, &options.packet, &to, reporter).await;
+                due = times.next().unwrap_or_else(|| Instant::now() + BROADCAST_INTERVAL);
             }
         }
     }
 }
 
 /// Sends a packet to each address, and reports whether that works.
-async fn broadcast(socket: &UdpSocket, packet: &Packet, to: &[SocketAddr], reporter: &Reporter) {
+async fn broadcast(
+    socket: &UdpSocket,
+    packet: &DiscoveryPacket,
+    to: &[SocketAddr],
+    reporter: &ProblemReporter,
+) {
     let octets = packet.encode();
     let mut failures = Vec::new();
     for address in to {
@@ -214,7 +226,7 @@ async fn broadcast(socket: &UdpSocket, packet: &Packet, to: &[SocketAddr], repor
 
 // === impl Targets ===
 
-impl Targets {
+impl BroadcastTargets {
     /// The addresses to send to now.
     fn addresses(&self, port: u16) -> Vec<SocketAddr> {
         let targets = match self {
@@ -227,7 +239,7 @@ impl Targets {
                 targets
             }
             #[cfg(test)]
-            Self::These(these) => these.clone(),
+            Self::Fixed(these) => these.clone(),
         };
         let port = |ip| SocketAddr::new(IpAddr::V4(ip), port);
         targets.into_iter().map(port).collect()
@@ -235,8 +247,11 @@ impl Targets {
 }
 
 /// The broadcast addresses of the LANs that this machine is in.
-fn lans(interfaces: &[Interface]) -> BTreeSet<Ipv4Addr> {
-    interfaces.iter().filter_map(Interface::broadcast).collect()
+fn lans(interfaces: &[LocalInterface]) -> BTreeSet<Ipv4Addr> {
+    interfaces
+        .iter()
+        .filter_map(LocalInterface::broadcast)
+        .collect()
 }
 
 /// A socket that other servers of this host can have too.

@@ -8,13 +8,13 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use portolan_table::Row;
+use portolan_table::RecordRow;
 
-use crate::wire::Assertion;
+use crate::wire::SourceRecords;
 
 /// What a member understands.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Features {
+pub(crate) struct ProtocolFeatures {
     /// Records on standby. Others refuse them, and would answer wrongly if they
     /// took them for ordinary ones.
     pub(crate) standby: bool,
@@ -24,7 +24,7 @@ pub(crate) struct Features {
     /// Messages about versions of zones.
     pub(crate) zones: bool,
     /// Messages about what is to be published.
-    pub(crate) wishes: bool,
+    pub(crate) desired_sets: bool,
     /// Votes, and records that are down. Others get such records as ordinary ones.
     pub(crate) checks: bool,
     /// Statements with provider-specific properties. Others get them without those.
@@ -41,7 +41,7 @@ const DERIVED_NAMES: u8 = 2;
 const ZONES: u8 = 3;
 
 /// Stands for [`Features::wishes`] in metadata.
-const WISHES: u8 = 4;
+const DESIRED_SETS: u8 = 4;
 
 /// Stands for [`Features::checks`] in metadata.
 const CHECKS: u8 = 5;
@@ -50,17 +50,17 @@ const CHECKS: u8 = 5;
 const PROPERTIES: u8 = 6;
 
 /// Marks a source of derived names in its number: members count their sources from one.
-pub(crate) const DERIVED: u64 = 1 << 40;
+pub(crate) const DERIVED_KEY_BIT: u64 = 1 << 40;
 
 // === impl Features ===
 
-impl Features {
+impl ProtocolFeatures {
     /// What this member understands.
     pub(crate) const OURS: Self = Self {
         standby: true,
         derived: true,
         zones: true,
-        wishes: true,
+        desired_sets: true,
         checks: true,
         properties: true,
     };
@@ -71,7 +71,7 @@ impl Features {
             standby: metadata.contains(&STANDBY),
             derived: metadata.contains(&DERIVED_NAMES),
             zones: metadata.contains(&ZONES),
-            wishes: metadata.contains(&WISHES),
+            desired_sets: metadata.contains(&DESIRED_SETS),
             checks: metadata.contains(&CHECKS),
             properties: metadata.contains(&PROPERTIES),
         }
@@ -83,7 +83,7 @@ impl Features {
             (self.standby, STANDBY),
             (self.derived, DERIVED_NAMES),
             (self.zones, ZONES),
-            (self.wishes, WISHES),
+            (self.desired_sets, DESIRED_SETS),
             (self.checks, CHECKS),
             (self.properties, PROPERTIES),
         ];
@@ -92,49 +92,52 @@ impl Features {
     }
 
     /// Whether a member understands all that another one does.
-    pub(crate) fn include(self, other: Self) -> bool {
+    pub(crate) fn contains(self, other: Self) -> bool {
         (self.standby || !other.standby)
             && (self.derived || !other.derived)
             && (self.zones || !other.zones)
-            && (self.wishes || !other.wishes)
+            && (self.desired_sets || !other.desired_sets)
             && (self.checks || !other.checks)
             && (self.properties || !other.properties)
     }
 
     /// What both members understand.
-    pub(crate) fn common(self, other: Self) -> Self {
+    pub(crate) fn intersection(self, other: Self) -> Self {
         Self {
             standby: self.standby && other.standby,
             derived: self.derived && other.derived,
             zones: self.zones && other.zones,
-            wishes: self.wishes && other.wishes,
+            desired_sets: self.desired_sets && other.desired_sets,
             checks: self.checks && other.checks,
             properties: self.properties && other.properties,
         }
     }
 
     /// What it takes to understand a source as well.
-    pub(crate) fn with(self, key: u64, source: &Assertion) -> Self {
+    pub(crate) fn with_needs_of(self, key: u64, source: &SourceRecords) -> Self {
         Self {
             standby: self.standby || source.rows.iter().any(is_standby),
             derived: self.derived || is_derived(key),
-            checks: self.checks || source.rows.iter().any(Row::is_down),
+            checks: self.checks || source.rows.iter().any(RecordRow::is_down),
             ..self
         }
     }
 
     /// Whether a member can be told of a source as it is.
-    fn fit(self, key: u64, source: &Assertion) -> bool {
-        self.include(Self::default().with(key, source))
+    fn supports(self, key: u64, source: &SourceRecords) -> bool {
+        self.contains(Self::default().with_needs_of(key, source))
     }
 
     /// A set as a member can be told of it: without the records that it does
     /// not understand, and without the sources that have no others.
-    pub(crate) fn choose(
+    pub(crate) fn downgrade(
         self,
-        sources: &BTreeMap<u64, Assertion>,
-    ) -> Cow<'_, BTreeMap<u64, Assertion>> {
-        if sources.iter().all(|(key, source)| self.fit(*key, source)) {
+        sources: &BTreeMap<u64, SourceRecords>,
+    ) -> Cow<'_, BTreeMap<u64, SourceRecords>> {
+        if sources
+            .iter()
+            .all(|(key, source)| self.supports(*key, source))
+        {
             return Cow::Borrowed(sources);
         }
         let mut chosen = sources.clone();
@@ -154,13 +157,13 @@ impl Features {
 }
 
 /// Whether a record is on standby: its TTL has a bit more than others (RFC 2181 §8).
-pub(crate) fn is_standby(row: &Row) -> bool {
+pub(crate) fn is_standby(row: &RecordRow) -> bool {
     row.ttl > i32::MAX.cast_unsigned()
 }
 
 /// Whether a source has derived names, by its number.
 pub(crate) fn is_derived(key: u64) -> bool {
-    key & DERIVED != 0
+    key & DERIVED_KEY_BIT != 0
 }
 
 #[cfg(test)]
@@ -169,38 +172,47 @@ mod tests {
 
     #[test]
     fn a_member_of_the_first_release_gets_a_record_that_is_down_as_an_ordinary_one() {
-        let row = Row {
+        let row = RecordRow {
             owner: "app.lan".parse().unwrap(),
             rdata: std::net::IpAddr::from([192, 0, 2, 1]).into(),
             ttl: 60,
         };
         let rows = vec![
             row.clone().down(),
-            Row::placeholder("wan.lan".parse().unwrap()),
+            RecordRow::placeholder("wan.lan".parse().unwrap()),
         ];
         let sources = BTreeMap::from([(
             1,
-            Assertion {
+            SourceRecords {
                 origin: "app".into(),
                 rows,
             },
         )]);
 
-        assert_eq!(Features::default().choose(&sources)[&1].rows, [row]);
-        assert_eq!(*Features::OURS.choose(&sources), sources);
+        assert_eq!(
+            ProtocolFeatures::default().downgrade(&sources)[&1].rows,
+            [row]
+        );
+        assert_eq!(*ProtocolFeatures::OURS.downgrade(&sources), sources);
     }
 
     #[test]
-    fn metadata_say_what_a_member_understands() {
-        assert_eq!(Features::read(&Features::OURS.write()), Features::OURS);
+    fn features_round_trip_through_metadata() {
+        assert_eq!(
+            ProtocolFeatures::read(&ProtocolFeatures::OURS.write()),
+            ProtocolFeatures::OURS
+        );
         let released = include_bytes!("../tests/released/metadata");
-        assert_eq!(Features::read(released), Features::default());
-        let standby = Features {
+        assert_eq!(
+            ProtocolFeatures::read(released),
+            ProtocolFeatures::default()
+        );
+        let standby = ProtocolFeatures {
             standby: true,
-            ..Features::default()
+            ..ProtocolFeatures::default()
         };
-        assert_eq!(Features::read(&[99, STANDBY, 7]), standby);
-        assert_eq!(Features::read(&standby.write()), standby);
-        assert_eq!(Features::read(&[99]), Features::default());
+        assert_eq!(ProtocolFeatures::read(&[99, STANDBY, 7]), standby);
+        assert_eq!(ProtocolFeatures::read(&standby.write()), standby);
+        assert_eq!(ProtocolFeatures::read(&[99]), ProtocolFeatures::default());
     }
 }

@@ -28,13 +28,13 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_util::task::TaskTracker;
 
-use crate::features::Features;
+use crate::features::ProtocolFeatures;
 use crate::member::MemberId;
 
-use delegate::Delegate;
-use gate::Gate;
-use queue::Queue;
-use transport::Transport;
+use delegate::GossipDelegate;
+use gate::AdmissionGate;
+use queue::BroadcastQueue;
+use transport::GossipTransport;
 
 mod delegate;
 mod gate;
@@ -48,15 +48,15 @@ mod tests;
 
 /// A member of a cluster, for as long as it is one. Clones are the same.
 #[derive(Clone)]
-pub(crate) struct Gossip {
+pub(crate) struct GossipNode {
     /// What memberlist has of us.
-    list: Memberlist<Transport, Delegate>,
+    list: Memberlist<GossipTransport, GossipDelegate>,
     /// What is to be gossiped.
-    queue: Arc<Queue>,
+    queue: Arc<BroadcastQueue>,
     /// Who may talk to us, and what was refused.
-    gate: Arc<Gate>,
+    gate: Arc<AdmissionGate>,
     /// What was heard and not understood or not taken.
-    counts: Arc<delegate::Counts>,
+    counts: Arc<delegate::DelegateCounters>,
     /// Joins that go on after nobody waits for them.
     tracker: TaskTracker,
 }
@@ -80,9 +80,9 @@ pub(crate) struct GossipConfig {
 
 /// What was heard.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Event {
+pub(crate) enum GossipEvent {
     /// A member is there. Tells of this member too, at start.
-    Joined(MemberId, SocketAddr, Features),
+    Joined(MemberId, SocketAddr, ProtocolFeatures),
     /// A member is gone, however.
     Left(MemberId),
     /// Somebody's message, by gossip, datagram or connection.
@@ -93,7 +93,7 @@ pub(crate) enum Event {
 
 /// What was not taken, counted since start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Refusals {
+pub(crate) struct DropCounts {
     /// Events that nobody took in time.
     pub(crate) dropped: u64,
     /// Members whose id or address may not be, or that are too many.
@@ -112,7 +112,7 @@ pub(crate) struct Refusals {
 
 /// Why a member did not start.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum StartError {
+pub(crate) enum GossipStartError {
     /// A key has the wrong length.
     #[error("a cluster key is {0} bytes long, but must be 16, 24 or 32 bytes long")]
     Key(usize),
@@ -133,15 +133,15 @@ pub(crate) enum JoinError {
     /// It is of another cluster, or has another secret: somebody has to look
     /// into that.
     #[error("{1}")]
-    Foreign(Mismatch, String),
+    Foreign(PeerMismatch, String),
     /// It did not answer as a member does.
     #[error("{0}")]
-    Unreached(String),
+    Unreachable(String),
 }
 
 /// The setting that keeps a peer from being a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Mismatch {
+pub(crate) enum PeerMismatch {
     /// Both sides have a secret, but not the same one.
     Secret,
     /// Only one side has a secret.
@@ -159,7 +159,7 @@ pub(crate) struct SendError(pub(crate) String);
 
 /// Why keys were not changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum KeyError {
+pub(crate) enum KeyChangeError {
     /// A key has the wrong length.
     #[error("a cluster key is {0} bytes long, but must be 16, 24 or 32 bytes long")]
     Length(usize),
@@ -173,7 +173,7 @@ pub(crate) const JOIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 // === impl Event ===
 
-impl Event {
+impl GossipEvent {
     /// How many octets of others it holds.
     fn octets(&self) -> usize {
         match self {
@@ -185,7 +185,7 @@ impl Event {
 
 // === impl Mismatch ===
 
-impl Mismatch {
+impl PeerMismatch {
     /// Returns whether the peer has our label, and differs only in its secret.
     pub(crate) fn concerns_secret(self) -> bool {
         matches!(self, Self::Secret | Self::Encryption)
@@ -194,34 +194,38 @@ impl Mismatch {
 
 // === impl Gossip ===
 
-impl Gossip {
+impl GossipNode {
     /// Binds, and is a cluster of one. Events that `events` has no room for are
     /// dropped and counted; `exchange` is what others get from us in an
     /// exchange of whole states.
     pub(crate) async fn start(
         config: GossipConfig,
-        events: mpsc::Sender<Event>,
+        events: mpsc::Sender<GossipEvent>,
         exchange: Arc<ArcSwap<Bytes>>,
-    ) -> Result<Self, StartError> {
+    ) -> Result<Self, GossipStartError> {
         let keys = config
             .keys
             .iter()
             .map(|key| secret_key(key))
             .collect::<Result<Vec<_>, usize>>()
-            .map_err(StartError::Key)?;
+            .map_err(GossipStartError::Key)?;
         let encrypted = !keys.is_empty();
-        let label = options::label(&config.label).map_err(StartError::Label)?;
-        let gate = Arc::new(Gate::new(config.networks, label.as_bytes(), keys.clone()));
-        let queue = Arc::new(Queue::default());
+        let label = options::label(&config.label).map_err(GossipStartError::Label)?;
+        let gate = Arc::new(AdmissionGate::new(
+            config.networks,
+            label.as_bytes(),
+            keys.clone(),
+        ));
+        let queue = Arc::new(BroadcastQueue::default());
         let counts = Arc::default();
-        let transport = transport::Options {
+        let transport = transport::TransportOptions {
             id: config.id.shared(),
             bind: config.bind,
             advertise: config.advertise,
             max_packet: options::max_packet(&label, encrypted),
             gate: Arc::clone(&gate),
         };
-        let delegate = Delegate::new(
+        let delegate = GossipDelegate::new(
             config.id,
             events,
             exchange,
@@ -232,7 +236,7 @@ impl Gossip {
         let options = options::options(label, &keys);
         let list = Box::pin(Memberlist::with_delegate(delegate, transport, options))
             .await
-            .map_err(|error| StartError::Listen(config.bind, error.to_string()))?;
+            .map_err(|error| GossipStartError::Listen(config.bind, error.to_string()))?;
         let gossip = Self {
             list,
             queue,
@@ -242,7 +246,7 @@ impl Gossip {
         };
         if encrypted && !gossip.list.encryption_enabled() {
             gossip.shutdown().await;
-            return Err(StartError::Plaintext);
+            return Err(GossipStartError::Plaintext);
         }
         Ok(gossip)
     }
@@ -287,16 +291,16 @@ impl Gossip {
         match timeout(JOIN_TIMEOUT, joining).await {
             Ok(Ok(Ok(_))) => Ok(()),
             Ok(Ok(Err(error))) => Err(options::join_error(&error)),
-            Ok(Err(_)) => Err(JoinError::Unreached("stopped".to_owned())),
-            Err(_) => Err(JoinError::Unreached("timed out".to_owned())),
+            Ok(Err(_)) => Err(JoinError::Unreachable("stopped".to_owned())),
+            Err(_) => Err(JoinError::Unreachable("timed out".to_owned())),
         }
     }
 
     /// The members that are there, this one among them.
-    pub(crate) async fn online(&self) -> Vec<(MemberId, SocketAddr, Features)> {
+    pub(crate) async fn online(&self) -> Vec<(MemberId, SocketAddr, ProtocolFeatures)> {
         let members = self.list.online_members().await;
-        let entry = |member: &delegate::State| {
-            let features = Features::read(member.meta());
+        let entry = |member: &delegate::MemberlistNode| {
+            let features = ProtocolFeatures::read(member.meta());
             Some((MemberId::parse(member.id())?, *member.address(), features))
         };
         members.iter().filter_map(entry).collect()
@@ -304,17 +308,17 @@ impl Gossip {
 
     /// Makes `keys` the keys, at once and without a gap: the first encrypts,
     /// each decrypts.
-    pub(crate) fn set_keys(&self, keys: &[Vec<u8>]) -> Result<(), KeyError> {
+    pub(crate) fn set_keys(&self, keys: &[Vec<u8>]) -> Result<(), KeyChangeError> {
         let keys = keys
             .iter()
             .map(|key| secret_key(key))
             .collect::<Result<Vec<_>, usize>>()
-            .map_err(KeyError::Length)?;
+            .map_err(KeyChangeError::Length)?;
         match (self.list.keyring(), keys.first()) {
             (None, None) => Ok(()),
-            (None, Some(_)) | (Some(_), None) => Err(KeyError::Restart),
+            (None, Some(_)) | (Some(_), None) => Err(KeyChangeError::Restart),
             (Some(ring), Some(first)) => {
-                options::turn(ring, *first, &keys);
+                options::rotate_keys(ring, *first, &keys);
                 self.gate.set_keys(&keys);
                 Ok(())
             }
@@ -322,20 +326,20 @@ impl Gossip {
     }
 
     /// An event was taken from the queue: there is room for others.
-    pub(crate) fn took(&self, event: &Event) {
+    pub(crate) fn release(&self, event: &GossipEvent) {
         self.counts.release(event.octets());
     }
 
     /// What was not taken.
-    pub(crate) fn refusals(&self) -> Refusals {
-        let mut refusals = self.gate.refusals();
+    pub(crate) fn drop_counts(&self) -> DropCounts {
+        let mut refusals = self.gate.drop_counts();
         self.counts.add_to(&mut refusals);
         refusals.pruned = self.queue.pruned();
         refusals
     }
 
     /// Returns the peers whose connections were refused recently, and why.
-    pub(crate) fn mismatches(&self) -> Vec<(IpAddr, Mismatch)> {
+    pub(crate) fn mismatches(&self) -> Vec<(IpAddr, PeerMismatch)> {
         self.gate.mismatches()
     }
 
@@ -380,7 +384,7 @@ impl Gossip {
     }
 }
 
-impl fmt::Debug for Gossip {
+impl fmt::Debug for GossipNode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Gossip").finish_non_exhaustive()
     }

@@ -12,7 +12,7 @@ use nix::sys::socket::SockaddrStorage;
 
 /// An address of this machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Interface {
+pub(crate) struct LocalInterface {
     /// What it is called.
     pub(crate) name: String,
     /// Its address.
@@ -26,13 +26,13 @@ pub(crate) struct Interface {
 }
 
 /// The addresses of this machine.
-pub(crate) fn interfaces() -> io::Result<Vec<Interface>> {
+pub(crate) fn interfaces() -> io::Result<Vec<LocalInterface>> {
     let interfaces = getifaddrs()?.filter_map(|interface| {
         let address = ip(&interface.address?)?;
         let mask = interface.netmask.as_ref().and_then(ip);
         let network = mask.and_then(|mask| IpNet::with_netmask(address, mask).ok());
         let broadcasts = InterfaceFlags::IFF_UP | InterfaceFlags::IFF_BROADCAST;
-        Some(Interface {
+        Some(LocalInterface {
             name: interface.interface_name,
             address,
             network: network.unwrap_or_else(|| IpNet::from(address)),
@@ -50,7 +50,7 @@ pub(crate) fn is_bridge(name: &str) -> bool {
 
 // === impl Interface ===
 
-impl Interface {
+impl LocalInterface {
     /// The address that all hosts of its network listen to, if that is a LAN:
     /// neither a tunnel nor a network of containers.
     ///
@@ -85,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_lan_has_an_address_for_all_its_hosts() {
+    fn only_lans_have_a_broadcast_address() {
         for (name, network, expected) in [
             ("eth0", "10.12.0.1/24", Some("10.12.0.255")),
             ("wlan0", "172.16.5.9/12", Some("172.31.255.255")),
@@ -99,11 +99,11 @@ mod tests {
             let expected = expected.map(|text| text.parse().unwrap());
             assert_eq!(interface.broadcast(), expected, "{name} {network}");
         }
-        let down = Interface {
+        let down = LocalInterface {
             can_broadcast: false,
             ..interface("eth0", "10.12.0.1/24")
         };
-        let tunnel = Interface {
+        let tunnel = LocalInterface {
             is_tunnel: true,
             ..interface("tun0", "10.12.0.1/24")
         };
@@ -111,9 +111,9 @@ mod tests {
     }
 
     /// An interface that is up.
-    fn interface(name: &str, network: &str) -> Interface {
+    fn interface(name: &str, network: &str) -> LocalInterface {
         let network: IpNet = network.parse().unwrap();
-        Interface {
+        LocalInterface {
             name: name.to_owned(),
             address: network.addr(),
             network,

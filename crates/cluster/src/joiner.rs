@@ -19,7 +19,7 @@ use crate::member::MemberId;
 
 /// Knows whom there is to join. Pure: time and who is there are told.
 #[derive(Debug)]
-pub(crate) struct Joiner {
+pub(crate) struct JoinScheduler {
     /// Our own address.
     own: SocketAddr,
     /// Order is left to chance.
@@ -29,15 +29,15 @@ pub(crate) struct Joiner {
     /// Those of them that a member was ever found at.
     met: BTreeSet<SocketAddr>,
     /// Members that were there, by address.
-    remembered: BTreeMap<SocketAddr, Remembered>,
+    remembered: BTreeMap<SocketAddr, KnownMember>,
     /// Members that said good-bye, and may still be listed for a moment.
     left: VecDeque<MemberId>,
     /// Members that were heard by discovery, by address, and when.
-    heard: BTreeMap<SocketAddr, (MemberId, Instant)>,
+    discovered: BTreeMap<SocketAddr, (MemberId, Instant)>,
     /// When addresses were tried last.
     tried: BTreeMap<SocketAddr, Instant>,
     /// Addresses that led to a member, and when.
-    led: BTreeMap<SocketAddr, Instant>,
+    succeeded: BTreeMap<SocketAddr, Instant>,
     /// Who was there when it was last looked.
     present: BTreeSet<MemberId>,
     /// When somebody was there no more.
@@ -46,7 +46,7 @@ pub(crate) struct Joiner {
 
 /// A member that was there.
 #[derive(Debug)]
-struct Remembered {
+struct KnownMember {
     /// The member.
     id: MemberId,
     /// When it was there last.
@@ -57,25 +57,25 @@ struct Remembered {
 const MAX_TRIES: usize = 16;
 
 /// A round is so long, give or take a quarter.
-const ROUND: Duration = Duration::from_secs(2);
+const ROUND_INTERVAL: Duration = Duration::from_secs(2);
 
 /// No address is tried again sooner.
-const GAP: Duration = Duration::from_millis(1_400);
+const MIN_RETRY_INTERVAL: Duration = Duration::from_millis(1_400);
 
 /// An address that was heard is not tried again sooner.
-const HEARD_GAP: Duration = Duration::from_secs(5);
+const DISCOVERED_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 /// What was heard is true for so long.
-const HEARD_FOR: Duration = Duration::from_secs(15);
+const DISCOVERY_TTL: Duration = Duration::from_secs(15);
 
 /// A member that is gone for longer is tried less often.
-const RECENT: Duration = Duration::from_secs(3_600);
+const FAST_RETRY_WINDOW: Duration = Duration::from_secs(3_600);
 
 /// And that is how often.
-const SELDOM: Duration = Duration::from_secs(30);
+const SLOW_RETRY_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Then it is forgotten.
-const MEMORY: Duration = Duration::from_secs(24 * 3_600);
+const FORGET_AFTER: Duration = Duration::from_secs(24 * 3_600);
 
 /// So many members are remembered, and so many that were heard.
 const MAX_REMEMBERED: usize = 512;
@@ -85,7 +85,7 @@ const MAX_LEFT: usize = 256;
 
 // === impl Joiner ===
 
-impl Joiner {
+impl JoinScheduler {
     /// Nobody is known yet.
     pub(crate) fn new(own: SocketAddr, seed: u64) -> Self {
         Self {
@@ -95,9 +95,9 @@ impl Joiner {
             met: BTreeSet::new(),
             remembered: BTreeMap::new(),
             left: VecDeque::new(),
-            heard: BTreeMap::new(),
+            discovered: BTreeMap::new(),
             tried: BTreeMap::new(),
-            led: BTreeMap::new(),
+            succeeded: BTreeMap::new(),
             present: BTreeSet::new(),
             lost: None,
         }
@@ -120,7 +120,7 @@ impl Joiner {
         let is_met = |it: &&SocketAddr| {
             **it == self.own
                 || self.met.contains(it)
-                || self.led.contains_key(it)
+                || self.succeeded.contains_key(it)
                 || self.remembered.contains_key(it)
         };
         self.met = self.seeds.iter().filter(is_met).copied().collect();
@@ -132,7 +132,7 @@ impl Joiner {
         if self.left.contains(id) {
             return;
         }
-        let seen = Remembered {
+        let seen = KnownMember {
             id: id.clone(),
             seen: now,
         };
@@ -148,7 +148,8 @@ impl Joiner {
     /// A member said good-bye: nobody waits for it.
     pub(crate) fn forget(&mut self, id: &MemberId) {
         self.remembered.retain(|_, known| known.id != *id);
-        self.heard.retain(|_, (heard, _)| heard != id);
+        self.discovered
+            .retain(|_, (discovered, _)| discovered != id);
         self.left.push_back(id.clone());
         if self.left.len() > MAX_LEFT {
             self.left.pop_front();
@@ -159,27 +160,27 @@ impl Joiner {
     /// always where it says that others reach it: behind a published port, or
     /// with several addresses. Where an address led to somebody, it is not tried
     /// every round only because nobody is said to be there.
-    pub(crate) fn tried(&mut self, address: SocketAddr, led: bool, now: Instant) {
-        if led {
-            self.led.insert(address, now);
+    pub(crate) fn record_attempt(&mut self, address: SocketAddr, succeeded: bool, now: Instant) {
+        if succeeded {
+            self.succeeded.insert(address, now);
         } else {
-            self.led.remove(&address);
+            self.succeeded.remove(&address);
         }
     }
 
     /// Whether an address is one of those that are tried.
     pub(crate) fn knows(&self, address: &SocketAddr) -> bool {
         self.seeds.contains(address)
-            || self.heard.contains_key(address)
+            || self.discovered.contains_key(address)
             || self.remembered.contains_key(address)
     }
 
     /// A member was heard by discovery.
-    pub(crate) fn heard(&mut self, id: MemberId, address: SocketAddr, now: Instant) {
-        self.heard
-            .retain(|_, (_, at)| now.saturating_duration_since(*at) < HEARD_FOR);
-        if self.heard.len() < MAX_REMEMBERED || self.heard.contains_key(&address) {
-            self.heard.insert(address, (id, now));
+    pub(crate) fn on_discovered(&mut self, id: MemberId, address: SocketAddr, now: Instant) {
+        self.discovered
+            .retain(|_, (_, at)| now.saturating_duration_since(*at) < DISCOVERY_TTL);
+        if self.discovered.len() < MAX_REMEMBERED || self.discovered.contains_key(&address) {
+            self.discovered.insert(address, (id, now));
         }
     }
 
@@ -190,7 +191,7 @@ impl Joiner {
         online: &[(MemberId, SocketAddr)],
         now: Instant,
     ) -> Vec<SocketAddr> {
-        self.look_around(online, now);
+        self.observe(online, now);
         let there: BTreeSet<SocketAddr> = online.iter().map(|(_, address)| *address).collect();
         let ids: BTreeSet<&MemberId> = online.iter().map(|(id, _)| id).collect();
         let waited = |address: &SocketAddr, gap: Duration| {
@@ -199,25 +200,40 @@ impl Joiner {
         };
         // The member that an address led to may be the one that was lost since.
         let seed_gap = |address: &SocketAddr| {
-            let led = self.led.get(address).copied();
-            let is_alias = led.is_some_and(|led| self.lost.is_none_or(|lost| lost < led));
-            if is_alias { SELDOM } else { GAP }
+            let succeeded = self.succeeded.get(address).copied();
+            let is_alias =
+                succeeded.is_some_and(|succeeded| self.lost.is_none_or(|lost| lost < succeeded));
+            if is_alias {
+                SLOW_RETRY_INTERVAL
+            } else {
+                MIN_RETRY_INTERVAL
+            }
         };
         let seeds = self
             .seeds
             .iter()
             .filter(|address| waited(address, seed_gap(address)));
         // A member with two addresses is heard from both.
-        let heard = self.heard.iter().filter(|(_, (id, _))| !ids.contains(id));
-        let heard = heard
+        let discovered = self
+            .discovered
+            .iter()
+            .filter(|(_, (id, _))| !ids.contains(id));
+        let discovered = discovered
             .map(|(address, _)| address)
-            .filter(|a| waited(a, HEARD_GAP));
+            .filter(|a| waited(a, DISCOVERED_RETRY_INTERVAL));
         let remembered = self.remembered.iter().filter(|(address, known)| {
             let gone = now.saturating_duration_since(known.seen);
-            waited(address, if gone < RECENT { GAP } else { SELDOM })
+            waited(
+                address,
+                if gone < FAST_RETRY_WINDOW {
+                    MIN_RETRY_INTERVAL
+                } else {
+                    SLOW_RETRY_INTERVAL
+                },
+            )
         });
         let all = seeds
-            .chain(heard)
+            .chain(discovered)
             .chain(remembered.map(|(address, _)| address));
         let wanted = |address: &&SocketAddr| **address != self.own && !there.contains(address);
         let all: BTreeSet<SocketAddr> = all.filter(wanted).copied().collect();
@@ -236,11 +252,11 @@ impl Joiner {
 
     /// How long to wait for the next round.
     pub(crate) fn pause(&mut self) -> Duration {
-        ROUND.mul_f64(self.rng.random_range(0.75..1.25))
+        ROUND_INTERVAL.mul_f64(self.rng.random_range(0.75..1.25))
     }
 
     /// Takes note of who is there, and lets go of what is long past.
-    fn look_around(&mut self, online: &[(MemberId, SocketAddr)], now: Instant) {
+    fn observe(&mut self, online: &[(MemberId, SocketAddr)], now: Instant) {
         for (id, address) in online {
             self.joined(id, *address, now);
         }
@@ -250,11 +266,13 @@ impl Joiner {
         }
         self.present = present;
         let age = |at: Instant| now.saturating_duration_since(at);
-        self.remembered.retain(|_, known| age(known.seen) < MEMORY);
-        self.heard.retain(|_, (_, at)| age(*at) < HEARD_FOR);
-        self.tried.retain(|_, at| age(*at) < SELDOM);
+        self.remembered
+            .retain(|_, known| age(known.seen) < FORGET_AFTER);
+        self.discovered
+            .retain(|_, (_, at)| age(*at) < DISCOVERY_TTL);
+        self.tried.retain(|_, at| age(*at) < SLOW_RETRY_INTERVAL);
         let seeds = &self.seeds;
-        self.led.retain(|address, _| seeds.contains(address));
+        self.succeeded.retain(|address, _| seeds.contains(address));
     }
 }
 
@@ -263,12 +281,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn seeds_are_tried_for_ever_until_they_are_there() {
-        let mut joiner = Joiner::new(address(1), 7);
+    fn seeds_are_retried_until_they_are_online() {
+        let mut joiner = JoinScheduler::new(address(1), 7);
         let now = start();
         joiner.set_seeds(vec![address(1), address(2), address(3)]);
         for n in 0..100 {
-            let at = now + ROUND * n;
+            let at = now + ROUND_INTERVAL * n;
             let online = [(id(1), address(1)), (id(3), address(3))];
             assert_eq!(joiner.round(&online, at), [address(2)]);
             // Asked again at once, nothing.
@@ -277,40 +295,40 @@ mod tests {
     }
 
     #[test]
-    fn a_seed_that_led_to_a_member_elsewhere_is_tried_seldom_until_one_is_lost() {
-        let mut joiner = Joiner::new(address(1), 7);
+    fn seed_alias_is_retried_slowly_until_a_member_is_lost() {
+        let mut joiner = JoinScheduler::new(address(1), 7);
         let now = start();
         joiner.set_seeds(vec![address(22)]);
         let both = [(id(1), address(1)), (id(2), address(2))];
         assert_eq!(joiner.round(&both[..1], now), [address(22)]);
-        joiner.tried(address(22), true, now);
-        let tries = |joiner: &mut Joiner, from: Instant| {
-            let rounds = (1..=15).map(|n| joiner.round(&both, from + ROUND * n).len());
+        joiner.record_attempt(address(22), true, now);
+        let tries = |joiner: &mut JoinScheduler, from: Instant| {
+            let rounds = (1..=15).map(|n| joiner.round(&both, from + ROUND_INTERVAL * n).len());
             rounds.sum::<usize>()
         };
         // Once in thirty seconds, in case it leads to somebody else by now.
         assert_eq!(tries(&mut joiner, now), 1);
-        joiner.tried(address(22), true, now + ROUND * 15);
-        let lost = now + ROUND * 16;
+        joiner.record_attempt(address(22), true, now + ROUND_INTERVAL * 15);
+        let lost = now + ROUND_INTERVAL * 16;
         let tries: BTreeSet<_> = joiner.round(&both[..1], lost).into_iter().collect();
         assert_eq!(tries, BTreeSet::from([address(2), address(22)]));
-        joiner.tried(address(22), false, lost);
+        joiner.record_attempt(address(22), false, lost);
         for n in 1..10 {
             let tries: BTreeSet<_> = joiner
-                .round(&both[..1], lost + ROUND * n)
+                .round(&both[..1], lost + ROUND_INTERVAL * n)
                 .into_iter()
                 .collect();
             assert!(tries.contains(&address(22)), "{n}");
         }
         joiner.set_seeds(Vec::new());
-        joiner.round(&both, lost + ROUND * 20);
-        assert!(joiner.led.is_empty() && !joiner.knows(&address(22)));
+        joiner.round(&both, lost + ROUND_INTERVAL * 20);
+        assert!(joiner.succeeded.is_empty() && !joiner.knows(&address(22)));
         assert!(joiner.knows(&address(2)));
     }
 
     #[test]
-    fn who_is_lost_is_remembered_for_a_day_and_who_left_is_not() {
-        let mut joiner = Joiner::new(address(1), 7);
+    fn lost_member_is_retried_for_a_day_but_departed_one_is_not() {
+        let mut joiner = JoinScheduler::new(address(1), 7);
         let now = start();
         joiner.joined(&id(2), address(2), now);
         joiner.joined(&id(3), address(3), now);
@@ -319,66 +337,69 @@ mod tests {
         assert_eq!(joiner.round(&online, now + Duration::from_secs(100)), []);
         let lost = now + Duration::from_secs(102);
         assert_eq!(joiner.round(&[], lost), [address(2)]);
-        assert_eq!(joiner.round(&[], lost + ROUND), [address(2)]);
+        assert_eq!(joiner.round(&[], lost + ROUND_INTERVAL), [address(2)]);
         let later = lost + Duration::from_secs(2 * 3_600);
         assert_eq!(joiner.round(&[], later), [address(2)]);
-        assert_eq!(joiner.round(&[], later + ROUND), []);
-        assert_eq!(joiner.round(&[], later + SELDOM), [address(2)]);
-        assert_eq!(joiner.round(&[], lost + MEMORY), []);
+        assert_eq!(joiner.round(&[], later + ROUND_INTERVAL), []);
+        assert_eq!(joiner.round(&[], later + SLOW_RETRY_INTERVAL), [address(2)]);
+        assert_eq!(joiner.round(&[], lost + FORGET_AFTER), []);
     }
 
     #[test]
-    fn who_left_is_forgotten_although_it_is_still_listed() {
-        let mut joiner = Joiner::new(address(1), 7);
+    fn departed_member_is_forgotten_although_still_listed() {
+        let mut joiner = JoinScheduler::new(address(1), 7);
         let now = start();
         let listed = [(id(2), address(2))];
         joiner.joined(&id(2), address(2), now);
         joiner.forget(&id(2));
         assert_eq!(joiner.round(&listed, now), []);
-        assert_eq!(joiner.round(&[], now + ROUND), []);
+        assert_eq!(joiner.round(&[], now + ROUND_INTERVAL), []);
         // Whoever starts there next is another member.
-        joiner.joined(&id(3), address(2), now + ROUND);
-        assert_eq!(joiner.round(&[], now + ROUND * 2), [address(2)]);
+        joiner.joined(&id(3), address(2), now + ROUND_INTERVAL);
+        assert_eq!(joiner.round(&[], now + ROUND_INTERVAL * 2), [address(2)]);
     }
 
     #[test]
-    fn a_seed_has_its_turn_however_many_are_lost() {
-        let mut joiner = Joiner::new(address(1), 7);
+    fn seed_is_tried_however_many_members_are_lost() {
+        let mut joiner = JoinScheduler::new(address(1), 7);
         let now = start();
         joiner.set_seeds(vec![address(2)]);
         for n in 3..303 {
             joiner.joined(&id(n), address(n), now);
         }
         for n in 0..20 {
-            let tries = joiner.round(&[], now + ROUND * n);
+            let tries = joiner.round(&[], now + ROUND_INTERVAL * n);
             assert_eq!(tries.len(), MAX_TRIES);
             assert!(tries.contains(&address(2)), "{n}");
         }
     }
 
     #[test]
-    fn who_is_heard_is_tried_once_in_five_seconds_while_it_is_heard() {
-        let mut joiner = Joiner::new(address(1), 7);
+    fn discovered_member_is_tried_every_five_seconds_until_it_expires() {
+        let mut joiner = JoinScheduler::new(address(1), 7);
         let now = start();
-        joiner.heard(id(2), address(2), now);
+        joiner.on_discovered(id(2), address(2), now);
         assert_eq!(joiner.round(&[], now), [address(2)]);
-        joiner.heard(id(2), address(2), now + ROUND);
-        assert_eq!(joiner.round(&[], now + ROUND), []);
-        assert_eq!(joiner.round(&[], now + HEARD_GAP), [address(2)]);
-        assert_eq!(joiner.round(&[], now + ROUND + HEARD_FOR), []);
+        joiner.on_discovered(id(2), address(2), now + ROUND_INTERVAL);
+        assert_eq!(joiner.round(&[], now + ROUND_INTERVAL), []);
+        assert_eq!(
+            joiner.round(&[], now + DISCOVERED_RETRY_INTERVAL),
+            [address(2)]
+        );
+        assert_eq!(joiner.round(&[], now + ROUND_INTERVAL + DISCOVERY_TTL), []);
     }
 
     #[test]
-    fn a_member_that_is_there_is_not_tried_at_its_other_address() {
-        let mut joiner = Joiner::new(address(1), 7);
+    fn online_member_is_not_tried_at_its_other_address() {
+        let mut joiner = JoinScheduler::new(address(1), 7);
         let now = start();
-        joiner.heard(id(2), address(22), now);
+        joiner.on_discovered(id(2), address(22), now);
         assert_eq!(joiner.round(&[(id(2), address(2))], now), []);
     }
 
     #[test]
-    fn a_restarted_member_takes_the_place_of_the_one_before() {
-        let mut joiner = Joiner::new(address(1), 7);
+    fn restarted_member_replaces_its_predecessor() {
+        let mut joiner = JoinScheduler::new(address(1), 7);
         let now = start();
         joiner.joined(&id(2), address(2), now);
         joiner.joined(&id(3), address(2), now);
@@ -387,34 +408,34 @@ mod tests {
     }
 
     #[test]
-    fn a_round_is_bounded_and_its_order_is_left_to_chance() {
+    fn round_is_bounded_and_shuffled() {
         let now = start();
         let seeds: Vec<SocketAddr> = (2..202).map(address).collect();
         let round = |seed: u64| {
-            let mut joiner = Joiner::new(address(1), seed);
+            let mut joiner = JoinScheduler::new(address(1), seed);
             joiner.set_seeds(seeds.clone());
             joiner.round(&[], now)
         };
         assert_eq!(round(1).len(), MAX_TRIES);
         assert_eq!(round(1), round(1));
         assert_ne!(round(1), round(2));
-        let mut joiner = Joiner::new(address(1), 7);
+        let mut joiner = JoinScheduler::new(address(1), 7);
         for n in 2..2_000 {
             joiner.joined(&id(n), address(n), now + Duration::from_millis(n.into()));
-            joiner.heard(id(n), address(n), now);
+            joiner.on_discovered(id(n), address(n), now);
         }
         assert_eq!(joiner.remembered.len(), MAX_REMEMBERED);
-        assert_eq!(joiner.heard.len(), MAX_REMEMBERED);
+        assert_eq!(joiner.discovered.len(), MAX_REMEMBERED);
         assert!(joiner.remembered.contains_key(&address(1_999)));
     }
 
     #[test]
-    fn rounds_are_two_seconds_apart_give_or_take() {
-        let mut joiner = Joiner::new(address(1), 7);
+    fn round_interval_is_two_seconds_with_jitter() {
+        let mut joiner = JoinScheduler::new(address(1), 7);
         for _ in 0..1_000 {
             let pause = joiner.pause();
             assert!(
-                pause >= GAP && pause <= Duration::from_millis(2_500),
+                pause >= MIN_RETRY_INTERVAL && pause <= Duration::from_millis(2_500),
                 "{pause:?}"
             );
         }

@@ -13,7 +13,7 @@ pub(crate) struct MemberId(Arc<str>);
 
 /// A member as this one sees it, for people.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Member {
+pub struct MemberStatus {
     /// The member, by process.
     pub id: String,
     /// Its name; two may have the same.
@@ -43,7 +43,7 @@ impl MemberId {
     /// The member called `name` that started as `boot`. What cannot be part of
     /// a name is left out of it.
     pub(crate) fn new(name: &str, boot: u64) -> Self {
-        let mut short: String = name.chars().filter(|c| fits_name(*c)).collect();
+        let mut short: String = name.chars().filter(|c| is_name_char(*c)).collect();
         while short.len() > MAX_NAME {
             short.pop();
         }
@@ -55,7 +55,7 @@ impl MemberId {
         let (name, boot) = text.rsplit_once('#')?;
         let is_digit = |octet: u8| octet.is_ascii_digit() || matches!(octet, b'a'..=b'f');
         let is_number = boot.len() == 16 && boot.bytes().all(is_digit);
-        let is_name = name.len() <= MAX_NAME && name.chars().all(fits_name);
+        let is_name = name.len() <= MAX_NAME && name.chars().all(is_name_char);
         (is_name && is_number).then(|| Self(text.into()))
     }
 
@@ -88,7 +88,7 @@ impl fmt::Debug for MemberId {
 }
 
 /// Whether a character can be part of a name.
-fn fits_name(c: char) -> bool {
+fn is_name_char(c: char) -> bool {
     !c.is_control() && !c.is_whitespace() && c != '#'
 }
 
@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_id_reads_as_it_is_written() {
+    fn id_round_trips_through_text() {
         let id = MemberId::new("node-1", 0xabc);
         assert_eq!(id.as_str(), "node-1#0000000000000abc");
         assert_eq!(id.name(), "node-1");
@@ -105,13 +105,13 @@ mod tests {
     }
 
     #[test]
-    fn a_name_is_cleaned_and_cut() {
+    fn name_is_sanitized_and_truncated() {
         assert_eq!(MemberId::new("a#b c\n", 1).name(), "abc");
         assert_eq!(MemberId::new(&"é".repeat(100), 1).name().len(), MAX_NAME);
     }
 
     #[test]
-    fn what_nobody_wrote_is_no_id() {
+    fn malformed_ids_are_rejected() {
         for text in [
             "",
             "node",

@@ -17,13 +17,13 @@ use prometheus::Opts;
 use prometheus::Registry;
 use prometheus::core::Collector;
 
-use crate::gossip::Refusals;
-use crate::ledger::View;
-use crate::ledger::Withdrawal;
+use crate::gossip::DropCounts;
+use crate::replication::MemberView;
+use crate::replication::WithdrawalReason;
 
 /// The metric families of the cluster.
 #[derive(Clone, Debug)]
-pub struct Families {
+pub struct ClusterMetrics {
     /// Members by state, this one too.
     members: IntGaugeVec,
     /// Records by member.
@@ -57,24 +57,24 @@ pub struct Families {
     /// How long a set was known to be behind before it had caught up.
     pub(crate) convergence: Histogram,
     /// What the gauges are made from.
-    shown: Arc<Mutex<Shown>>,
+    gauge_state: Arc<Mutex<GaugeState>>,
 }
 
 /// The gauges of one cluster: those of a process add up. What it showed goes
 /// with it.
 #[derive(Debug)]
-pub(crate) struct Gauges {
+pub(crate) struct ClusterGauges {
     /// Where they are shown.
-    families: Families,
+    families: ClusterMetrics,
     /// Which of the clusters of this process it is.
     number: u64,
 }
 
 /// What the gauges of all clusters of this process are made from.
 #[derive(Debug, Default)]
-struct Shown {
+struct GaugeState {
     /// By cluster.
-    clusters: BTreeMap<u64, Figures>,
+    clusters: BTreeMap<u64, ClusterStats>,
     /// How many clusters there were.
     last: u64,
     /// Names that have a record gauge, and a version gauge.
@@ -83,7 +83,7 @@ struct Shown {
 
 /// What one cluster shows.
 #[derive(Debug, Default)]
-struct Figures {
+struct ClusterStats {
     /// Members by state.
     states: BTreeMap<&'static str, i64>,
     /// Records by name of the member.
@@ -98,16 +98,16 @@ struct Figures {
 const STATES: [&str; 5] = ["self", "alive", "leaving", "failed", "silent"];
 
 /// The withdrawals that are always shown.
-const WITHDRAWALS: [Withdrawal; 4] = [
-    Withdrawal::Left,
-    Withdrawal::Failed,
-    Withdrawal::Replaced,
-    Withdrawal::Silent,
+const WITHDRAWALS: [WithdrawalReason; 4] = [
+    WithdrawalReason::Left,
+    WithdrawalReason::Failed,
+    WithdrawalReason::Replaced,
+    WithdrawalReason::Silent,
 ];
 
 // === impl Families ===
 
-impl Families {
+impl ClusterMetrics {
     /// Creates the families and registers them.
     ///
     /// # Errors
@@ -197,9 +197,9 @@ impl Families {
                     .buckets(prometheus::exponential_buckets(0.001, 2.0, 15)?),
                 )?,
             )?,
-            shown: Arc::default(),
+            gauge_state: Arc::default(),
         };
-        families.refused(Refusals::default(), Refusals::default());
+        families.refused(DropCounts::default(), DropCounts::default());
         families.refused.with_label_values(&["pull"]).inc_by(0);
         for state in STATES {
             families.members.with_label_values(&[state]).set(0);
@@ -214,7 +214,7 @@ impl Families {
     }
 
     /// Counts members whose records were withdrawn.
-    pub(crate) fn withdrawn(&self, why: Withdrawal, members: u64) {
+    pub(crate) fn withdrawn(&self, why: WithdrawalReason, members: u64) {
         let reason = why.as_str();
         self.withdrawals
             .with_label_values(&[reason])
@@ -228,7 +228,7 @@ impl Families {
     }
 
     /// Counts what was not taken since `before`.
-    pub(crate) fn refused(&self, before: Refusals, now: Refusals) {
+    pub(crate) fn refused(&self, before: DropCounts, now: DropCounts) {
         for (what, before, now) in [
             ("event", before.dropped, now.dropped),
             ("member", before.members, now.members),
@@ -249,12 +249,12 @@ impl Families {
     }
 
     /// The gauges of one more cluster.
-    pub(crate) fn gauges(&self) -> Gauges {
-        let mut shown = self.shown();
-        shown.last += 1;
-        let number = shown.last;
-        drop(shown);
-        Gauges {
+    pub(crate) fn gauges(&self) -> ClusterGauges {
+        let mut gauge_state = self.gauge_state();
+        gauge_state.last += 1;
+        let number = gauge_state.last;
+        drop(gauge_state);
+        ClusterGauges {
             families: self.clone(),
             number,
         }
@@ -262,73 +262,78 @@ impl Families {
 
     /// Brings the gauges up to date. A gauge that stays is never reset: whoever
     /// reads meanwhile finds what it was or what it is.
-    fn update(&self, shown: &mut Shown) {
-        let clusters = shown.clusters.values();
+    fn update(&self, gauge_state: &mut GaugeState) {
+        let clusters = gauge_state.clusters.values();
         for state in STATES {
-            let count = clusters
-                .clone()
-                .filter_map(|figures| figures.states.get(state));
+            let count = clusters.clone().filter_map(|stats| stats.states.get(state));
             self.members.with_label_values(&[state]).set(count.sum());
         }
-        let unshared = clusters.clone().map(|figures| figures.unshared).sum();
+        let unshared = clusters.clone().map(|stats| stats.unshared).sum();
         self.unshared_records.set(unshared);
         let (mut records, mut versions) = (BTreeMap::new(), BTreeMap::new());
-        for figures in clusters {
-            for (name, count) in &figures.records {
+        for stats in clusters {
+            for (name, count) in &stats.records {
                 *records.entry(name.clone()).or_insert(0) += count;
             }
-            for (name, version) in &figures.versions {
+            for (name, version) in &stats.versions {
                 let highest = versions.entry(name.clone()).or_insert(0);
                 *highest = version.max(highest).to_owned();
             }
         }
-        let (before_records, before_versions) = &mut shown.names;
+        let (before_records, before_versions) = &mut gauge_state.names;
         set_all(&self.records, before_records, &records);
         set_all(&self.version, before_versions, &versions);
     }
 
     /// What is shown; nothing panics while it is held.
-    fn shown(&self) -> MutexGuard<'_, Shown> {
-        self.shown.lock().unwrap_or_else(PoisonError::into_inner)
+    fn gauge_state(&self) -> MutexGuard<'_, GaugeState> {
+        self.gauge_state
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 // === impl Gauges ===
 
-impl Gauges {
+impl ClusterGauges {
     /// Shows the members of this cluster.
-    pub(crate) fn show(&self, views: &[View]) {
-        let mut figures = Figures::default();
+    pub(crate) fn set_members(&self, views: &[MemberView]) {
+        let mut stats = ClusterStats::default();
         for view in views {
             let name = view.id.name();
-            *figures.states.entry(view.state).or_insert(0) += 1;
+            *stats.states.entry(view.state).or_insert(0) += 1;
             // Members with one name, and restarts of one, add up.
             if view.served {
-                *figures.records.entry(name.to_owned()).or_insert(0) += figure(view.records as u64);
+                *stats.records.entry(name.to_owned()).or_insert(0) +=
+                    gauge_value(view.records as u64);
             }
-            let version = figures.versions.entry(name.to_owned()).or_insert(0);
-            *version = figure(view.version).max(*version);
+            let version = stats.versions.entry(name.to_owned()).or_insert(0);
+            *version = gauge_value(view.version).max(*version);
         }
-        let mut shown = self.families.shown();
-        let before = shown.clusters.entry(self.number).or_default();
-        figures.unshared = before.unshared;
-        *before = figures;
-        self.families.update(&mut shown);
+        let mut gauge_state = self.families.gauge_state();
+        let before = gauge_state.clusters.entry(self.number).or_default();
+        stats.unshared = before.unshared;
+        *before = stats;
+        self.families.update(&mut gauge_state);
     }
 
     /// Shows how many of our own records are not shared.
     pub(crate) fn unshared(&self, records: usize) {
-        let mut shown = self.families.shown();
-        shown.clusters.entry(self.number).or_default().unshared = figure(records as u64);
-        self.families.update(&mut shown);
+        let mut gauge_state = self.families.gauge_state();
+        gauge_state
+            .clusters
+            .entry(self.number)
+            .or_default()
+            .unshared = gauge_value(records as u64);
+        self.families.update(&mut gauge_state);
     }
 }
 
-impl Drop for Gauges {
+impl Drop for ClusterGauges {
     fn drop(&mut self) {
-        let mut shown = self.families.shown();
-        shown.clusters.remove(&self.number);
-        self.families.update(&mut shown);
+        let mut gauge_state = self.families.gauge_state();
+        gauge_state.clusters.remove(&self.number);
+        self.families.update(&mut gauge_state);
     }
 }
 
@@ -346,7 +351,7 @@ fn set_all(gauges: &IntGaugeVec, before: &mut BTreeSet<String>, now: &BTreeMap<S
 }
 
 /// A count as a gauge has it.
-fn figure(count: u64) -> i64 {
+fn gauge_value(count: u64) -> i64 {
     i64::try_from(count).unwrap_or(i64::MAX)
 }
 
@@ -371,9 +376,9 @@ mod tests {
     fn the_gauges_of_the_clusters_of_a_process_add_up() {
         let (registry, families) = families();
         let (one, other) = (families.gauges(), families.gauges());
-        one.show(&[view("a", 1, "self", 3, 5), view("b", 1, "alive", 2, 7)]);
+        one.set_members(&[view("a", 1, "self", 3, 5), view("b", 1, "alive", 2, 7)]);
         one.unshared(4);
-        other.show(&[view("a", 2, "self", 1, 9), view("c", 1, "alive", 8, 1)]);
+        other.set_members(&[view("a", 2, "self", 1, 9), view("c", 1, "alive", 8, 1)]);
         other.unshared(1);
         let read = |name: &str, label: &str| read(&registry, name, label);
         assert_eq!(read("portolan_cluster_members", "self"), Some(2));
@@ -382,7 +387,7 @@ mod tests {
         assert_eq!(read("portolan_cluster_records", "b"), Some(2));
         assert_eq!(read("portolan_cluster_version", "a"), Some(9));
         assert_eq!(families.unshared_records.get(), 5);
-        one.show(&[view("a", 1, "self", 3, 6)]);
+        one.set_members(&[view("a", 1, "self", 3, 6)]);
         assert_eq!(families.unshared_records.get(), 5);
         assert_eq!(read("portolan_cluster_records", "b"), None);
         assert_eq!(read("portolan_cluster_version", "b"), None);
@@ -394,18 +399,18 @@ mod tests {
     }
 
     #[test]
-    fn a_gauge_that_stays_is_there_whenever_it_is_read() {
+    fn remaining_gauge_is_present_in_every_concurrent_scrape() {
         let (registry, families) = families();
         let gauges = families.gauges();
-        let views: Vec<View> = (0..50)
+        let views: Vec<MemberView> = (0..50)
             .map(|n| view(&format!("m{n}"), n, "alive", 3, 1))
             .collect();
-        gauges.show(&views);
+        gauges.set_members(&views);
         let is_over = AtomicBool::new(false);
         std::thread::scope(|scope| {
             scope.spawn(|| {
                 for _ in 0..500 {
-                    gauges.show(&views);
+                    gauges.set_members(&views);
                 }
                 is_over.store(true, Ordering::Release);
             });
@@ -415,14 +420,20 @@ mod tests {
         });
     }
 
-    fn families() -> (Registry, Families) {
+    fn families() -> (Registry, ClusterMetrics) {
         let registry = Registry::new();
-        let families = Families::register(&registry).unwrap();
+        let families = ClusterMetrics::register(&registry).unwrap();
         (registry, families)
     }
 
-    fn view(name: &str, boot: u64, state: &'static str, records: usize, version: u64) -> View {
-        View {
+    fn view(
+        name: &str,
+        boot: u64,
+        state: &'static str,
+        records: usize,
+        version: u64,
+    ) -> MemberView {
+        MemberView {
             id: MemberId::new(name, boot),
             address: None,
             state,

@@ -3,37 +3,38 @@
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 
-use portolan_problems::{Kind, Problem};
+use portolan_problems::{Problem, ProblemKind};
 use portolan_proto::Name;
 
 use crate::config::Seed;
-use crate::gossip::Mismatch;
+use crate::gossip::PeerMismatch;
 use crate::member::MemberId;
-use crate::start_error::StartError;
+use crate::start_error::ClusterStartError;
 use crate::validate::OUTSIDE_ZONES;
 
-pub(crate) const ALONE: Kind = Kind::critical("alone");
-pub(crate) const MEMBER_FAILED: Kind = Kind::critical("member_failed");
-pub(crate) const MEMBER_REFUSED: Kind = Kind::warning("member_refused");
-pub(crate) const NAME_CLASH: Kind = Kind::warning("name_clash");
-pub(crate) const SEED_UNRESOLVED: Kind = Kind::warning("seed_unresolved");
-pub(crate) const SEED_UNREACHABLE: Kind = Kind::warning("seed_unreachable");
-pub(crate) const DISCOVERY_FAILS: Kind = Kind::warning("discovery_fails");
-pub(crate) const SECRET_NOT_APPLIED: Kind = Kind::warning("cluster_secret_not_applied");
-pub(crate) const RECORD_LIMIT: Kind = Kind::warning("cluster_record_limit");
-pub(crate) const RECORDS_IGNORED: Kind = Kind::notice("member_records_ignored");
-pub(crate) const SERVICE_CLASH: Kind = Kind::notice("cluster_service_clash");
-pub(crate) const RECORDS_HOST_LOCAL: Kind = Kind::info("records_host_local");
-pub(crate) const SENSITIVE_NAME: Kind = Kind::info("member_sensitive_name");
-pub(crate) const UNPROTECTED: Kind = Kind::info("cluster_unprotected");
+pub(crate) const ALONE: ProblemKind = ProblemKind::critical("alone");
+pub(crate) const MEMBER_FAILED: ProblemKind = ProblemKind::critical("member_failed");
+pub(crate) const MEMBER_REFUSED: ProblemKind = ProblemKind::warning("member_refused");
+pub(crate) const NAME_CLASH: ProblemKind = ProblemKind::warning("name_clash");
+pub(crate) const SEED_UNRESOLVED: ProblemKind = ProblemKind::warning("seed_unresolved");
+pub(crate) const SEED_UNREACHABLE: ProblemKind = ProblemKind::warning("seed_unreachable");
+pub(crate) const DISCOVERY_FAILS: ProblemKind = ProblemKind::warning("discovery_fails");
+pub(crate) const SECRET_NOT_APPLIED: ProblemKind =
+    ProblemKind::warning("cluster_secret_not_applied");
+pub(crate) const RECORD_LIMIT: ProblemKind = ProblemKind::warning("cluster_record_limit");
+pub(crate) const RECORDS_IGNORED: ProblemKind = ProblemKind::notice("member_records_ignored");
+pub(crate) const SERVICE_CLASH: ProblemKind = ProblemKind::notice("cluster_service_clash");
+pub(crate) const RECORDS_HOST_LOCAL: ProblemKind = ProblemKind::info("records_host_local");
+pub(crate) const SENSITIVE_NAME: ProblemKind = ProblemKind::info("member_sensitive_name");
+pub(crate) const UNPROTECTED: ProblemKind = ProblemKind::info("cluster_unprotected");
 
 /// The directive that configures a member.
 pub(crate) const PLUGIN: &str = "docker-cluster";
 
 /// The most likely reason why a member has no peers.
-pub(crate) enum Isolation<'a> {
+pub(crate) enum IsolationCause<'a> {
     /// The peer at this address has other settings.
-    Refused(IpAddr, Mismatch),
+    Refused(IpAddr, PeerMismatch),
     /// This seed cannot be joined, with the error.
     SeedUnreachable(SocketAddr, String),
     /// This seed has no address.
@@ -44,25 +45,25 @@ pub(crate) enum Isolation<'a> {
     NothingDiscovered { port: u16, discovery_port: u16 },
 }
 
-pub(crate) fn alone(name: &str, isolation: &Isolation<'_>) -> Problem {
+pub(crate) fn alone(name: &str, isolation: &IsolationCause<'_>) -> Problem {
     let (cause, remedy) = match isolation {
-        Isolation::Refused(ip, mismatch) => {
+        IsolationCause::Refused(ip, mismatch) => {
             (mismatch_cause(*ip, *mismatch), mismatch_remedy(*mismatch))
         }
         // The seed is left out of the remedy, which has to stay the same while several fail.
-        Isolation::SeedUnreachable(address, error) => (
+        IsolationCause::SeedUnreachable(address, error) => (
             format!("The seed {address} cannot be joined: {error}."),
             format!("On the hosts in cluster_seeds, {}.", checks(address.port())),
         ),
-        Isolation::SeedUnresolved(seed) => (
+        IsolationCause::SeedUnresolved(seed) => (
             format!("The seed {} cannot be resolved.", seed.host),
             RESOLVE_SEED.to_owned(),
         ),
-        Isolation::NoOtherSeed => (
+        IsolationCause::NoOtherSeed => (
             "No seed leads to another member.".to_owned(),
             "Add the other hosts to cluster_seeds.".to_owned(),
         ),
-        Isolation::NothingDiscovered {
+        IsolationCause::NothingDiscovered {
             port,
             discovery_port,
         } => (
@@ -79,16 +80,18 @@ pub(crate) fn alone(name: &str, isolation: &Isolation<'_>) -> Problem {
         .with_remedy(remedy)
 }
 
-pub(crate) fn not_started(name: &str, port: u16, error: &StartError) -> Problem {
+pub(crate) fn not_started(name: &str, port: u16, error: &ClusterStartError) -> Problem {
     let remedy = match error {
-        StartError::Advertise(_) => "Connect this host to its network, or set \
+        ClusterStartError::Advertise(_) => "Connect this host to its network, or set \
              cluster_advertise_addr to the address at which other members reach it."
             .to_owned(),
-        StartError::Membership(_) => format!(
+        ClusterStartError::Membership(_) => format!(
             "Check that cluster_bind_addr is an address of this host and that no other program \
              uses TCP or UDP port {port}."
         ),
-        StartError::Thread(_) | StartError::Interrupted => "Restart the server.".to_owned(),
+        ClusterStartError::Thread(_) | ClusterStartError::Interrupted => {
+            "Restart the server.".to_owned()
+        }
     };
     problem(ALONE, name, format!("{name} cannot join its cluster."))
         .with_detail(format!("Cluster membership does not start: {error}."))
@@ -99,7 +102,7 @@ pub(crate) fn member_failed(
     name: &str,
     address: SocketAddr,
     is_served: bool,
-    mismatch: Option<Mismatch>,
+    mismatch: Option<PeerMismatch>,
 ) -> Problem {
     let records = match is_served {
         true => "Its names are still served.",
@@ -121,7 +124,7 @@ pub(crate) fn member_failed(
         .with_remedy(remedy)
 }
 
-pub(crate) fn member_refused(ip: IpAddr, mismatch: Mismatch) -> Problem {
+pub(crate) fn member_refused(ip: IpAddr, mismatch: PeerMismatch) -> Problem {
     let title = format!("The server at {ip} is not accepted as a cluster member.");
     let cause = mismatch_cause(ip, mismatch);
     problem(MEMBER_REFUSED, ip.to_string(), title)
@@ -210,7 +213,7 @@ pub(crate) fn too_many_records(member: &MemberId, records: usize) -> Problem {
         .with_remedy(RAISE_LIMIT)
 }
 
-pub(crate) fn too_many_wishes(member: &MemberId) -> Problem {
+pub(crate) fn too_many_desired_records(member: &MemberId) -> Problem {
     let name = member.name();
     let title = format!("The cluster member {name} has too many names to publish.");
     Problem::new(RECORD_LIMIT, format!("{name} publish"), title)
@@ -275,7 +278,7 @@ const RESOLVE_SEED: &str =
 const RAISE_LIMIT: &str = "Raise cluster_max_records on all members, or use fewer names. A \
                            member never shares more than 8 MiB.";
 
-fn problem(kind: Kind, subject: impl Into<String>, title: impl Into<String>) -> Problem {
+fn problem(kind: ProblemKind, subject: impl Into<String>, title: impl Into<String>) -> Problem {
     Problem::new(kind, subject, title).with_plugin(PLUGIN)
 }
 
@@ -287,30 +290,30 @@ fn checks(port: u16) -> String {
     )
 }
 
-fn mismatch_cause(ip: IpAddr, mismatch: Mismatch) -> String {
+fn mismatch_cause(ip: IpAddr, mismatch: PeerMismatch) -> String {
     match mismatch {
-        Mismatch::Secret => format!("The server at {ip} uses a different cluster secret."),
-        Mismatch::Encryption => {
+        PeerMismatch::Secret => format!("The server at {ip} uses a different cluster secret."),
+        PeerMismatch::Encryption => {
             format!("Only one of this server and the one at {ip} has a cluster secret.")
         }
-        Mismatch::Label => {
+        PeerMismatch::Label => {
             format!("The server at {ip} uses a different cluster_label or protocol version.")
         }
-        Mismatch::Network => format!("The address {ip} is outside cluster_networks."),
+        PeerMismatch::Network => format!("The address {ip} is outside cluster_networks."),
     }
 }
 
-fn mismatch_remedy(mismatch: Mismatch) -> String {
+fn mismatch_remedy(mismatch: PeerMismatch) -> String {
     let remedy = match mismatch {
-        Mismatch::Secret | Mismatch::Encryption => {
+        PeerMismatch::Secret | PeerMismatch::Encryption => {
             "Set the same secret (CLUSTER_SECRET or cluster_secret_file) on all members, and \
              restart those that you change. Separate clusters need different values of \
              cluster_label."
         }
-        Mismatch::Label => {
+        PeerMismatch::Label => {
             "Set the same cluster_label on all members, and restart those that you change."
         }
-        Mismatch::Network => "Add the address to cluster_networks, and restart this server.",
+        PeerMismatch::Network => "Add the address to cluster_networks, and restart this server.",
     };
     remedy.to_owned()
 }

@@ -18,14 +18,14 @@ use crate::config::Seed;
 
 /// Looks up seeds, and remembers what was found. Clones are the same.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Seeds {
+pub(crate) struct SeedResolver {
     /// What was found, and not, by seed.
-    known: Arc<Mutex<BTreeMap<Seed, Known>>>,
+    known: Arc<Mutex<BTreeMap<Seed, SeedState>>>,
 }
 
 /// What is known of a seed.
 #[derive(Debug, Default)]
-struct Known {
+struct SeedState {
     /// The addresses that were found last.
     addresses: Vec<SocketAddr>,
     /// The error, if the latest lookup failed.
@@ -36,7 +36,7 @@ struct Known {
 
 /// The result of the latest lookup of a seed.
 #[derive(Debug)]
-pub(crate) struct Lookup {
+pub(crate) struct SeedLookup {
     /// The seed.
     pub(crate) seed: Seed,
     /// The addresses that were found last.
@@ -56,7 +56,7 @@ const MAX_ADDRESSES: usize = 256;
 
 // === impl Seeds ===
 
-impl Seeds {
+impl SeedResolver {
     /// All addresses of all seeds, in order and each once. A seed that cannot
     /// be looked up has the addresses it had. Ends in a few seconds.
     pub(crate) async fn resolve(&self, seeds: &[Seed]) -> Vec<SocketAddr> {
@@ -88,8 +88,8 @@ impl Seeds {
     }
 
     /// Returns the latest result for each seed.
-    pub(crate) fn lookups(&self) -> Vec<Lookup> {
-        let lookup = |(seed, known): (&Seed, &Known)| Lookup {
+    pub(crate) fn lookups(&self) -> Vec<SeedLookup> {
+        let lookup = |(seed, known): (&Seed, &SeedState)| SeedLookup {
             seed: seed.clone(),
             addresses: known.addresses.clone(),
             failure: known.failure.clone(),
@@ -123,14 +123,14 @@ impl Seeds {
     }
 
     /// What is known; nothing panics while it is held.
-    fn known(&self) -> MutexGuard<'_, BTreeMap<Seed, Known>> {
+    fn known(&self) -> MutexGuard<'_, BTreeMap<Seed, SeedState>> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 // === impl Known ===
 
-impl Known {
+impl SeedState {
     /// A seed has been looked up.
     fn found(&mut self, seed: &Seed, addresses: Vec<SocketAddr>) {
         if addresses.is_empty() {
@@ -158,8 +158,8 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn addresses_and_names_are_told_apart_and_all_are_taken() {
-        let seeds = Seeds::default();
+    async fn addresses_and_host_names_are_all_resolved() {
+        let seeds = SeedResolver::default();
         let wanted = [
             seed("192.0.2.2", 7946),
             seed("192.0.2.2", 7946),
@@ -183,8 +183,8 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_cannot_be_looked_up_keeps_what_it_had() {
-        let seeds = Seeds::default();
+    async fn failed_lookup_keeps_the_previous_addresses() {
+        let seeds = SeedResolver::default();
         let gone = seed("no-such-name.invalid", 7946);
         assert!(seeds.resolve(std::slice::from_ref(&gone)).await.is_empty());
         let failure = seeds.known()[&gone].failure.clone();
@@ -203,8 +203,8 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_look_up_that_hangs_is_not_begun_again() {
-        let seeds = Seeds::default();
+    async fn hanging_lookup_is_not_started_again() {
+        let seeds = SeedResolver::default();
         let slow = seed("slow.example.org", 7946);
         assert!(seeds.begin(&slow));
         assert!(!seeds.begin(&slow));

@@ -7,7 +7,7 @@ use crate::advertise::AdvertiseError;
 /// A member could not start.
 #[derive(Debug, Error)]
 #[non_exhaustive]
-pub enum StartError {
+pub enum ClusterStartError {
     /// It does not know by which address others reach it.
     #[error(transparent)]
     Advertise(#[from] AdvertiseError),

@@ -18,209 +18,211 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::advertise;
-use crate::advertise::Advertised;
-use crate::attachment::SharedLayer;
-use crate::config::Config;
-use crate::config::Secret;
-use crate::config::Settings;
-use crate::discovery::Heard;
+use crate::advertise::AdvertisedAddress;
+use crate::attachment::AttachmentState;
+use crate::collisions::NameCollisionDetector;
+use crate::config::ClusterConfig;
+use crate::config::ClusterSettings;
+use crate::config::GossipSecret;
+use crate::discovery::DiscoveredPeer;
 use crate::gossip;
-use crate::gossip::Gossip;
+use crate::gossip::DropCounts;
 use crate::gossip::GossipConfig;
-use crate::gossip::Refusals;
-use crate::joiner::Joiner;
-use crate::ledger::Ledger;
-use crate::ledger::View;
-use crate::locals::Locals;
-use crate::member::Member;
+use crate::gossip::GossipNode;
+use crate::join_errors::JoinErrors;
+use crate::joiner::JoinScheduler;
+use crate::local_sources::LocalSourceIds;
 use crate::member::MemberId;
-use crate::metrics::Families;
-use crate::namesakes::Namesakes;
-use crate::outlet::Outlet;
+use crate::member::MemberStatus;
+use crate::metrics::ClusterMetrics;
+use crate::notice_reporter::NoticeReporter;
 use crate::problems;
+use crate::replication::MemberView;
+use crate::replication::ReplicationState;
 use crate::secret;
-use crate::seeds::Seeds;
-use crate::shared::Shared;
-use crate::start_error::StartError;
-use crate::unjoined::Unjoined;
+use crate::seeds::SeedResolver;
+use crate::shared::ClusterShared;
+use crate::start_error::ClusterStartError;
 
-use health::Health;
-use joining::Finder;
-use joining::Joined;
-use joining::hear;
-use outgoing::Published;
-use start::QUIET;
-use start::Start;
-use wishes::Wished;
+use desired::LocalDesired;
+use health::ClusterHealth;
+use joining::DiscoveryControl;
+use joining::JoinResult;
+use joining::next_discovered;
+use outgoing::AnnouncedLayer;
+use start::QUIET_PERIOD;
+use start::StartupProgress;
 
+mod address_change;
+mod desired;
 mod health;
 mod joining;
-mod moving;
 mod outgoing;
 mod start;
-mod wishes;
 
 /// The task.
 pub(crate) struct ClusterTask {
     /// What the handle sees, and the layers.
-    shared: Arc<Shared>,
+    shared: Arc<ClusterShared>,
     /// The protocol.
-    ledger: Ledger,
+    replication: ReplicationState,
     /// Where others reach this member.
-    advertised: Advertised,
+    advertised: AdvertisedAddress,
     /// Since when the machine has that address no more.
     lost: Option<Instant>,
     /// What the member was told at start.
-    config: Config,
+    config: ClusterConfig,
     /// Membership.
-    gossip: Arc<Gossip>,
+    gossip: Arc<GossipNode>,
     /// What membership says.
-    events: mpsc::Receiver<gossip::Event>,
+    events: mpsc::Receiver<gossip::GossipEvent>,
     /// What other members are told when states are exchanged.
     exchange: Arc<ArcSwap<Bytes>>,
     /// When that, and what people are shown, was made.
-    shown: Instant,
+    refreshed_at: Instant,
     /// Whether there has been anything since.
-    stirred: bool,
+    is_dirty: bool,
     /// Our own sources.
-    locals: Locals,
+    locals: LocalSourceIds,
     /// The same of derived names.
-    derived: Locals,
+    derived: LocalSourceIds,
     /// Services here and elsewhere that have one name.
-    namesakes: Namesakes,
+    collisions: NameCollisionDetector,
     /// The layers that were told what other members assert.
-    known: Vec<Arc<SharedLayer>>,
+    known: Vec<Arc<AttachmentState>>,
     /// The layer whose sources are ours.
-    published: Option<Published>,
+    published: Option<AnnouncedLayer>,
     /// What they want other DNS servers to be told.
-    wished: Wished,
+    local_desired: LocalDesired,
     /// Whom to join.
-    joiner: Joiner,
+    joiner: JoinScheduler,
     /// How attempts to join went.
-    joins: mpsc::Receiver<Joined>,
+    joins: mpsc::Receiver<JoinResult>,
     /// For attempts to tell.
-    join_results: mpsc::Sender<Joined>,
+    join_results: mpsc::Sender<JoinResult>,
     /// Why members could not be joined, as it was said last.
-    unjoined: Unjoined,
+    join_errors: JoinErrors,
     /// Looks up seeds.
-    seeds: Seeds,
+    seeds: SeedResolver,
     /// Addresses of the seeds, as they are found out.
     lookups: mpsc::Receiver<Vec<SocketAddr>>,
     /// For look-ups to tell.
     lookup_results: mpsc::Sender<Vec<SocketAddr>>,
     /// Who was heard on the network.
-    heard: Option<mpsc::Receiver<Heard>>,
+    discovered: Option<mpsc::Receiver<DiscoveredPeer>>,
     /// Finds members on the network.
-    finder: Finder,
+    discovery: DiscoveryControl,
     /// What the keys are made from.
-    secrets: Vec<Secret>,
+    secrets: Vec<GossipSecret>,
     /// What may change.
-    settings: watch::Receiver<Settings>,
+    settings: watch::Receiver<ClusterSettings>,
     /// How far the start has come.
-    start: Start,
+    start: StartupProgress,
     /// What membership has not taken so far.
-    refusals: Refusals,
+    refusals: DropCounts,
     /// Tasks for what may take long.
     tasks: TaskTracker,
     /// How many of them may send at a time.
     senders: Arc<Semaphore>,
     /// Problems.
-    health: Health,
+    health: ClusterHealth,
     /// Log and metrics.
-    outlet: Outlet,
+    notice_reporter: NoticeReporter,
     /// Makes it leave.
     stop: CancellationToken,
 }
 
 /// Events of membership that may wait.
-const EVENTS: usize = 4_096;
+const MAX_QUEUED_EVENTS: usize = 4_096;
 
 /// Sets that may be on their way to other members at a time.
-const SENDERS: usize = 64;
+const MAX_CONCURRENT_SENDS: usize = 64;
 
 /// How often members are compared with what events said.
-const ROSTER: Duration = Duration::from_secs(1);
+const ROSTER_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How often what states are exchanged with, and what people are shown, is
 /// made anew, at most.
-const SHOW: Duration = Duration::from_millis(100);
+const REFRESH_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How long membership may take to tell others that this member leaves. They
 /// have our own good-bye already; this only spares them the search.
-const LEAVE: Duration = Duration::from_millis(100);
+const GOSSIP_LEAVE_TIMEOUT: Duration = Duration::from_millis(100);
 
 // === impl ClusterTask ===
 
 impl ClusterTask {
     /// Listens for members.
     pub(crate) async fn build(
-        config: Config,
-        shared: Arc<Shared>,
-        settings: watch::Receiver<Settings>,
+        config: ClusterConfig,
+        shared: Arc<ClusterShared>,
+        settings: watch::Receiver<ClusterSettings>,
         settled: watch::Sender<bool>,
-        metrics: Families,
+        metrics: ClusterMetrics,
         stop: CancellationToken,
-    ) -> Result<Self, StartError> {
+    ) -> Result<Self, ClusterStartError> {
         let me = MemberId::new(&config.name, rand::random());
-        shared.versions.choose_number(&me, &[]);
-        let seeds = Seeds::default();
+        shared.versions.choose_serial_series(&me, &[]);
+        let seeds = SeedResolver::default();
         let advertised = advertise::decide(&config, &seeds).await?;
         let secrets = config.settings.secrets.clone();
-        let keys = keys(secrets.clone()).await.ok_or(StartError::Interrupted)?;
-        let (events_out, events) = mpsc::channel(EVENTS);
+        let keys = keys(secrets.clone())
+            .await
+            .ok_or(ClusterStartError::Interrupted)?;
+        let (events_out, events) = mpsc::channel(MAX_QUEUED_EVENTS);
         let exchange = Arc::new(ArcSwap::from_pointee(Bytes::new()));
-        let gossip = begin(&config, &me, &advertised, keys, events_out, &exchange).await?;
+        let gossip = start_gossip(&config, &me, &advertised, keys, events_out, &exchange).await?;
         let tasks = TaskTracker::new();
-        let finder = Finder {
+        let discovery = DiscoveryControl {
             me: me.clone(),
             advertised: advertised.address,
             port: config.discovery_port,
             stop: stop.clone(),
         };
         let now = Instant::now();
-        let (join_results, joins) = mpsc::channel(SENDERS);
+        let (join_results, joins) = mpsc::channel(MAX_CONCURRENT_SENDS);
         let (lookup_results, lookups) = mpsc::channel(1);
         let rules = config.settings.rules.clone();
         Ok(Self {
             shared,
-            ledger: Ledger::new(me, rules, rand::random(), now.into_std()),
+            replication: ReplicationState::new(me, rules, rand::random(), now.into_std()),
             lost: None,
             gossip: Arc::new(gossip),
             events,
             exchange,
-            shown: now,
-            stirred: false,
-            locals: Locals::default(),
-            derived: Locals::derived(),
-            namesakes: Namesakes::default(),
+            refreshed_at: now,
+            is_dirty: false,
+            locals: LocalSourceIds::default(),
+            derived: LocalSourceIds::derived(),
+            collisions: NameCollisionDetector::default(),
             known: Vec::new(),
             published: None,
-            wished: Wished::new(),
-            joiner: Joiner::new(advertised.address, rand::random()),
+            local_desired: LocalDesired::new(),
+            joiner: JoinScheduler::new(advertised.address, rand::random()),
             advertised,
             config,
             joins,
             join_results,
-            unjoined: Unjoined::default(),
+            join_errors: JoinErrors::default(),
             seeds,
             lookups,
             lookup_results,
-            heard: None,
-            finder,
+            discovered: None,
+            discovery,
             secrets,
             settings,
-            start: Start {
+            start: StartupProgress {
                 settled,
                 began: now,
                 waiting: None,
-                stirred: now,
+                last_change: now,
                 is_over: false,
             },
-            refusals: Refusals::default(),
+            refusals: DropCounts::default(),
             tasks,
-            senders: Arc::new(Semaphore::new(SENDERS)),
-            health: Health::default(),
-            outlet: Outlet {
+            senders: Arc::new(Semaphore::new(MAX_CONCURRENT_SENDS)),
+            health: ClusterHealth::default(),
+            notice_reporter: NoticeReporter {
                 gauges: metrics.gauges(),
                 metrics,
             },
@@ -230,29 +232,29 @@ impl ClusterTask {
 
     /// Takes part until told to stop; then leaves.
     pub(crate) async fn run(mut self) {
-        let mut roster = tokio::time::interval(ROSTER);
+        let mut roster = tokio::time::interval(ROSTER_INTERVAL);
         let without_seeds = self.settings.borrow().seeds.is_empty();
         self.set_discovery(without_seeds);
-        let mut offers = self.shared.board.offers.subscribe();
+        let mut offers = self.shared.election.offers.subscribe();
         let (mut ballot, mut has_voted) = (self.shared.ballot.subscribe(), true);
         let mut round = Instant::now();
-        self.show();
+        self.refresh();
         loop {
             let due = self.due();
             tokio::select! {
                 biased;
                 () = self.stop.cancelled() => break,
-                () = self.shared.changed.notified() => self.look_at_layers().await,
-                () = self.shared.versions.changed() => self.tell_versions(true).await,
+                () = self.shared.changed.notified() => self.sync_layers().await,
+                () = self.shared.versions.changed() => self.announce_versions(true).await,
                 Ok(()) = self.settings.changed() => self.on_settings().await,
-                () = self.wished.changed() => self.stirred = true,
-                Ok(()) = offers.changed() => self.stirred = true,
-                Ok(()) = ballot.changed() => (self.stirred, has_voted) = (true, true),
+                () = self.local_desired.changed() => self.is_dirty = true,
+                Ok(()) = offers.changed() => self.is_dirty = true,
+                Ok(()) = ballot.changed() => (self.is_dirty, has_voted) = (true, true),
                 _ = roster.tick() => self.on_roster().await,
                 Some(event) = self.events.recv() => self.on_event(event).await,
                 Some(joined) = self.joins.recv() => self.on_join(&joined),
                 Some(addresses) = self.lookups.recv() => self.on_seeds(addresses).await,
-                Some(heard) = hear(&mut self.heard) => self.on_heard(heard).await,
+                Some(peer) = next_discovered(&mut self.discovered) => self.on_discovered(peer).await,
                 () = tokio::time::sleep_until(round) => {
                     self.on_round().await;
                     round = Instant::now() + self.joiner.pause();
@@ -260,14 +262,14 @@ impl ClusterTask {
                 () = tokio::time::sleep_until(due) => {}
             }
             // However much there is to hear, time goes on.
-            if self.ledger.due().is_some_and(|due| due <= now()) {
-                let actions = self.ledger.tick(now());
+            if self.replication.due().is_some_and(|due| due <= now()) {
+                let actions = self.replication.tick(now());
                 self.perform(actions).await;
             }
-            if self.stirred && self.shown.elapsed() >= SHOW {
-                self.share_wishes().await;
+            if self.is_dirty && self.refreshed_at.elapsed() >= REFRESH_INTERVAL {
+                self.share_desired().await;
                 self.share_votes(std::mem::take(&mut has_voted)).await;
-                self.show();
+                self.refresh();
             }
             self.note_start().await;
         }
@@ -276,26 +278,26 @@ impl ClusterTask {
 
     /// When there is something to do although nothing happens.
     fn due(&self) -> Instant {
-        let ledger = self.ledger.due().map(Instant::from_std);
-        let start = (!self.start.is_over).then(|| Instant::now() + QUIET);
-        let show = self.stirred.then(|| self.shown + SHOW);
-        let idle = Instant::now() + ROSTER;
-        let all = [ledger, start, show].into_iter().flatten();
+        let replication = self.replication.due().map(Instant::from_std);
+        let start = (!self.start.is_over).then(|| Instant::now() + QUIET_PERIOD);
+        let show = self.is_dirty.then(|| self.refreshed_at + REFRESH_INTERVAL);
+        let idle = Instant::now() + ROSTER_INTERVAL;
+        let all = [replication, start, show].into_iter().flatten();
         all.min().unwrap_or(idle)
     }
 
     /// Membership says something.
-    async fn on_event(&mut self, event: gossip::Event) {
-        self.gossip.took(&event);
+    async fn on_event(&mut self, event: gossip::GossipEvent) {
+        self.gossip.release(&event);
         let actions = match event {
-            gossip::Event::Joined(id, address, features) => {
-                self.start.stirred = Instant::now();
+            gossip::GossipEvent::Joined(id, address, features) => {
+                self.start.last_change = Instant::now();
                 self.joiner.joined(&id, address, now());
-                self.ledger.joined(id, address, features, now())
+                self.replication.joined(id, address, features, now())
             }
-            gossip::Event::Left(id) => self.ledger.left(id, now()),
-            gossip::Event::Message(octets) | gossip::Event::Exchange(octets) => {
-                self.ledger.receive(&octets, now())
+            gossip::GossipEvent::Left(id) => self.replication.left(id, now()),
+            gossip::GossipEvent::Message(octets) | gossip::GossipEvent::Exchange(octets) => {
+                self.replication.receive(&octets, now())
             }
         };
         self.perform(actions).await;
@@ -306,13 +308,13 @@ impl ClusterTask {
         let settings = self.settings.borrow_and_update().clone();
         self.set_discovery(settings.seeds.is_empty());
         self.set_secrets(settings.secrets).await;
-        let actions = self.ledger.set_rules(settings.rules, now());
+        let actions = self.replication.set_rules(settings.rules, now());
         self.perform(actions).await;
         self.find_seeds(settings.seeds);
     }
 
     /// Changes the keys, if the secrets have changed.
-    async fn set_secrets(&mut self, secrets: Vec<Secret>) {
+    async fn set_secrets(&mut self, secrets: Vec<GossipSecret>) {
         if secrets == self.secrets {
             self.health.reporter.clear(problems::SECRET_NOT_APPLIED, "");
             return;
@@ -344,13 +346,15 @@ impl ClusterTask {
     /// Compares who is there with what events said.
     async fn on_roster(&mut self) {
         let online = self.gossip.online().await;
-        let actions = self.ledger.roster(&online, now());
+        let actions = self.replication.roster(&online, now());
         self.perform(actions).await;
-        let refusals = self.gossip.refusals();
-        self.outlet.metrics.refused(self.refusals, refusals);
+        let refusals = self.gossip.drop_counts();
+        self.notice_reporter
+            .metrics
+            .refused(self.refusals, refusals);
         self.refusals = refusals;
         self.report_records();
-        self.tell_versions(false).await;
+        self.announce_versions(false).await;
         self.follow_address().await;
         self.recover().await;
     }
@@ -358,9 +362,9 @@ impl ClusterTask {
     /// Tells others what is seen of targets here, and pools what is seen elsewhere.
     async fn share_votes(&mut self, has_voted: bool) {
         let ballot = has_voted.then(|| self.shared.ballot.borrow().clone());
-        let actions = self.ledger.vote(ballot, now());
+        let actions = self.replication.vote(ballot, now());
         self.perform(actions).await;
-        if let Some(count) = self.ledger.count_votes() {
+        if let Some(count) = self.replication.count_votes() {
             self.shared
                 .count
                 .send_if_modified(|known| std::mem::replace(known, count) != *known);
@@ -368,40 +372,42 @@ impl ClusterTask {
     }
 
     /// Makes anew what states are exchanged with and what people are shown.
-    fn show(&mut self) {
-        self.shown = Instant::now();
-        self.stirred = false;
-        self.exchange.store(Arc::new(self.ledger.exchange()));
-        let views = self.ledger.views(now());
-        self.outlet.gauges.show(&views);
+    fn refresh(&mut self) {
+        self.refreshed_at = Instant::now();
+        self.is_dirty = false;
+        self.exchange.store(Arc::new(self.replication.exchange()));
+        let views = self.replication.views(now());
+        self.notice_reporter.gauges.set_members(&views);
         self.report_membership(&views);
         let ids: Vec<_> = views.iter().map(|view| &view.id).collect();
-        self.shared.versions.choose_number(&self.finder.me, &ids);
+        self.shared
+            .versions
+            .choose_serial_series(&self.discovery.me, &ids);
         let members = views.into_iter().map(member);
         self.shared.members.store(Arc::new(members.collect()));
     }
 
     /// Says good-bye, and ends membership.
     async fn leave(&mut self) {
-        let actions = self.ledger.leave(now());
+        let actions = self.replication.leave(now());
         self.perform(actions).await;
-        self.gossip.leave(LEAVE).await;
+        self.gossip.leave(GOSSIP_LEAVE_TIMEOUT).await;
         self.gossip.shutdown().await;
         tracing::info!(plugin = "docker-cluster", "left the cluster");
     }
 }
 
 /// Begins membership.
-async fn begin(
-    config: &Config,
+async fn start_gossip(
+    config: &ClusterConfig,
     me: &MemberId,
-    advertised: &Advertised,
+    advertised: &AdvertisedAddress,
     keys: Vec<Vec<u8>>,
-    events: mpsc::Sender<gossip::Event>,
+    events: mpsc::Sender<gossip::GossipEvent>,
     exchange: &Arc<ArcSwap<Bytes>>,
-) -> Result<Gossip, StartError> {
+) -> Result<GossipNode, ClusterStartError> {
     let is_encrypted = !keys.is_empty();
-    let told = GossipConfig {
+    let gossip_config = GossipConfig {
         id: me.clone(),
         bind: config.bind,
         advertise: advertised.address,
@@ -409,8 +415,8 @@ async fn begin(
         networks: config.networks.clone(),
         keys,
     };
-    let gossip = Gossip::start(told, events, Arc::clone(exchange)).await;
-    let gossip = gossip.map_err(|error| StartError::Membership(error.to_string()))?;
+    let gossip = GossipNode::start(gossip_config, events, Arc::clone(exchange)).await;
+    let gossip = gossip.map_err(|error| ClusterStartError::Membership(error.to_string()))?;
     tracing::info!(
         plugin = "docker-cluster",
         node = me.name(),
@@ -430,7 +436,7 @@ fn now() -> std::time::Instant {
 }
 
 /// The keys of secrets. Deriving one takes a while.
-async fn keys(secrets: Vec<Secret>) -> Option<Vec<Vec<u8>>> {
+async fn keys(secrets: Vec<GossipSecret>) -> Option<Vec<Vec<u8>>> {
     let derived = tokio::task::spawn_blocking(move || {
         let keys = secrets.iter().map(secret::key);
         keys.collect()
@@ -440,8 +446,8 @@ async fn keys(secrets: Vec<Secret>) -> Option<Vec<Vec<u8>>> {
 }
 
 /// A member, for people.
-fn member(view: View) -> Member {
-    Member {
+fn member(view: MemberView) -> MemberStatus {
+    MemberStatus {
         name: view.id.name().to_owned(),
         id: view.id.as_str().to_owned(),
         address: view.address.map(|address| address.to_string()),

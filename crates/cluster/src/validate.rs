@@ -4,10 +4,10 @@ use std::net::IpAddr;
 use std::net::Ipv4Addr;
 use std::net::Ipv6Addr;
 
-use portolan_namespace::Sensitive;
+use portolan_namespace::SensitiveNameKind;
 use portolan_proto::Name;
 use portolan_proto::Rdata;
-use portolan_table::Row;
+use portolan_table::RecordRow;
 
 /// Where the names of addresses are.
 const REVERSE_ZONES: [&[u8]; 2] = [b"\x07in-addr\x04arpa\x00", b"\x03ip6\x04arpa\x00"];
@@ -20,7 +20,7 @@ pub(crate) const OUTSIDE_ZONES: &str = "a name outside `allowed_zones`";
 /// The names of addresses are held to the reverse zones: a name that exists
 /// answers for all its types, so that one such record anywhere else would hide
 /// what that name really has.
-pub(crate) fn check(row: &Row, zones: &[Name]) -> Result<(), &'static str> {
+pub(crate) fn check(row: &RecordRow, zones: &[Name]) -> Result<(), &'static str> {
     check_name(&row.owner)?;
     let subject = match &row.rdata {
         _ if row.is_placeholder() => &row.owner,
@@ -34,15 +34,15 @@ pub(crate) fn check(row: &Row, zones: &[Name]) -> Result<(), &'static str> {
             {
                 return Err("a PTR outside the reverse zones");
             }
-            address_of(&row.owner).map_or(Ok(()), check_address)?;
+            parse_reverse_name(&row.owner).map_or(Ok(()), check_address)?;
             check_target(target).map(|()| target)?
         }
     };
     // RFC 6761     if zones.is_empty() || zones6.3: these names stand for the client itself, never for another host.
     let is_localhost = || {
         matches!(
-            Sensitive::of(subject),
-            Some(Sensitive::Localhost | Sensitive::BelowLocalhost)
+            SensitiveNameKind::classify(subject),
+            Some(SensitiveNameKind::Localhost | SensitiveNameKind::BelowLocalhost)
         )
     };
     if zones.is_empty() && is_localhost() {
@@ -64,10 +64,10 @@ pub(crate) fn check_name(name: &Name) -> Result<(), &'static str> {
         if name.label_count() == 1 {
             return Err("a wildcard below the root");
         }
-    } else if !is_plain(first) {
+    } else if !is_host_label(first) {
         return Err("an invalid host name");
     }
-    if labels.all(is_plain) {
+    if labels.all(is_host_label) {
         Ok(())
     } else {
         Err("an invalid host name")
@@ -83,7 +83,7 @@ fn check_target(name: &Name) -> Result<(), &'static str> {
 }
 
 /// Whether a label has letters, digits, hyphens and underscores only.
-fn is_plain(label: &[u8]) -> bool {
+fn is_host_label(label: &[u8]) -> bool {
     let plain = |octet: &u8| octet.is_ascii_alphanumeric() || matches!(octet, b'-' | b'_');
     label.iter().all(plain)
 }
@@ -103,7 +103,7 @@ fn check_address(address: IpAddr) -> Result<(), &'static str> {
 }
 
 /// The address that a reverse name is of (RFC 1035 §3.5, RFC 3596 §2.5), if it is of one.
-fn address_of(name: &Name) -> Option<IpAddr> {
+fn parse_reverse_name(name: &Name) -> Option<IpAddr> {
     let labels: Vec<&[u8]> = name.labels().collect();
     let number = |label: &&[u8], radix| {
         let text = str::from_utf8(label).ok()?;
@@ -130,7 +130,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn records_that_hosts_have_are_taken() {
+    fn valid_host_records_are_accepted() {
         for row in [
             row("web.example.org", "192.0.2.1"),
             row("*.example.org", "2001:db8::1"),
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn records_that_no_host_has_are_refused() {
+    fn invalid_host_records_are_refused() {
         for row in [
             row(".", "192.0.2.1"),
             row("*", "192.0.2.1"),
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_and_its_reverse_name_are_both_taken_or_refused() {
+    fn an_address_and_its_reverse_name_are_both_accepted_or_refused() {
         for (address, fits) in [
             ("192.0.2.1", true),
             ("2001:db8::7f00:1", true),
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn zones_hold_names_and_the_targets_of_reverse_names() {
+    fn allowed_zones_restrict_names_and_ptr_targets() {
         let zones = ["lan".parse().unwrap(), "b.example".parse().unwrap()];
         for (row, fits) in [
             (row("a.lan", "192.0.2.1"), true),
@@ -221,25 +221,25 @@ mod tests {
     }
 
     /// An address record.
-    fn row(owner: &str, address: &str) -> Row {
+    fn row(owner: &str, address: &str) -> RecordRow {
         let address: IpAddr = address.parse().unwrap();
-        with(owner, address.into())
+        row_with_rdata(owner, address.into())
     }
 
     /// An alias.
-    fn cname(owner: &str, target: &str) -> Row {
-        with(owner, Rdata::Cname(target.parse().unwrap()))
+    fn cname(owner: &str, target: &str) -> RecordRow {
+        row_with_rdata(owner, Rdata::Cname(target.parse().unwrap()))
     }
 
     /// The name of an address.
-    fn ptr(owner: &str, target: &str) -> Row {
-        with(owner, Rdata::Ptr(target.parse().unwrap()))
+    fn ptr(owner: &str, target: &str) -> RecordRow {
+        row_with_rdata(owner, Rdata::Ptr(target.parse().unwrap()))
     }
 
     /// A record.
-    fn with(owner: &str, rdata: Rdata) -> Row {
+    fn row_with_rdata(owner: &str, rdata: Rdata) -> RecordRow {
         let owner = owner.parse().unwrap();
-        Row {
+        RecordRow {
             owner,
             rdata,
             ttl: 60,

@@ -16,11 +16,11 @@
 
 use std::sync::Arc;
 
-use portolan_feed::Offers;
-use portolan_feed::Wanted;
+use portolan_feed::DesiredBySource;
+use portolan_feed::JobOffers;
 use portolan_proto::Rdata;
-use portolan_table::Row;
-use portolan_target::Ballot;
+use portolan_table::RecordRow;
+use portolan_target::HealthBallot;
 
 use crate::member::MemberId;
 use crate::versions::ZoneVersion;
@@ -30,9 +30,9 @@ mod read;
 mod write;
 
 pub(crate) use error::WireError;
-pub(crate) use read::pass_over;
-pub(crate) use write::Deltas;
-pub(crate) use write::Digests;
+pub(crate) use read::skip_unknown_kinds;
+pub(crate) use write::DeltaPacker;
+pub(crate) use write::DigestBuilder;
 pub(crate) use write::snapshot;
 
 /// Version of the protocol. Another version is another cluster.
@@ -61,28 +61,28 @@ pub(crate) enum Message {
     /// Who has what.
     Digest(Digest),
     /// Asks for a set.
-    Pull(Pull),
+    Pull(PullRequest),
     /// A set.
-    Snapshot(Snapshot),
+    Snapshot(SetSnapshot),
     /// A member goes.
-    Bye(Bye),
+    Bye(LeaveNotice),
     /// A member took the place of one that is no more.
-    Restarted(Restarted),
+    Restarted(RestartNotice),
     /// Which versions of zones a member has.
-    Zones(Zones),
+    Zones(ZoneAnnouncement),
     /// Asks for a statement.
-    Inquiry(Inquiry),
+    DesiredSetRequest(DesiredSetRequest),
     /// What a member wants published.
-    Statement(Statement),
+    DesiredSet(DesiredSet),
     /// Which ballots a member has.
-    Poll(Poll),
+    Poll(BallotPoll),
     /// What a member sees of the targets of pools.
-    Votes(Votes),
+    Votes(BallotMessage),
 }
 
 /// Where a set is: the higher is the newer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Stamp {
+pub(crate) struct SetVersion {
     /// Epoch; moves on when the versions of an epoch cannot be trusted.
     pub(crate) epoch: u64,
     /// Changes so far.
@@ -99,14 +99,14 @@ pub(crate) struct Delta {
     /// Version that the first change makes.
     pub(crate) first: u64,
     /// The changes.
-    pub(crate) ops: Vec<Op>,
+    pub(crate) ops: Vec<SetChange>,
 }
 
 /// One change of a set.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Op {
+pub(crate) enum SetChange {
     /// A source has these records from now on.
-    Put(u64, Assertion),
+    Put(u64, SourceRecords),
     /// A source has no records any more.
     Remove(u64),
     /// The member's first sync is over.
@@ -115,11 +115,11 @@ pub(crate) enum Op {
 
 /// What a source asserts.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Assertion {
+pub(crate) struct SourceRecords {
     /// What the source is, for people.
     pub(crate) origin: Arc<str>,
     /// Its records: at least one.
-    pub(crate) rows: Vec<Row>,
+    pub(crate) rows: Vec<RecordRow>,
 }
 
 /// Which sets a member has.
@@ -130,51 +130,51 @@ pub(crate) struct Digest {
     /// Whether it answers another digest, and is not to be answered itself.
     pub(crate) reply: bool,
     /// The sets, or some of them.
-    pub(crate) entries: Vec<Entry>,
+    pub(crate) entries: Vec<DigestEntry>,
 }
 
 /// Where a set is, and how lively its owner.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Entry {
+pub(crate) struct DigestEntry {
     /// The member whose set it is.
     pub(crate) owner: MemberId,
     /// Where the set is.
-    pub(crate) stamp: Stamp,
+    pub(crate) stamp: SetVersion,
     /// Highest heartbeat of the owner that was heard of.
     pub(crate) beat: u64,
 }
 
 /// Asks for a set that is newer than the one at hand.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Pull {
+pub(crate) struct PullRequest {
     /// Who asks.
     pub(crate) from: MemberId,
     /// The member whose set is wanted.
     pub(crate) owner: MemberId,
     /// What is at hand.
-    pub(crate) have: Stamp,
+    pub(crate) have: SetVersion,
 }
 
 /// A whole set.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Snapshot {
+pub(crate) struct SetSnapshot {
     /// The member whose set it is.
     pub(crate) owner: MemberId,
     /// Where the set is.
-    pub(crate) stamp: Stamp,
+    pub(crate) stamp: SetVersion,
     /// Whether the member's first sync is over.
     pub(crate) complete: bool,
     /// The sources, by ascending number.
-    pub(crate) entries: Vec<(u64, Assertion)>,
+    pub(crate) entries: Vec<(u64, SourceRecords)>,
 }
 
 /// A member goes: nothing of it counts from now on.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Bye {
+pub(crate) struct LeaveNotice {
     /// The member.
     pub(crate) owner: MemberId,
     /// Where its set was.
-    pub(crate) stamp: Stamp,
+    pub(crate) stamp: SetVersion,
     /// How long its records are kept.
     pub(crate) hold_ms: u64,
 }
@@ -182,7 +182,7 @@ pub(crate) struct Bye {
 /// A member says that it has the name and the address of another, which
 /// therefore is no more.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Restarted {
+pub(crate) struct RestartNotice {
     /// The member.
     pub(crate) owner: MemberId,
     /// The one that is no more.
@@ -191,7 +191,7 @@ pub(crate) struct Restarted {
 
 /// Which versions of zones a member has, or some of them.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Zones {
+pub(crate) struct ZoneAnnouncement {
     /// The member.
     pub(crate) from: MemberId,
     /// The versions.
@@ -200,7 +200,7 @@ pub(crate) struct Zones {
 
 /// Asks a member for its statement, now and whenever it changes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Inquiry {
+pub(crate) struct DesiredSetRequest {
     /// Who asks.
     pub(crate) from: MemberId,
     /// The version that is at hand; 0 for none.
@@ -209,7 +209,7 @@ pub(crate) struct Inquiry {
 
 /// All that a member has to say to publishers.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Statement {
+pub(crate) struct DesiredSet {
     /// The member.
     pub(crate) from: MemberId,
     /// The higher is the newer.
@@ -219,14 +219,14 @@ pub(crate) struct Statement {
     /// A member that it has seen fail, which one that started later cannot know.
     pub(crate) missing: Option<MemberId>,
     /// The jobs that it could do.
-    pub(crate) offers: Offers,
+    pub(crate) offers: JobOffers,
     /// What its sources want. They are read as sources of another member.
-    pub(crate) wanted: Arc<Wanted>,
+    pub(crate) wanted: Arc<DesiredBySource>,
 }
 
 /// Confirms the ballot of a member, and asks for a newer one of the receiver.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Poll {
+pub(crate) struct BallotPoll {
     /// The member.
     pub(crate) from: MemberId,
     /// The version of its ballot.
@@ -237,22 +237,22 @@ pub(crate) struct Poll {
 
 /// The ballot of a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Votes {
+pub(crate) struct BallotMessage {
     /// The member.
     pub(crate) from: MemberId,
     /// The higher is the newer.
     pub(crate) version: u64,
     /// The votes.
-    pub(crate) ballot: Ballot,
+    pub(crate) ballot: HealthBallot,
 }
 
 // === impl Statement ===
 
-impl Statement {
+impl DesiredSet {
     /// Returns whether any of its wishes has provider-specific properties.
     fn has_properties(&self) -> bool {
-        let mut wishes = self.wanted.values().flat_map(|wishes| wishes.iter());
-        wishes.any(|wish| wish.provider_specific.is_some())
+        let mut records = self.wanted.values().flat_map(|records| records.iter());
+        records.any(|record| record.provider_specific.is_some())
     }
 }
 
@@ -273,16 +273,16 @@ mod kind {
     /// [`Zones`](super::Zones). Members say whether they understand it.
     pub(super) const ZONES: u8 = 7;
     /// [`Inquiry`](super::Inquiry). The same goes for it.
-    pub(super) const INQUIRY: u8 = 8;
+    pub(super) const DESIRED_SET_REQUEST: u8 = 8;
     /// [`Statement`](super::Statement). The same goes for it.
-    pub(super) const STATEMENT: u8 = 9;
+    pub(super) const DESIRED_SET: u8 = 9;
     /// [`Poll`](super::Poll). The same goes for it.
     pub(super) const POLL: u8 = 10;
     /// [`Votes`](super::Votes). The same goes for it.
     pub(super) const VOTES: u8 = 11;
     /// A [`Statement`](super::Statement) in which each wish is followed by its provider-specific
     /// properties, and at least one has some. It is sent only to members that announce the feature.
-    pub(super) const STATEMENT_WITH_PROPERTIES: u8 = 12;
+    pub(super) const DESIRED_SET_WITH_PROPERTIES: u8 = 12;
 }
 
 /// The kinds of changes, as they stand on the wire.
@@ -297,23 +297,23 @@ mod op {
 
 // === impl Votes ===
 
-impl Votes {
+impl BallotMessage {
     /// Octets of a vote: the digest, then 0 for down, 1 for up or 2 for unknown.
-    pub(crate) const OCTETS: usize = 9;
+    pub(crate) const VOTE_SIZE: usize = 9;
 }
 
 // === impl Assertion ===
 
-impl Assertion {
+impl SourceRecords {
     /// Octets that it takes in a message, to within a few.
-    pub(crate) fn weight(&self) -> usize {
+    pub(crate) fn encoded_size(&self) -> usize {
         let rdata = |rdata: &Rdata| match rdata {
             Rdata::A(_) => 4,
             Rdata::Aaaa(_) => 16,
             Rdata::Cname(name) | Rdata::Ptr(name) => name.as_wire().len(),
         };
         // With the type and the TTL.
-        let row = |row: &Row| row.owner.as_wire().len() + 6 + rdata(&row.rdata);
+        let row = |row: &RecordRow| row.owner.as_wire().len() + 6 + rdata(&row.rdata);
         12 + self.origin.len() + self.rows.iter().map(row).sum::<usize>()
     }
 }

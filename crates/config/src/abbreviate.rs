@@ -8,18 +8,18 @@ use std::borrow::Cow;
 /// A message whose long words, and which itself, have lost their middle. What
 /// stands around a word, such as the quotes and the remedy, is kept.
 pub(crate) fn abbreviate(message: String) -> String {
-    if message.len() <= AS_IT_IS {
+    if message.len() <= MAX_UNABBREVIATED_LEN {
         return message;
     }
     let mut short = String::new();
     for piece in message.split_inclusive(char::is_whitespace) {
-        short.push_str(&without_middle(piece, WORD));
+        short.push_str(&elide_middle(piece, MAX_WORD_CHARS));
     }
-    without_middle(&short, MESSAGE).into_owned()
+    elide_middle(&short, MAX_MESSAGE_CHARS).into_owned()
 }
 
 /// A text of `limit` characters at most, or its beginning and its end.
-fn without_middle(text: &str, limit: usize) -> Cow<'_, str> {
+fn elide_middle(text: &str, limit: usize) -> Cow<'_, str> {
     let tail = limit / 4;
     let mut from = text.char_indices().skip(limit - tail);
     let beginning = from.next().and_then(|(index, _)| text.get(..index));
@@ -32,13 +32,13 @@ fn without_middle(text: &str, limit: usize) -> Cow<'_, str> {
 }
 
 /// Messages of so many octets are left as they are.
-const AS_IT_IS: usize = 300;
+const MAX_UNABBREVIATED_LEN: usize = 300;
 
 /// Characters of a word in a longer one.
-const WORD: usize = 80;
+const MAX_WORD_CHARS: usize = 80;
 
 /// Characters of a message.
-const MESSAGE: usize = 1_000;
+const MAX_MESSAGE_CHARS: usize = 1_000;
 
 #[cfg(test)]
 mod tests {
@@ -52,7 +52,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_word_loses_its_middle_and_keeps_its_surroundings() {
+    fn a_long_word_is_elided_and_the_text_around_it_is_kept() {
         let message = format!("unknown word '{}' (did you mean 'é'?)", "é".repeat(5_000));
         let (start, end) = ("é".repeat(59), "é".repeat(18));
         assert_eq!(
@@ -62,10 +62,10 @@ mod tests {
     }
 
     #[test]
-    fn many_words_lose_their_middle_together() {
+    fn a_message_of_many_words_is_elided_as_a_whole() {
         let message = format!("unknown word '{}' (write 'a')", "a ".repeat(100_000));
         let short = abbreviate(message);
-        assert_eq!(short.chars().count(), MESSAGE + "...".len());
+        assert_eq!(short.chars().count(), MAX_MESSAGE_CHARS + "...".len());
         assert!(short.starts_with("unknown word 'a a a "), "{short}");
         assert!(short.ends_with(" a a ' (write 'a')"), "{short}");
     }

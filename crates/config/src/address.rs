@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn complains_in_go_words() {
+    fn errors_use_the_wording_of_go() {
         for (text, message) in [
             (
                 "8080",

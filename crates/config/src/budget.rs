@@ -5,8 +5,8 @@
 
 use ipnet::IpNet;
 
-use crate::diagnostic::{ConfigError, Sink};
-use crate::position::Position;
+use crate::diagnostic::{ConfigError, Diagnostics};
+use crate::position::SourcePosition;
 use crate::token::{RawBlock, Token};
 use crate::zone::reverse_zone_count;
 
@@ -26,9 +26,9 @@ const ADDRESS_LISTS: [&str; 8] = [
     "to",
 ];
 
-impl Sink {
+impl Diagnostics {
     /// Counts words and their bytes. Returns whether reading may go on.
-    pub(crate) fn count_words(&mut self, words: usize, bytes: usize, at: &Position) -> bool {
+    pub(crate) fn count_words(&mut self, words: usize, bytes: usize, at: &SourcePosition) -> bool {
         self.budget.words += words;
         self.budget.bytes += bytes;
         let excess = if self.budget.words > MAX_WORDS {
@@ -47,7 +47,7 @@ impl Sink {
     }
 
     /// Counts zones. Returns whether reading may go on.
-    pub(crate) fn count_zones(&mut self, zones: usize, at: &Position) -> bool {
+    pub(crate) fn count_zones(&mut self, zones: usize, at: &SourcePosition) -> bool {
         self.budget.zones = self.budget.zones.saturating_add(zones);
         if self.budget.zones > MAX_ZONES {
             let message = format!(
@@ -61,7 +61,7 @@ impl Sink {
 }
 
 /// Counts the zones of all keys, and those that address ranges in directives stand for.
-pub(crate) fn count_written_zones(blocks: &[RawBlock], sink: &mut Sink) {
+pub(crate) fn count_written_zones(blocks: &[RawBlock], sink: &mut Diagnostics) {
     for block in blocks {
         let binds = block.directives.iter().filter(|it| it.name.text == "bind");
         let addresses = binds.map(|it| it.arguments.len()).sum::<usize>().max(1);
@@ -88,6 +88,6 @@ pub(crate) fn count_written_zones(blocks: &[RawBlock], sink: &mut Sink) {
 }
 
 fn zones_of_range(word: &Token) -> Option<usize> {
-    let zone = crate::zone::ZoneText::split(&word.text).ok()?.zone;
+    let zone = crate::zone::ZoneSpec::split(&word.text).ok()?.zone;
     zone.parse::<IpNet>().ok().map(reverse_zone_count)
 }

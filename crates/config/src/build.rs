@@ -7,29 +7,29 @@ use portolan_proto::Name;
 
 use crate::catalog;
 use crate::diagnostic::ConfigError;
-use crate::diagnostic::Sink;
+use crate::diagnostic::Diagnostics;
 use crate::directive::ServerBlock;
 use crate::directive::log;
 use crate::directive::root;
 use crate::environment::Env;
 use crate::key;
-use crate::key::Key;
+use crate::key::ServerBlockKey;
 use crate::key::root_key;
-use crate::misfiled;
-use crate::misfiled::FENCE;
-use crate::misfiled::is_fence;
+use crate::misplaced;
+use crate::misplaced::CODE_FENCE_ERROR;
+use crate::misplaced::is_fence;
 use crate::position::Located;
-use crate::position::Position;
-use crate::review::dnssec;
-use crate::review::k8s_gateway;
-use crate::review::zone;
-use crate::scope::Setup;
+use crate::position::SourcePosition;
+use crate::scope::BlockSetup;
 use crate::suggestion::suggestion;
-use crate::token::Directive;
 use crate::token::RawBlock;
+use crate::token::RawDirective;
 use crate::token::Token;
+use crate::validate::dnssec;
+use crate::validate::k8s_gateway;
+use crate::validate::zone;
 use crate::words::is_true;
-use crate::zone::ZoneText;
+use crate::zone::ZoneSpec;
 use crate::zone::is_preferred_syntax;
 
 /// Gives a server block its meaning. Mistakes are noted; the result counts
@@ -38,7 +38,7 @@ pub(crate) fn build(
     raw: &RawBlock,
     default_port: u16,
     env: Env<'_>,
-    sink: &mut Sink,
+    sink: &mut Diagnostics,
 ) -> Located<ServerBlock> {
     let keys: Vec<_> = raw
         .keys
@@ -50,25 +50,25 @@ pub(crate) fn build(
         })
         .collect();
     let zones: Vec<Name> = keys.iter().flat_map(|key| key.zones.clone()).collect();
-    let mut setup = Setup {
+    let mut setup = BlockSetup {
         raw,
         is_directive: catalog::is_directive,
         zones: &zones,
-        root: root::of(&raw.directives),
+        root: root::effective_root(&raw.directives),
         env,
         sink,
     };
     let mut block = ServerBlock::read(keys, &mut setup);
     apply_environment(&mut block, raw, env);
-    dnssec::review(&block, sink);
-    zone::review(&block, sink);
-    k8s_gateway::review(&block, sink);
+    dnssec::validate(&block, sink);
+    zone::validate(&block, sink);
+    k8s_gateway::validate(&block, sink);
     Located::new(block, &raw.position)
 }
 
 /// Says what is legal in a key and probably a mistake.
-fn warn_about(token: &Token, key: &Key, sink: &mut Sink) {
-    let zone = ZoneText::split(&token.text).map_or("", |parts| parts.zone);
+fn warn_about(token: &Token, key: &ServerBlockKey, sink: &mut Diagnostics) {
+    let zone = ZoneSpec::split(&token.text).map_or("", |parts| parts.zone);
     // `version.bind` has its zone there; the directive has no port.
     let is_of_chaos = zone == "bind" && token.text != zone;
     if catalog::is_directive(zone) && !is_of_chaos {
@@ -100,7 +100,7 @@ fn warn_about(token: &Token, key: &Key, sink: &mut Sink) {
         sink.warn(&token.position, message);
     }
     if is_fence(zone) {
-        sink.warn(&token.position, format!("'{zone}': {FENCE}"));
+        sink.warn(&token.position, format!("'{zone}': {CODE_FENCE_ERROR}"));
     }
     for zone in key.zones.iter().filter(|zone| !is_preferred_syntax(zone)) {
         sink.warn(
@@ -112,18 +112,18 @@ fn warn_about(token: &Token, key: &Key, sink: &mut Sink) {
 
 /// Turns on the logs that the variables of Joyride 1 ask for.
 fn apply_environment(block: &mut ServerBlock, raw: &RawBlock, env: Env<'_>) {
-    let asked = |name: &str| env.value(name).is_some_and(|value| is_true(&value));
-    if asked("JOYRIDE_LOG_QUERIES") && block.log.is_empty() {
+    let is_enabled = |name: &str| env.value(name).is_some_and(|value| is_true(&value));
+    if is_enabled("JOYRIDE_LOG_QUERIES") && block.log.is_empty() {
         block.log = vec![Located::new(log::everything(), &raw.position)];
     }
-    if asked("JOYRIDE_LOG_DEBUG") && block.debug.is_none() {
+    if is_enabled("JOYRIDE_LOG_DEBUG") && block.debug.is_none() {
         block.debug = Some(Located::new((), &raw.position));
     }
 }
 
 /// Notes every directive that this server does not have, once each.
-pub(crate) fn refuse_unknown(blocks: &[RawBlock], sink: &mut Sink) {
-    let mut uses: BTreeMap<&str, Vec<(&Directive, &[Directive])>> = BTreeMap::new();
+pub(crate) fn refuse_unknown(blocks: &[RawBlock], sink: &mut Diagnostics) {
+    let mut uses: BTreeMap<&str, Vec<(&RawDirective, &[RawDirective])>> = BTreeMap::new();
     for RawBlock { directives, .. } in blocks {
         for (index, directive) in directives.iter().enumerate() {
             let name = directive.name.text.as_str();
@@ -134,39 +134,42 @@ pub(crate) fn refuse_unknown(blocks: &[RawBlock], sink: &mut Sink) {
         }
     }
     for (name, uses) in uses {
-        if !sink.takes_errors() {
+        if !sink.accepts_errors() {
             return;
         }
         let Some(((first, before), others)) = uses.split_first() else {
             continue;
         };
-        let mut message = unknown(name, before);
+        let mut message = unknown_directive_message(name, before);
         // A snippet that is imported several times has one place.
-        let mut places: Vec<&Position> = others
+        let mut positions: Vec<&SourcePosition> = others
             .iter()
             .map(|(other, _)| &other.name.position)
             .collect();
-        places.dedup();
-        places.retain(|place| **place != first.name.position);
-        let shown = places.iter().take(MAX_PLACES).map(ToString::to_string);
+        positions.dedup();
+        positions.retain(|position| **position != first.name.position);
+        let shown = positions
+            .iter()
+            .take(MAX_LISTED_POSITIONS)
+            .map(ToString::to_string);
         let shown = shown.collect::<Vec<_>>().join(", ");
         if !shown.is_empty() {
-            let more = if places.len() > MAX_PLACES {
+            let more = if positions.len() > MAX_LISTED_POSITIONS {
                 ", ..."
             } else {
                 ""
             };
             message.push_str(&format!("; also at {shown}{more}"));
         }
-        message.push_str(&catalog::successor_of_docker(first));
+        message.push_str(&catalog::docker_replacement(first));
         sink.error(ConfigError::parsing(&first.name.position, message));
     }
 }
 
 /// What is to be said of a directive that this server does not have, and that stands behind
 /// others of its block.
-fn unknown(name: &str, before: &[Directive]) -> String {
-    if let Some(instead) = catalog::instead_of(name) {
+fn unknown_directive_message(name: &str, before: &[RawDirective]) -> String {
+    if let Some(instead) = catalog::coredns_alternative(name) {
         let mut message =
             format!("directive '{name}' is a CoreDNS plugin this server does not support");
         if !instead.is_empty() {
@@ -175,13 +178,13 @@ fn unknown(name: &str, before: &[Directive]) -> String {
         }
         return message;
     }
-    if let Some(instead) = catalog::ours(name) {
+    if let Some(instead) = catalog::equivalent_directive(name) {
         return format!("Unknown directive '{name}' (write '{instead}')");
     }
     if name.contains(['{', '}']) {
         return format!("Unknown directive '{name}' (a brace needs space around it)");
     }
-    if let Some(home) = misfiled::home_of(name, before) {
+    if let Some(home) = misplaced::misplaced_property_hint(name, before) {
         return format!("Unknown directive '{name}': {home}");
     }
     let known = catalog::directive_names().into_iter().chain(["import"]);
@@ -190,4 +193,4 @@ fn unknown(name: &str, before: &[Directive]) -> String {
 }
 
 /// So many further places of an unknown directive are told.
-const MAX_PLACES: usize = 3;
+const MAX_LISTED_POSITIONS: usize = 3;

@@ -2,7 +2,7 @@
 
 use crate::directive::FORMS;
 use crate::directive::form_of;
-use crate::token::Directive;
+use crate::token::RawDirective;
 
 /// The directives this server understands, sorted.
 pub fn directive_names() -> Vec<&'static str> {
@@ -18,21 +18,23 @@ pub(crate) fn is_supported(name: &str) -> bool {
 
 /// What to do instead of a directive that CoreDNS has and this server has not;
 /// empty if there is nothing.
-pub(crate) fn instead_of(name: &str) -> Option<&'static str> {
-    let (_, instead) = FOREIGN.iter().find(|(foreign, _)| *foreign == name)?;
+pub(crate) fn coredns_alternative(name: &str) -> Option<&'static str> {
+    let (_, instead) = UNSUPPORTED_COREDNS
+        .iter()
+        .find(|(foreign, _)| *foreign == name)?;
     Some(instead)
 }
 
 /// The directive that does what one of a plugin from outside of CoreDNS does, or
 /// one that is misnamed.
-pub(crate) fn ours(name: &str) -> Option<&'static str> {
-    let (_, instead) = OTHERS.iter().find(|(other, _)| *other == name)?;
+pub(crate) fn equivalent_directive(name: &str) -> Option<&'static str> {
+    let (_, instead) = EQUIVALENTS.iter().find(|(other, _)| *other == name)?;
     Some(instead)
 }
 
 /// The `docker-cluster` that does what `docker` of coredns-dockerdiscovery does, to be copied
 /// below a message; nothing for another directive.
-pub(crate) fn successor_of_docker(written: &Directive) -> String {
+pub(crate) fn docker_replacement(written: &RawDirective) -> String {
     if written.name.text != "docker" {
         return String::new();
     }
@@ -69,11 +71,11 @@ pub(crate) fn successor_of_docker(written: &Directive) -> String {
 
 /// Whether the name is that of any directive, ours or CoreDNS's.
 pub(crate) fn is_directive(name: &str) -> bool {
-    is_supported(name) || instead_of(name).is_some()
+    is_supported(name) || coredns_alternative(name).is_some()
 }
 
 /// Other names, and the directives of this server that are meant.
-const OTHERS: &[(&str, &str)] = &[
+const EQUIVALENTS: &[(&str, &str)] = &[
     ("docker", "docker-cluster"),
     ("dockerdiscovery", "docker-cluster"),
     ("fanout", "forward"),
@@ -88,7 +90,7 @@ const OTHERS: &[(&str, &str)] = &[
 
 /// Directives of CoreDNS, today's and yesterday's, that this server lacks, and
 /// what to do instead, if there is something. docs/reference/directives/index.md says the same.
-const FOREIGN: &[(&str, &str)] = &[
+const UNSUPPORTED_COREDNS: &[(&str, &str)] = &[
     (
         "autopath",
         "add 'options ndots:1' to the clients' resolv.conf, so that they try the full name first",
@@ -174,13 +176,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_page_says_of_each_foreign_directive_what_the_message_says() {
+    fn the_manual_gives_the_same_advice_as_the_error_messages() {
         // Tests run in the directory of their crate.
         let page =
             std::fs::read_to_string("../../docs/reference/directives/index.md").expect("the page");
         let (_, table) = page.split_once("## Not supported").expect("the section");
         let rows = table.lines().filter(|line| line.starts_with("| `"));
-        let told: Vec<(String, String)> = rows
+        let documented: Vec<(String, String)> = rows
             .map(|row| {
                 let mut cells = row.split('|').map(str::trim);
                 let name = cells.nth(1).expect("a name").replace('`', "");
@@ -191,10 +193,10 @@ mod tests {
                 (name, instead.trim_end_matches('-').to_owned())
             })
             .collect();
-        let expected = FOREIGN.iter();
+        let expected = UNSUPPORTED_COREDNS.iter();
         let expected: Vec<(String, String)> = expected
             .map(|(name, instead)| ((*name).to_owned(), (*instead).to_owned()))
             .collect();
-        assert_eq!(told, expected);
+        assert_eq!(documented, expected);
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::address::ListenAddress;
 use crate::directive::ServerBlock;
-use crate::directive::console::Console;
+use crate::directive::console::ConsoleSettings;
 use crate::directive::errors::ReportLevel;
 use crate::directive::reload::Reload;
 use crate::directive::wan_address::WanAddress;
@@ -12,7 +12,7 @@ use crate::position::Located;
 
 /// A configuration that has no mistakes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Config {
+pub struct ValidatedConfig {
     /// The server blocks, in the order of the text. Never empty.
     pub blocks: Vec<Located<ServerBlock>>,
     /// Whether and how often the file is read again. From whichever block
@@ -20,7 +20,7 @@ pub struct Config {
     pub reload: Option<Located<Reload>>,
     /// Where the pages and the API are, and who may read them. From the last block that has
     /// it; it is for the process.
-    pub console: Option<Located<Console>>,
+    pub console: Option<Located<ConsoleSettings>>,
     /// How the public address is found. From the first block that has it; it is for the process.
     pub wan_address: Option<Located<WanAddress>>,
     /// Where the version is told over HTTP. Default `:8081`; from

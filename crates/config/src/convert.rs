@@ -13,27 +13,27 @@ mod toml;
 
 use std::sync::Arc;
 
-use crate::config::Config;
-use crate::convert::group::Group;
+use crate::config::ValidatedConfig;
+use crate::convert::group::DirectiveGroup;
 use crate::convert::group::comparable;
 use crate::diagnostic::ConfigError;
-use crate::diagnostic::Errors;
-use crate::diagnostic::Sink;
+use crate::diagnostic::ConfigErrors;
+use crate::diagnostic::Diagnostics;
 use crate::directive::ServerBlock;
 use crate::directive::console;
-use crate::habits;
-use crate::load::Loaded;
-use crate::load::Options;
+use crate::lint;
+use crate::load::LoadOptions;
+use crate::load::LoadedConfig;
 use crate::load::load_corefile;
 use crate::load::load_toml;
 use crate::parser;
-use crate::position::Position;
+use crate::position::SourcePosition;
 use crate::proxy;
 use crate::token::RawBlock;
 
 /// A configuration in its other form.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Converted {
+pub struct ConvertedConfig {
     /// The text.
     pub text: String,
     /// How many comments were left out.
@@ -48,32 +48,32 @@ pub struct Converted {
 pub fn corefile_to_toml(
     file: &str,
     text: &str,
-    options: &Options<'_>,
-) -> Result<Converted, Errors> {
-    let Loaded {
+    options: &LoadOptions<'_>,
+) -> Result<ConvertedConfig, ConfigErrors> {
+    let LoadedConfig {
         config: meant,
         secrets,
         ..
     } = load_corefile(file, text, options)?;
-    let redacted = |error| Errors::from(error).redacted(&secrets);
-    let replaced = parser::parse(file, text, options.env, &mut Sink::default());
-    let replaced = without_habits(replaced);
-    let mut sink = Sink::default();
+    let redacted = |error| ConfigErrors::from(error).redacted(&secrets);
+    let replaced = parser::parse(file, text, options.env, &mut Diagnostics::default());
+    let replaced = normalize(replaced);
+    let mut sink = Diagnostics::default();
     let written = parser::parse_as_written(file, text, options.env, &mut sink);
     let comments = sink.comments();
-    let written = without_habits(written);
+    let written = normalize(written);
     let mut process = Vec::new();
     let mut servers = Vec::new();
     for (written, replaced) in written.iter().zip(&replaced) {
-        let groups = Group::all_of(written, replaced, options);
-        let mut server = toml::Server::new(&written.keys);
+        let groups = DirectiveGroup::from_block(written, replaced, options);
+        let mut server = toml::TomlServer::new(&written.keys);
         for group in groups {
             let entry = group.entry().map_err(redacted)?;
             if !entry.is_for_process() {
                 server.entries.push(entry);
                 continue;
             }
-            let others = |it: &toml::Entry| it.name() != entry.name();
+            let others = |it: &toml::TomlEntry| it.name() != entry.name();
             if entry.name() == console::FORM.name() {
                 // Of several, the last counts.
                 process.retain(others);
@@ -86,7 +86,7 @@ pub fn corefile_to_toml(
     }
     let text = toml::write(&process, &servers);
     let read = load_toml("the converted TOML", &text, options);
-    give(file, &meant, read, text, comments)
+    verify_round_trip(file, &meant, read, text, comments)
 }
 
 /// Writes a configuration in TOML as a Corefile. `file` is its name, as for [`load_toml`].
@@ -97,42 +97,43 @@ pub fn corefile_to_toml(
 pub fn toml_to_corefile(
     file: &str,
     text: &str,
-    options: &Options<'_>,
-) -> Result<Converted, Errors> {
-    let Loaded {
+    options: &LoadOptions<'_>,
+) -> Result<ConvertedConfig, ConfigErrors> {
+    let LoadedConfig {
         config: meant,
         secrets,
         ..
     } = load_toml(file, text, options)?;
-    let mut sink = Sink::default();
+    let mut sink = Diagnostics::default();
     let written = crate::toml::parse_as_written(&Arc::from(file), text, options.env, &mut sink);
     let comments = sink.comments();
-    let text = corefile::write(&written).map_err(|error| Errors::from(error).redacted(&secrets))?;
+    let text =
+        corefile::write(&written).map_err(|error| ConfigErrors::from(error).redacted(&secrets))?;
     let read = load_corefile("the converted Corefile", &text, options);
-    give(file, &meant, read, text, comments)
+    verify_round_trip(file, &meant, read, text, comments)
 }
 
 /// Gives the text if it means what it should.
-fn give(
+fn verify_round_trip(
     file: &str,
-    meant: &Config,
-    read: Result<Loaded, Errors>,
+    meant: &ValidatedConfig,
+    read: Result<LoadedConfig, ConfigErrors>,
     text: String,
     comments: usize,
-) -> Result<Converted, Errors> {
+) -> Result<ConvertedConfig, ConfigErrors> {
     let is_same = read.is_ok_and(|read| is_equal(meant, &read.config));
     if is_same {
-        return Ok(Converted { text, comments });
+        return Ok(ConvertedConfig { text, comments });
     }
     let message = "the converted configuration would have a different meaning, probably because an \
          environment variable expands to several words: replace the reference with its value";
-    let start = Position::start_of(file);
+    let start = SourcePosition::start_of(file);
     Err(ConfigError::parsing(&start, message).into())
 }
 
 /// Whether two configurations do the same.
-fn is_equal(one: &Config, other: &Config) -> bool {
-    let blocks = |config: &Config| -> Vec<ServerBlock> {
+fn is_equal(one: &ValidatedConfig, other: &ValidatedConfig) -> bool {
+    let blocks = |config: &ValidatedConfig| -> Vec<ServerBlock> {
         let blocks = config.blocks.iter();
         let comparable = blocks.map(|block| {
             let mut block = comparable(&block.value);
@@ -151,10 +152,10 @@ fn is_equal(one: &Config, other: &Config) -> bool {
 }
 
 /// The blocks as they are read: without commas in lists, and with today's names.
-fn without_habits(mut blocks: Vec<RawBlock>) -> Vec<RawBlock> {
+fn normalize(mut blocks: Vec<RawBlock>) -> Vec<RawBlock> {
     // The doubts were told when the text was loaded.
-    let mut sink = Sink::default();
-    proxy::read(&mut blocks, &mut sink);
-    habits::read(&mut blocks, &mut sink);
+    let mut sink = Diagnostics::default();
+    proxy::translate_to_forward(&mut blocks, &mut sink);
+    lint::lint_blocks(&mut blocks, &mut sink);
     blocks
 }

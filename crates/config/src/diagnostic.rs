@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use crate::abbreviate::abbreviate;
-use crate::position::Position;
+use crate::position::SourcePosition;
 use crate::secrets::Secrets;
 use crate::token::Token;
 
@@ -20,9 +20,9 @@ pub struct ConfigError {
     /// The directive whose arguments are wrong; none for the file's structure.
     plugin: Option<&'static str>,
     /// Where the mistake is.
-    position: Position,
+    position: SourcePosition,
     /// Which of the two forms of text it has.
-    kind: Kind,
+    kind: ConfigErrorKind,
     /// What is wrong, and the fix where it is known.
     message: String,
 }
@@ -31,36 +31,36 @@ pub struct ConfigError {
 ///
 /// `Display` gives one line for each mistake.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub struct Errors {
+pub struct ConfigErrors {
     /// The mistakes.
     errors: Vec<ConfigError>,
     /// The doubts, which may explain a mistake: a variable that is not set.
-    warnings: Vec<Warning>,
+    warnings: Vec<ConfigWarning>,
 }
 
 /// Something legal that is probably not what was meant.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Warning {
+pub struct ConfigWarning {
     /// Where it is.
-    pub position: Position,
+    pub position: SourcePosition,
     /// What it is.
     pub message: String,
 }
 
 /// Something written that has no effect. A [`Warning`] at the same position says why.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Ignored {
+pub struct IgnoredDirective {
     /// The name of the directive.
     pub directive: &'static str,
     /// How much of the directive has no effect.
-    pub extent: Extent,
+    pub extent: IgnoredExtent,
     /// Where it is.
-    pub position: Position,
+    pub position: SourcePosition,
 }
 
 /// How much of a directive has no effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Extent {
+pub enum IgnoredExtent {
     /// All of it.
     Whole,
     /// An argument, a property or a line.
@@ -69,23 +69,23 @@ pub enum Extent {
 
 /// Collects what is found while a configuration is read.
 #[derive(Debug, Default)]
-pub(crate) struct Sink {
+pub(crate) struct Diagnostics {
     /// Mistakes, in the order they were found.
     errors: Vec<ConfigError>,
     /// Doubts, in the order they were found.
-    warnings: Vec<Warning>,
+    warnings: Vec<ConfigWarning>,
     /// How many comments there are.
     comments: usize,
     has_stopped: bool,
-    pub(crate) ignored: Vec<Ignored>,
-    pub(crate) budget: Budget,
+    pub(crate) ignored: Vec<IgnoredDirective>,
+    pub(crate) budget: ExpansionBudget,
     /// What [`finish`](Self::finish) removes from the messages.
     pub(crate) secrets: Secrets,
 }
 
 /// The two forms of CoreDNS's error texts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Kind {
+enum ConfigErrorKind {
     /// `Error during parsing: …`
     Parsing,
     /// `Syntax error: …`
@@ -94,7 +94,7 @@ enum Kind {
 
 /// The amounts that a configuration has expanded to so far. [`crate::budget`] limits them.
 #[derive(Debug, Default)]
-pub(crate) struct Budget {
+pub(crate) struct ExpansionBudget {
     pub(crate) words: usize,
     pub(crate) bytes: usize,
     pub(crate) zones: usize,
@@ -104,11 +104,11 @@ pub(crate) struct Budget {
 
 impl ConfigError {
     /// A mistake in the structure of the file.
-    pub(crate) fn parsing(position: &Position, message: impl Into<String>) -> Self {
+    pub(crate) fn parsing(position: &SourcePosition, message: impl Into<String>) -> Self {
         Self {
             plugin: None,
             position: position.clone(),
-            kind: Kind::Parsing,
+            kind: ConfigErrorKind::Parsing,
             message: abbreviate(message.into()),
         }
     }
@@ -118,7 +118,7 @@ impl ConfigError {
         Self {
             plugin: None,
             position: token.position.clone(),
-            kind: Kind::Syntax,
+            kind: ConfigErrorKind::Syntax,
             message: abbreviate(format!(
                 "Unexpected token '{}', expecting '{expecting}'{why}",
                 token.text
@@ -129,7 +129,7 @@ impl ConfigError {
     /// A mistake in a directive.
     pub(crate) fn plugin(
         plugin: &'static str,
-        position: &Position,
+        position: &SourcePosition,
         message: impl Into<String>,
     ) -> Self {
         Self {
@@ -139,7 +139,7 @@ impl ConfigError {
     }
 
     /// Where the mistake is.
-    pub fn position(&self) -> &Position {
+    pub fn position(&self) -> &SourcePosition {
         &self.position
     }
 
@@ -160,8 +160,8 @@ impl fmt::Display for ConfigError {
             write!(f, "plugin/{plugin}: ")?;
         }
         let kind = match self.kind {
-            Kind::Parsing => "Error during parsing",
-            Kind::Syntax => "Syntax error",
+            ConfigErrorKind::Parsing => "Error during parsing",
+            ConfigErrorKind::Syntax => "Syntax error",
         };
         write!(f, "{} - {kind}: {}", self.position, self.message)
     }
@@ -171,14 +171,14 @@ impl std::error::Error for ConfigError {}
 
 // === impl Errors ===
 
-impl Errors {
+impl ConfigErrors {
     /// The mistakes, in the order of the text.
     pub fn iter(&self) -> impl Iterator<Item = &ConfigError> {
         self.errors.iter()
     }
 
     /// What is doubtful besides, in the order of the text.
-    pub fn warnings(&self) -> &[Warning] {
+    pub fn warnings(&self) -> &[ConfigWarning] {
         &self.warnings
     }
 
@@ -191,7 +191,7 @@ impl Errors {
     }
 }
 
-impl From<ConfigError> for Errors {
+impl From<ConfigError> for ConfigErrors {
     fn from(error: ConfigError) -> Self {
         Self {
             errors: vec![error],
@@ -200,7 +200,7 @@ impl From<ConfigError> for Errors {
     }
 }
 
-impl fmt::Display for Errors {
+impl fmt::Display for ConfigErrors {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (index, error) in self.errors.iter().enumerate() {
             if index > 0 {
@@ -214,7 +214,7 @@ impl fmt::Display for Errors {
 
 // === impl Warning ===
 
-impl fmt::Display for Warning {
+impl fmt::Display for ConfigWarning {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} - Warning: {}", self.position, self.message)
     }
@@ -222,17 +222,17 @@ impl fmt::Display for Warning {
 
 // === impl Sink ===
 
-impl Sink {
+impl Diagnostics {
     /// Notes a mistake.
     pub(crate) fn error(&mut self, error: ConfigError) {
-        if self.takes_errors() && !self.errors.contains(&error) {
+        if self.accepts_errors() && !self.errors.contains(&error) {
             self.errors.push(error);
         }
     }
 
     /// Notes a doubt.
-    pub(crate) fn warn(&mut self, position: &Position, message: impl Into<String>) {
-        let warning = Warning {
+    pub(crate) fn warn(&mut self, position: &SourcePosition, message: impl Into<String>) {
+        let warning = ConfigWarning {
             position: position.clone(),
             message: abbreviate(message.into()),
         };
@@ -245,14 +245,14 @@ impl Sink {
     pub(crate) fn warn_ignored(
         &mut self,
         directive: &'static str,
-        extent: Extent,
-        position: &Position,
+        extent: IgnoredExtent,
+        position: &SourcePosition,
         message: impl Into<String>,
     ) {
         self.warn(position, message);
         let is_new = || self.ignored.iter().all(|it| it.position != *position);
         if self.ignored.len() < MAX_DIAGNOSTICS && is_new() {
-            self.ignored.push(Ignored {
+            self.ignored.push(IgnoredDirective {
                 directive,
                 extent,
                 position: position.clone(),
@@ -273,12 +273,12 @@ impl Sink {
     }
 
     /// Returns whether a further error would be reported.
-    pub(crate) fn takes_errors(&self) -> bool {
+    pub(crate) fn accepts_errors(&self) -> bool {
         self.errors.len() < MAX_DIAGNOSTICS && !self.has_stopped
     }
 
     /// Notes the mistake of a failed step; gives the value of a good one.
-    pub(crate) fn keep<T>(&mut self, result: Result<T, ConfigError>) -> Option<T> {
+    pub(crate) fn ok_or_record<T>(&mut self, result: Result<T, ConfigError>) -> Option<T> {
         result.map_err(|error| self.error(error)).ok()
     }
 
@@ -298,13 +298,13 @@ impl Sink {
     }
 
     /// Ends the collection: the value and the warnings, or every mistake.
-    pub(crate) fn finish<T>(mut self, value: T) -> Result<(T, Vec<Warning>), Errors> {
+    pub(crate) fn finish<T>(mut self, value: T) -> Result<(T, Vec<ConfigWarning>), ConfigErrors> {
         let mut files = BTreeMap::new();
         for position in self.positions() {
             let next = files.len();
             files.entry(position.file.to_string()).or_insert(next);
         }
-        let rank = |position: &Position| {
+        let rank = |position: &SourcePosition| {
             (
                 files.get(&*position.file).copied(),
                 position.line,
@@ -316,7 +316,7 @@ impl Sink {
         let Self {
             errors, warnings, ..
         } = self;
-        let found = Errors { errors, warnings }.redacted(&self.secrets);
+        let found = ConfigErrors { errors, warnings }.redacted(&self.secrets);
         if found.errors.is_empty() {
             Ok((value, found.warnings))
         } else {
@@ -325,7 +325,7 @@ impl Sink {
     }
 
     /// Every position, in the order found.
-    fn positions(&self) -> impl Iterator<Item = &Position> {
+    fn positions(&self) -> impl Iterator<Item = &SourcePosition> {
         let errors = self.errors.iter().map(|error| &error.position);
         errors.chain(self.warnings.iter().map(|warning| &warning.position))
     }

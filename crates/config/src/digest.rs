@@ -19,7 +19,7 @@ use crate::token::Token;
 /// and comments, do not matter; where a line or a block ends does. Secrets of
 /// clusters and of `tsig`, some of which come from elsewhere, count.
 pub(crate) fn digest(raw: &[RawBlock], blocks: &[Located<ServerBlock>]) -> String {
-    let mut hash = Hash(Sha512::new());
+    let mut hash = ConfigHasher(Sha512::new());
     for block in raw {
         hash.mark(b'B');
         hash.words(&block.keys);
@@ -42,11 +42,11 @@ pub(crate) fn digest(raw: &[RawBlock], blocks: &[Located<ServerBlock>]) -> Strin
 }
 
 /// A digest in the making.
-struct Hash(Sha512);
+struct ConfigHasher(Sha512);
 
 // === impl Hash ===
 
-impl Hash {
+impl ConfigHasher {
     /// Marks the beginning of a structure.
     fn mark(&mut self, kind: u8) {
         self.0.update([kind]);

@@ -67,35 +67,35 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_proto::Name;
-use portolan_target::Pool;
+use portolan_target::PoolDefinition;
 
-use crate::form::Form;
-use crate::key::Key;
+use crate::form::DirectiveForm;
+use crate::key::ServerBlockKey;
 use crate::position::Located;
-use crate::position::Position;
-use crate::scope::Setup;
+use crate::position::SourcePosition;
+use crate::scope::BlockSetup;
 
 use acl::Acl;
 use auto::ZoneDirectory;
 use bind::Bind;
-use cache::Cache;
-use chaos::Chaos;
-use console::Console;
+use cache::CacheSettings;
+use chaos::ChaosSettings;
+use console::ConsoleSettings;
 use dns64::Dns64;
 use dnssec::Dnssec;
 use dnstap::Dnstap;
 use docker_cluster::DockerCluster;
-use erratic::Erratic;
+use erratic::ErraticSettings;
 use errors::ErrorLog;
 use file::ZoneFile;
-use forward::Forward;
-use header::Header;
-use health::Health;
+use forward::ForwardStanza;
+use header::HeaderChanges;
+use health::HealthSettings;
 use hosts::Hosts;
-use https::Https;
+use https::HttpsLimits;
 use k8s_gateway::K8sGateway;
 use loadbalance::LoadBalance;
-use local::Local;
+use local::LocalhostSettings;
 use log::LogRule;
 use multisocket::Multisocket;
 use prometheus::Prometheus;
@@ -115,11 +115,11 @@ use transfer::Transfer;
 use tsig::Tsig;
 use view::View;
 use wan_address::WanAddress;
-use zone::MadeZone;
+use zone::SynthesizedZone;
 
 /// What a directive does for queries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Role {
+pub(crate) enum DirectiveRole {
     /// Nothing: it is about the listener or the process.
     Setting,
     /// It sees queries on their way in, or responses on their way out.
@@ -133,13 +133,13 @@ pub(crate) enum Role {
 }
 
 /// An occurrence of a directive in a server block.
-pub(crate) struct Occurrence<'b> {
+pub(crate) struct DirectiveOccurrence<'b> {
     /// The name of the directive.
     pub(crate) name: &'static str,
     /// What it does for queries.
-    pub(crate) role: Role,
+    pub(crate) role: DirectiveRole,
     /// Where it is written.
-    pub(crate) position: &'b Position,
+    pub(crate) position: &'b SourcePosition,
     /// What it does here; empty where that depends on other directives.
     pub(crate) note: String,
 }
@@ -154,7 +154,7 @@ macro_rules! directives {
         #[derive(Clone, Debug, Default, PartialEq, Eq)]
         pub struct ServerBlock {
             /// The keys, in the order of the text. Never empty.
-            pub keys: Vec<Located<Key>>,
+            pub keys: Vec<Located<ServerBlockKey>>,
             $($(#[$doc])* pub $module: $value,)+
             /// The zones that the block mentions but whose queries go to another block on all of
             /// its listeners, each with the position of that block.
@@ -162,11 +162,11 @@ macro_rules! directives {
         }
 
         /// How each directive is written.
-        pub(crate) const FORMS: &[&Form] = &[$(&$module::FORM),+];
+        pub(crate) const FORMS: &[&DirectiveForm] = &[$(&$module::FORM),+];
 
         impl ServerBlock {
             /// Has each directive read its occurrences.
-            pub(crate) fn read(keys: Vec<Located<Key>>, setup: &mut Setup<'_>) -> Self {
+            pub(crate) fn read(keys: Vec<Located<ServerBlockKey>>, setup: &mut BlockSetup<'_>) -> Self {
                 Self {
                     keys,
                     shadowed: BTreeMap::new(),
@@ -175,11 +175,11 @@ macro_rules! directives {
             }
 
             /// The directives that are written in the block, in the order of the list.
-            pub(crate) fn occurrences(&self) -> Vec<Occurrence<'_>> {
+            pub(crate) fn occurrences(&self) -> Vec<DirectiveOccurrence<'_>> {
                 let mut found = Vec::new();
-                $(found.extend(self.$module.iter().map(|written| Occurrence {
+                $(found.extend(self.$module.iter().map(|written| DirectiveOccurrence {
                     name: $module::FORM.name(),
-                    role: Role::$role,
+                    role: DirectiveRole::$role,
                     position: &written.position,
                     note: directives!(@note $role $module written),
                 }));)+
@@ -203,7 +203,7 @@ directives! {
     /// Most octets of a response over UDP.
     bufsize: Option<Located<u16>> => Around,
     /// Flags that are changed.
-    header: Option<Located<Header>> => Around,
+    header: Option<Located<HeaderChanges>> => Around,
     /// Questions and answers that are changed; the rules count in this order.
     rewrite: Vec<Located<Rewrite>> => Around,
     /// Who may ask what; the first rule that says something decides.
@@ -232,17 +232,17 @@ directives! {
 
     // What answers, in this order.
     /// Names of this very host.
-    local: Option<Located<Local>> => First,
+    local: Option<Located<LocalhostSettings>> => First,
     /// `any`: one small record for questions of type ANY.
     any: Option<Located<()>> => First,
     /// What the server says of itself.
-    chaos: Option<Located<Chaos>> => First,
+    chaos: Option<Located<ChaosSettings>> => First,
     /// Answers that are computed from the question; tried in this order.
     template: Vec<Located<Template>> => First,
     /// Names from hosts files.
     hosts: Option<Located<Hosts>> => Fixed,
     /// Names with the addresses that pass health checks.
-    pool: Vec<Located<Arc<Pool>>> => Fixed,
+    pool: Vec<Located<Arc<PoolDefinition>>> => Fixed,
     /// Names from Kubernetes; asked in this order.
     k8s_gateway: Vec<Located<K8sGateway>> => Fixed,
     /// Zone files; of several for a zone the first counts.
@@ -250,7 +250,7 @@ directives! {
     /// Directories of zone files.
     auto: Vec<Located<ZoneDirectory>> => Fixed,
     /// Zones made of the names known here.
-    zone: Vec<Located<MadeZone>> => Fixed,
+    zone: Vec<Located<SynthesizedZone>> => Fixed,
     /// Zones that are copied from other servers.
     secondary: Vec<Located<SecondaryZones>> => Fixed,
     /// Names from containers.
@@ -258,11 +258,11 @@ directives! {
     /// Names from Traefik's files.
     traefik_externals: Option<Located<TraefikExternals>> => Fixed,
     /// The cache of forwarded answers.
-    cache: Option<Located<Cache>> => Fixed,
+    cache: Option<Located<CacheSettings>> => Fixed,
     /// Forwarding; tried in this order.
-    forward: Vec<Located<Forward>> => Fixed,
+    forward: Vec<Located<ForwardStanza>> => Fixed,
     /// Bad answers, for tests.
-    erratic: Option<Located<Erratic>> => Last,
+    erratic: Option<Located<ErraticSettings>> => Last,
     /// `whoami`: answers with the client's address.
     whoami: Option<Located<()>> => Last,
 
@@ -270,11 +270,11 @@ directives! {
     /// Addresses to listen on; empty for every local address.
     bind: Vec<Located<Bind>> => Setting,
     /// The pages and the API.
-    console: Option<Located<Console>> => Setting,
+    console: Option<Located<ConsoleSettings>> => Setting,
     /// `debug`: log messages of the debug level.
     debug: Option<Located<()>> => Setting,
     /// The health endpoint.
-    health: Option<Located<Health>> => Setting,
+    health: Option<Located<HealthSettings>> => Setting,
     /// `loop`: accepted; forwarding loops are detected anyway.
     loop_detection: Option<Located<()>> => Setting,
     /// `metadata`: accepted; what there is to know is known anyway.
@@ -292,7 +292,7 @@ directives! {
     /// How long TCP connections may take.
     timeouts: Option<Located<Timeouts>> => Setting,
     /// Bounds on DNS over HTTPS.
-    https: Option<Located<Https>> => Setting,
+    https: Option<Located<HttpsLimits>> => Setting,
     /// Bounds on DNS over QUIC.
     quic: Option<Located<Quic>> => Setting,
     /// Proxies that tell who their clients are.
@@ -306,7 +306,7 @@ directives! {
 }
 
 /// How the directive of this name is written.
-pub(crate) fn form_of(name: &str) -> Option<&'static Form> {
+pub(crate) fn form_of(name: &str) -> Option<&'static DirectiveForm> {
     FORMS.iter().find(|form| form.name() == name).copied()
 }
 

@@ -80,9 +80,9 @@ impl SignedDuration {
 /// Reads one number and its unit; gives nanoseconds and what follows.
 fn read_part<'t>(rest: &'t str, text: &str) -> Result<(u64, &'t str), DurationError> {
     let invalid = || DurationError::Invalid(text.to_owned());
-    let (whole, after) = split_digits(rest);
+    let (whole, after) = split_leading_digits(rest);
     let (fraction, after) = match after.strip_prefix('.') {
-        Some(after) => split_digits(after),
+        Some(after) => split_leading_digits(after),
         None => ("", after),
     };
     if whole.is_empty() && fraction.is_empty() {
@@ -95,7 +95,7 @@ fn read_part<'t>(rest: &'t str, text: &str) -> Result<(u64, &'t str), DurationEr
     if unit.is_empty() {
         return Err(DurationError::MissingUnit(text.to_owned()));
     }
-    let scale = nanoseconds_of(unit).ok_or_else(|| DurationError::UnknownUnit {
+    let scale = unit_nanoseconds(unit).ok_or_else(|| DurationError::UnknownUnit {
         unit: unit.to_owned(),
         text: text.to_owned(),
     })?;
@@ -112,7 +112,7 @@ fn read_part<'t>(rest: &'t str, text: &str) -> Result<(u64, &'t str), DurationEr
 }
 
 /// Splits the leading digits off.
-fn split_digits(text: &str) -> (&str, &str) {
+fn split_leading_digits(text: &str) -> (&str, &str) {
     let end = text
         .find(|c: char| !c.is_ascii_digit())
         .unwrap_or(text.len());
@@ -132,7 +132,7 @@ fn scaled_fraction(digits: &str, scale: u64) -> u64 {
 }
 
 /// The nanoseconds of a unit.
-fn nanoseconds_of(unit: &str) -> Option<u64> {
+fn unit_nanoseconds(unit: &str) -> Option<u64> {
     Some(match unit {
         "ns" => 1,
         // Both code points of the micro sign, as Go has it.
@@ -156,7 +156,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reads_what_go_reads() {
+    fn parses_the_same_durations_as_go() {
         for (text, nanoseconds) in [
             ("0", 0),
             ("0s", 0),
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn refuses_what_go_refuses() {
+    fn rejects_the_same_durations_as_go() {
         for (text, message) in [
             (
                 "",

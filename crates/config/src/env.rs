@@ -6,13 +6,13 @@
 //! whose value holds white space becomes several words.
 
 use crate::diagnostic::ConfigError;
-use crate::diagnostic::Sink;
+use crate::diagnostic::Diagnostics;
 use crate::environment::Env;
 use crate::token::Token;
 
 /// What becomes of references while a text is read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum References {
+pub(crate) enum EnvExpansion {
     /// They are replaced.
     Replaced,
     /// They stay as they are written.
@@ -20,7 +20,7 @@ pub(crate) enum References {
 }
 
 /// Replaces the references in every word.
-pub(crate) fn expand_all(tokens: Vec<Token>, env: Env<'_>, sink: &mut Sink) -> Vec<Token> {
+pub(crate) fn expand_all(tokens: Vec<Token>, env: Env<'_>, sink: &mut Diagnostics) -> Vec<Token> {
     let mut expanded = Vec::with_capacity(tokens.len());
     for token in tokens {
         if sink.has_stopped() {
@@ -32,7 +32,7 @@ pub(crate) fn expand_all(tokens: Vec<Token>, env: Env<'_>, sink: &mut Sink) -> V
 }
 
 /// Replaces the references in a word, which may become several.
-fn expand(token: Token, env: Env<'_>, sink: &mut Sink, into: &mut Vec<Token>) {
+fn expand(token: Token, env: Env<'_>, sink: &mut Diagnostics, into: &mut Vec<Token>) {
     if !token.text.contains("{$") && !token.text.contains("{%") {
         into.push(token);
         return;
@@ -79,7 +79,7 @@ fn expand(token: Token, env: Env<'_>, sink: &mut Sink, into: &mut Vec<Token>) {
 }
 
 /// The text of a word with every reference replaced.
-fn replace_all(token: &Token, env: Env<'_>, sink: &mut Sink) -> Result<String, ConfigError> {
+fn replace_all(token: &Token, env: Env<'_>, sink: &mut Diagnostics) -> Result<String, ConfigError> {
     let percent = replace(token.text.clone(), ("{%", "%}"), token, |name| {
         look_up(name, token, env, sink)
     })?;
@@ -134,7 +134,7 @@ fn replace(
 }
 
 /// The value of a variable; the empty text and a warning if it is not set.
-fn look_up(name: &str, token: &Token, env: Env<'_>, sink: &mut Sink) -> String {
+fn look_up(name: &str, token: &Token, env: Env<'_>, sink: &mut Diagnostics) -> String {
     let value = env.value(name);
     let value = value.inspect(|value| sink.secrets.add_variable(name, value));
     value.unwrap_or_else(|| {
@@ -183,7 +183,7 @@ mod tests {
 
     /// The words of a text after expansion, and how many doubts there are.
     fn expanded(text: &str) -> (Vec<String>, usize) {
-        let mut sink = Sink::default();
+        let mut sink = Diagnostics::default();
         let tokens = lex(&Arc::from("Corefile"), text, &mut sink);
         let tokens = expand_all(tokens, &env, &mut sink);
         let ((), warnings) = sink.finish(()).expect("no errors");
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unset_variable_is_the_empty_word_and_a_warning() {
+    fn an_unset_variable_expands_to_an_empty_token_with_a_warning() {
         assert_eq!(
             expanded("a {$UNSET} b"),
             (vec!["a".into(), String::new(), "b".into()], 1)
@@ -248,8 +248,8 @@ mod tests {
     }
 
     #[test]
-    fn a_brace_out_of_the_environment_is_text() {
-        let mut sink = Sink::default();
+    fn a_brace_from_a_variable_is_literal_text() {
+        let mut sink = Diagnostics::default();
         let tokens = lex(&Arc::from("Corefile"), "{$BRACE}", &mut sink);
         let tokens = expand_all(tokens, &env, &mut sink);
         assert!(!tokens.first().expect("a word").opens());
@@ -258,7 +258,7 @@ mod tests {
     #[test]
     fn endless_references_are_an_error() {
         for text in ["{$SELF}", "{$GROW}"] {
-            let mut sink = Sink::default();
+            let mut sink = Diagnostics::default();
             let tokens = lex(&Arc::from("Corefile"), text, &mut sink);
             expand_all(tokens, &env, &mut sink);
             assert!(sink.finish(()).is_err(), "{text}");

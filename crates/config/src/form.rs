@@ -3,23 +3,23 @@
 
 /// How a directive is written.
 #[derive(Debug)]
-pub(crate) struct Form {
+pub(crate) struct DirectiveForm {
     /// Its line in a Corefile, as its page has it: the name, then the arguments.
     pub(crate) syntax: &'static str,
     /// What it is in TOML.
-    pub(crate) shape: Shape,
+    pub(crate) shape: TomlShape,
     /// Its arguments in TOML.
-    pub(crate) arguments: &'static [Part],
+    pub(crate) arguments: &'static [ArgumentForm],
     /// Its argument that `false` stands for in TOML, if leaving it out means something else.
     pub(crate) negated: Option<&'static str>,
     /// Its properties, in the order of its page. In TOML they are written down in
     /// this order.
-    pub(crate) properties: &'static [Property],
+    pub(crate) properties: &'static [PropertyForm],
 }
 
 /// What a directive is in TOML.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Shape {
+pub(crate) enum TomlShape {
     /// A table of a server, or `true` for an empty one.
     Table,
     /// An array of tables of a server: the directive may be repeated.
@@ -35,19 +35,19 @@ pub(crate) enum Shape {
 
 /// A property of a directive.
 #[derive(Debug)]
-pub(crate) struct Property {
+pub(crate) struct PropertyForm {
     /// Its line in a Corefile, as the page of the directive has it.
     pub(crate) syntax: &'static str,
     /// Its key in TOML, if that is not its name with hyphens. A dot leads into a
     /// table.
     pub(crate) key: Option<&'static str>,
     /// Its value in TOML.
-    pub(crate) value: Value,
+    pub(crate) value: TomlValueKind,
 }
 
 /// The value of a property in TOML.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Value {
+pub(crate) enum TomlValueKind {
     /// The property has no key: it is written as one of the [`Lines`](Self::Lines).
     None,
     /// `true` for the property, which has no words.
@@ -63,27 +63,27 @@ pub(crate) enum Value {
     /// A key for each first word that it may have; the value is the further words.
     Choice,
     /// A table of its words.
-    Table(&'static [Part]),
+    Table(&'static [ArgumentForm]),
     /// An array of such tables: the property may be repeated.
-    Tables(&'static [Part]),
+    Tables(&'static [ArgumentForm]),
     /// Strings that are each a line of the block.
     Lines,
 }
 
 /// A part of a line whose parts have keys of their own in TOML.
 #[derive(Debug)]
-pub(crate) struct Part {
+pub(crate) struct ArgumentForm {
     /// Its key.
     pub(crate) key: &'static str,
     /// How it is written down.
-    pub(crate) word: PartWord,
+    pub(crate) word: ArgumentKind,
     /// What is written where it is missing.
-    pub(crate) missing: Missing,
+    pub(crate) missing: ArgumentFallback,
 }
 
 /// How a part is written down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum PartWord {
+pub(crate) enum ArgumentKind {
     /// As a word.
     One,
     /// As words.
@@ -96,7 +96,7 @@ pub(crate) enum PartWord {
 
 /// What is written where a part is missing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Missing {
+pub(crate) enum ArgumentFallback {
     /// Nothing.
     Nothing,
     /// This word.
@@ -109,17 +109,17 @@ pub(crate) enum Missing {
     /// This word, if a later part is given and the part before is the other word.
     After(&'static str, &'static str),
     /// Nothing, which is probably a mistake: this word is what to write.
-    Doubtful(&'static str),
+    Warn(&'static str),
 }
 
 // === impl Form ===
 
-impl Form {
+impl DirectiveForm {
     /// A directive that is a table in TOML.
     pub(crate) const fn new(syntax: &'static str) -> Self {
         Self {
             syntax,
-            shape: Shape::Table,
+            shape: TomlShape::Table,
             arguments: &[],
             negated: None,
             properties: &[],
@@ -135,17 +135,17 @@ impl Form {
     }
 
     /// The same of another shape.
-    pub(crate) const fn shaped(self, shape: Shape) -> Self {
+    pub(crate) const fn shaped(self, shape: TomlShape) -> Self {
         Self { shape, ..self }
     }
 
     /// The same with arguments.
-    pub(crate) const fn arguments(self, arguments: &'static [Part]) -> Self {
+    pub(crate) const fn arguments(self, arguments: &'static [ArgumentForm]) -> Self {
         Self { arguments, ..self }
     }
 
     /// The same with properties.
-    pub(crate) const fn properties(self, properties: &'static [Property]) -> Self {
+    pub(crate) const fn properties(self, properties: &'static [PropertyForm]) -> Self {
         Self { properties, ..self }
     }
 
@@ -156,8 +156,8 @@ impl Form {
 
     /// The names of its properties.
     pub(crate) fn property_names(&self) -> impl Iterator<Item = &'static str> + use<> {
-        let named = |property: &&Property| !matches!(property.value, Value::Lines);
-        self.properties.iter().filter(named).map(Property::name)
+        let named = |property: &&PropertyForm| !matches!(property.value, TomlValueKind::Lines);
+        self.properties.iter().filter(named).map(PropertyForm::name)
     }
 
     /// Whether a word is one of its properties.
@@ -179,9 +179,9 @@ impl Form {
 
 // === impl Property ===
 
-impl Property {
+impl PropertyForm {
     /// A property with a value.
-    const fn new(syntax: &'static str, value: Value) -> Self {
+    const fn new(syntax: &'static str, value: TomlValueKind) -> Self {
         Self {
             syntax,
             key: None,
@@ -191,56 +191,56 @@ impl Property {
 
     /// One that is there or not.
     pub(crate) const fn flag(syntax: &'static str) -> Self {
-        Self::new(syntax, Value::Flag)
+        Self::new(syntax, TomlValueKind::Flag)
     }
 
     /// One with one of two words, the first of which says yes.
     pub(crate) const fn switch(syntax: &'static str) -> Self {
-        Self::new(syntax, Value::Switch)
+        Self::new(syntax, TomlValueKind::Switch)
     }
 
     /// One with one word.
     pub(crate) const fn word(syntax: &'static str) -> Self {
-        Self::new(syntax, Value::Word)
+        Self::new(syntax, TomlValueKind::Word)
     }
 
     /// One with words.
     pub(crate) const fn words(syntax: &'static str) -> Self {
-        Self::new(syntax, Value::Words)
+        Self::new(syntax, TomlValueKind::Words)
     }
 
     /// One with zones, or without for all of them.
     pub(crate) const fn zones(syntax: &'static str) -> Self {
-        Self::new(syntax, Value::Zones)
+        Self::new(syntax, TomlValueKind::Zones)
     }
 
     /// One whose first word is one of a few, each with a key of its own.
     pub(crate) const fn choice(syntax: &'static str) -> Self {
-        Self::new(syntax, Value::Choice)
+        Self::new(syntax, TomlValueKind::Choice)
     }
 
     /// One whose words have keys of their own.
-    pub(crate) const fn table(syntax: &'static str, parts: &'static [Part]) -> Self {
-        Self::new(syntax, Value::Table(parts))
+    pub(crate) const fn table(syntax: &'static str, parts: &'static [ArgumentForm]) -> Self {
+        Self::new(syntax, TomlValueKind::Table(parts))
     }
 
     /// One that may be repeated, and whose words have keys of their own.
-    pub(crate) const fn tables(syntax: &'static str, parts: &'static [Part]) -> Self {
-        Self::new(syntax, Value::Tables(parts))
+    pub(crate) const fn tables(syntax: &'static str, parts: &'static [ArgumentForm]) -> Self {
+        Self::new(syntax, TomlValueKind::Tables(parts))
     }
 
     /// One that has no key in TOML.
     pub(crate) const fn line(syntax: &'static str) -> Self {
-        Self::new(syntax, Value::None)
+        Self::new(syntax, TomlValueKind::None)
     }
 
     /// Lines of the block, whatever they say.
     pub(crate) const fn lines(syntax: &'static str, key: &'static str) -> Self {
-        Self::new(syntax, Value::Lines).called(key)
+        Self::new(syntax, TomlValueKind::Lines).with_key(key)
     }
 
     /// The same with another key in TOML.
-    pub(crate) const fn called(self, key: &'static str) -> Self {
+    pub(crate) const fn with_key(self, key: &'static str) -> Self {
         Self {
             key: Some(key),
             ..self
@@ -261,44 +261,44 @@ impl Property {
 
 // === impl Part ===
 
-impl Part {
+impl ArgumentForm {
     /// A part that is written in a way.
-    const fn new(key: &'static str, word: PartWord) -> Self {
+    const fn new(key: &'static str, word: ArgumentKind) -> Self {
         Self {
             key,
             word,
-            missing: Missing::Nothing,
+            missing: ArgumentFallback::Nothing,
         }
     }
 
     /// One that is a word.
     pub(crate) const fn word(key: &'static str) -> Self {
-        Self::new(key, PartWord::One)
+        Self::new(key, ArgumentKind::One)
     }
 
     /// One that is several words.
     pub(crate) const fn words(key: &'static str) -> Self {
-        Self::new(key, PartWord::Several)
+        Self::new(key, ArgumentKind::Several)
     }
 
     /// One that is a word behind its key.
     pub(crate) const fn named(key: &'static str) -> Self {
-        Self::new(key, PartWord::Named)
+        Self::new(key, ArgumentKind::Named)
     }
 
     /// One that is there or not.
     pub(crate) const fn flag(key: &'static str) -> Self {
-        Self::new(key, PartWord::Flag)
+        Self::new(key, ArgumentKind::Flag)
     }
 
     /// The same with something in its place where it is missing.
-    pub(crate) const fn or(self, missing: Missing) -> Self {
+    pub(crate) const fn or(self, missing: ArgumentFallback) -> Self {
         Self { missing, ..self }
     }
 }
 
 /// What to do with a property that stands among the arguments.
-pub(crate) const INTO_BRACES: &str = "write it into the braces, on a line of its own";
+pub(crate) const MISPLACED_PROPERTY_HINT: &str = "write it into the braces, on a line of its own";
 
 /// The word that a line begins with.
 fn first_word(line: &'static str) -> &'static str {
@@ -310,7 +310,7 @@ mod tests {
     use crate::directive::FORMS;
 
     #[test]
-    fn every_directive_is_written_as_on_its_page() {
+    fn every_directive_syntax_matches_its_reference_page() {
         for form in FORMS.iter().filter(|form| !form.properties.is_empty()) {
             // Tests run in the directory of their crate.
             let page = match form.name() {

@@ -5,16 +5,16 @@ use std::net::IpAddr;
 use portolan_proto::Name;
 
 use crate::diagnostic::ConfigError;
-use crate::diagnostic::Sink;
+use crate::diagnostic::Diagnostics;
 use crate::position::Located;
 use crate::suggestion::suggestion;
 use crate::token::Token;
-use crate::zone::ZoneText;
+use crate::zone::ZoneSpec;
 use crate::zone::expand;
 
 /// What a server block answers for, and where.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Key {
+pub struct ServerBlockKey {
     /// How queries travel.
     pub scheme: Scheme,
     /// The zones: one, or several for an address range.
@@ -47,18 +47,22 @@ const TLS_PORT: u16 = 853;
 const HTTPS_PORT: u16 = 443;
 
 /// Reads a key. A mistake is noted, and there is no key then.
-pub(crate) fn read(token: &Token, default_port: u16, sink: &mut Sink) -> Option<Located<Key>> {
+pub(crate) fn read(
+    token: &Token,
+    default_port: u16,
+    sink: &mut Diagnostics,
+) -> Option<Located<ServerBlockKey>> {
     let key = read_key(&token.text, default_port).map_err(|message| {
         let message = format!("error inspecting server blocks: {message}");
         ConfigError::parsing(&token.position, message)
     });
-    let key = sink.keep(key)?;
+    let key = sink.ok_or_record(key)?;
     Some(Located::new(key, &token.position))
 }
 
 /// Reads the text of a key.
-fn read_key(text: &str, default_port: u16) -> Result<Key, String> {
-    let parts = ZoneText::split(text).map_err(|error| error.to_string())?;
+fn read_key(text: &str, default_port: u16) -> Result<ServerBlockKey, String> {
+    let parts = ZoneSpec::split(text).map_err(|error| error.to_string())?;
     let scheme = read_scheme(parts.scheme)?;
     let port = match parts.port {
         Some(digits) => digits
@@ -81,11 +85,11 @@ fn read_key(text: &str, default_port: u16) -> Result<Key, String> {
             None => "zone is not a valid domain name:  (empty zone; the root is '.')".to_owned(),
         });
     }
-    let zones = expand(parts.zone).map_err(|error| match bracketed(parts.zone) {
-        Some(address) => listen_there(address, &root_key(scheme, port)),
+    let zones = expand(parts.zone).map_err(|error| match parse_bracketed_address(parts.zone) {
+        Some(address) => address_as_key_error(address, &root_key(scheme, port)),
         None => error.to_string(),
     })?;
-    Ok(Key {
+    Ok(ServerBlockKey {
         scheme,
         zones,
         port,
@@ -101,13 +105,13 @@ pub(crate) fn root_key(scheme: Scheme, port: u16) -> String {
 }
 
 /// The address in brackets.
-fn bracketed(zone: &str) -> Option<IpAddr> {
+fn parse_bracketed_address(zone: &str) -> Option<IpAddr> {
     let address = zone.strip_prefix('[')?.strip_suffix(']')?;
     address.parse().ok()
 }
 
 /// Says how a block listens on an address.
-fn listen_there(address: IpAddr, key: &str) -> String {
+fn address_as_key_error(address: IpAddr, key: &str) -> String {
     let bind = if address.is_unspecified() {
         String::new()
     } else {
@@ -133,7 +137,7 @@ fn read_scheme(scheme: Option<&str>) -> Result<Scheme, String> {
         "quic" => return Ok(Scheme::Quic),
         _ => {}
     }
-    if ENCRYPTED_SCHEMES.contains(&lower.as_str()) {
+    if UNSUPPORTED_SCHEMES.contains(&lower.as_str()) {
         return Err(format!(
             "'{scheme}://' server blocks are not supported yet (only dns, tls, https and quic)"
         ));
@@ -146,7 +150,7 @@ fn read_scheme(scheme: Option<&str>) -> Result<Scheme, String> {
 }
 
 /// Schemes CoreDNS has and this server does not serve.
-const ENCRYPTED_SCHEMES: [&str; 2] = ["grpc", "https3"];
+const UNSUPPORTED_SCHEMES: [&str; 2] = ["grpc", "https3"];
 
 // === impl Scheme ===
 

@@ -5,15 +5,15 @@ use std::time::Duration;
 
 use portolan_proto::Name;
 
-use crate::diagnostic::{ConfigError, Extent};
+use crate::diagnostic::{ConfigError, IgnoredExtent};
 use crate::duration::SignedDuration;
-use crate::scope::Scope;
+use crate::scope::DirectiveScope;
 use crate::suggestion::suggestion;
-use crate::token::{Directive, Token};
-use crate::words::Words;
-use crate::zone::zones_of;
+use crate::token::{RawDirective, Token};
+use crate::words::ArgumentCursor;
+use crate::zone::parse_zones;
 
-impl Scope<'_> {
+impl DirectiveScope<'_> {
     /// Warns about a word.
     pub(crate) fn warn_at(&mut self, token: &Token, message: impl Into<String>) {
         self.sink.warn(&token.position, message);
@@ -23,7 +23,7 @@ impl Scope<'_> {
     pub(crate) fn warn_ignored(
         &mut self,
         token: &Token,
-        extent: Extent,
+        extent: IgnoredExtent,
         message: impl Into<String>,
     ) {
         let directive = self.plugin.name();
@@ -32,7 +32,7 @@ impl Scope<'_> {
     }
 
     /// Ignores the block of a directive that has no properties.
-    pub(crate) fn ignore_properties(&mut self, directive: &Directive) {
+    pub(crate) fn ignore_properties(&mut self, directive: &RawDirective) {
         self.properties(directive, |words, scope| {
             scope.ignore_property(words);
             Ok(())
@@ -40,7 +40,7 @@ impl Scope<'_> {
     }
 
     /// Ignores the current word, which is an unknown property, and the rest of its line.
-    pub(crate) fn ignore_property(&mut self, words: &mut Words<'_>) {
+    pub(crate) fn ignore_property(&mut self, words: &mut ArgumentCursor<'_>) {
         let name = words.current();
         words.rest();
         let suggestion = suggestion(&name.text, self.plugin.form.property_names());
@@ -49,23 +49,23 @@ impl Scope<'_> {
             name.text,
             self.plugin.name()
         );
-        self.warn_ignored(name, Extent::Part, message);
+        self.warn_ignored(name, IgnoredExtent::Part, message);
     }
 
     /// Ignores the rest of a line.
-    pub(crate) fn ignore_rest(&mut self, words: &mut Words<'_>) {
+    pub(crate) fn ignore_rest(&mut self, words: &mut ArgumentCursor<'_>) {
         if let [first, ..] = words.rest() {
             let message = format!(
                 "too many arguments: '{}' and the rest of the line are ignored",
                 first.text
             );
-            self.warn_ignored(first, Extent::Part, message);
+            self.warn_ignored(first, IgnoredExtent::Part, message);
         }
     }
 
     /// Ends a property after which CoreDNS ignores the line. Another property is left to be
     /// read, because that is what its author meant.
-    pub(crate) fn end_property(&mut self, words: &mut Words<'_>) {
+    pub(crate) fn end_property(&mut self, words: &mut ArgumentCursor<'_>) {
         match words.peek() {
             Some(next) if self.plugin.form.has_property(&next.text) => {
                 let message = format!(
@@ -81,7 +81,7 @@ impl Scope<'_> {
     /// Reads a duration, and takes a negative one as zero.
     pub(crate) fn duration_or_zero(
         &mut self,
-        words: &Words<'_>,
+        words: &ArgumentCursor<'_>,
         token: &Token,
     ) -> Result<Duration, ConfigError> {
         let duration = SignedDuration::parse(&token.text)
@@ -95,13 +95,11 @@ impl Scope<'_> {
 
     /// Returns the value of a range that is closest to the number that a word gave.
     pub(crate) fn clamp(&mut self, token: &Token, number: i64, range: RangeInclusive<u32>) -> u32 {
-        let (least, most) = range.into_inner();
-        let clamped = u32::try_from(number.max(0))
-            .unwrap_or(most)
-            .clamp(least, most);
+        let (min, max) = range.into_inner();
+        let clamped = u32::try_from(number.max(0)).unwrap_or(max).clamp(min, max);
         if i64::from(clamped) != number {
             let message = format!(
-                "{} is outside the range from {least} to {most}, and is read as {clamped}",
+                "{} is outside the range from {min} to {max}, and is read as {clamped}",
                 token.text
             );
             self.warn_at(token, message);
@@ -115,11 +113,11 @@ impl Scope<'_> {
     pub(crate) fn valid_zones(&mut self, tokens: &[Token]) -> Option<Vec<Name>> {
         let mut zones = Vec::new();
         for token in tokens {
-            match zones_of(&token.text) {
+            match parse_zones(&token.text) {
                 Ok(found) => zones.extend(found),
                 Err(error) => {
                     let message = format!("{error}; the argument is ignored");
-                    self.warn_ignored(token, Extent::Part, message);
+                    self.warn_ignored(token, IgnoredExtent::Part, message);
                 }
             }
         }

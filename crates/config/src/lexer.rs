@@ -8,13 +8,13 @@ use std::str::Chars;
 use std::sync::Arc;
 
 use crate::diagnostic::ConfigError;
-use crate::diagnostic::Sink;
-use crate::notation;
-use crate::position::Position;
+use crate::diagnostic::Diagnostics;
+use crate::foreign_syntax;
+use crate::position::SourcePosition;
 use crate::token::Token;
 
 /// Reads the words of a file.
-pub(crate) fn lex(file: &Arc<str>, text: &str, sink: &mut Sink) -> Vec<Token> {
+pub(crate) fn lex(file: &Arc<str>, text: &str, sink: &mut Diagnostics) -> Vec<Token> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     sink.secrets.search(text);
     let mut lexer = Lexer {
@@ -48,7 +48,7 @@ struct Lexer<'a> {
     /// The words so far.
     tokens: Vec<Token>,
     /// Takes what is wrong.
-    sink: &'a mut Sink,
+    sink: &'a mut Diagnostics,
 }
 
 // === impl Lexer ===
@@ -58,7 +58,9 @@ impl Lexer<'_> {
     fn run(&mut self) {
         while !self.sink.has_stopped() {
             let position = self.position();
-            let Some(character) = self.take() else { return };
+            let Some(character) = self.next_char() else {
+                return;
+            };
             match character {
                 '\n' => self.at_line_start = true,
                 '#' => self.skip_comment(),
@@ -70,7 +72,7 @@ impl Lexer<'_> {
     }
 
     /// Reads a word without quotes, whose first character is taken.
-    fn read_word(&mut self, first: char, position: Position) {
+    fn read_word(&mut self, first: char, position: SourcePosition) {
         let mut text = String::from(first);
         while let Some(next) = self.peek() {
             if next == '#' {
@@ -83,21 +85,21 @@ impl Lexer<'_> {
                 break;
             }
             if next == '\r' {
-                self.take();
+                self.next_char();
                 continue;
             }
             if next.is_whitespace() {
                 break;
             }
             text.push(next);
-            self.take();
+            self.next_char();
             if next == '$' && text.ends_with("{$") && self.line != self.line_without_brace {
                 let length = reference_with_default(self.chars.as_str()).unwrap_or_else(|| {
                     self.line_without_brace = self.line;
                     0
                 });
                 for _ in 0..length {
-                    text.extend(self.take());
+                    text.extend(self.next_char());
                 }
             }
         }
@@ -115,7 +117,7 @@ impl Lexer<'_> {
                 .any(|token| matches!(token.text.as_str(), "forward" | "resolver"));
         let end = |next: char| next.is_whitespace() || next == ',';
         let rest = self.chars.as_str().split(end).next().unwrap_or_default();
-        notation::translated(&format!("{text}{rest}"))
+        foreign_syntax::translate_upstream(&format!("{text}{rest}"))
             .filter(|_| names_upstreams)
             .map_or_else(
                 || "; quote the word if the '#' is part of it".to_owned(),
@@ -124,12 +126,12 @@ impl Lexer<'_> {
     }
 
     /// Reads to the closing quote. Only `\"` is an escape.
-    fn read_quoted(&mut self, position: Position) {
+    fn read_quoted(&mut self, position: SourcePosition) {
         let mut text = String::new();
         loop {
-            match self.take() {
+            match self.next_char() {
                 Some('"') => break,
-                Some('\\') => match self.take() {
+                Some('\\') => match self.next_char() {
                     Some('"') => text.push('"'),
                     Some(other) => text.extend(['\\', other]),
                     None => {}
@@ -151,12 +153,12 @@ impl Lexer<'_> {
     fn skip_comment(&mut self) {
         self.sink.count_comments(1);
         while self.peek().is_some_and(|next| next != '\n') {
-            self.take();
+            self.next_char();
         }
     }
 
     /// Adds a word.
-    fn push(&mut self, text: String, position: Position, literal: bool) {
+    fn push(&mut self, text: String, position: SourcePosition, literal: bool) {
         self.sink.count_words(1, text.len(), &position);
         let first_on_line = std::mem::take(&mut self.at_line_start);
         self.tokens.push(Token {
@@ -168,8 +170,8 @@ impl Lexer<'_> {
     }
 
     /// The place of the next character.
-    fn position(&self) -> Position {
-        Position {
+    fn position(&self) -> SourcePosition {
+        SourcePosition {
             file: Arc::clone(&self.file),
             line: self.line,
             column: self.column,
@@ -182,7 +184,7 @@ impl Lexer<'_> {
     }
 
     /// Takes the next character and counts it.
-    fn take(&mut self) -> Option<char> {
+    fn next_char(&mut self) -> Option<char> {
         let character = self.chars.next()?;
         if character == '\n' {
             self.line = self.line.saturating_add(1);

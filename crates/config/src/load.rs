@@ -6,43 +6,43 @@ use crate::address::ListenAddress;
 use crate::budget;
 use crate::build::build;
 use crate::build::refuse_unknown;
-use crate::config::Config;
+use crate::config::ValidatedConfig;
 use crate::diagnostic::ConfigError;
-use crate::diagnostic::Errors;
-use crate::diagnostic::Extent;
-use crate::diagnostic::Ignored;
-use crate::diagnostic::Sink;
-use crate::diagnostic::Warning;
+use crate::diagnostic::ConfigErrors;
+use crate::diagnostic::ConfigWarning;
+use crate::diagnostic::Diagnostics;
+use crate::diagnostic::IgnoredDirective;
+use crate::diagnostic::IgnoredExtent;
 use crate::digest::digest;
 use crate::environment::Env;
-use crate::habits;
 use crate::key::DEFAULT_PORT;
-use crate::misfiled;
-use crate::misfiled::Form;
+use crate::lint;
+use crate::misplaced;
+use crate::misplaced::ConfigFormat;
 use crate::overlap;
 use crate::parser::parse;
 use crate::position::Located;
-use crate::position::Position;
+use crate::position::SourcePosition;
 use crate::proxy;
-use crate::review::docker_cluster;
-use crate::review::external_dns_docker;
-use crate::review::listener;
-use crate::review::pool;
-use crate::review::publish;
-use crate::review::sources;
-use crate::review::tls;
-use crate::review::transfer;
-use crate::review::tsig;
-use crate::review::wan_address;
+use crate::reachability;
+use crate::secrets::SecretScanningEnv;
 use crate::secrets::Secrets;
-use crate::secrets::Watched;
-use crate::stage;
 use crate::token::RawBlock;
 use crate::toml;
+use crate::validate::docker_cluster;
+use crate::validate::external_dns_docker;
+use crate::validate::listener;
+use crate::validate::pool;
+use crate::validate::publish;
+use crate::validate::sources;
+use crate::validate::tls;
+use crate::validate::transfer;
+use crate::validate::tsig;
+use crate::validate::wan_address;
 
 /// What a configuration depends on besides its text.
 #[derive(Clone, Copy)]
-pub struct Options<'a> {
+pub struct LoadOptions<'a> {
     /// The port of keys that name none (`-dns.port`); `None` for 53. The
     /// built-in configuration listens on it instead of 54.
     pub default_port: Option<u16>,
@@ -52,13 +52,13 @@ pub struct Options<'a> {
 
 /// A configuration and what is doubtful about it.
 #[derive(Clone, Debug)]
-pub struct Loaded {
+pub struct LoadedConfig {
     /// The configuration.
-    pub config: Config,
+    pub config: ValidatedConfig,
     /// Doubts, in the order of the text.
-    pub warnings: Vec<Warning>,
+    pub warnings: Vec<ConfigWarning>,
     /// What is written and has no effect.
-    pub ignored: Vec<Ignored>,
+    pub ignored: Vec<IgnoredDirective>,
     /// The words that later messages about this configuration must not show.
     pub secrets: Secrets,
 }
@@ -68,7 +68,7 @@ pub const BUILTIN_COREFILE: &str = include_str!("../../../Corefile.example");
 
 /// The text of a configuration file, in whatever encoding it was saved. What is
 /// no text becomes U+FFFD: it may stand in a comment.
-pub fn text_of(octets: Vec<u8>) -> String {
+pub fn decode_config_text(octets: Vec<u8>) -> String {
     let octets = portolan_text::decode(octets);
     String::from_utf8(octets)
         .unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned())
@@ -83,11 +83,15 @@ pub fn text_of(octets: Vec<u8>) -> String {
 ///
 /// Every mistake of the text. An empty one is a mistake: an editor may have
 /// truncated the file.
-pub fn load_corefile(file: &str, text: &str, options: &Options<'_>) -> Result<Loaded, Errors> {
-    let mut sink = Sink::default();
+pub fn load_corefile(
+    file: &str,
+    text: &str,
+    options: &LoadOptions<'_>,
+) -> Result<LoadedConfig, ConfigErrors> {
+    let mut sink = Diagnostics::default();
     let blocks = parse(file, text, options.env, &mut sink);
-    finish(file, blocks, options, sink)
-        .map_err(|errors| misfiled::explain(file, text, Form::Corefile, errors))
+    build_and_validate(file, blocks, options, sink)
+        .map_err(|errors| misplaced::explain(file, text, ConfigFormat::Corefile, errors))
 }
 
 /// Loads a configuration in TOML, which gives the same as a Corefile.
@@ -95,11 +99,15 @@ pub fn load_corefile(file: &str, text: &str, options: &Options<'_>) -> Result<Lo
 /// # Errors
 ///
 /// Every mistake of the values; of the form of the text, the first.
-pub fn load_toml(file: &str, text: &str, options: &Options<'_>) -> Result<Loaded, Errors> {
-    let mut sink = Sink::default();
+pub fn load_toml(
+    file: &str,
+    text: &str,
+    options: &LoadOptions<'_>,
+) -> Result<LoadedConfig, ConfigErrors> {
+    let mut sink = Diagnostics::default();
     let blocks = toml::parse(&Arc::from(file), text, options.env, &mut sink);
-    finish(file, blocks, options, sink)
-        .map_err(|errors| misfiled::explain(file, text, Form::Toml, errors))
+    build_and_validate(file, blocks, options, sink)
+        .map_err(|errors| misplaced::explain(file, text, ConfigFormat::Toml, errors))
 }
 
 /// Loads the built-in configuration, which is in force when there is no file.
@@ -107,8 +115,8 @@ pub fn load_toml(file: &str, text: &str, options: &Options<'_>) -> Result<Loaded
 /// # Errors
 ///
 /// What the environment has wrong.
-pub fn load_builtin(options: &Options<'_>) -> Result<Loaded, Errors> {
-    let mut sink = Sink::default();
+pub fn load_builtin(options: &LoadOptions<'_>) -> Result<LoadedConfig, ConfigErrors> {
+    let mut sink = Diagnostics::default();
     let mut blocks = parse(BUILTIN_NAME, BUILTIN_COREFILE, options.env, &mut sink);
     if let Some(port) = options.default_port {
         for key in blocks.iter_mut().flat_map(|block| &mut block.keys) {
@@ -117,18 +125,18 @@ pub fn load_builtin(options: &Options<'_>) -> Result<Loaded, Errors> {
             }
         }
     }
-    finish(BUILTIN_NAME, blocks, options, sink)
+    build_and_validate(BUILTIN_NAME, blocks, options, sink)
 }
 
 /// Gives the blocks their meaning and checks the whole.
-fn finish(
+fn build_and_validate(
     file: &str,
     mut raw: Vec<RawBlock>,
-    options: &Options<'_>,
-    mut sink: Sink,
-) -> Result<Loaded, Errors> {
-    let start = Position::start_of(file);
-    let env = Watched::new(options.env);
+    options: &LoadOptions<'_>,
+    mut sink: Diagnostics,
+) -> Result<LoadedConfig, ConfigErrors> {
+    let start = SourcePosition::start_of(file);
+    let env = SecretScanningEnv::new(options.env);
     if raw.is_empty() && !sink.has_errors() {
         sink.error(ConfigError::parsing(
             &start,
@@ -138,9 +146,9 @@ fn finish(
     if sink.has_stopped() {
         raw.clear();
     }
-    proxy::read(&mut raw, &mut sink);
+    proxy::translate_to_forward(&mut raw, &mut sink);
     refuse_unknown(&raw, &mut sink);
-    habits::read(&mut raw, &mut sink);
+    lint::lint_blocks(&mut raw, &mut sink);
     budget::count_written_zones(&raw, &mut sink);
     let default_port = options.default_port.unwrap_or(DEFAULT_PORT);
     let mut blocks: Vec<_> = portolan_expression::with_regex_budget(|| {
@@ -150,7 +158,7 @@ fn finish(
     });
     publish::add_from_environment(&mut blocks, &env, &mut sink);
     overlap::check(&blocks, &mut sink);
-    stage::find_shadowed(&mut blocks);
+    reachability::find_shadowed(&mut blocks);
     docker_cluster::check_together(&blocks, &mut sink);
     pool::check_together(&blocks, &mut sink);
     tsig::check_together(&blocks, &mut sink);
@@ -162,7 +170,7 @@ fn finish(
     let reload = blocks.iter().find_map(|block| block.reload.clone());
     let console = blocks.iter().rev().find_map(|block| block.console.clone());
     let process = external_dns_docker::process_settings(&blocks, &env, &mut sink);
-    let config = Config {
+    let config = ValidatedConfig {
         log_level: process.log_level,
         shutdown_timeout: process.shutdown_timeout,
         digest: digest(&raw, &blocks),
@@ -178,7 +186,7 @@ fn finish(
     sink.secrets.extend(&env.found());
     let (ignored, secrets) = (std::mem::take(&mut sink.ignored), sink.secrets.clone());
     let (config, warnings) = sink.finish(config)?;
-    Ok(Loaded {
+    Ok(LoadedConfig {
         config,
         warnings,
         ignored,
@@ -187,7 +195,7 @@ fn finish(
 }
 
 /// Reads `COREDNS_VERSION_PORT`: an address, or a port alone.
-fn read_version(env: Env<'_>, start: &Position, sink: &mut Sink) -> ListenAddress {
+fn read_version(env: Env<'_>, start: &SourcePosition, sink: &mut Diagnostics) -> ListenAddress {
     let default = ListenAddress::any(VERSION_PORT);
     let Some(value) = env
         .value("COREDNS_VERSION_PORT")
@@ -203,11 +211,11 @@ fn read_version(env: Env<'_>, start: &Position, sink: &mut Sink) -> ListenAddres
             let message = format!("invalid COREDNS_VERSION_PORT env var: {value}: {error}");
             ConfigError::parsing(start, message)
         });
-    sink.keep(address).unwrap_or(default)
+    sink.ok_or_record(address).unwrap_or(default)
 }
 
 /// Says what is legal and probably a mistake in the whole.
-fn warn_about(config: &Config, sink: &mut Sink) {
+fn warn_about(config: &ValidatedConfig, sink: &mut Diagnostics) {
     docker_cluster::warn_of_foreign_names(&config.blocks, sink);
     for block in &config.blocks {
         transfer::warn_without_zones(block, sink);
@@ -225,40 +233,40 @@ fn warn_about(config: &Config, sink: &mut Sink) {
                 sink.warn(&stage.position, format!("'{}': {}", stage.name, stage.note));
             }
         }
-        warn_of_other(
+        warn_if_overridden(
             "reload",
             block.reload.as_ref(),
             config.reload.as_ref(),
             sink,
         );
-        warn_of_other(
+        warn_if_overridden(
             "console",
             block.console.as_ref(),
             config.console.as_ref(),
             sink,
         );
         match config.wan_address.as_ref() {
-            None => wan_address::warn_of_use(block, sink),
-            first => warn_of_other("wan-address", block.wan_address.as_ref(), first, sink),
+            None => wan_address::warn_if_public_address_used(block, sink),
+            first => warn_if_overridden("wan-address", block.wan_address.as_ref(), first, sink),
         }
     }
 }
 
 /// Says that a directive for the process has no effect, if another one counts.
-fn warn_of_other<T: PartialEq>(
+fn warn_if_overridden<T: PartialEq>(
     name: &'static str,
     own: Option<&Located<T>>,
-    counting: Option<&Located<T>>,
-    sink: &mut Sink,
+    effective: Option<&Located<T>>,
+    sink: &mut Diagnostics,
 ) {
-    if let (Some(own), Some(counting)) = (own, counting)
-        && own.position != counting.position
+    if let (Some(own), Some(effective)) = (own, effective)
+        && own.position != effective.position
     {
-        let at = &counting.position;
+        let at = &effective.position;
         let message = format!("'{name}' is global; only the one at {at} is used");
-        match own == counting {
+        match own == effective {
             true => sink.warn(&own.position, message),
-            false => sink.warn_ignored(name, Extent::Whole, &own.position, message),
+            false => sink.warn_ignored(name, IgnoredExtent::Whole, &own.position, message),
         }
     }
 }

@@ -1,11 +1,11 @@
 //! Rewrites lines that CoreDNS accepts in several spellings to the one that their directive
 //! and `convert` understand.
 
-use crate::diagnostic::Sink;
-use crate::token::{Directive, Property, Token};
+use crate::diagnostic::Diagnostics;
+use crate::token::{RawDirective, RawProperty, Token};
 
 /// Rewrites the properties of a directive.
-pub(crate) fn properties(directive: &mut Directive, sink: &mut Sink) {
+pub(crate) fn properties(directive: &mut RawDirective, sink: &mut Diagnostics) {
     for property in directive.block.iter_mut().flatten() {
         match (directive.name.text.as_str(), property.name.text.as_str()) {
             ("header", _) => header_rule(property, sink),
@@ -17,7 +17,7 @@ pub(crate) fn properties(directive: &mut Directive, sink: &mut Sink) {
 
 /// Lowers the case of the keywords, and adds the selector that older releases of CoreDNS
 /// did not have.
-fn header_rule(property: &mut Property, sink: &mut Sink) {
+fn header_rule(property: &mut RawProperty, sink: &mut Diagnostics) {
     for word in std::iter::once(&mut property.name).chain(property.arguments.first_mut()) {
         let lower = word.text.to_ascii_lowercase();
         if matches!(lower.as_str(), "query" | "response" | "set" | "clear") {
@@ -38,7 +38,7 @@ fn header_rule(property: &mut Property, sink: &mut Sink) {
 
 /// Joins the words of a record that lacks its quotes. CoreDNS takes each word for a record,
 /// and fails every query.
-fn quote_record(property: &mut Property, sink: &mut Sink) {
+fn quote_record(property: &mut RawProperty, sink: &mut Diagnostics) {
     let has_spaces = |word: &Token| word.text.contains(char::is_whitespace);
     let words = &property.arguments;
     let [first, _, ..] = words.as_slice() else {

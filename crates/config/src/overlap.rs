@@ -7,25 +7,25 @@ use std::collections::BTreeSet;
 use portolan_proto::Name;
 
 use crate::diagnostic::ConfigError;
-use crate::diagnostic::Sink;
+use crate::diagnostic::Diagnostics;
 use crate::directive::ServerBlock;
 use crate::directive::bind::BindTarget;
-use crate::key::Key;
 use crate::key::Scheme;
+use crate::key::ServerBlockKey;
 use crate::position::Located;
-use crate::position::Position;
+use crate::position::SourcePosition;
 
 /// Where a zone is served: on an address, or on all; and by which key of which block.
-type Served<'a> = BTreeMap<Option<BindTarget>, (&'a Position, &'a ServerBlock)>;
+type ZoneListeners<'a> = BTreeMap<Option<BindTarget>, (&'a SourcePosition, &'a ServerBlock)>;
 
 /// Notes every conflict between blocks.
-pub(crate) fn check(blocks: &[Located<ServerBlock>], sink: &mut Sink) {
+pub(crate) fn check(blocks: &[Located<ServerBlock>], sink: &mut Diagnostics) {
     let mixed = check_schemes(blocks, sink);
     let mut conflicts = mixed.clone();
     // What blocks serve that take every query.
-    let mut served: BTreeMap<(Scheme, u16, &Name), Served<'_>> = BTreeMap::new();
+    let mut served: BTreeMap<(Scheme, u16, &Name), ZoneListeners<'_>> = BTreeMap::new();
     for block in blocks {
-        let targets = targets_of(block);
+        let targets = bind_targets(block);
         for key in block.keys.iter().filter(|key| !mixed.contains(&key.port)) {
             for zone in &key.zones {
                 let entry = served.entry((key.scheme, key.port, zone)).or_default();
@@ -59,7 +59,7 @@ fn has_conditions(block: &ServerBlock) -> bool {
 }
 
 /// Says that a block before this one takes its queries.
-fn never_reached(this: &str, first: &Position) -> String {
+fn never_reached(this: &str, first: &SourcePosition) -> String {
     format!(
         "this block is never reached for {this}: the block at {first} has no 'view', comes first \
          and receives every query; put this block before it"
@@ -67,7 +67,7 @@ fn never_reached(this: &str, first: &Position) -> String {
 }
 
 /// The addresses a block listens on; `None` for all.
-pub(crate) fn targets_of(block: &ServerBlock) -> Vec<Option<BindTarget>> {
+pub(crate) fn bind_targets(block: &ServerBlock) -> Vec<Option<BindTarget>> {
     let mut targets = Vec::new();
     for bind in &block.bind {
         let kept = bind
@@ -84,11 +84,11 @@ pub(crate) fn targets_of(block: &ServerBlock) -> Vec<Option<BindTarget>> {
 
 /// What is wrong with serving a zone on a target besides what is served.
 fn conflict(
-    key: &Located<Key>,
+    key: &Located<ServerBlockKey>,
     zone: &Name,
     target: Option<&BindTarget>,
     block: &ServerBlock,
-    served: &Served<'_>,
+    served: &ZoneListeners<'_>,
 ) -> Option<ConfigError> {
     let this = listener(key, zone, target);
     // `None` sorts first, so no other entry can conflict.
@@ -123,7 +123,7 @@ fn conflict(
 }
 
 /// A zone on a target as CoreDNS writes it.
-fn listener(key: &Key, zone: &Name, target: Option<&BindTarget>) -> String {
+fn listener(key: &ServerBlockKey, zone: &Name, target: Option<&BindTarget>) -> String {
     let (scheme, port) = (key.scheme.as_str(), key.port);
     match target {
         Some(target) => format!("{scheme}://{zone}:{port} on {target}"),
@@ -132,9 +132,9 @@ fn listener(key: &Key, zone: &Name, target: Option<&BindTarget>) -> String {
 }
 
 /// Notes ports that two schemes want. Gives them.
-fn check_schemes(blocks: &[Located<ServerBlock>], sink: &mut Sink) -> BTreeSet<u16> {
+fn check_schemes(blocks: &[Located<ServerBlock>], sink: &mut Diagnostics) -> BTreeSet<u16> {
     let mut mixed = BTreeSet::new();
-    let mut schemes: BTreeMap<(u16, Scheme), &Located<Key>> = BTreeMap::new();
+    let mut schemes: BTreeMap<(u16, Scheme), &Located<ServerBlockKey>> = BTreeMap::new();
     for key in blocks.iter().flat_map(|block| &block.keys) {
         schemes.entry((key.port, key.scheme)).or_insert(key);
         let others = schemes.range((key.port, Scheme::Dns)..).map(|(_, it)| it);
@@ -158,8 +158,8 @@ fn check_schemes(blocks: &[Located<ServerBlock>], sink: &mut Sink) -> BTreeSet<u
 
 /// Notes ports that some blocks bind and others do not: the kernel would
 /// split the queries between them.
-fn check_ports(blocks: &[Located<ServerBlock>], reported: &BTreeSet<u16>, sink: &mut Sink) {
-    let mut seen: BTreeMap<u16, (bool, &Position)> = BTreeMap::new();
+fn check_ports(blocks: &[Located<ServerBlock>], reported: &BTreeSet<u16>, sink: &mut Diagnostics) {
+    let mut seen: BTreeMap<u16, (bool, &SourcePosition)> = BTreeMap::new();
     let mut reported = reported.clone();
     for block in blocks {
         let bound = !block.bind.is_empty();

@@ -17,20 +17,20 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use crate::diagnostic::ConfigError;
-use crate::diagnostic::Sink;
-use crate::env::References;
+use crate::diagnostic::Diagnostics;
+use crate::env::EnvExpansion;
 use crate::env::expand_all;
 use crate::environment::Env;
 use crate::lexer::lex;
-use crate::parser::stream::Stream;
-use crate::position::Position;
-use crate::token::Directive;
+use crate::parser::stream::TokenStream;
+use crate::position::SourcePosition;
 use crate::token::RawBlock;
+use crate::token::RawDirective;
 use crate::token::Token;
 
 /// Reads the server blocks of a Corefile.
-pub(crate) fn parse(file: &str, text: &str, env: Env<'_>, sink: &mut Sink) -> Vec<RawBlock> {
-    read(file, text, References::Replaced, env, sink)
+pub(crate) fn parse(file: &str, text: &str, env: Env<'_>, sink: &mut Diagnostics) -> Vec<RawBlock> {
+    read(file, text, EnvExpansion::Replaced, env, sink)
 }
 
 /// Reads them as they are written, with references to the environment. Imports are followed.
@@ -38,26 +38,26 @@ pub(crate) fn parse_as_written(
     file: &str,
     text: &str,
     env: Env<'_>,
-    sink: &mut Sink,
+    sink: &mut Diagnostics,
 ) -> Vec<RawBlock> {
-    read(file, text, References::Kept, env, sink)
+    read(file, text, EnvExpansion::Kept, env, sink)
 }
 
 /// Reads the server blocks of a Corefile.
 fn read(
     file: &str,
     text: &str,
-    references: References,
+    references: EnvExpansion,
     env: Env<'_>,
-    sink: &mut Sink,
+    sink: &mut Diagnostics,
 ) -> Vec<RawBlock> {
     let file: Arc<str> = Arc::from(file);
     let mut tokens = lex(&file, text, sink);
-    if references == References::Replaced {
+    if references == EnvExpansion::Replaced {
         tokens = expand_all(tokens, env, sink);
     }
-    let mut parser = Parser {
-        stream: Stream::new(tokens),
+    let mut parser = CorefileParser {
+        stream: TokenStream::new(tokens),
         snippets: BTreeMap::new(),
         files: BTreeMap::new(),
         snippet_imports: 0,
@@ -75,9 +75,9 @@ fn read(
 }
 
 /// The state of reading a configuration.
-struct Parser<'a> {
+struct CorefileParser<'a> {
     /// What is left to read.
-    stream: Stream,
+    stream: TokenStream,
     /// The snippets defined so far.
     snippets: BTreeMap<String, Arc<[Token]>>,
     /// The files imported so far.
@@ -87,20 +87,20 @@ struct Parser<'a> {
     /// How many files have been imported.
     file_imports: usize,
     /// What becomes of references to the environment.
-    references: References,
+    references: EnvExpansion,
     /// The environment.
     env: Env<'a>,
     /// Whether what was left has been given up.
     gave_up: bool,
     /// Takes what is wrong.
-    sink: &'a mut Sink,
+    sink: &'a mut Diagnostics,
     /// The blocks so far.
     blocks: Vec<RawBlock>,
 }
 
 /// How a block goes on after its keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Body {
+enum BlockBodyStart {
     /// With a brace that has not been taken.
     Brace,
     /// With a brace that was glued to the last key.
@@ -113,7 +113,7 @@ enum Body {
 
 // === impl Parser ===
 
-impl Parser<'_> {
+impl CorefileParser<'_> {
     /// Reads a server block or a snippet.
     fn block(&mut self) {
         let (keys, body) = self.keys();
@@ -141,20 +141,20 @@ impl Parser<'_> {
     }
 
     /// Reads what follows the keys.
-    fn body(&mut self, body: Body, start: &Position, into: &mut Vec<Directive>) {
+    fn body(&mut self, body: BlockBodyStart, start: &SourcePosition, into: &mut Vec<RawDirective>) {
         match body {
-            Body::Brace => {
+            BlockBodyStart::Brace => {
                 self.stream.take();
                 self.directives(Some(start), into);
             }
-            Body::Opened => self.directives(Some(start), into),
-            Body::Bare => self.directives(None, into),
-            Body::Empty => {}
+            BlockBodyStart::Opened => self.directives(Some(start), into),
+            BlockBodyStart::Bare => self.directives(None, into),
+            BlockBodyStart::Empty => {}
         }
     }
 
     /// Reads the keys of a block.
-    fn keys(&mut self) -> (Vec<Token>, Body) {
+    fn keys(&mut self) -> (Vec<Token>, BlockBodyStart) {
         let mut keys: Vec<Token> = Vec::new();
         let mut expects_another = false;
         loop {
@@ -163,19 +163,19 @@ impl Parser<'_> {
                 if expects_another {
                     self.error_at_last("Unexpected EOF");
                 }
-                return (keys, Body::Bare);
+                return (keys, BlockBodyStart::Bare);
             };
             if next.opens() {
                 if expects_another {
                     self.error_here("Expected another address but had '{' - check for extra comma");
                 }
-                return (keys, Body::Brace);
+                return (keys, BlockBodyStart::Brace);
             }
             if !continues && !keys.is_empty() && !expects_another {
-                return (keys, Body::Bare);
+                return (keys, BlockBodyStart::Bare);
             }
             let Some(token) = self.stream.take() else {
-                return (keys, Body::Bare);
+                return (keys, BlockBodyStart::Bare);
             };
             if token.closes() {
                 self.stray_brace(&token);
@@ -183,10 +183,10 @@ impl Parser<'_> {
                 self.import(&token);
             } else if token.is_empty_block() && !keys.is_empty() {
                 self.warn_empty_block(&token);
-                return (keys, Body::Empty);
-            } else if let Some(key) = self.glued_key(&token) {
+                return (keys, BlockBodyStart::Empty);
+            } else if let Some(key) = self.key_with_attached_brace(&token) {
                 keys.push(key);
-                return (keys, Body::Opened);
+                return (keys, BlockBodyStart::Opened);
             } else if !token.text.is_empty() {
                 let comma = token.text.strip_suffix(',').map(str::to_owned);
                 expects_another = comma.is_some();
@@ -197,8 +197,8 @@ impl Parser<'_> {
     }
 
     /// The key of a word like `.:53{`, whose brace lacks its space.
-    fn glued_key(&mut self, token: &Token) -> Option<Token> {
-        let key = token.glued_brace()?;
+    fn key_with_attached_brace(&mut self, token: &Token) -> Option<Token> {
+        let key = token.strip_attached_brace()?;
         if self.stream.peek().is_some_and(Token::opens) {
             return None;
         }
@@ -217,17 +217,17 @@ impl Parser<'_> {
     }
 
     /// Reads a snippet, whose name was just taken, and keeps its words.
-    fn snippet(&mut self, name: String, position: &Position, body: Body) {
+    fn snippet(&mut self, name: String, position: &SourcePosition, body: BlockBodyStart) {
         match body {
-            Body::Brace => {
+            BlockBodyStart::Brace => {
                 self.stream.take();
             }
-            Body::Opened => {}
-            Body::Empty => {
+            BlockBodyStart::Opened => {}
+            BlockBodyStart::Empty => {
                 self.define(name, position, Vec::new());
                 return;
             }
-            Body::Bare => {
+            BlockBodyStart::Bare => {
                 self.error_brace("{", "");
                 return;
             }
@@ -250,7 +250,7 @@ impl Parser<'_> {
     }
 
     /// Keeps the words of a snippet.
-    fn define(&mut self, name: String, position: &Position, tokens: Vec<Token>) {
+    fn define(&mut self, name: String, position: &SourcePosition, tokens: Vec<Token>) {
         if self.snippets.contains_key(&name) {
             self.sink.error(ConfigError::parsing(
                 position,
@@ -318,6 +318,6 @@ fn snippet_name(key: &Token) -> Option<&str> {
 }
 
 /// Says which block lacks its closing brace.
-fn not_closed(start: &Position) -> String {
+fn not_closed(start: &SourcePosition) -> String {
     format!(" (the block that begins at {start} is not closed)")
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 /// A place in a configuration file.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Position {
+pub struct SourcePosition {
     /// The file: the main one as the operator typed it, an imported one as
     /// an absolute path.
     pub file: Arc<str>,
@@ -26,12 +26,12 @@ pub struct Located<T> {
     /// What was written.
     pub value: T,
     /// Where it was written.
-    pub position: Position,
+    pub position: SourcePosition,
 }
 
 // === impl Position ===
 
-impl Position {
+impl SourcePosition {
     /// The first character of a file.
     pub fn start_of(file: &str) -> Self {
         Self {
@@ -42,7 +42,7 @@ impl Position {
     }
 }
 
-impl fmt::Display for Position {
+impl fmt::Display for SourcePosition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}:{}:{}", self.file, self.line, self.column)
     }
@@ -52,7 +52,7 @@ impl fmt::Display for Position {
 
 impl<T> Located<T> {
     /// Ties a value to the place where it was written.
-    pub fn new(value: T, position: &Position) -> Self {
+    pub fn new(value: T, position: &SourcePosition) -> Self {
         Self {
             value,
             position: position.clone(),

@@ -1,12 +1,12 @@
 //! `proxy`, which CoreDNS had before `forward`, read as that.
 
-use crate::diagnostic::Sink;
-use crate::token::Directive;
-use crate::token::Property;
+use crate::diagnostic::Diagnostics;
 use crate::token::RawBlock;
+use crate::token::RawDirective;
+use crate::token::RawProperty;
 
 /// Makes every `proxy` a `forward`, and says so.
-pub(crate) fn read(blocks: &mut [RawBlock], sink: &mut Sink) {
+pub(crate) fn translate_to_forward(blocks: &mut [RawBlock], sink: &mut Diagnostics) {
     let directives = blocks.iter_mut().flat_map(|block| &mut block.directives);
     for directive in directives.filter(|directive| directive.name.text == "proxy") {
         "forward".clone_into(&mut directive.name.text);
@@ -15,18 +15,18 @@ pub(crate) fn read(blocks: &mut [RawBlock], sink: &mut Sink) {
         let message =
             format!("'proxy' is read as 'forward', its successor: write 'forward {arguments}'");
         sink.warn(&directive.name.position, message);
-        read_properties(directive, sink);
+        translate_properties(directive, sink);
     }
 }
 
 /// Makes its properties those of `forward`.
-fn read_properties(directive: &mut Directive, sink: &mut Sink) {
+fn translate_properties(directive: &mut RawDirective, sink: &mut Diagnostics) {
     let Some(block) = &mut directive.block else {
         return;
     };
-    block.retain_mut(|property| match instead_of(property) {
-        Instead::Same => true,
-        Instead::Words(name, argument) => {
+    block.retain_mut(|property| match replacement_for(property) {
+        PropertyReplacement::Unchanged => true,
+        PropertyReplacement::Replaced(name, argument) => {
             name.clone_into(&mut property.name.text);
             property.arguments.truncate(argument.map_or(0, |_| 1));
             if let (Some(word), Some(text)) = (property.arguments.first_mut(), argument) {
@@ -34,7 +34,7 @@ fn read_properties(directive: &mut Directive, sink: &mut Sink) {
             }
             true
         }
-        Instead::Nothing(why) => {
+        PropertyReplacement::Dropped(why) => {
             let name = &property.name;
             let message = format!("'{}' of 'proxy' is ignored: {why}", name.text);
             sink.warn(&name.position, message);
@@ -44,32 +44,38 @@ fn read_properties(directive: &mut Directive, sink: &mut Sink) {
 }
 
 /// What stands for a property of `proxy`.
-enum Instead {
+enum PropertyReplacement {
     /// The same: `forward` has it, or says that it has not.
-    Same,
+    Unchanged,
     /// A property, and its argument.
-    Words(&'static str, Option<&'static str>),
+    Replaced(&'static str, Option<&'static str>),
     /// Nothing, and why.
-    Nothing(&'static str),
+    Dropped(&'static str),
 }
 
 /// What stands for a property of `proxy`.
-fn instead_of(property: &Property) -> Instead {
+fn replacement_for(property: &RawProperty) -> PropertyReplacement {
     let words: Vec<&str> = property
         .arguments
         .iter()
         .map(|word| word.text.as_str())
         .collect();
     match (property.name.text.as_str(), &words[..]) {
-        ("policy", ["first"]) => Instead::Words("policy", Some("sequential")),
-        ("policy", ["least_conn"]) => Instead::Words("policy", Some("random")),
-        ("protocol", ["dns", "force_tcp"]) => Instead::Words("force_tcp", None),
-        ("protocol", ["dns"]) => Instead::Nothing("this is how upstreams are always queried"),
-        ("spray", _) => Instead::Nothing("if all upstreams are down, one is still tried"),
-        ("fail_timeout", _) => {
-            Instead::Nothing("an upstream that failed is used again as soon as it answers a probe")
+        ("policy", ["first"]) => PropertyReplacement::Replaced("policy", Some("sequential")),
+        ("policy", ["least_conn"]) => PropertyReplacement::Replaced("policy", Some("random")),
+        ("protocol", ["dns", "force_tcp"]) => PropertyReplacement::Replaced("force_tcp", None),
+        ("protocol", ["dns"]) => {
+            PropertyReplacement::Dropped("this is how upstreams are always queried")
         }
-        ("health_check", _) => Instead::Nothing("upstreams are probed over DNS, not over HTTP"),
-        _ => Instead::Same,
+        ("spray", _) => {
+            PropertyReplacement::Dropped("if all upstreams are down, one is still tried")
+        }
+        ("fail_timeout", _) => PropertyReplacement::Dropped(
+            "an upstream that failed is used again as soon as it answers a probe",
+        ),
+        ("health_check", _) => {
+            PropertyReplacement::Dropped("upstreams are probed over DNS, not over HTTP")
+        }
+        _ => PropertyReplacement::Unchanged,
     }
 }

@@ -6,22 +6,22 @@ use std::path::PathBuf;
 use portolan_proto::Name;
 
 use crate::diagnostic::ConfigError;
-use crate::diagnostic::Extent;
-use crate::diagnostic::Sink;
+use crate::diagnostic::Diagnostics;
+use crate::diagnostic::IgnoredExtent;
 use crate::environment::Env;
-use crate::form::Form;
-use crate::form::INTO_BRACES;
-use crate::position::Position;
-use crate::token::Directive;
+use crate::form::DirectiveForm;
+use crate::form::MISPLACED_PROPERTY_HINT;
+use crate::position::SourcePosition;
 use crate::token::RawBlock;
+use crate::token::RawDirective;
 use crate::token::Token;
-use crate::words::Plugin;
-use crate::words::Words;
+use crate::words::ArgumentCursor;
+use crate::words::DirectiveInfo;
 
 /// The surroundings of a directive.
-pub(crate) struct Scope<'a> {
+pub(crate) struct DirectiveScope<'a> {
     /// The directive.
-    pub(crate) plugin: Plugin,
+    pub(crate) plugin: DirectiveInfo,
     /// The zones of its server block.
     pub(crate) zones: &'a [Name],
     /// Where relative paths begin.
@@ -29,11 +29,11 @@ pub(crate) struct Scope<'a> {
     /// The environment.
     pub(crate) env: Env<'a>,
     /// Takes what is wrong.
-    pub(crate) sink: &'a mut Sink,
+    pub(crate) sink: &'a mut Diagnostics,
 }
 
 /// What every setup of a block shares.
-pub(crate) struct Setup<'a> {
+pub(crate) struct BlockSetup<'a> {
     /// The block as written.
     pub(crate) raw: &'a RawBlock,
     /// Whether a word is the name of any directive.
@@ -45,14 +45,14 @@ pub(crate) struct Setup<'a> {
     /// The environment.
     pub(crate) env: Env<'a>,
     /// Takes what is wrong.
-    pub(crate) sink: &'a mut Sink,
+    pub(crate) sink: &'a mut Diagnostics,
 }
 
 // === impl Scope ===
 
-impl Scope<'_> {
+impl DirectiveScope<'_> {
     /// The one occurrence of a directive that may not be repeated.
-    pub(crate) fn once<'d>(&mut self, written: &[&'d Directive]) -> Option<&'d Directive> {
+    pub(crate) fn once<'d>(&mut self, written: &[&'d RawDirective]) -> Option<&'d RawDirective> {
         let (first, others) = written.split_first()?;
         for other in others {
             self.error_at(
@@ -64,7 +64,7 @@ impl Scope<'_> {
     }
 
     /// The last of several occurrences of a directive, the one that counts.
-    pub(crate) fn last<'d>(&mut self, written: &[&'d Directive]) -> Option<&'d Directive> {
+    pub(crate) fn last<'d>(&mut self, written: &[&'d RawDirective]) -> Option<&'d RawDirective> {
         let (last, others) = written.split_last()?;
         for other in others {
             let message = format!(
@@ -72,10 +72,10 @@ impl Scope<'_> {
                 self.plugin.name(),
                 last.name.position
             );
-            if other.says_the_same(last) {
+            if other.has_same_tokens(last) {
                 self.sink.warn(&other.name.position, message);
             } else {
-                self.warn_ignored(&other.name, Extent::Whole, message);
+                self.warn_ignored(&other.name, IgnoredExtent::Whole, message);
             }
         }
         Some(last)
@@ -83,14 +83,14 @@ impl Scope<'_> {
 
     /// Says that arguments of a directive that has properties alone are not
     /// read.
-    pub(crate) fn warn_of_arguments(&mut self, directive: &Directive) {
+    pub(crate) fn warn_of_arguments(&mut self, directive: &RawDirective) {
         for token in &directive.arguments {
             let (plugin, word) = (self.plugin.name(), &token.text);
             let mut message = format!("argument '{word}' has no effect: {plugin} takes none");
             if self.plugin.form.has_property(word) {
-                message.push_str(&format!("; {INTO_BRACES}"));
+                message.push_str(&format!("; {MISPLACED_PROPERTY_HINT}"));
             }
-            self.warn_ignored(token, Extent::Part, message);
+            self.warn_ignored(token, IgnoredExtent::Part, message);
         }
     }
 
@@ -101,11 +101,11 @@ impl Scope<'_> {
     /// `{ max_fails 2 expire 5s }` is two properties on a line.
     pub(crate) fn properties(
         &mut self,
-        directive: &Directive,
-        mut read: impl FnMut(&mut Words<'_>, &mut Self) -> Result<(), ConfigError>,
+        directive: &RawDirective,
+        mut read: impl FnMut(&mut ArgumentCursor<'_>, &mut Self) -> Result<(), ConfigError>,
     ) {
         for property in directive.block.iter().flatten() {
-            let mut words = Words::property(self.plugin, property);
+            let mut words = ArgumentCursor::property(self.plugin, property);
             let mut more = true;
             while more {
                 if let Err(error) = read(&mut words, self) {
@@ -118,14 +118,14 @@ impl Scope<'_> {
     }
 
     /// Checks that a directive has no properties.
-    pub(crate) fn no_properties(&mut self, directive: &Directive) {
+    pub(crate) fn no_properties(&mut self, directive: &RawDirective) {
         self.properties(directive, |words, _| Err(words.unknown_property()));
     }
 
     /// The zones that words stand for, or the block's if there are none.
     pub(crate) fn zones_or_own(
         &mut self,
-        words: &Words<'_>,
+        words: &ArgumentCursor<'_>,
         tokens: &[Token],
     ) -> Result<Vec<Name>, ConfigError> {
         if tokens.is_empty() {
@@ -157,7 +157,7 @@ impl Scope<'_> {
     }
 
     /// Notes a mistake at a place.
-    pub(crate) fn error_in(&mut self, position: &Position, message: impl Into<String>) {
+    pub(crate) fn error_in(&mut self, position: &SourcePosition, message: impl Into<String>) {
         self.sink
             .error(ConfigError::plugin(self.plugin.name(), position, message));
     }
@@ -165,21 +165,21 @@ impl Scope<'_> {
 
 // === impl Setup ===
 
-impl Setup<'_> {
+impl BlockSetup<'_> {
     /// Runs the setup of one directive over its occurrences.
     pub(crate) fn run<T>(
         &mut self,
-        form: &'static Form,
-        setup: impl FnOnce(&mut Scope<'_>, &[&Directive]) -> T,
+        form: &'static DirectiveForm,
+        setup: impl FnOnce(&mut DirectiveScope<'_>, &[&RawDirective]) -> T,
     ) -> T {
-        let written: Vec<&Directive> = self
+        let written: Vec<&RawDirective> = self
             .raw
             .directives
             .iter()
             .filter(|directive| directive.name.text == form.name())
             .collect();
-        let mut scope = Scope {
-            plugin: Plugin {
+        let mut scope = DirectiveScope {
+            plugin: DirectiveInfo {
                 form,
                 is_directive: self.is_directive,
             },

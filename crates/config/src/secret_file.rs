@@ -7,7 +7,7 @@ use portolan_text::file;
 
 /// Why a file cannot be read.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum ReadError {
+pub(crate) enum SecretFileError {
     /// The system says no.
     #[error("cannot read it: {0} (it must be there and readable for this server's user)")]
     Io(#[from] io::Error),
@@ -20,11 +20,11 @@ pub(crate) enum ReadError {
 }
 
 /// Reads a file that is not too long.
-pub(crate) fn read_file(path: &Path) -> Result<Vec<u8>, ReadError> {
+pub(crate) fn read_file(path: &Path) -> Result<Vec<u8>, SecretFileError> {
     file::read(path, MAX_FILE_LENGTH).map_err(|error| match error.kind() {
-        io::ErrorKind::FileTooLarge => ReadError::TooLarge,
-        _ if file::is_not_regular(&error) => ReadError::NotRegular,
-        _ => ReadError::Io(error),
+        io::ErrorKind::FileTooLarge => SecretFileError::TooLarge,
+        _ if file::is_not_regular(&error) => SecretFileError::NotRegular,
+        _ => SecretFileError::Io(error),
     })
 }
 

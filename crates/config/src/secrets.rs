@@ -11,7 +11,7 @@ use crate::environment::{Env, Environment};
 
 /// The length of the pieces by which a random secret is found. Messages shorten long words, and
 /// split others at commas or slashes.
-const PIECE: usize = 12;
+const PIECE_LEN: usize = 12;
 
 /// Longer words are public keys or certificates.
 const MAX_LENGTH: usize = 200;
@@ -33,7 +33,7 @@ const PLACEHOLDER: &str = "[hidden]";
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Secrets {
     /// Every piece of the words that look random, and of long secrets.
-    pieces: BTreeSet<[u8; PIECE]>,
+    pieces: BTreeSet<[u8; PIECE_LEN]>,
     /// Secrets that are known by their context. They may be ordinary words, so they match only
     /// as a whole.
     phrases: BTreeSet<String>,
@@ -42,7 +42,7 @@ pub struct Secrets {
 }
 
 /// An environment that searches each value that is read for secrets.
-pub(crate) struct Watched<'a> {
+pub(crate) struct SecretScanningEnv<'a> {
     env: Env<'a>,
     found: RefCell<Secrets>,
 }
@@ -63,9 +63,9 @@ impl Secrets {
                 range.fill(true);
             }
         };
-        for (start, piece) in bytes.windows(PIECE).enumerate() {
+        for (start, piece) in bytes.windows(PIECE_LEN).enumerate() {
             if self.pieces.contains(piece) {
-                hide(start, PIECE);
+                hide(start, PIECE_LEN);
             }
         }
         let is_word = |at: usize| bytes.get(at).is_some_and(u8::is_ascii_alphanumeric);
@@ -155,7 +155,7 @@ impl Secrets {
         if !secret.is_empty() {
             self.add_phrase(context);
         }
-        if secret.len() >= PIECE {
+        if secret.len() >= PIECE_LEN {
             self.add_phrase(secret);
         }
     }
@@ -163,9 +163,9 @@ impl Secrets {
     fn add_pieces(&mut self, word: &str) {
         let room = MAX_PIECES.saturating_sub(self.pieces.len());
         let lower = word.to_ascii_lowercase();
-        let pieces = lower.as_bytes().windows(PIECE).take(room);
+        let pieces = lower.as_bytes().windows(PIECE_LEN).take(room);
         self.pieces
-            .extend(pieces.filter_map(|it| <[u8; PIECE]>::try_from(it).ok()));
+            .extend(pieces.filter_map(|it| <[u8; PIECE_LEN]>::try_from(it).ok()));
     }
 
     fn add_phrase(&mut self, phrase: &str) {
@@ -186,7 +186,7 @@ impl fmt::Debug for Secrets {
 
 // === impl Watched ===
 
-impl<'a> Watched<'a> {
+impl<'a> SecretScanningEnv<'a> {
     pub(crate) fn new(env: Env<'a>) -> Self {
         let found = RefCell::default();
         Self { env, found }
@@ -197,7 +197,7 @@ impl<'a> Watched<'a> {
     }
 }
 
-impl Environment for Watched<'_> {
+impl Environment for SecretScanningEnv<'_> {
     fn value(&self, name: &str) -> Option<String> {
         let value = self.env.value(name)?;
         self.found.borrow_mut().search(&value);

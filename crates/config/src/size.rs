@@ -43,12 +43,12 @@ pub(crate) fn parse(text: &str) -> Result<u64, SizeError> {
         .iter()
         .find(|(name, _)| unit.eq_ignore_ascii_case(name))
         .map(|(_, octets)| *octets)
-        .ok_or_else(|| unknown(number, unit))?;
+        .ok_or_else(|| unknown_unit_error(number, unit))?;
     number.checked_mul(octets).ok_or_else(invalid)
 }
 
 /// Complains about a unit, and says what to write for its first letter.
-fn unknown(number: u64, unit: &str) -> SizeError {
+fn unknown_unit_error(number: u64, unit: &str) -> SizeError {
     let suggestion = match unit {
         "K" | "k" | "M" | "m" | "G" | "g" => {
             format!(" (write {number}{}iB)", unit.to_ascii_uppercase())
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_size_is_told_with_what_to_write() {
+    fn invalid_sizes_are_reported_with_a_hint() {
         for (text, message) in [
             ("", "'' is not a size"),
             ("MiB", "'MiB' is not a size"),

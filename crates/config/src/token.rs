@@ -1,6 +1,6 @@
 //! The words of a configuration, and the structure they are put into.
 
-use crate::position::Position;
+use crate::position::SourcePosition;
 
 /// One word.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -8,7 +8,7 @@ pub(crate) struct Token {
     /// The word, without quotes, environment references replaced.
     pub(crate) text: String,
     /// Where it begins.
-    pub(crate) position: Position,
+    pub(crate) position: SourcePosition,
     /// Whether it is the first of its line.
     pub(crate) first_on_line: bool,
     /// Whether it is text whatever it looks like: it was quoted, or came out
@@ -22,25 +22,25 @@ pub(crate) struct RawBlock {
     /// What stands before the brace.
     pub(crate) keys: Vec<Token>,
     /// What stands in it.
-    pub(crate) directives: Vec<Directive>,
+    pub(crate) directives: Vec<RawDirective>,
     /// Where its first key stands.
-    pub(crate) position: Position,
+    pub(crate) position: SourcePosition,
 }
 
 /// A directive as written.
 #[derive(Clone, Debug)]
-pub(crate) struct Directive {
+pub(crate) struct RawDirective {
     /// Its name.
     pub(crate) name: Token,
     /// The words after the name, on its line.
     pub(crate) arguments: Vec<Token>,
     /// The lines of its own block, if it has one.
-    pub(crate) block: Option<Vec<Property>>,
+    pub(crate) block: Option<Vec<RawProperty>>,
 }
 
 /// A line of a directive's block: at least one word.
 #[derive(Clone, Debug)]
-pub(crate) struct Property {
+pub(crate) struct RawProperty {
     /// The first word.
     pub(crate) name: Token,
     /// The others.
@@ -75,7 +75,7 @@ impl Token {
     }
 
     /// The word before a brace that lacks its space, as in `.:53{`.
-    pub(crate) fn glued_brace(&self) -> Option<&str> {
+    pub(crate) fn strip_attached_brace(&self) -> Option<&str> {
         self.text
             .strip_suffix('{')
             .filter(|word| !self.literal && !word.is_empty())
@@ -84,9 +84,9 @@ impl Token {
 
 // === impl Directive ===
 
-impl Directive {
+impl RawDirective {
     /// Returns whether another occurrence has the same words.
-    pub(crate) fn says_the_same(&self, other: &Self) -> bool {
+    pub(crate) fn has_same_tokens(&self, other: &Self) -> bool {
         self.words().eq(other.words())
     }
 
@@ -99,9 +99,9 @@ impl Directive {
 
 // === impl Property ===
 
-impl Property {
+impl RawProperty {
     /// Makes a line of words; none of no words.
-    pub(crate) fn of(words: Vec<Token>) -> Option<Self> {
+    pub(crate) fn from_tokens(words: Vec<Token>) -> Option<Self> {
         let mut words = words.into_iter();
         let name = words.next()?;
         Some(Self {

@@ -16,21 +16,26 @@ use ::toml::de::DeValue;
 use ::toml::de::Error;
 use toml_parser::lexer::TokenKind;
 
-use crate::diagnostic::Sink;
+use crate::diagnostic::Diagnostics;
 use crate::directive::form_of;
-use crate::env::References;
+use crate::env::EnvExpansion;
 use crate::environment::Env;
-use crate::form::Shape;
+use crate::form::TomlShape;
 use crate::token::RawBlock;
-use crate::toml::source::Source;
+use crate::toml::source::TomlSource;
 
-pub(crate) use directive::keys_of;
+pub(crate) use directive::property_keys;
 
 /// Reads the server blocks of a TOML file.
-pub(crate) fn parse(file: &Arc<str>, text: &str, env: Env<'_>, sink: &mut Sink) -> Vec<RawBlock> {
+pub(crate) fn parse(
+    file: &Arc<str>,
+    text: &str,
+    env: Env<'_>,
+    sink: &mut Diagnostics,
+) -> Vec<RawBlock> {
     read(
         text,
-        Source::new(file, text, References::Replaced, env, sink),
+        TomlSource::new(file, text, EnvExpansion::Replaced, env, sink),
     )
 }
 
@@ -39,25 +44,28 @@ pub(crate) fn parse_as_written(
     file: &Arc<str>,
     text: &str,
     env: Env<'_>,
-    sink: &mut Sink,
+    sink: &mut Diagnostics,
 ) -> Vec<RawBlock> {
-    sink.count_comments(comments(text));
-    read(text, Source::new(file, text, References::Kept, env, sink))
+    sink.count_comments(count_comments(text));
+    read(
+        text,
+        TomlSource::new(file, text, EnvExpansion::Kept, env, sink),
+    )
 }
 
 /// How many comments a text in TOML has.
-fn comments(text: &str) -> usize {
+fn count_comments(text: &str) -> usize {
     let tokens = toml_parser::Source::new(text).lex();
     let is_comment = |token: &toml_parser::lexer::Token| token.kind() == TokenKind::Comment;
     tokens.filter(is_comment).count()
 }
 
 /// Reads the server blocks of a text.
-fn read(text: &str, mut source: Source<'_>) -> Vec<RawBlock> {
+fn read(text: &str, mut source: TomlSource<'_>) -> Vec<RawBlock> {
     let file = match DeTable::parse(text) {
         Ok(file) => file.into_inner(),
         Err(error) => {
-            refuse(text, &error, &mut source);
+            report_syntax_error(text, &error, &mut source);
             return Vec::new();
         }
     };
@@ -74,7 +82,7 @@ fn read(text: &str, mut source: Source<'_>) -> Vec<RawBlock> {
                 source.error(at, "`server` must be an array of tables: write [[server]]");
                 blocks.extend(server::block(node, &mut source));
             }
-            _ => match form_of(name).filter(|form| form.shape == Shape::Process) {
+            _ => match form_of(name).filter(|form| form.shape == TomlShape::Process) {
                 Some(form) => directives.extend(server::occurrences(form, node, at, &mut source)),
                 None => shape::explain_key(name, node, at, &mut source),
             },
@@ -88,13 +96,13 @@ fn read(text: &str, mut source: Source<'_>) -> Vec<RawBlock> {
 }
 
 /// Notes why a text is no TOML.
-fn refuse(text: &str, error: &Error, source: &mut Source<'_>) {
+fn report_syntax_error(text: &str, error: &Error, source: &mut TomlSource<'_>) {
     let offset = error.span().map_or(0, |span| span.start);
     let mut message = error.message().replace('\n', ", ");
     let start = text.get(..offset).and_then(|text| text.rfind('\n'));
     let rest = text.get(start.unwrap_or_default()..).unwrap_or_default();
     let line = rest.trim_start().lines().next();
-    if let Some(odd) = line.and_then(portolan_text::oddity) {
+    if let Some(odd) = line.and_then(portolan_text::paste_error_hint) {
         message.push_str(&format!(" ({odd})"));
     }
     source.error(offset, message);

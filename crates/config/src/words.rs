@@ -7,18 +7,18 @@ use portolan_proto::Name;
 
 use crate::diagnostic::ConfigError;
 use crate::duration::SignedDuration;
-use crate::form::Form;
+use crate::form::DirectiveForm;
 use crate::size;
 use crate::suggestion::suggestion;
-use crate::token::Directive;
-use crate::token::Property;
+use crate::token::RawDirective;
+use crate::token::RawProperty;
 use crate::token::Token;
-use crate::zone::zones_of;
+use crate::zone::parse_zones;
 
 /// A reader of words that knows how to complain about them.
-pub(crate) struct Words<'a> {
+pub(crate) struct ArgumentCursor<'a> {
     /// The directive whose words they are.
-    plugin: Plugin,
+    plugin: DirectiveInfo,
     /// The directive or property that they belong to.
     name: &'a Token,
     /// The word read last.
@@ -29,18 +29,18 @@ pub(crate) struct Words<'a> {
 
 /// The directive that is being read, as messages need it.
 #[derive(Clone, Copy)]
-pub(crate) struct Plugin {
+pub(crate) struct DirectiveInfo {
     /// How it is written.
-    pub(crate) form: &'static Form,
+    pub(crate) form: &'static DirectiveForm,
     /// Whether a word is the name of any directive.
     pub(crate) is_directive: fn(&str) -> bool,
 }
 
 // === impl Words ===
 
-impl<'a> Words<'a> {
+impl<'a> ArgumentCursor<'a> {
     /// The arguments of a directive; the current word is its name.
-    pub(crate) fn arguments(plugin: Plugin, directive: &'a Directive) -> Self {
+    pub(crate) fn arguments(plugin: DirectiveInfo, directive: &'a RawDirective) -> Self {
         Self {
             plugin,
             name: &directive.name,
@@ -50,7 +50,7 @@ impl<'a> Words<'a> {
     }
 
     /// The arguments of a property; the current word is its name.
-    pub(crate) fn property(plugin: Plugin, property: &'a Property) -> Self {
+    pub(crate) fn property(plugin: DirectiveInfo, property: &'a RawProperty) -> Self {
         Self {
             plugin,
             name: &property.name,
@@ -83,7 +83,7 @@ impl<'a> Words<'a> {
     }
 
     /// How many words are unread.
-    pub(crate) fn left(&self) -> usize {
+    pub(crate) fn remaining(&self) -> usize {
         self.rest.len()
     }
 
@@ -101,7 +101,7 @@ impl<'a> Words<'a> {
     }
 
     /// Reads every word that is left, of which there must be one.
-    pub(crate) fn some(&mut self) -> Result<&'a [Token], ConfigError> {
+    pub(crate) fn expect_rest(&mut self) -> Result<&'a [Token], ConfigError> {
         match self.rest() {
             [] => Err(self.too_few()),
             words => Ok(words),
@@ -158,8 +158,8 @@ impl<'a> Words<'a> {
     pub(crate) fn zones(&self, words: &[Token]) -> Result<Vec<Name>, ConfigError> {
         let mut zones = Vec::with_capacity(words.len());
         for token in words {
-            let found =
-                zones_of(&token.text).map_err(|error| self.error_at(token, error.to_string()))?;
+            let found = parse_zones(&token.text)
+                .map_err(|error| self.error_at(token, error.to_string()))?;
             zones.extend(found);
         }
         Ok(zones)
@@ -215,7 +215,7 @@ impl<'a> Words<'a> {
 
 // === impl Plugin ===
 
-impl Plugin {
+impl DirectiveInfo {
     /// The name of the directive.
     pub(crate) fn name(self) -> &'static str {
         self.form.name()

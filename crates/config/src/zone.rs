@@ -8,7 +8,7 @@ use portolan_proto::Name;
 
 /// A zone as written, taken apart.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ZoneText<'t> {
+pub(crate) struct ZoneSpec<'t> {
     /// The scheme, without `://`.
     pub(crate) scheme: Option<&'t str>,
     /// The name or address range.
@@ -19,7 +19,7 @@ pub(crate) struct ZoneText<'t> {
 
 /// Why a text is no zone.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum ZoneError {
+pub(crate) enum ZoneSpecError {
     /// A colon with nothing behind it.
     #[error("expecting data after last colon: {0:?} (a port, as in '.:53')")]
     MissingPort(String),
@@ -52,9 +52,9 @@ pub(crate) enum ZoneError {
 
 // === impl ZoneText ===
 
-impl<'t> ZoneText<'t> {
+impl<'t> ZoneSpec<'t> {
     /// Takes `[scheme://]zone[:port]` apart.
-    pub(crate) fn split(text: &'t str) -> Result<Self, ZoneError> {
+    pub(crate) fn split(text: &'t str) -> Result<Self, ZoneSpecError> {
         let (scheme, rest) = match text.split_once("://") {
             Some((scheme, rest)) => (Some(scheme), rest),
             None => (None, text),
@@ -62,7 +62,7 @@ impl<'t> ZoneText<'t> {
         let (zone, port) = match rest.rsplit_once(':') {
             // The last group of an IPv6 address is no port.
             _ if rest.parse::<IpAddr>().is_ok() => (rest, None),
-            Some((_, "")) => return Err(ZoneError::MissingPort(rest.to_owned())),
+            Some((_, "")) => return Err(ZoneSpecError::MissingPort(rest.to_owned())),
             Some((zone, port)) if port.bytes().all(|octet| octet.is_ascii_digit()) => {
                 (zone, Some(port))
             }
@@ -74,29 +74,29 @@ impl<'t> ZoneText<'t> {
 
 /// The zones a text stands for: one for a name, one or more for a range of
 /// addresses. Scheme and port do not matter.
-pub(crate) fn zones_of(text: &str) -> Result<Vec<Name>, ZoneError> {
-    expand(ZoneText::split(text)?.zone)
+pub(crate) fn parse_zones(text: &str) -> Result<Vec<Name>, ZoneSpecError> {
+    expand(ZoneSpec::split(text)?.zone)
 }
 
 /// The zones that a name or an address range without scheme and port stands
 /// for.
-pub(crate) fn expand(zone: &str) -> Result<Vec<Name>, ZoneError> {
+pub(crate) fn expand(zone: &str) -> Result<Vec<Name>, ZoneSpecError> {
     if let Ok(range) = zone.parse::<IpNet>() {
         return Ok(reverse_zones(range));
     }
     if zone.contains(['{', '}']) {
-        return Err(ZoneError::Brace(zone.to_owned()));
+        return Err(ZoneSpecError::Brace(zone.to_owned()));
     }
     if zone
         .split_once('/')
         .is_some_and(|(address, _)| address.parse::<IpAddr>().is_ok())
     {
-        return Err(ZoneError::BadRange(zone.to_owned()));
+        return Err(ZoneSpecError::BadRange(zone.to_owned()));
     }
     if zone.contains(':') {
         return Err(match zone.parse::<IpAddr>() {
-            Ok(address) => ZoneError::Address(address),
-            Err(_) => ZoneError::PortNotNumber {
+            Ok(address) => ZoneSpecError::Address(address),
+            Err(_) => ZoneSpecError::PortNotNumber {
                 zone: zone.to_owned(),
                 port: zone.rsplit(':').next().unwrap_or_default().to_owned(),
             },
@@ -104,7 +104,7 @@ pub(crate) fn expand(zone: &str) -> Result<Vec<Name>, ZoneError> {
     }
     Name::from_ascii_or_idn(zone)
         .map(|name| vec![name])
-        .map_err(|reason| ZoneError::BadName {
+        .map_err(|reason| ZoneSpecError::BadName {
             zone: zone.to_owned(),
             reason,
         })
@@ -183,7 +183,7 @@ mod tests {
 
     /// The zones of a text, as text.
     fn names(text: &str) -> Vec<String> {
-        let zones = zones_of(text).expect(text);
+        let zones = parse_zones(text).expect(text);
         zones.iter().map(ToString::to_string).collect()
     }
 
@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn misreadings_are_refused() {
+    fn malformed_zones_are_rejected() {
         for text in [
             "",
             "example..org",
@@ -246,7 +246,7 @@ mod tests {
             "10.0.0.0/33",
             ".:",
         ] {
-            assert!(zones_of(text).is_err(), "{text}");
+            assert!(parse_zones(text).is_err(), "{text}");
         }
     }
 

@@ -19,7 +19,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_span_is_told_in_the_unit_that_fits() {
+    fn a_span_is_formatted_in_a_suitable_unit() {
         for (seconds, expected) in [
             (0, "0 s"),
             (99, "99 s"),

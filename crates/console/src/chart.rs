@@ -8,7 +8,7 @@ use askama::filters::{Html, escape};
 
 /// The queries of one sampling interval.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub struct Sample {
+pub struct ChartSample {
     /// The share of queries that were answered locally, from 0 to 1.
     pub known: f64,
     /// The share of queries that were answered from the cache.
@@ -21,40 +21,40 @@ pub struct Sample {
 
 /// A marker for a name that was added or removed.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Port {
+pub struct ChartMarker {
     /// The time, from 0 at the left edge to 1 at the right edge.
     pub at: f64,
     /// The first label of the name.
     pub label: String,
     /// Whether the name was added.
-    pub came: bool,
+    pub is_added: bool,
 }
 
 /// The number of points on the time axis, which spans ten minutes.
-pub const POINTS: usize = 113;
+pub const CHART_POINTS: usize = 113;
 
 /// The distance between two points, in percent.
 const STEP: f64 = 100.0 / 112.0;
 
-const MAX_PORTS: usize = 8;
+const MAX_MARKERS: usize = 8;
 const MAX_LABEL: usize = 16;
 
 /// The smallest distance between two markers, in percent.
-const PORT_SPACING: f64 = 2.4;
+const MARKER_SPACING: f64 = 2.4;
 
 /// The outcomes from the top of the stack down: a CSS class, and the share of queries at or below it.
-const BANDS: [(&str, Share); 4] = [
+const BANDS: [(&str, ShareFn); 4] = [
     ("fail", |_| 1.0),
     ("deep", |sample| 1.0 - sample.failed),
     ("shoal", |sample| sample.known + sample.cached),
     ("land", |sample| sample.known),
 ];
 
-type Share = fn(&Sample) -> f64;
+type ShareFn = fn(&ChartSample) -> f64;
 
-struct Plot {
+struct ChartPlot {
     /// Each sample with its distance from the left edge, newest first.
-    points: Vec<(f64, Sample)>,
+    points: Vec<(f64, ChartSample)>,
     /// The rate between two grid lines.
     tick: f64,
     /// The number of grid lines above zero.
@@ -62,20 +62,24 @@ struct Plot {
 }
 
 /// Draws the samples, given oldest first. The time before the first sample stays empty.
-pub(crate) fn chart(samples: &[Sample], ports: &[Port]) -> String {
+pub(crate) fn chart(samples: &[ChartSample], markers: &[ChartMarker]) -> String {
     let mut svg = String::with_capacity(8 * 1024);
     // Writing to a string does not fail.
-    let _ = Plot::new(samples).draw(&mut svg, ports);
+    let _ = ChartPlot::new(samples).draw(&mut svg, markers);
     svg
 }
 
 // === impl Plot ===
 
-impl Plot {
-    fn new(samples: &[Sample]) -> Self {
+impl ChartPlot {
+    fn new(samples: &[ChartSample]) -> Self {
         // A sample is plotted at the end of its interval. The first also marks where that begins.
-        let newest_first = samples.iter().rev().chain(samples.first()).take(POINTS);
-        let points: Vec<(f64, Sample)> = (0_u8..)
+        let newest_first = samples
+            .iter()
+            .rev()
+            .chain(samples.first())
+            .take(CHART_POINTS);
+        let points: Vec<(f64, ChartSample)> = (0_u8..)
             .zip(newest_first)
             .map(|(age, sample)| ((100.0 - f64::from(age) * STEP).max(0.0), *sample))
             .collect();
@@ -98,7 +102,7 @@ impl Plot {
         (100.0 - 100.0 * rate / (self.tick * f64::from(self.ticks))).clamp(0.0, 100.0)
     }
 
-    fn draw(&self, svg: &mut String, ports: &[Port]) -> fmt::Result {
+    fn draw(&self, svg: &mut String, markers: &[ChartMarker]) -> fmt::Result {
         svg.push_str(
             "<svg role=\"img\" aria-label=\"Queries per second in the last ten minutes, by outcome\">",
         );
@@ -106,7 +110,7 @@ impl Plot {
             self.draw_bands(svg, start)?;
         }
         self.draw_axes(svg)?;
-        self.draw_ports(svg, ports)?;
+        self.draw_markers(svg, markers)?;
         svg.write_str("</svg>")
     }
 
@@ -131,7 +135,7 @@ impl Plot {
             write!(svg, "<path class=\"{class}\" d=\"M{line}V100H100z\"/>")?;
         }
         write!(svg, "<path class=\"coast\" d=\"M{line}\"/></svg>")?;
-        if self.points.len() < POINTS {
+        if self.points.len() < CHART_POINTS {
             write!(
                 svg,
                 "<line class=\"start\" x1=\"{start:.1}%\" x2=\"{start:.1}%\" y2=\"100%\"/>"
@@ -179,28 +183,32 @@ impl Plot {
     }
 
     /// Draws the newest markers that have room, on top of the band of local queries.
-    fn draw_ports(&self, svg: &mut String, ports: &[Port]) -> fmt::Result {
+    fn draw_markers(&self, svg: &mut String, markers: &[ChartMarker]) -> fmt::Result {
         let Some(&(start, first)) = self.points.last() else {
             return Ok(());
         };
         svg.push_str("<g class=\"ports\">");
         let mut taken: Vec<f64> = Vec::new();
-        for port in ports.iter().filter(|port| (0.0..=1.0).contains(&port.at)) {
-            let x = (port.at * 100.0).max(start).clamp(0.8, 99.2);
-            if taken.len() >= MAX_PORTS || taken.iter().any(|it| (it - x).abs() < PORT_SPACING) {
+        for marker in markers
+            .iter()
+            .filter(|marker| (0.0..=1.0).contains(&marker.at))
+        {
+            let x = (marker.at * 100.0).max(start).clamp(0.8, 99.2);
+            if taken.len() >= MAX_MARKERS || taken.iter().any(|it| (it - x).abs() < MARKER_SPACING)
+            {
                 continue;
             }
             taken.push(x);
             let nearest = self.points.iter().find(|(at, _)| *at <= x + STEP / 2.0);
             let sample = nearest.map_or(first, |(_, sample)| *sample);
             let y = self.y(sample.rate * sample.known);
-            let class = if port.came { "came" } else { "went" };
+            let class = if marker.is_added { "came" } else { "went" };
             let (offset, side) = if y < 50.0 {
                 (-9, "below")
             } else {
                 (9, "above")
             };
-            let label: String = port.label.chars().take(MAX_LABEL).collect();
+            let label: String = marker.label.chars().take(MAX_LABEL).collect();
             let Ok(label) = escape(label, Html);
             write!(
                 svg,
@@ -226,8 +234,8 @@ fn axis_label(rate: f64) -> String {
 mod tests {
     use super::*;
 
-    fn sample(rate: f64) -> Sample {
-        Sample {
+    fn sample(rate: f64) -> ChartSample {
+        ChartSample {
             known: 0.25,
             cached: 0.25,
             failed: 0.25,
@@ -265,15 +273,15 @@ mod tests {
 
     #[test]
     fn the_chart_is_small_and_labels_are_escaped() {
-        let port = |n: u8| Port {
+        let marker = |n: u8| ChartMarker {
             at: f64::from(n) / 99.0,
             label: "<script>alert".to_owned(),
-            came: true,
+            is_added: true,
         };
-        let ports: Vec<Port> = (0..100).map(port).collect();
-        let svg = chart(&[sample(12.4); 200], &ports);
+        let markers: Vec<ChartMarker> = (0..100).map(marker).collect();
+        let svg = chart(&[sample(12.4); 200], &markers);
         assert!(svg.len() < 12 * 1024, "{} bytes", svg.len());
         assert!(!svg.contains("<script>") && !svg.contains("Server started"));
-        assert_eq!(svg.matches("<circle").count(), MAX_PORTS);
+        assert_eq!(svg.matches("<circle").count(), MAX_MARKERS);
     }
 }

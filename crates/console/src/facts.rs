@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use crate::Owner;
-use crate::phrase::capital;
+use crate::RecordOwner;
+use crate::phrase::capitalize;
 
 /// What is known about a question, and about those who may have had a say in it. Names have
 /// no final dot.
 #[derive(Clone, Debug, Default)]
-pub struct Facts {
+pub struct QueryFacts {
     /// The name.
     pub name: String,
     /// The type.
@@ -16,55 +16,55 @@ pub struct Facts {
     /// Who asks.
     pub client: String,
     /// The zone of the server block that is asked; none if there is no block for the name.
-    pub block: Option<Told>,
+    pub block: Option<ConfigRef>,
     /// The directive that decides, if one does.
-    pub decider: Option<Told>,
+    pub decider: Option<ConfigRef>,
     /// The other directives that would let the name not pass either.
-    pub further_deciders: Vec<Told>,
+    pub further_deciders: Vec<ConfigRef>,
     /// Whether the server block has no `forward`.
     pub lacks_forward: bool,
     /// What the client gets.
-    pub heard: Heard,
+    pub result: ClientResult,
     /// What this server knows of the name.
-    pub known: Known,
+    pub known: LocalData,
     /// The names that aliases lead to.
     pub aliases: Vec<String>,
     /// Who says what is answered.
-    pub owners: Vec<Owner>,
+    pub owners: Vec<RecordOwner>,
     /// Who says something else that is not heard, and which directive comes before.
-    pub covered: Option<(Owner, String)>,
+    pub shadowed: Option<(RecordOwner, String)>,
     /// The zone that answers, if one does.
     pub zone: Option<ZoneFacts>,
     /// Who says something that the zone does not take.
-    pub hidden_by_zone: Option<Owner>,
+    pub hidden_by_zone: Option<RecordOwner>,
     /// The wildcard that the name is answered by.
     pub wildcard: Option<String>,
     /// For how long the only owner is still heard, which has stopped.
     pub lingers: Option<Duration>,
     /// Owners that have lost the addresses that are answered, and for how long those are kept.
-    pub held: Vec<(Owner, Duration)>,
+    pub held: Vec<(RecordOwner, Duration)>,
     /// Who almost has the name, the likeliest first.
-    pub suspects: Vec<Suspect>,
+    pub near_misses: Vec<NearMiss>,
     /// Where the name may stand without being read, in sentences.
     pub unread: Vec<String>,
     /// Who had the name.
-    pub gone: Option<Gone>,
+    pub former_owner: Option<FormerOwner>,
     /// For how long the engine has been away whose containers may have such names.
     pub docker_away: Option<Duration>,
     /// Why a Kubernetes cluster that may have the name is not followed.
-    pub kubernetes: Option<KubernetesTrouble>,
+    pub kubernetes: Option<KubernetesFailure>,
     /// Whether the name fails because the first lists of a Kubernetes cluster are awaited.
     pub awaits_kubernetes: bool,
     /// Names that may have been meant, and whether a slip of the finger is between.
-    pub close: Vec<(String, bool)>,
+    pub similar: Vec<(String, bool)>,
     /// Whether the client may not use the upstreams.
     pub is_refused: bool,
     /// Whether the name is one that upstreams have nothing to say about.
     pub is_special: bool,
     /// The answer of the cache.
-    pub kept: Option<Kept>,
+    pub cached: Option<CacheEntryFacts>,
     /// Whom `forward` would ask, in order.
-    pub upstreams: Vec<Upstream>,
+    pub upstreams: Vec<UpstreamFacts>,
     /// Where `forward` is written that is there for the name.
     pub forward: Option<String>,
     /// Why this server failed the query itself after it was forwarded.
@@ -72,7 +72,7 @@ pub struct Facts {
     /// The setting that keeps queries for MX, TXT and similar types of the name from upstreams.
     pub hidden_types: Option<HiddenTypes>,
     /// A local name that the upstream's answer leads to, and has other records for.
-    pub bypassed: Option<Bypassed>,
+    pub bypassed: Option<BypassedLocalName>,
     /// The name in the zone that makes the zone deny the query.
     pub deeper_name: Option<DeeperName>,
 }
@@ -86,7 +86,7 @@ pub struct HiddenTypes {
 
 /// A local name in the CNAME chain of a forwarded answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Bypassed {
+pub struct BypassedLocalName {
     /// The name.
     pub name: String,
     /// The values that a query for the name itself gets.
@@ -104,7 +104,7 @@ pub struct DeeperName {
 
 /// Why the objects of a Kubernetes cluster are not followed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct KubernetesTrouble {
+pub struct KubernetesFailure {
     /// The cluster.
     pub cluster: String,
     /// The kind that may not be listed; none if the API server is away.
@@ -115,7 +115,7 @@ pub struct KubernetesTrouble {
 
 /// A part of the configuration, and where it is written.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Told {
+pub struct ConfigRef {
     /// A directive, or the zone of a server block.
     pub name: String,
     /// File and line.
@@ -128,7 +128,7 @@ pub struct ZoneFacts {
     /// Its name.
     pub apex: String,
     /// The directive that it is of.
-    pub directive: Told,
+    pub directive: ConfigRef,
     /// How it stands to the name.
     pub state: ZoneState,
     /// How it is signed, if it is signed here.
@@ -138,7 +138,7 @@ pub struct ZoneFacts {
     /// How many records it has.
     pub records: usize,
     /// Why its file is not taken as it is now.
-    pub mistake: Option<String>,
+    pub file_error: Option<String>,
 }
 
 /// How a zone is signed.
@@ -149,12 +149,12 @@ pub struct SigningFacts {
     /// Whether its denials are compact.
     pub is_compact: bool,
     /// Why it cannot be signed now.
-    pub fault: Option<SigningFault>,
+    pub error: Option<SigningError>,
 }
 
 /// Why a zone cannot be signed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum SigningFault {
+pub enum SigningError {
     /// The times of all keys lie ahead, or behind.
     NoActiveKey {
         /// A clause that names one key and its state.
@@ -183,10 +183,10 @@ pub enum ZoneState {
 
 /// What a client gets.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub enum Heard {
+pub enum ClientResult {
     /// Nothing at all.
     #[default]
-    Nothing,
+    NoResponse,
     /// A response.
     Response {
         /// Its code.
@@ -200,7 +200,7 @@ pub enum Heard {
 
 /// What this server knows of a name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub enum Known {
+pub enum LocalData {
     /// Nothing.
     #[default]
     Nothing,
@@ -214,16 +214,16 @@ pub enum Known {
 
 /// Somebody who almost has a name.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Suspect {
+pub struct NearMiss {
     /// Who.
-    pub owner: Owner,
+    pub owner: RecordOwner,
     /// Why not.
-    pub why: Suspicion,
+    pub why: NearMissReason,
 }
 
 /// Why somebody has a name almost, the likeliest reason first.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Suspicion {
+pub enum NearMissReason {
     /// The container does not run.
     Stopped,
     /// The container is not healthy.
@@ -260,12 +260,12 @@ pub enum Suspicion {
     /// The line cannot be read.
     BadLine {
         /// Why not.
-        fault: String,
+        error: String,
     },
     /// There is no address for the name.
     NoAddress,
     /// The owner is known in another server block.
-    OtherBlock(Told),
+    OtherBlock(ConfigRef),
     /// Another reason, such as why an object of Kubernetes is left out.
     LeftOut {
         /// The cause, in one word.
@@ -279,9 +279,9 @@ pub enum Suspicion {
 
 /// Somebody who had a name.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Gone {
+pub struct FormerOwner {
     /// Who.
-    pub owner: Owner,
+    pub owner: RecordOwner,
     /// How long ago.
     pub ago: Duration,
     /// Whether the member of the cluster is away that the owner is at.
@@ -290,7 +290,7 @@ pub struct Gone {
 
 /// An answer of the cache.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Kept {
+pub struct CacheEntryFacts {
     /// For how many seconds it is kept; none if its time is up.
     pub remaining: Option<u32>,
     /// Whether it is that no upstream answered.
@@ -299,7 +299,7 @@ pub struct Kept {
 
 /// An upstream.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Upstream {
+pub struct UpstreamFacts {
     /// Address and port.
     pub address: String,
     /// What it does instead of answering, if it fails.
@@ -308,7 +308,7 @@ pub struct Upstream {
 
 // === impl Suspicion ===
 
-impl Suspicion {
+impl NearMissReason {
     /// Whether a container has the name where names are read. Then it was meant to have it.
     pub fn is_in_read_label(&self) -> bool {
         matches!(
@@ -325,9 +325,9 @@ impl Suspicion {
 
 // === impl KubernetesTrouble ===
 
-impl KubernetesTrouble {
+impl KubernetesFailure {
     /// The cause, a sentence and a remedy.
-    pub(crate) fn told(&self) -> (&'static str, String, String) {
+    pub(crate) fn describe(&self) -> (&'static str, String, String) {
         let Self {
             cluster,
             forbidden,
@@ -342,7 +342,7 @@ impl KubernetesTrouble {
             None => (
                 "kubernetes_away",
                 format!("Kubernetes ({cluster}) is unreachable."),
-                format!("{:.280}.", capital(detail)),
+                format!("{:.280}.", capitalize(detail)),
             ),
         }
     }
@@ -350,7 +350,7 @@ impl KubernetesTrouble {
 
 // === impl Told ===
 
-impl Told {
+impl ConfigRef {
     /// The name, and in brackets where it is written.
     pub(crate) fn phrase(&self) -> String {
         match &self.written {
@@ -365,7 +365,7 @@ impl Told {
 impl ZoneFacts {
     /// The zone within a sentence.
     pub(crate) fn phrase(&self) -> String {
-        Told {
+        ConfigRef {
             name: format!("the zone {}", self.apex),
             ..self.directive.clone()
         }
@@ -387,7 +387,7 @@ impl ZoneFacts {
 
 impl ZoneState {
     /// What is wrong with a zone that is not there.
-    pub fn fault(&self) -> Option<&'static str> {
+    pub fn unavailable_reason(&self) -> Option<&'static str> {
         match self {
             Self::NotLoaded => Some("is not loaded"),
             Self::Expired => Some("has expired"),

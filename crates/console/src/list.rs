@@ -5,7 +5,7 @@ use serde::Serialize;
 
 /// A part of a list.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct List<T> {
+pub struct ListPage<T> {
     /// The items.
     pub items: Vec<T>,
     /// How many there are in all.
@@ -16,7 +16,7 @@ pub struct List<T> {
 
 /// Which part of a list is wanted.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Part {
+pub struct PageRequest {
     /// Only items behind the one with this key.
     pub after: Option<String>,
     /// How many items there are at most.
@@ -25,10 +25,10 @@ pub struct Part {
 
 // === impl List ===
 
-impl<T> List<T> {
+impl<T> ListPage<T> {
     /// The part of a whole list that is wanted. Each item has a `key` of its own. None if there
     /// is no item with the one that the part begins behind.
-    pub fn part(all: Vec<T>, wanted: &Part, key: impl Fn(&T) -> String) -> Option<Self> {
+    pub fn paginate(all: Vec<T>, wanted: &PageRequest, key: impl Fn(&T) -> String) -> Option<Self> {
         let total = all.len();
         let first = match &wanted.after {
             None => 0,
@@ -46,13 +46,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn parts_follow_one_another_until_all_was_told() {
-        let mut wanted = Part {
+    fn consecutive_pages_cover_the_whole_list() {
+        let mut wanted = PageRequest {
             after: None,
             limit: 2,
         };
         let mut part = || {
-            let list = List::part(vec![5, 4, 3, 2, 1], &wanted, i32::to_string);
+            let list = ListPage::paginate(vec![5, 4, 3, 2, 1], &wanted, i32::to_string);
             let list = list.unwrap();
             wanted.after.clone_from(&list.next);
             (list.items, list.total, list.next)
@@ -61,6 +61,6 @@ mod tests {
         assert_eq!(part(), (vec![3, 2], 5, Some("2".to_owned())));
         assert_eq!(part(), (vec![1], 5, None));
         wanted.after = Some("9".to_owned());
-        assert_eq!(List::part(vec![1], &wanted, i32::to_string), None);
+        assert_eq!(ListPage::paginate(vec![1], &wanted, i32::to_string), None);
     }
 }

@@ -6,22 +6,22 @@ use std::net::IpAddr;
 
 use askama::Template;
 
+use crate::ChartMarker;
+use crate::ChartSample;
 use crate::Explanation;
-use crate::List;
-use crate::Port;
-use crate::Publication;
-use crate::Publishing;
-use crate::Row;
-use crate::Sample;
-use crate::Status;
+use crate::ListPage;
+use crate::PublicationItem;
+use crate::PublisherZoneStatus;
+use crate::RecordItem;
+use crate::ServerStatus;
 use crate::chart::chart;
 use crate::phrase::count;
 use crate::status::NO_NAMES;
 
-use view::Figure;
-use view::Frame;
 use view::Headline;
-use view::RowLine;
+use view::LegendEntry;
+use view::PageLayout;
+use view::RecordLine;
 use view::StepLine;
 use view::link;
 
@@ -38,26 +38,26 @@ pub const SCRIPT: &str = include_str!("../assets/live.js");
 pub const OPENAPI: &str = include_str!("../assets/openapi.json");
 
 /// The icon while all is well.
-pub const WELL: &str = "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"-12 -12 24 24\"><path \
+pub const HEALTHY_ICON: &str = "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"-12 -12 24 24\"><path \
                         fill=\"#0a5674\" d=\"M0-12 2-2 12 0 2 2 0 12-2 2-12 0-2-2z\"/></svg>";
 
 /// The icon while something is wrong.
-pub const UNWELL: &str = "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"-12 -12 24 24\"><path \
+pub const UNHEALTHY_ICON: &str = "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"-12 -12 24 24\"><path \
                           fill=\"#a8105f\" d=\"M0-12 2-2 12 0 2 2 0 12-2 2-12 0-2-2z\"/></svg>";
 
 /// What the first page shows beside the state.
 #[derive(Clone, Debug, Default)]
-pub struct Home {
+pub struct HomePageData {
     /// What became of questions, oldest first.
-    pub samples: Vec<Sample>,
+    pub samples: Vec<ChartSample>,
     /// A label that gives a container a name; none without an engine.
     pub label: Option<String>,
     /// Names that came and went, newest first.
-    pub ports: Vec<Port>,
+    pub markers: Vec<ChartMarker>,
     /// The same in words.
     pub changes: Vec<ChangeLine>,
     /// Where names come from, and how many or what is wrong.
-    pub places: Vec<(String, String)>,
+    pub sources: Vec<(String, String)>,
     /// The sum of the names of all sources, in which a name can count more than once.
     pub names_by_source: usize,
     /// Whether the sources include zones, whose names are not counted.
@@ -65,7 +65,7 @@ pub struct Home {
     /// The upstreams.
     pub upstreams: Vec<UpstreamLine>,
     /// The publishers, zone by zone.
-    pub publishing: Vec<Publishing>,
+    pub publishing: Vec<PublisherZoneStatus>,
 }
 
 /// The first page.
@@ -73,7 +73,7 @@ pub struct Home {
 #[template(path = "home.html")]
 struct HomePage<'a> {
     /// What all pages have.
-    frame: Frame,
+    frame: PageLayout,
     /// Whether all is well.
     headline: Headline,
     /// The name in the question.
@@ -83,7 +83,7 @@ struct HomePage<'a> {
     /// The chart.
     chart: String,
     /// The same in figures.
-    figures: Vec<Figure>,
+    figures: Vec<LegendEntry>,
     /// Names that came and went.
     changes: &'a [ChangeLine],
     /// Where names come from.
@@ -93,7 +93,7 @@ struct HomePage<'a> {
     /// The upstreams.
     upstreams: &'a [UpstreamLine],
     /// The publishers, zone by zone.
-    publishing: &'a [Publishing],
+    publishing: &'a [PublisherZoneStatus],
 }
 
 /// The page of an explanation.
@@ -101,7 +101,7 @@ struct HomePage<'a> {
 #[template(path = "explain.html")]
 struct ExplainPage<'a> {
     /// What all pages have.
-    frame: Frame,
+    frame: PageLayout,
     /// The cause.
     headline: Headline,
     /// The name in the question.
@@ -109,7 +109,7 @@ struct ExplainPage<'a> {
     /// What each directive says.
     steps: Vec<StepLine>,
     /// What each publisher makes of the name.
-    publications: &'a [Publication],
+    publications: &'a [PublicationItem],
     /// What the client gets.
     answer: Vec<String>,
     /// Where upstreams are asked; empty if they need not be.
@@ -125,27 +125,27 @@ struct ExplainPage<'a> {
 #[template(path = "records.html")]
 struct RecordsPage<'a> {
     /// What all pages have.
-    frame: Frame,
+    frame: PageLayout,
     /// What was searched for.
     question: &'a str,
     /// The records.
-    rows: Vec<RowLine>,
+    rows: Vec<RecordLine>,
     /// Where the next ones are; empty at the end.
     next: String,
 }
 
 /// The first page.
-pub fn home_page(status: &Status, home: &Home) -> String {
+pub fn home_page(status: &ServerStatus, home: &HomePageData) -> String {
     let last = home.changes.iter().find(|change| change.came);
     render(&HomePage {
-        frame: Frame::new(&status.host, &status.title, !status.has_faults()),
-        headline: Headline::of_status(status),
+        frame: PageLayout::new(&status.host, &status.title, !status.has_malfunctions()),
+        headline: Headline::from_status(status),
         question: last.map_or("", |change| &change.name),
         label: home.label.as_deref().filter(|_| status.title == NO_NAMES),
-        chart: chart(&home.samples, &home.ports),
-        figures: Figure::all(status),
+        chart: chart(&home.samples, &home.markers),
+        figures: LegendEntry::all(status),
         changes: home.changes.get(..MAX_CHANGES).unwrap_or(&home.changes),
-        places: &home.places,
+        places: &home.sources,
         total: total(status.names, home),
         upstreams: &home.upstreams,
         publishing: &home.publishing,
@@ -153,7 +153,7 @@ pub fn home_page(status: &Status, home: &Home) -> String {
 }
 
 /// Explains how the total number of names relates to the numbers in the list of sources.
-fn total(names: usize, home: &Home) -> String {
+fn total(names: usize, home: &HomePageData) -> String {
     if names == 0 {
         return String::new();
     }
@@ -170,16 +170,16 @@ fn total(names: usize, home: &Home) -> String {
 }
 
 /// The page of an explanation.
-pub fn explain_page(host: &str, told: &Explanation) -> String {
-    let name = told.question.name.trim_end_matches('.');
-    let rtype = &told.question.rtype;
+pub fn explain_page(host: &str, explanation: &Explanation) -> String {
+    let name = explanation.question.name.trim_end_matches('.');
+    let rtype = &explanation.question.rtype;
     let of = |rtype: &str| link("explain", &[("name", name), ("type", rtype)]);
     let mut links: Vec<(String, String)> = ["A", "AAAA"]
         .iter()
         .filter(|other| **other != rtype)
         .map(|other| (of(other), format!("Explain the {other} record")))
         .collect();
-    let addresses = told.records.iter().filter_map(|record| {
+    let addresses = explanation.records.iter().filter_map(|record| {
         let value = record.rsplit(' ').next()?;
         value.parse::<IpAddr>().ok()
     });
@@ -190,7 +190,7 @@ pub fn explain_page(host: &str, told: &Explanation) -> String {
             format!("Reverse lookup of {address}"),
         ));
     }
-    for near in &told.near {
+    for near in &explanation.near {
         links.push(match &*near.cause {
             "misspelled" => (
                 link("explain", &[("name", &near.text)]),
@@ -199,7 +199,7 @@ pub fn explain_page(host: &str, told: &Explanation) -> String {
             _ => (String::new(), near.text.clone()),
         });
     }
-    let mut rows = told.steps.iter().flat_map(|step| &step.rows);
+    let mut rows = explanation.steps.iter().flat_map(|step| &step.rows);
     if let Some(row) = rows.find(|row| row.state == "served") {
         let owner = row.owner.short();
         links.push((
@@ -207,22 +207,26 @@ pub fn explain_page(host: &str, told: &Explanation) -> String {
             format!("All records of {owner}"),
         ));
     }
-    let answer = match (&told.records[..], &told.rcode) {
-        ([], _) if told.pending => Vec::new(),
+    let answer = match (&explanation.records[..], &explanation.rcode) {
+        ([], _) if explanation.pending => Vec::new(),
         ([], None) => vec!["no answer".to_owned()],
         ([], Some(rcode)) => vec![format!("{rcode}, no records")],
         (records, _) => records.to_vec(),
     };
     let is_usual = rtype == "A";
     render(&ExplainPage {
-        frame: Frame::new(host, &told.title, true),
-        headline: Headline::new(&told.title, &told.text, told.remedy.as_deref())
-            .with_problems(&told.problems),
+        frame: PageLayout::new(host, &explanation.title, true),
+        headline: Headline::new(
+            &explanation.title,
+            &explanation.text,
+            explanation.remedy.as_deref(),
+        )
+        .with_problems(&explanation.problems),
         question: name,
-        steps: told.steps.iter().map(StepLine::new).collect(),
-        publications: &told.publications,
+        steps: explanation.steps.iter().map(StepLine::new).collect(),
+        publications: &explanation.publications,
         answer,
-        resolve: match told.pending {
+        resolve: match explanation.pending {
             true => link(
                 "explain",
                 &[("name", name), ("type", rtype), ("resolve", "true")],
@@ -242,7 +246,7 @@ pub fn explain_page(host: &str, told: &Explanation) -> String {
 }
 
 /// The page of a list of records, of those with a text and of a type if there is one.
-pub fn records_page(host: &str, list: &List<Row>, text: &str, rtype: &str) -> String {
+pub fn records_page(host: &str, list: &ListPage<RecordItem>, text: &str, rtype: &str) -> String {
     let headline = match (rtype, text) {
         ("", "") => count(list.total, "forward record"),
         ("", _) => count(list.total, "matching record"),
@@ -250,9 +254,9 @@ pub fn records_page(host: &str, list: &List<Row>, text: &str, rtype: &str) -> St
     };
     let next = list.next.as_ref();
     render(&RecordsPage {
-        frame: Frame::new(host, &headline, true),
+        frame: PageLayout::new(host, &headline, true),
         question: text,
-        rows: list.items.iter().map(RowLine::new).collect(),
+        rows: list.items.iter().map(RecordLine::new).collect(),
         next: next.map_or_else(String::new, |next| {
             link("records", &[("q", text), ("type", rtype), ("after", next)])
         }),
@@ -271,32 +275,32 @@ pub const MAX_CHANGES: usize = 5;
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Near;
-    use crate::Owner;
-    use crate::Question;
-    use crate::Step;
+    use crate::ExplainedQuery;
+    use crate::ExplanationStep;
+    use crate::RecordOwner;
+    use crate::SecondaryCause;
 
     #[test]
     fn the_total_accounts_for_duplicates_and_zones() {
-        let home = Home {
+        let home = HomePageData {
             names_by_source: 33,
             has_zones: true,
-            ..Home::default()
+            ..HomePageData::default()
         };
         let expected = "32 names in total, after removing 1 duplicate, not counting zones.";
         assert_eq!(total(32, &home), expected);
-        assert_eq!(total(1, &Home::default()), "1 name in total.");
+        assert_eq!(total(1, &HomePageData::default()), "1 name in total.");
     }
 
     #[test]
-    fn whatever_somebody_wrote_is_text_on_every_page() {
+    fn untrusted_text_is_escaped_on_every_page() {
         let evil = "<script>alert(1)</script>\"'";
-        let owner = Owner {
+        let owner = RecordOwner {
             kind: "container".to_owned(),
             name: Some(evil.to_owned()),
-            ..Owner::default()
+            ..RecordOwner::default()
         };
-        let row = Row {
+        let row = RecordItem {
             name: evil.to_owned(),
             rtype: "A".to_owned(),
             value: evil.to_owned(),
@@ -306,8 +310,8 @@ mod tests {
             reason: None,
             owner,
         };
-        let told = Explanation {
-            question: Question {
+        let explanation = Explanation {
+            question: ExplainedQuery {
                 name: evil.to_owned(),
                 rtype: "A".to_owned(),
                 client: String::new(),
@@ -320,19 +324,19 @@ mod tests {
             title: evil.to_owned(),
             text: evil.to_owned(),
             remedy: Some(evil.to_owned()),
-            near: vec![Near {
+            near: vec![SecondaryCause {
                 cause: "misspelled".to_owned(),
                 text: evil.to_owned(),
                 remedy: None,
             }],
-            publications: vec![crate::Fate::Unwanted.told(evil, evil)],
-            problems: vec![crate::Problem {
+            publications: vec![crate::PublishState::Unwanted.describe(evil, evil)],
+            problems: vec![crate::ProblemItem {
                 title: evil.to_owned(),
                 text: evil.to_owned(),
                 remedy: evil.to_owned(),
                 ..Default::default()
             }],
-            steps: vec![Step {
+            steps: vec![ExplanationStep {
                 step: "hosts".to_owned(),
                 result: "answers".to_owned(),
                 text: evil.to_owned(),
@@ -340,24 +344,24 @@ mod tests {
                 rows: vec![row.clone()],
             }],
         };
-        let list = List {
+        let list = ListPage {
             items: vec![row],
             total: 1,
             next: Some(evil.to_owned()),
         };
-        let home = Home {
+        let home = HomePageData {
             changes: vec![ChangeLine::new(evil, true, evil.to_owned(), String::new())],
-            places: vec![(evil.to_owned(), evil.to_owned())],
-            ..Home::default()
+            sources: vec![(evil.to_owned(), evil.to_owned())],
+            ..HomePageData::default()
         };
-        let status = Status {
+        let status = ServerStatus {
             title: evil.to_owned(),
             host: evil.to_owned(),
-            ..Status::default()
+            ..ServerStatus::default()
         };
         for page in [
             home_page(&status, &home),
-            explain_page(evil, &told),
+            explain_page(evil, &explanation),
             records_page(evil, &list, evil, evil),
         ] {
             assert!(page.contains("</html>"), "{page}");

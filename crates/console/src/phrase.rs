@@ -1,10 +1,10 @@
 //! Parts of sentences.
 
-use crate::Owner;
-use crate::Row;
+use crate::RecordItem;
+use crate::RecordOwner;
 
 /// A list as people say it: `a, b and c`.
-pub(crate) fn all(parts: &[String]) -> String {
+pub(crate) fn join_list(parts: &[String]) -> String {
     match parts {
         [] => String::new(),
         [one] => one.clone(),
@@ -13,13 +13,13 @@ pub(crate) fn all(parts: &[String]) -> String {
 }
 
 /// The first few of many, and how many more there are.
-pub(crate) fn some(parts: &[String], most: usize) -> String {
-    match parts.len().checked_sub(most) {
-        None | Some(0) => all(parts),
+pub(crate) fn join_abridged(parts: &[String], max: usize) -> String {
+    match parts.len().checked_sub(max) {
+        None | Some(0) => join_list(parts),
         Some(more) => {
-            let mut shown: Vec<String> = parts.iter().take(most).cloned().collect();
-            shown.push(format!("{more} more"));
-            all(&shown)
+            let mut listed: Vec<String> = parts.iter().take(max).cloned().collect();
+            listed.push(format!("{more} more"));
+            join_list(&listed)
         }
     }
 }
@@ -33,7 +33,7 @@ pub fn count(count: usize, noun: &str) -> String {
 }
 
 /// A text that begins a sentence. Paths stay as they are.
-pub(crate) fn capital(text: &str) -> String {
+pub(crate) fn capitalize(text: &str) -> String {
     let mut characters = text.chars();
     match characters.next() {
         Some(first) => first.to_uppercase().chain(characters).collect(),
@@ -48,7 +48,7 @@ pub(crate) fn file_name(path: &str) -> &str {
 
 // === impl Row ===
 
-impl Row {
+impl RecordItem {
     /// Whether it is served, and why not.
     pub(crate) fn state_phrase(&self) -> String {
         let why = match self.reason.as_deref() {
@@ -73,13 +73,13 @@ impl Row {
 
 // === impl Owner ===
 
-impl Owner {
+impl RecordOwner {
     /// The owner within a sentence.
     pub fn phrase(&self) -> String {
         let file = self.file.as_deref().unwrap_or_default();
         match (&*self.kind, self.line, &self.router) {
-            ("container", ..) => format!("{} on {}", self.short(), self.place()),
-            ("service", ..) => format!("{} in the swarm of {}", self.short(), self.place()),
+            ("container", ..) => format!("{} on {}", self.short(), self.host_phrase()),
+            ("service", ..) => format!("{} in the swarm of {}", self.short(), self.host_phrase()),
             ("kubernetes", ..) => format!(
                 "{} ({})",
                 self.name.as_deref().unwrap_or_default(),
@@ -108,7 +108,7 @@ impl Owner {
     }
 
     /// The host that it is on.
-    pub(crate) fn place(&self) -> &str {
+    pub(crate) fn host_phrase(&self) -> &str {
         if self.here { "this host" } else { &self.host }
     }
 }
@@ -118,9 +118,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_state_of_a_record_is_told_in_words() {
-        let told = |state: &str, reason: Option<&str>| {
-            let row = Row {
+    fn the_state_of_a_record_is_described_in_words() {
+        let describe = |state: &str, reason: Option<&str>| {
+            let row = RecordItem {
                 name: "a.example.".to_owned(),
                 rtype: "A".to_owned(),
                 value: "192.0.2.1".to_owned(),
@@ -128,23 +128,23 @@ mod tests {
                 stage: "hosts".to_owned(),
                 state: state.to_owned(),
                 reason: reason.map(str::to_owned),
-                owner: Owner::default(),
+                owner: RecordOwner::default(),
             };
             row.state_phrase()
         };
-        assert_eq!(told("served", None), "served");
-        let hidden = told("hidden", Some("zone_data"));
+        assert_eq!(describe("served", None), "served");
+        let hidden = describe("hidden", Some("zone_data"));
         assert_eq!(hidden, "hidden: the zone has its own records");
-        assert_eq!(told("hidden", Some("newer")), "hidden: newer");
+        assert_eq!(describe("hidden", Some("newer")), "hidden: newer");
     }
 
     #[test]
-    fn lists_are_told_as_people_tell_them() {
+    fn lists_are_joined_in_english() {
         let parts = ["a", "b", "c", "d"].map(str::to_owned);
-        assert_eq!(all(&parts[..1]), "a");
-        assert_eq!(all(&parts[..2]), "a and b");
-        assert_eq!(all(&parts[..3]), "a, b and c");
-        assert_eq!(some(&parts, 2), "a, b and 2 more");
-        assert_eq!(some(&parts, 4), "a, b, c and d");
+        assert_eq!(join_list(&parts[..1]), "a");
+        assert_eq!(join_list(&parts[..2]), "a and b");
+        assert_eq!(join_list(&parts[..3]), "a, b and c");
+        assert_eq!(join_abridged(&parts, 2), "a, b and 2 more");
+        assert_eq!(join_abridged(&parts, 4), "a, b, c and d");
     }
 }

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::columns::table;
-use crate::phrase::some;
+use crate::phrase::join_abridged;
 use crate::shape::Explanation;
 
 /// A pool, or a container whose check fails.
@@ -19,15 +19,15 @@ pub struct PoolItem {
     /// Whether no target is up.
     pub all_down: bool,
     /// Its targets, as far as their addresses are known.
-    pub targets: Vec<TargetItem>,
+    pub targets: Vec<PoolTargetItem>,
     /// The host names among its targets, except those that are switched off.
     #[serde(default)]
-    pub hosts: Vec<HostItem>,
+    pub hosts: Vec<PoolHostItem>,
 }
 
 /// A host name that is a target of a pool.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct HostItem {
+pub struct PoolHostItem {
     /// The host name.
     pub name: String,
     /// The addresses of the last successful lookup.
@@ -38,7 +38,7 @@ pub struct HostItem {
 
 /// A target of a pool.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TargetItem {
+pub struct PoolTargetItem {
     /// Its address.
     pub address: String,
     /// Its tier, from 1.
@@ -80,10 +80,10 @@ impl PoolItem {
     }
 
     /// Which targets are out and why, in a sentence; empty if none is.
-    pub(crate) fn absences(&self) -> String {
+    pub(crate) fn unavailable_targets(&self) -> String {
         let with = |state: &'static str| self.targets.iter().filter(move |it| it.state == state);
         let clauses = with("down").chain(with("off")).filter_map(
-            |TargetItem {
+            |PoolTargetItem {
                  address,
                  state,
                  cause,
@@ -106,7 +106,7 @@ impl PoolItem {
         });
         match &clauses.chain(unresolved).collect::<Vec<_>>()[..] {
             [] => String::new(),
-            clauses => format!("{}.", some(clauses, MAX_NAMED)),
+            clauses => format!("{}.", join_abridged(clauses, MAX_NAMED)),
         }
     }
 }
@@ -115,8 +115,8 @@ impl PoolItem {
 
 impl Explanation {
     /// The same where a pool decides the addresses.
-    pub fn of_pool(self, pool: &PoolItem) -> Self {
-        let (name, absences) = (&pool.name, pool.absences());
+    pub fn for_pool(self, pool: &PoolItem) -> Self {
+        let (name, unavailable) = (&pool.name, pool.unavailable_targets());
         let is_backup = pool
             .targets
             .iter()
@@ -126,16 +126,16 @@ impl Explanation {
             true => (
                 "all_down",
                 format!(
-                    "No target of the pool {name} is up, so its all_down setting applies. {absences}"
+                    "No target of the pool {name} is up, so its all_down setting applies. {unavailable}"
                 ),
             ),
             false if is_backup => (
                 "pool",
-                format!("The pool {name} answers with a backup. {absences}"),
+                format!("The pool {name} answers with a backup. {unavailable}"),
             ),
             false => (
                 "pool",
-                format!("The answer comes from the pool {name}. {absences}"),
+                format!("The answer comes from the pool {name}. {unavailable}"),
             ),
         };
         Self {
@@ -178,7 +178,7 @@ impl Explanation {
             text: format!(
                 "{} The check fails for {}.{served}",
                 self.text,
-                some(containers, MAX_NAMED)
+                join_abridged(containers, MAX_NAMED)
             ),
             remedy: Some(remedy.to_owned()),
             ..self

@@ -10,7 +10,7 @@ const MAX_PER_CODE: usize = 10;
 
 /// An entry of the problem registry.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Problem {
+pub struct ProblemItem {
     /// The stable name of its kind.
     pub code: String,
     /// `critical`, `warning`, `notice` or `info`.
@@ -30,7 +30,7 @@ pub struct Problem {
 
 // === impl Problem ===
 
-impl Problem {
+impl ProblemItem {
     /// Keeps the first few problems of each code, so that one kind cannot bury the others.
     pub fn abridged(mut problems: Vec<Self>) -> Vec<Self> {
         let mut counts: BTreeMap<String, usize> = BTreeMap::new();
@@ -43,17 +43,17 @@ impl Problem {
     }
 
     /// Returns whether something that is configured does not work.
-    pub(crate) fn is_fault(&self) -> bool {
+    pub(crate) fn is_malfunction(&self) -> bool {
         self.severity != Severity::Info.as_str()
     }
 
     pub(crate) fn can_be_headline(&self) -> bool {
-        self.is_fault() && self.severity != Severity::Notice.as_str()
+        self.is_malfunction() && self.severity != Severity::Notice.as_str()
     }
 
     /// Returns the title, after the severity if the problem is a minor one.
     pub(crate) fn heading(&self) -> String {
-        match (self.can_be_headline(), self.is_fault()) {
+        match (self.can_be_headline(), self.is_malfunction()) {
             (true, _) => self.title.clone(),
             (false, true) => format!("Notice: {}", self.title),
             (false, false) => format!("Info: {}", self.title),

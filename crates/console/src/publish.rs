@@ -1,11 +1,11 @@
 //! Whether other servers are told of a name, and why not.
 
-use crate::Publication;
-use crate::phrase::{capital, count};
+use crate::PublicationItem;
+use crate::phrase::{capitalize, count};
 
 /// What a publisher makes of a name.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Fate {
+pub enum PublishState {
     /// No label asks this publisher for it.
     Unwanted,
     /// The same where names come from Kubernetes.
@@ -28,7 +28,7 @@ pub enum Fate {
     /// The zone cannot be read or changed.
     Failing(PublishFailure),
     /// It is left alone.
-    Kept {
+    Skipped {
         /// Why, in a word.
         state: String,
         /// Why, in a clause.
@@ -47,7 +47,7 @@ pub struct PublishFailure {
 
 /// How a publisher does in one zone.
 #[derive(Clone, Debug, Default)]
-pub struct Publishing {
+pub struct PublisherZoneStatus {
     /// The publisher.
     pub publisher: String,
     /// The zone.
@@ -65,13 +65,13 @@ pub struct Publishing {
 }
 
 /// What to do about names that are contested.
-const OWN_OWNER: &str = "Give each server that publishes to this zone its own owner.";
+const CONTESTED_REMEDY: &str = "Give each server that publishes to this zone its own owner.";
 
 // === impl Fate ===
 
-impl Fate {
+impl PublishState {
     /// The same in sentences, for a publisher and a name.
-    pub fn told(&self, publisher: &str, name: &str) -> Publication {
+    pub fn describe(&self, publisher: &str, name: &str) -> PublicationItem {
         let not = |why: &str| format!("{publisher} does not publish this name: {why}.");
         let (state, text, remedy) = match self {
             Self::Unwanted => (
@@ -118,7 +118,7 @@ impl Fate {
                 format!("{publisher} cannot update its zone: {}.", failure.error),
                 Some(failure.remedy()),
             ),
-            Self::Kept { state, why } => {
+            Self::Skipped { state, why } => {
                 let text = match &**state {
                     "held" | "contested" => {
                         format!("{publisher} does not delete this name: {why}.")
@@ -128,7 +128,7 @@ impl Fate {
                 (&**state, text, remedy(publisher, state))
             }
         };
-        Publication {
+        PublicationItem {
             publisher: publisher.to_owned(),
             state: state.to_owned(),
             text,
@@ -144,14 +144,14 @@ impl PublishFailure {
     pub(crate) fn remedy(&self) -> String {
         match self.hint {
             "" => "See the log of the DNS server that hosts the zone.".to_owned(),
-            hint => format!("{}.", capital(hint)),
+            hint => format!("{}.", capitalize(hint)),
         }
     }
 }
 
 // === impl Publishing ===
 
-impl Publishing {
+impl PublisherZoneStatus {
     /// How it does, in a few words.
     pub(crate) fn summary(&self) -> String {
         match self.failure {
@@ -172,7 +172,7 @@ fn remedy(publisher: &str, state: &str) -> Option<String> {
                       missing cluster member."
             .to_owned(),
         "refused" | "unstable" => "See the log of the DNS server that hosts the zone.".to_owned(),
-        "contested" => OWN_OWNER.to_owned(),
+        "contested" => CONTESTED_REMEDY.to_owned(),
         _ => return None,
     })
 }

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use portolan_proto::Name;
 
-use crate::List;
-use crate::Row;
+use crate::ListPage;
+use crate::RecordItem;
 
 /// Which records are wanted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Filter {
+pub struct RecordFilter {
     /// A part of the name, the value or the owner, in lower case.
     pub text: Option<String>,
     /// The type.
@@ -29,15 +29,15 @@ pub struct Filter {
 /// The records of a page, gathered in one pass over all names in any order. Nothing else is
 /// kept meanwhile.
 #[derive(Debug)]
-pub struct Records<'f> {
+pub struct RecordPageBuilder<'f> {
     /// Which are wanted.
-    filter: &'f Filter,
+    filter: &'f RecordFilter,
     /// The key of the name that the page begins behind.
     after: Option<Vec<u8>>,
     /// The key of the name that is looked at; kept for its allocation.
     key: Vec<u8>,
     /// The smallest names so far.
-    page: BTreeMap<Vec<u8>, Vec<Row>>,
+    page: BTreeMap<Vec<u8>, Vec<RecordItem>>,
     /// How many rows there are in all.
     total: usize,
     /// Whether there are names behind the page.
@@ -46,9 +46,9 @@ pub struct Records<'f> {
 
 // === impl Records ===
 
-impl<'f> Records<'f> {
+impl<'f> RecordPageBuilder<'f> {
     /// An empty page.
-    pub fn new(filter: &'f Filter) -> Self {
+    pub fn new(filter: &'f RecordFilter) -> Self {
         let after = filter.after.as_ref().map(|name| {
             let mut key = Vec::new();
             write_sort_key(name.as_wire(), &mut key);
@@ -66,7 +66,7 @@ impl<'f> Records<'f> {
 
     /// Shows the page a name in wire form that has `count` wanted rows, which `rows` makes. A name
     /// may come again with further rows.
-    pub fn offer(&mut self, name: &[u8], count: usize, rows: impl FnOnce() -> Vec<Row>) {
+    pub fn offer(&mut self, name: &[u8], count: usize, rows: impl FnOnce() -> Vec<RecordItem>) {
         if count == 0 {
             return;
         }
@@ -93,13 +93,13 @@ impl<'f> Records<'f> {
     }
 
     /// The page.
-    pub fn finish(self) -> List<Row> {
+    pub fn finish(self) -> ListPage<RecordItem> {
         let last = self
             .page
             .last_key_value()
             .and_then(|(_, rows)| rows.first());
         let next = last.filter(|_| self.has_more).map(|row| row.name.clone());
-        List {
+        ListPage {
             next,
             total: self.total,
             items: self.page.into_values().flatten().collect(),
@@ -137,11 +137,11 @@ fn write_key(name: &[u8], key: &mut Vec<u8>) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Owner;
+    use crate::RecordOwner;
 
     /// A row of a name.
-    fn row(name: &str, value: &str) -> Row {
-        Row {
+    fn row(name: &str, value: &str) -> RecordItem {
+        RecordItem {
             name: format!("{name}."),
             rtype: "A".to_owned(),
             value: value.to_owned(),
@@ -149,20 +149,20 @@ mod tests {
             stage: "hosts".to_owned(),
             state: "served".to_owned(),
             reason: None,
-            owner: Owner::default(),
+            owner: RecordOwner::default(),
         }
     }
 
     /// All names of a list, page by page.
-    fn pages(names: &[&str], filter: &Filter) -> Vec<Vec<String>> {
+    fn pages(names: &[&str], filter: &RecordFilter) -> Vec<Vec<String>> {
         let (mut pages, mut filter) = (Vec::new(), filter.clone());
         loop {
-            let mut records = Records::new(&filter);
+            let mut records = RecordPageBuilder::new(&filter);
             for text in names {
                 let name: Name = text.parse().unwrap();
                 records.offer(name.as_wire(), 1, || vec![row(text, "192.0.2.1")]);
             }
-            let List { items, next, .. } = records.finish();
+            let ListPage { items, next, .. } = records.finish();
             pages.push(items.into_iter().map(|row| row.name).collect());
             match next {
                 Some(next) => filter.after = Some(next.parse().unwrap()),
@@ -180,9 +180,9 @@ mod tests {
             "yljkjljk.a.example",
             "a.example",
         ];
-        let filter = Filter {
+        let filter = RecordFilter {
             limit: 2,
-            ..Filter::default()
+            ..RecordFilter::default()
         };
         let found = pages(&names, &filter);
         let expected = [
@@ -201,9 +201,9 @@ mod tests {
             "1.ip6.arpa",
             "a.home.arpa",
         ];
-        let filter = Filter {
+        let filter = RecordFilter {
             limit: 1,
-            ..Filter::default()
+            ..RecordFilter::default()
         };
         let expected = [
             "a.home.arpa.",
@@ -215,12 +215,12 @@ mod tests {
     }
 
     #[test]
-    fn all_that_is_wanted_is_counted() {
-        let filter = Filter {
+    fn the_total_counts_rows_on_all_pages() {
+        let filter = RecordFilter {
             limit: 1,
-            ..Filter::default()
+            ..RecordFilter::default()
         };
-        let mut records = Records::new(&filter);
+        let mut records = RecordPageBuilder::new(&filter);
         for (name, count) in [("c", 2), ("a", 0), ("b", 1)] {
             let wire: Name = name.parse().unwrap();
             records.offer(wire.as_wire(), count, || {

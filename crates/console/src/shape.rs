@@ -7,7 +7,7 @@ use serde::Serialize;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Explanation {
     /// What was asked.
-    pub question: Question,
+    pub question: ExplainedQuery,
     /// Code of the response; none if there is no response, or nobody knows it yet.
     pub rcode: Option<String>,
     /// Records of the answer, as a zone file has them.
@@ -23,20 +23,20 @@ pub struct Explanation {
     /// What can be done about it.
     pub remedy: Option<String>,
     /// What else came close.
-    pub near: Vec<Near>,
+    pub near: Vec<SecondaryCause>,
     /// What each directive has to say.
-    pub steps: Vec<Step>,
+    pub steps: Vec<ExplanationStep>,
     /// What each publisher makes of the name.
     #[serde(default)]
-    pub publications: Vec<Publication>,
+    pub publications: Vec<PublicationItem>,
     /// The current problems that can affect the answer.
     #[serde(default)]
-    pub problems: Vec<crate::Problem>,
+    pub problems: Vec<crate::ProblemItem>,
 }
 
 /// Whether a publisher tells another server of a name, and why not.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Publication {
+pub struct PublicationItem {
     /// The publisher.
     pub publisher: String,
     /// What becomes of the name, in a word.
@@ -49,7 +49,7 @@ pub struct Publication {
 
 /// A question.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Question {
+pub struct ExplainedQuery {
     /// The name.
     pub name: String,
     /// The type.
@@ -63,7 +63,7 @@ pub struct Question {
 
 /// Something that came close to being the cause.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Near {
+pub struct SecondaryCause {
     /// What kind of cause it would be.
     pub cause: String,
     /// What there is to say of it: a sentence, or a name that may have been meant.
@@ -74,7 +74,7 @@ pub struct Near {
 
 /// What one directive says to a question.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Step {
+pub struct ExplanationStep {
     /// The directive.
     pub step: String,
     /// `answers`, `passes`, `decides`, `skipped` or `not_reached`.
@@ -84,12 +84,12 @@ pub struct Step {
     /// Where the directive is written.
     pub written: Option<String>,
     /// What it has of the name.
-    pub rows: Vec<Row>,
+    pub rows: Vec<RecordItem>,
 }
 
 /// One record, and who says so.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Row {
+pub struct RecordItem {
     /// The name.
     pub name: String,
     /// Its type.
@@ -106,12 +106,12 @@ pub struct Row {
     /// Why it is hidden.
     pub reason: Option<String>,
     /// Who says so.
-    pub owner: Owner,
+    pub owner: RecordOwner,
 }
 
 /// Who says something.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Owner {
+pub struct RecordOwner {
     /// `container`, `service`, `hosts`, `traefik`, `pool`, `kubernetes`, `zone` or `config`.
     pub kind: String,
     /// Name of the container, the service, the pool, the object or the zone.
@@ -140,7 +140,7 @@ pub struct Owner {
 
 /// A name that came or went.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Change {
+pub struct NameChangeItem {
     /// Rises with each change.
     pub id: u64,
     /// When, in UTC.
@@ -150,7 +150,7 @@ pub struct Change {
     /// The name.
     pub name: String,
     /// Who says so, or did.
-    pub owner: Owner,
+    pub owner: RecordOwner,
 }
 
 /// A server that queries are forwarded to.

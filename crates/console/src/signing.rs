@@ -1,16 +1,16 @@
 //! What there is to say of zones that are signed here.
 
-use crate::Facts;
-use crate::Heard;
-use crate::Near;
-use crate::SigningFault;
+use crate::ClientResult;
+use crate::QueryFacts;
+use crate::SecondaryCause;
+use crate::SigningError;
 use crate::ZoneFacts;
 use crate::ZoneState;
-use crate::phrase::all;
+use crate::phrase::join_list;
 
 // === impl Facts ===
 
-impl Facts {
+impl QueryFacts {
     /// What `dnssec` does for the question.
     pub fn signing_step(&self) -> String {
         let Some(zone) = &self.zone else {
@@ -20,31 +20,32 @@ impl Facts {
         match &zone.signing {
             None if zone.state == ZoneState::Signed => format!("zone {apex} was signed elsewhere"),
             None => format!("does not sign zone {apex}"),
-            Some(signing) if signing.fault.is_some() => format!("cannot sign zone {apex}"),
+            Some(signing) if signing.error.is_some() => format!("cannot sign zone {apex}"),
             Some(signing) => {
                 let keys: Vec<String> = signing
                     .keys
                     .iter()
                     .map(|tag| format!("key {tag}"))
                     .collect();
-                format!("signs zone {apex} with {}", all(&keys))
+                format!("signs zone {apex} with {}", join_list(&keys))
             }
         }
     }
 
     /// What differs for clients that ask for signatures, beyond getting them. The question that
     /// is explained asks for none.
-    pub fn with_signatures(&self) -> Option<Near> {
+    pub fn dnssec_note(&self) -> Option<SecondaryCause> {
         let zone = self.zone.as_ref()?;
-        if let Some((text, remedy)) = zone.signing_fault() {
-            return Some(Near {
+        if let Some((text, remedy)) = zone.describe_signing_error() {
+            return Some(SecondaryCause {
                 cause: "cannot_sign".to_owned(),
                 text,
                 remedy: Some(remedy),
             });
         }
-        let is_denied = matches!(&self.heard, Heard::Response { code, .. } if code == "NXDOMAIN");
-        (is_denied && zone.signing.as_ref()?.is_compact).then(|| Near {
+        let is_denied =
+            matches!(&self.result, ClientResult::Response { code, .. } if code == "NXDOMAIN");
+        (is_denied && zone.signing.as_ref()?.is_compact).then(|| SecondaryCause {
             cause: "compact_denial".to_owned(),
             text: "The zone uses compact denial: most resolvers get NOERROR without records."
                 .to_owned(),
@@ -57,12 +58,12 @@ impl Facts {
 
 impl ZoneFacts {
     /// Why it cannot be signed, and what to do.
-    pub(crate) fn signing_fault(&self) -> Option<(String, String)> {
-        let (why, remedy) = match self.signing.as_ref()?.fault.as_ref()? {
-            SigningFault::NoActiveKey { cause, remedy } => {
+    pub(crate) fn describe_signing_error(&self) -> Option<(String, String)> {
+        let (why, remedy) = match self.signing.as_ref()?.error.as_ref()? {
+            SigningError::NoActiveKey { cause, remedy } => {
                 (format!("no key is active; {cause}"), remedy.as_str())
             }
-            SigningFault::Clock => (
+            SigningError::Clock => (
                 "this host's clock is earlier than the build date of this program".to_owned(),
                 "Set the clock of this host.",
             ),

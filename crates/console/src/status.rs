@@ -3,13 +3,13 @@
 use serde::Deserialize;
 use serde::Serialize;
 
-use crate::Problem;
-use crate::phrase::{all, count};
+use crate::ProblemItem;
+use crate::phrase::{count, join_list};
 
 /// Whether all is well, and the figures that go with it. It is flat and has short texts, for
 /// widgets of other pages.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Status {
+pub struct ServerStatus {
     /// `healthy`, `degraded`, `starting` or `stopping`.
     pub state: String,
     /// The worst problem, or that there is none.
@@ -17,7 +17,7 @@ pub struct Status {
     /// The sentences that follow.
     pub text: String,
     /// The current problems, worst first. Only the oldest of each code are listed.
-    pub problems: Vec<Problem>,
+    pub problems: Vec<ProblemItem>,
     /// The number of current problems, including those that are not listed.
     pub problem_count: usize,
     /// Version of the server.
@@ -70,13 +70,13 @@ pub struct Status {
 
 /// The facts from which the headline of a status is made.
 #[derive(Clone, Debug, Default)]
-pub struct Overview {
+pub struct StatusOverview {
     /// Whether the server is shutting down.
     pub is_stopping: bool,
     /// Whether the server still waits for sources.
     pub is_starting: bool,
     /// The problems in the registry, worst first.
-    pub problems: Vec<Problem>,
+    pub problems: Vec<ProblemItem>,
     /// The number of local names.
     pub names: usize,
     /// The number of files that supply names.
@@ -94,9 +94,9 @@ pub struct Overview {
     /// The number of upstreams.
     pub upstreams: usize,
     /// The number of upstreams that have never answered.
-    pub unheard_upstreams: usize,
+    pub unconfirmed_upstreams: usize,
     /// Whether one of those was queried.
-    pub has_asked_in_vain: bool,
+    pub has_unanswered_queries: bool,
     /// The label that gives a container a name, or `None` without an engine.
     pub label: Option<String>,
 }
@@ -106,9 +106,9 @@ pub(crate) const NO_NAMES: &str = "No names yet.";
 
 // === impl Status ===
 
-impl Status {
+impl ServerStatus {
     /// Returns the problem that the title and the text describe, and the other problems.
-    pub(crate) fn split_headline(&self) -> (Option<&Problem>, &[Problem]) {
+    pub(crate) fn split_headline(&self) -> (Option<&ProblemItem>, &[ProblemItem]) {
         match self.problems.split_first() {
             Some((worst, others)) if worst.title == self.title => (Some(worst), others),
             _ => (None, &self.problems),
@@ -139,35 +139,39 @@ impl Status {
     }
 
     /// Returns whether something that is configured does not work.
-    pub(crate) fn has_faults(&self) -> bool {
-        self.problems.iter().any(Problem::is_fault)
+    pub(crate) fn has_malfunctions(&self) -> bool {
+        self.problems.iter().any(ProblemItem::is_malfunction)
     }
 }
 
 // === impl Overview ===
 
-impl Overview {
+impl StatusOverview {
     /// Returns a status with the state, the headline and the problems filled in.
-    pub fn into_status(self) -> Status {
-        let faults = self.problems.iter().filter(|it| it.is_fault()).count();
-        let state = match faults {
+    pub fn into_status(self) -> ServerStatus {
+        let malfunctions = self
+            .problems
+            .iter()
+            .filter(|it| it.is_malfunction())
+            .count();
+        let state = match malfunctions {
             _ if self.is_stopping => "stopping",
             _ if self.is_starting => "starting",
             0 => "healthy",
             _ => "degraded",
         };
-        let (title, text) = self.headline(faults);
-        Status {
+        let (title, text) = self.headline(malfunctions);
+        ServerStatus {
             state: state.to_owned(),
             title,
             text,
             problem_count: self.problems.len(),
-            problems: Problem::abridged(self.problems),
-            ..Status::default()
+            problems: ProblemItem::abridged(self.problems),
+            ..ServerStatus::default()
         }
     }
 
-    fn headline(&self, faults: usize) -> (String, String) {
+    fn headline(&self, malfunctions: usize) -> (String, String) {
         match self.problems.first().filter(|it| it.can_be_headline()) {
             _ if self.is_stopping => ("The server is shutting down.".to_owned(), String::new()),
             Some(worst) => (worst.title.clone(), worst.text.clone()),
@@ -175,8 +179,11 @@ impl Overview {
                 "The server is starting.".to_owned(),
                 "Some sources have not loaded their names yet.".to_owned(),
             ),
-            None if faults > 0 => (
-                format!("The server is running, with {}.", count(faults, "notice")),
+            None if malfunctions > 0 => (
+                format!(
+                    "The server is running, with {}.",
+                    count(malfunctions, "notice")
+                ),
                 self.summary(),
             ),
             None if self.lacks_names() => (
@@ -211,37 +218,37 @@ impl Overview {
             self.has_inline_names
                 .then(|| "the configuration".to_owned()),
         );
-        let places = match sources.is_empty() {
+        let from_sources = match sources.is_empty() {
             true => String::new(),
-            false => format!(" from {}", all(&sources)),
+            false => format!(" from {}", join_list(&sources)),
         };
         let upstreams = self.upstream_summary();
         let (names, zones) = (count(self.names, "name"), count(self.zones, "zone"));
         match (self.names, self.zones) {
-            (_, 0) => format!("{names}{places}.{upstreams}"),
+            (_, 0) => format!("{names}{from_sources}.{upstreams}"),
             (0, _) => format!("{zones}.{upstreams}"),
-            _ => format!("{names}{places}, and {zones}.{upstreams}"),
+            _ => format!("{names}{from_sources}, and {zones}.{upstreams}"),
         }
     }
 
     /// What is known of upstreams of which none fails, behind a space.
     fn upstream_summary(&self) -> String {
-        let (all, unheard) = (self.upstreams, self.unheard_upstreams);
-        let lack = match (self.has_asked_in_vain, unheard) {
+        let (all, unconfirmed) = (self.upstreams, self.unconfirmed_upstreams);
+        let lack = match (self.has_unanswered_queries, unconfirmed) {
             (false, 1) => "has not been queried yet",
             (false, _) => "have not been queried yet",
             (true, 1) => "has not answered yet",
             (true, _) => "have not answered yet",
         };
-        match (all.saturating_sub(unheard), unheard) {
+        match (all.saturating_sub(unconfirmed), unconfirmed) {
             (0, 0) => String::new(),
             (1, 0) => " The upstream answers.".to_owned(),
             (2, 0) => " Both upstreams answer.".to_owned(),
             (_, 0) => " All upstreams answer.".to_owned(),
             (0, 1) => format!(" The upstream {lack}."),
             (0, _) => format!(" The upstreams {lack}."),
-            (1, _) => format!(" 1 upstream answers, and {unheard} {lack}."),
-            (heard, _) => format!(" {heard} upstreams answer, and {unheard} {lack}."),
+            (1, _) => format!(" 1 upstream answers, and {unconfirmed} {lack}."),
+            (answering, _) => format!(" {answering} upstreams answer, and {unconfirmed} {lack}."),
         }
     }
 }
@@ -251,38 +258,38 @@ mod tests {
     use super::*;
 
     /// A server with names, with upstreams that answer, and with a problem of each severity given.
-    fn overview(severities: &[&str]) -> Overview {
-        let problems = severities.iter().map(|severity| Problem {
+    fn overview(severities: &[&str]) -> StatusOverview {
+        let problems = severities.iter().map(|severity| ProblemItem {
             code: (*severity).to_owned(),
             severity: (*severity).to_owned(),
             title: format!("A {severity} problem."),
-            ..Problem::default()
+            ..ProblemItem::default()
         });
-        Overview {
+        StatusOverview {
             problems: problems.collect(),
             names: 67,
             hosts: 2,
             files: 3,
             upstreams: 2,
-            ..Overview::default()
+            ..StatusOverview::default()
         }
     }
 
     #[test]
     fn percentages_add_up_to_100() {
-        let status = Status {
+        let status = ServerStatus {
             known_pct: Some(33.3),
             cached_pct: Some(33.3),
             upstream_pct: Some(33.3),
             failed_pct: Some(0.0),
-            ..Status::default()
+            ..ServerStatus::default()
         };
         assert_eq!(status.whole_percentages(), Some([33.0, 34.0, 33.0, 0.0]));
     }
 
     #[test]
     fn the_summary_names_every_kind_of_source() {
-        let overview = Overview {
+        let overview = StatusOverview {
             clusters: 1,
             has_inline_names: true,
             ..overview(&[])
@@ -302,12 +309,15 @@ mod tests {
         let text = "67 names from 2 hosts and 3 files. Both upstreams answer.";
         assert_eq!(status.text, text);
         assert_eq!(status.problem_count, 0);
-        assert_eq!(Overview::default().into_status().title, "No names yet.");
+        assert_eq!(
+            StatusOverview::default().into_status().title,
+            "No names yet."
+        );
     }
 
     #[test]
-    fn upstreams_are_not_said_to_answer_before_they_have() {
-        for (unheard_upstreams, has_asked_in_vain, end) in [
+    fn upstreams_are_not_reported_as_answering_before_they_have() {
+        for (unconfirmed_upstreams, has_unanswered_queries, end) in [
             (2, false, "files. The upstreams have not been queried yet."),
             (2, true, "files. The upstreams have not answered yet."),
             (
@@ -316,9 +326,9 @@ mod tests {
                 "files. 1 upstream answers, and 1 has not been queried yet.",
             ),
         ] {
-            let overview = Overview {
-                unheard_upstreams,
-                has_asked_in_vain,
+            let overview = StatusOverview {
+                unconfirmed_upstreams,
+                has_unanswered_queries,
                 ..overview(&[])
             };
             let text = overview.into_status().text;

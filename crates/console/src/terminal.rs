@@ -1,9 +1,9 @@
 //! What is shown in a terminal. Whoever prints it escapes it.
 
 use crate::Explanation;
-use crate::List;
-use crate::Row;
-use crate::Status;
+use crate::ListPage;
+use crate::RecordItem;
+use crate::ServerStatus;
 use crate::columns::table;
 
 /// The sentences of a cause or a state: a headline, what follows, what to do.
@@ -14,20 +14,24 @@ fn sentences(title: &str, text: &str, remedy: Option<&str>) -> Vec<String> {
 }
 
 /// An explanation, line by line.
-pub fn show_explanation(told: &Explanation) -> Vec<String> {
-    let mut lines = sentences(&told.title, &told.text, told.remedy.as_deref());
-    for near in &told.near {
+pub fn show_explanation(explanation: &Explanation) -> Vec<String> {
+    let mut lines = sentences(
+        &explanation.title,
+        &explanation.text,
+        explanation.remedy.as_deref(),
+    );
+    for near in &explanation.near {
         let label = match &*near.cause {
             "misspelled" => "Similar name",
             _ => "Note",
         };
         lines.push(format!("{label}: {}", near.text));
     }
-    for problem in &told.problems {
+    for problem in &explanation.problems {
         let title = format!("Related problem: {}", problem.title);
         lines.extend(sentences(&title, &problem.text, Some(&problem.remedy)));
     }
-    for publication in &told.publications {
+    for publication in &explanation.publications {
         lines.extend(sentences(
             &publication.text,
             "",
@@ -35,10 +39,10 @@ pub fn show_explanation(told: &Explanation) -> Vec<String> {
         ));
     }
     lines.push(String::new());
-    let texts = told.steps.iter().flat_map(|step| step.text.lines());
+    let texts = explanation.steps.iter().flat_map(|step| step.text.lines());
     let width = texts.map(|line| line.chars().count()).max().unwrap_or(0);
-    for step in &told.steps {
-        let mark = match &*step.result {
+    for step in &explanation.steps {
+        let marker = match &*step.result {
             "answers" | "decides" => "*",
             "passes" => "o",
             _ => " ",
@@ -46,7 +50,7 @@ pub fn show_explanation(told: &Explanation) -> Vec<String> {
         let written = step.written.as_deref().unwrap_or_default();
         let mut texts = step.text.lines();
         let first = texts.next().unwrap_or_default();
-        let line = format!("{mark}  {:<17}  {first:<width$}  {written}", step.step);
+        let line = format!("{marker}  {:<17}  {first:<width$}  {written}", step.step);
         lines.push(line.trim_end().to_owned());
         let rest = texts.map(|text| format!("{:22}{text}", ""));
         lines.extend(rest);
@@ -55,7 +59,7 @@ pub fn show_explanation(told: &Explanation) -> Vec<String> {
 }
 
 /// Records in columns.
-pub fn show_records(list: &List<Row>) -> Vec<String> {
+pub fn show_records(list: &ListPage<RecordItem>) -> Vec<String> {
     let head = ["NAME", "TYPE", "VALUE", "TTL", "OWNER", "STATE"].map(str::to_owned);
     let rows = list.items.iter().map(|row| {
         [
@@ -72,7 +76,7 @@ pub fn show_records(list: &List<Row>) -> Vec<String> {
 }
 
 /// The state of the server, line by line.
-pub fn show_status(status: &Status) -> Vec<String> {
+pub fn show_status(status: &ServerStatus) -> Vec<String> {
     let (worst, others) = status.split_headline();
     let remedy = worst.map(|problem| &*problem.remedy);
     let mut lines = sentences(&status.title, &status.text, remedy);

@@ -1,7 +1,7 @@
 //! Questions that have to be signed.
 
 use crate::Explanation;
-use crate::Step;
+use crate::ExplanationStep;
 
 // === impl Explanation ===
 
@@ -9,14 +9,14 @@ impl Explanation {
     /// The same where `tsig` accepts only signed queries: whoever is behind it is not asked.
     pub fn unsigned(self, written: &str) -> Self {
         let name = self.question.name.trim_end_matches('.');
-        let tsig = Step {
+        let tsig = ExplanationStep {
             step: "tsig".to_owned(),
             result: "decides".to_owned(),
             text: "accepts only signed queries".to_owned(),
             written: Some(written.to_owned()),
             rows: Vec::new(),
         };
-        let others = self.steps.into_iter().map(|step| Step {
+        let others = self.steps.into_iter().map(|step| ExplanationStep {
             result: "not_reached".to_owned(),
             text: "not reached".to_owned(),
             rows: Vec::new(),

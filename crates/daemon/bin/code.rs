@@ -13,7 +13,7 @@ pub(crate) fn release() {
     let here = (release as fn()) as usize;
     let Some(code) = maps
         .lines()
-        .filter_map(code_of_file)
+        .filter_map(file_backed_code_range)
         .find(|it| it.contains(&here))
     else {
         return;
@@ -29,7 +29,7 @@ pub(crate) fn release() {
 }
 
 /// The addresses in a line of `/proc/PID/maps`, if they are read-only code from a file.
-fn code_of_file(line: &str) -> Option<Range<usize>> {
+fn file_backed_code_range(line: &str) -> Option<Range<usize>> {
     let fields: Vec<&str> = line.split_whitespace().collect();
     let [addresses, "r-xp", _offset, _device, inode, ..] = fields[..] else {
         return None;
@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_code_that_a_file_has_is_given_back() {
+    fn only_file_backed_code_is_released() {
         for (line, expected) in [
             (
                 "1000-3000 r-xp 00003000 fe:00 77 /bin/portolan",
@@ -54,7 +54,7 @@ mod tests {
             ("1000-3000 rwxp 00003000 fe:00 77 /bin/portolan", None),
             ("1000-3000 r-xp 00000000 00:00 0", None),
         ] {
-            assert_eq!(code_of_file(line), expected, "{line}");
+            assert_eq!(file_backed_code_range(line), expected, "{line}");
         }
     }
 }

@@ -7,7 +7,7 @@ mod memcpy;
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    return_memory();
+    tune_allocator();
     portolan_daemon::main(code::release)
 }
 
@@ -19,13 +19,13 @@ fn main() -> ExitCode {
 /// 128 KiB, is more than any response has: a burst of large ones left as much
 /// memory behind as it had taken at its peak. Other C libraries need not be
 /// told.
-fn return_memory() {
+fn tune_allocator() {
     #[cfg(target_env = "gnu")]
     {
         #[expect(unsafe_code, reason = "the C library has no safe interface")]
         // SAFETY: the call changes how memory is obtained from now on, and
         // there is no other thread yet.
-        let set = unsafe { libc::mallopt(libc::M_MMAP_THRESHOLD, LARGE) };
+        let set = unsafe { libc::mallopt(libc::M_MMAP_THRESHOLD, MMAP_THRESHOLD) };
         debug_assert_eq!(set, 1, "the size is one that glibc takes");
     }
 }
@@ -33,4 +33,4 @@ fn return_memory() {
 /// What is large, in octets: what no ordinary query takes, for such a piece
 /// costs two system calls (mallopt(3)).
 #[cfg(target_env = "gnu")]
-const LARGE: libc::c_int = 32 * 1024;
+const MMAP_THRESHOLD: libc::c_int = 32 * 1024;

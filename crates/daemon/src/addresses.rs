@@ -8,18 +8,18 @@ use nix::ifaddrs::{InterfaceAddress, getifaddrs};
 use nix::net::if_::if_nametoindex;
 use nix::sys::socket::SockaddrStorage;
 use portolan_config::{Bind, BindTarget, Located, Scheme};
-use portolan_forward::OwnAddress;
+use portolan_forward::HostInterfaceAddress;
 use portolan_proto::Name;
 use portolan_server::{self as server, ListenAddr};
 
-use crate::place::Place;
+use crate::location::ConfigLocation;
 
 /// Returns the [listeners](listeners_among) for the addresses that the host has now.
 pub(crate) fn listeners(
     bind: &[Located<Bind>],
     scheme: Scheme,
     port: u16,
-) -> anyhow::Result<BTreeMap<ListenAddr, Option<Place>>> {
+) -> anyhow::Result<BTreeMap<ListenAddr, Option<ConfigLocation>>> {
     let interfaces = if bind.is_empty() {
         Vec::new()
     } else {
@@ -35,14 +35,14 @@ pub(crate) fn listeners_among(
     bind: &[Located<Bind>],
     scheme: Scheme,
     port: u16,
-    interfaces: &[OwnAddress],
-) -> anyhow::Result<BTreeMap<ListenAddr, Option<Place>>> {
+    interfaces: &[HostInterfaceAddress],
+) -> anyhow::Result<BTreeMap<ListenAddr, Option<ConfigLocation>>> {
     let with_scheme = |address: ListenAddr| ListenAddr {
         scheme: match scheme {
-            Scheme::Dns => server::Scheme::Dns,
-            Scheme::Https => server::Scheme::Https,
-            Scheme::Tls => server::Scheme::Tls,
-            Scheme::Quic => server::Scheme::Quic,
+            Scheme::Dns => server::ListenScheme::Dns,
+            Scheme::Https => server::ListenScheme::Https,
+            Scheme::Tls => server::ListenScheme::Tls,
+            Scheme::Quic => server::ListenScheme::Quic,
         },
         ..address
     };
@@ -51,7 +51,7 @@ pub(crate) fn listeners_among(
             ip: None,
             scope: 0,
             port,
-            scheme: server::Scheme::Dns,
+            scheme: server::ListenScheme::Dns,
         };
         return Ok(BTreeMap::from([(with_scheme(all), None)]));
     }
@@ -64,10 +64,10 @@ pub(crate) fn listeners_among(
     };
     let mut is_complete = true;
     for directive in bind {
-        let is_there = |target| !resolve(std::slice::from_ref(target)).is_empty();
-        is_complete &= directive.addresses.iter().all(is_there);
+        let is_resolved = |target| !resolve(std::slice::from_ref(target)).is_empty();
+        is_complete &= directive.addresses.iter().all(is_resolved);
         for address in resolve(&directive.addresses) {
-            let first = || Some(place(directive));
+            let first = || Some(bind_location(directive));
             found.entry(with_scheme(address)).or_insert_with(first);
         }
     }
@@ -78,7 +78,7 @@ pub(crate) fn listeners_among(
     }
     match bind.first() {
         Some(first) if found.is_empty() && is_complete => {
-            anyhow::bail!("{}: no address is left to listen on", place(first))
+            anyhow::bail!("{}: no address is left to listen on", bind_location(first))
         }
         _ => Ok(found),
     }
@@ -93,17 +93,17 @@ pub(crate) fn key(scheme: &str, zone: &Name, port: u16) -> String {
 }
 
 /// Where a `bind` stands.
-fn place(directive: &Located<Bind>) -> Place {
-    Place::of("bind", directive)
+fn bind_location(directive: &Located<Bind>) -> ConfigLocation {
+    ConfigLocation::directive("bind", directive)
 }
 
 /// The addresses that one word of `bind` stands for.
-fn resolve(target: &BindTarget, interfaces: &[OwnAddress], port: u16) -> Vec<ListenAddr> {
+fn resolve(target: &BindTarget, interfaces: &[HostInterfaceAddress], port: u16) -> Vec<ListenAddr> {
     let listen = |ip: IpAddr, scope: u32| ListenAddr {
         ip: Some(ip),
         scope,
         port,
-        scheme: server::Scheme::Dns,
+        scheme: server::ListenScheme::Dns,
     };
     match target {
         BindTarget::Address {
@@ -131,7 +131,7 @@ pub(crate) fn interface_index(name: &str) -> Option<u32> {
 }
 
 /// Every address of every interface.
-pub(crate) fn interfaces() -> anyhow::Result<Vec<OwnAddress>> {
+pub(crate) fn interfaces() -> anyhow::Result<Vec<HostInterfaceAddress>> {
     let all = getifaddrs().context("cannot list the interfaces of this host")?;
     let own = |interface: InterfaceAddress| {
         let address = ip(&interface.address?)?;
@@ -141,7 +141,7 @@ pub(crate) fn interfaces() -> anyhow::Result<Vec<OwnAddress>> {
             None => u32::from(u8::MAX),
         };
         let longest = if address.is_ipv4() { 32 } else { 128 };
-        Some(OwnAddress {
+        Some(HostInterfaceAddress {
             interface: interface.interface_name,
             address,
             prefix: u8::try_from(prefix).map_or(longest, |prefix| prefix.min(longest)),
@@ -163,7 +163,7 @@ pub(crate) fn is_link_local(ip: IpAddr) -> bool {
 }
 
 /// The address that the data of an A or AAAA record is.
-pub(crate) fn of_rdata(rdata: &[u8]) -> Option<IpAddr> {
+pub(crate) fn from_rdata(rdata: &[u8]) -> Option<IpAddr> {
     let v4 = <[u8; 4]>::try_from(rdata).map(IpAddr::from);
     v4.or_else(|_| <[u8; 16]>::try_from(rdata).map(IpAddr::from))
         .ok()
@@ -171,7 +171,7 @@ pub(crate) fn of_rdata(rdata: &[u8]) -> Option<IpAddr> {
 
 #[cfg(test)]
 mod tests {
-    use portolan_config::Position;
+    use portolan_config::SourcePosition;
 
     use super::*;
 
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn an_interface_stands_for_its_addresses() {
+    fn an_interface_resolves_to_its_addresses() {
         let all = listeners(&[bind("lo", &[])], Scheme::Dns, 54).unwrap();
         assert!(
             all.keys()
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_listened_on_names_its_bind() {
+    fn excluding_all_addresses_is_an_error_that_names_the_bind() {
         let error = listeners(&[bind("lo", &["lo"])], Scheme::Dns, 54).unwrap_err();
         let expected = "plugin/bind: Corefile:1:1: no address is left to listen on";
         assert_eq!(format!("{error:#}"), expected);
@@ -214,6 +214,6 @@ mod tests {
             addresses: vec![interface(&name)],
             except: except.iter().map(interface).collect(),
         };
-        Located::new(bind, &Position::start_of("Corefile"))
+        Located::new(bind, &SourcePosition::start_of("Corefile"))
     }
 }

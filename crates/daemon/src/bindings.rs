@@ -11,43 +11,43 @@ use std::net::{IpAddr, UdpSocket};
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_config::{Bind, BindTarget, Config, Located};
-use portolan_forward::OwnAddress;
-use portolan_problems::{Problem, Reporter};
+use portolan_config::{Bind, BindTarget, Located, ValidatedConfig};
+use portolan_forward::HostInterfaceAddress;
+use portolan_problems::{Problem, ProblemReporter};
 use portolan_server::Server;
 use tokio::time::{Instant, sleep_until};
 
 use crate::addresses;
 
 /// How often the addresses of the host are checked.
-const INTERVAL: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long to wait after a new address could not be listened on.
-const RETRY: Duration = Duration::from_secs(10);
+const RETRY_DELAY: Duration = Duration::from_secs(10);
 
 /// The `bind` directives of the configuration in effect.
-pub(crate) struct Bindings {
+pub(crate) struct BindWatcher {
     /// `None` if it has no `bind`.
-    config: Option<Arc<Config>>,
+    config: Option<Arc<ValidatedConfig>>,
     due: Instant,
-    reporter: Reporter,
+    reporter: ProblemReporter,
 }
 
-impl Bindings {
+impl BindWatcher {
     /// Creates a tracker without a configuration.
     pub(crate) fn new() -> Self {
         Self {
             config: None,
             due: Instant::now(),
-            reporter: Reporter::new(),
+            reporter: ProblemReporter::new(),
         }
     }
 
     /// Follows a configuration that has just been applied.
-    pub(crate) fn follow(&mut self, config: &Config) {
+    pub(crate) fn follow(&mut self, config: &ValidatedConfig) {
         let has_bind = config.blocks.iter().any(|block| !block.bind.is_empty());
         self.config = has_bind.then(|| Arc::new(config.clone()));
-        self.due = Instant::now() + INTERVAL;
+        self.due = Instant::now() + CHECK_INTERVAL;
         self.reporter.clear(problems::BIND_FAILED, "");
         if let Ok(interfaces) = addresses::interfaces() {
             self.report(config, &interfaces);
@@ -56,13 +56,13 @@ impl Bindings {
 
     /// Keeps the problems up to date until an interface has an address without a listener. Then
     /// returns the configuration, which has to be applied again. Cancel safe.
-    pub(crate) async fn wait_for_new_address(&mut self, server: &Server) -> Arc<Config> {
+    pub(crate) async fn wait_for_new_address(&mut self, server: &Server) -> Arc<ValidatedConfig> {
         let Some(config) = self.config.clone() else {
             return std::future::pending().await;
         };
         loop {
             sleep_until(self.due).await;
-            self.due = Instant::now() + INTERVAL;
+            self.due = Instant::now() + CHECK_INTERVAL;
             let Ok(interfaces) = addresses::interfaces() else {
                 continue;
             };
@@ -76,11 +76,11 @@ impl Bindings {
 
     /// Reports that the configuration could not be applied again.
     pub(crate) fn failed(&mut self, error: &anyhow::Error) {
-        self.due = Instant::now() + RETRY;
+        self.due = Instant::now() + RETRY_DELAY;
         self.reporter.raise(problems::bind_failed(error));
     }
 
-    fn report(&self, config: &Config, interfaces: &[OwnAddress]) {
+    fn report(&self, config: &ValidatedConfig, interfaces: &[HostInterfaceAddress]) {
         let blocks = config.blocks.iter();
         let all: Vec<_> = blocks
             .flat_map(|block| inspect(&block.bind, interfaces))
@@ -110,7 +110,7 @@ pub(crate) fn warnings(bind: &[Located<Bind>]) -> Vec<String> {
 }
 
 /// Returns the problems of the `bind` directives of one block.
-fn inspect(bind: &[Located<Bind>], interfaces: &[OwnAddress]) -> Vec<Problem> {
+fn inspect(bind: &[Located<Bind>], interfaces: &[HostInterfaceAddress]) -> Vec<Problem> {
     let (mut found, mut is_reachable) = (Vec::new(), false);
     for directive in bind {
         let position = &directive.position;
@@ -130,7 +130,7 @@ fn inspect(bind: &[Located<Bind>], interfaces: &[OwnAddress]) -> Vec<Problem> {
                 }
                 BindTarget::Interface(name) => {
                     // An interface has a link-local address before it is configured.
-                    let is_own = |own: &OwnAddress| {
+                    let is_own = |own: &HostInterfaceAddress| {
                         own.interface == *name && !addresses::is_link_local(own.address)
                     };
                     (!interfaces.iter().any(is_own)).then(|| {
@@ -150,7 +150,7 @@ fn inspect(bind: &[Located<Bind>], interfaces: &[OwnAddress]) -> Vec<Problem> {
     found
 }
 
-fn has_address(address: IpAddr, interfaces: &[OwnAddress]) -> bool {
+fn has_address(address: IpAddr, interfaces: &[HostInterfaceAddress]) -> bool {
     if interfaces
         .iter()
         .any(|own| own.address == address.to_canonical())
@@ -172,7 +172,11 @@ fn has_address(address: IpAddr, interfaces: &[OwnAddress]) -> bool {
     }
 }
 
-fn lacks_listener(config: &Config, server: &Server, interfaces: &[OwnAddress]) -> bool {
+fn lacks_listener(
+    config: &ValidatedConfig,
+    server: &Server,
+    interfaces: &[HostInterfaceAddress],
+) -> bool {
     let open = server.listeners();
     config.blocks.iter().any(|block| {
         block.keys.iter().any(|key| {

@@ -4,79 +4,87 @@ use std::collections::BTreeMap;
 use std::sync::Weak;
 use std::time::Duration;
 
-use portolan_feed::Feed;
+use portolan_feed::SourceFeed;
 use portolan_proto::Name;
-use portolan_table::{Batch, Builder, Census, Explanation, Figures, LayerId, LayerOptions, Survey};
+use portolan_table::{
+    ChangeBatch, LayerId, LayerOptions, NameCounts, RowExplanation, RowListing, TableBuilder,
+    TableStats,
+};
 use prometheus::{Histogram, HistogramOpts, IntCounter, IntGauge, Registry};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::turnover::Turnover;
+use crate::change_log::NameChangeLog;
 
 /// How long changes gather after one was published: many changes are one
 /// swap, and a single one does not wait.
-const COALESCE: Duration = Duration::from_millis(10);
+const COALESCE_INTERVAL: Duration = Duration::from_millis(10);
 
 /// How long after a snapshot was replaced its last reader is done with it.
-const RECLAIM: Duration = Duration::from_secs(1);
+const RECLAIM_DELAY: Duration = Duration::from_secs(1);
 
 /// Batches that sources may have on the way; then they wait.
-const BATCHES: usize = 256;
+const MAX_QUEUED_BATCHES: usize = 256;
 
 /// Orders that may be on the way.
-const ORDERS: usize = 16;
+const MAX_QUEUED_COMMANDS: usize = 16;
 
 /// What the daemon tells the builder, and who waits for the outcome.
 #[derive(Debug)]
-enum Order {
+enum BuilderCommand {
     /// A layer comes into being, with a feed if somebody listens to its sources.
-    Add(LayerId, LayerOptions, Option<Feed>, oneshot::Sender<()>),
+    Add(
+        LayerId,
+        LayerOptions,
+        Option<SourceFeed>,
+        oneshot::Sender<()>,
+    ),
     /// A layer ends, with all its rows.
     Remove(LayerId, oneshot::Sender<()>),
     /// Something is made of the table from now on, until it is dropped.
-    Follow(Weak<dyn Follower>),
+    Observe(Weak<dyn TableObserver>),
     /// Somebody wants to know where the values of a name come from.
-    Explain(Name, oneshot::Sender<Vec<Explanation>>),
+    Explain(Name, oneshot::Sender<Vec<RowExplanation>>),
     /// Somebody wants to see all that sources say.
-    Survey(oneshot::Sender<Survey>),
+    List(oneshot::Sender<RowListing>),
     /// Somebody wants to know how much that is.
-    Census(oneshot::Sender<(Census, Figures)>),
+    Count(oneshot::Sender<(NameCounts, TableStats)>),
 }
 
 /// Something that is made of the table.
-pub(crate) trait Follower: Send + Sync {
+pub(crate) trait TableObserver: Send + Sync {
     /// Takes the table as it is now. Called after each change, before those are told who
     /// wait for it to be served.
-    fn follow(&self);
+    fn on_table_change(&self);
 }
 
 /// Talks to the builder.
 #[derive(Clone, Debug)]
 pub(crate) struct BuilderHandle {
     /// For sources.
-    batches: mpsc::Sender<Batch>,
+    batches: mpsc::Sender<ChangeBatch>,
     /// For the daemon.
-    orders: mpsc::Sender<Order>,
+    commands: mpsc::Sender<BuilderCommand>,
     /// The names that came or went last.
-    turnover: Turnover,
+    change_log: NameChangeLog,
 }
 
 /// The task.
 struct BuilderTask {
     /// The table's writer.
-    builder: Builder,
+    builder: TableBuilder,
     /// Changes of sources.
-    batches: mpsc::Receiver<Batch>,
+    batches: mpsc::Receiver<ChangeBatch>,
     /// Orders of the daemon.
-    orders: mpsc::Receiver<Order>,
+    commands: mpsc::Receiver<BuilderCommand>,
     /// The layers whose sources somebody listens to.
-    feeds: BTreeMap<LayerId, Feed>,
+    feeds: BTreeMap<LayerId, SourceFeed>,
     /// What is made of the table.
-    followers: Vec<Weak<dyn Follower>>,
+    observers: Vec<Weak<dyn TableObserver>>,
     /// What is counted.
-    families: Families,
+    families: BuilderMetrics,
     /// Callbacks of batches that are applied and not yet published.
     unpublished: Vec<Box<dyn FnOnce() + Send>>,
     /// Whether something was applied since the last snapshot.
@@ -84,11 +92,11 @@ struct BuilderTask {
     /// Whether an earlier snapshot may be left to free.
     retired: bool,
     /// The names that came or went last.
-    turnover: Turnover,
+    change_log: NameChangeLog,
 }
 
 /// What the builder counts.
-struct Families {
+struct BuilderMetrics {
     /// `portolan_table_names`
     names: IntGauge,
     /// `portolan_table_rows`
@@ -112,36 +120,36 @@ impl BuilderHandle {
     ///
     /// If its metrics are registered already.
     pub(crate) fn spawn(
-        builder: Builder,
+        builder: TableBuilder,
         registry: &Registry,
         tasks: &TaskTracker,
         stop: CancellationToken,
     ) -> prometheus::Result<Self> {
-        let (batches, batches_in) = mpsc::channel(BATCHES);
-        let (orders, orders_in) = mpsc::channel(ORDERS);
-        let turnover = Turnover::default();
+        let (batches, batches_in) = mpsc::channel(MAX_QUEUED_BATCHES);
+        let (commands, commands_in) = mpsc::channel(MAX_QUEUED_COMMANDS);
+        let change_log = NameChangeLog::default();
         let task = BuilderTask {
             builder,
             batches: batches_in,
-            orders: orders_in,
+            commands: commands_in,
             feeds: BTreeMap::new(),
-            followers: Vec::new(),
-            families: Families::register(registry)?,
+            observers: Vec::new(),
+            families: BuilderMetrics::register(registry)?,
             unpublished: Vec::new(),
             applied: false,
             retired: false,
-            turnover: turnover.clone(),
+            change_log: change_log.clone(),
         };
         tasks.spawn(task.run(stop));
         Ok(Self {
             batches,
-            orders,
-            turnover,
+            commands,
+            change_log,
         })
     }
 
     /// Where sources send their changes.
-    pub(crate) fn batches(&self) -> mpsc::Sender<Batch> {
+    pub(crate) fn batches(&self) -> mpsc::Sender<ChangeBatch> {
         self.batches.clone()
     }
 
@@ -151,55 +159,62 @@ impl BuilderHandle {
         &self,
         layer: LayerId,
         options: LayerOptions,
-        feed: Option<Feed>,
+        feed: Option<SourceFeed>,
     ) {
-        let order = |done| Order::Add(layer, options, feed, done);
-        self.order(order).await;
+        let command = |done| BuilderCommand::Add(layer, options, feed, done);
+        self.request(command).await;
     }
 
     /// Removes a layer.
     pub(crate) async fn remove_layer(&self, layer: LayerId) {
-        self.order(|done| Order::Remove(layer, done)).await;
+        self.request(|done| BuilderCommand::Remove(layer, done))
+            .await;
     }
 
     /// Adds something that follows the table. It has to look at the table once by itself:
     /// what is there then, it is not told.
-    pub(crate) async fn add_follower(&self, follower: Weak<dyn Follower>) {
+    pub(crate) async fn add_observer(&self, observer: Weak<dyn TableObserver>) {
         // A table that is kept no more ends the process.
-        drop(self.orders.send(Order::Follow(follower)).await);
+        drop(self.commands.send(BuilderCommand::Observe(observer)).await);
     }
 
     /// All rows of a name in the snapshot published last, who asserts them, and why
     /// some are not answered. None if the task has ended.
-    pub(crate) async fn explain(&self, name: Name) -> Option<Vec<Explanation>> {
-        self.order(|told| Order::Explain(name, told)).await
+    pub(crate) async fn explain(&self, name: Name) -> Option<Vec<RowExplanation>> {
+        self.request(|reply_tx| BuilderCommand::Explain(name, reply_tx))
+            .await
     }
 
     /// All that sources say in the snapshot published last. None if the task has ended.
-    pub(crate) async fn survey(&self) -> Option<Survey> {
-        self.order(Order::Survey).await
+    pub(crate) async fn list_rows(&self) -> Option<RowListing> {
+        self.request(BuilderCommand::List).await
     }
 
     /// How much sources say. The cost does not grow with the number of names.
-    pub(crate) async fn census(&self) -> (Census, Figures) {
-        self.order(Order::Census).await.unwrap_or_default()
+    pub(crate) async fn counts(&self) -> (NameCounts, TableStats) {
+        self.request(BuilderCommand::Count)
+            .await
+            .unwrap_or_default()
     }
 
     /// The names that came or went last.
-    pub(crate) fn turnover(&self) -> &Turnover {
-        &self.turnover
+    pub(crate) fn change_log(&self) -> &NameChangeLog {
+        &self.change_log
     }
 
     /// Waits until the task has ended, which it does not do by itself.
     pub(crate) async fn ended(&self) {
-        self.orders.closed().await;
+        self.commands.closed().await;
     }
 
     /// Gives an order and waits for its outcome. After the task has ended there is
     /// none.
-    async fn order<T>(&self, order: impl FnOnce(oneshot::Sender<T>) -> Order) -> Option<T> {
+    async fn request<T>(
+        &self,
+        command: impl FnOnce(oneshot::Sender<T>) -> BuilderCommand,
+    ) -> Option<T> {
         let (outcome, waiting) = oneshot::channel();
-        self.orders.send(order(outcome)).await.ok()?;
+        self.commands.send(command(outcome)).await.ok()?;
         waiting.await.ok()
     }
 }
@@ -214,19 +229,19 @@ impl BuilderTask {
             tokio::select! {
                 biased;
                 () = stop.cancelled() => return,
-                Some(order) = self.orders.recv() => self.carry_out(order),
+                Some(command) = self.commands.recv() => self.execute(command),
                 Some(batch) = self.batches.recv() => {
                     self.apply(batch);
                     if Instant::now() >= quiet_at {
                         self.publish();
-                        quiet_at = Instant::now() + COALESCE;
+                        quiet_at = Instant::now() + COALESCE_INTERVAL;
                     }
                 }
                 () = tokio::time::sleep_until(quiet_at), if self.applied => {
                     self.publish();
-                    quiet_at = Instant::now() + COALESCE;
+                    quiet_at = Instant::now() + COALESCE_INTERVAL;
                 }
-                () = tokio::time::sleep_until(quiet_at + RECLAIM), if self.retired => {
+                () = tokio::time::sleep_until(quiet_at + RECLAIM_DELAY), if self.retired => {
                     self.builder.reclaim();
                     self.retired = false;
                 }
@@ -235,39 +250,39 @@ impl BuilderTask {
     }
 
     /// Carries out one order. Nobody may be waiting for its outcome any more.
-    fn carry_out(&mut self, order: Order) {
-        match order {
-            Order::Add(layer, options, feed, done) => {
+    fn execute(&mut self, command: BuilderCommand) {
+        match command {
+            BuilderCommand::Add(layer, options, feed, done) => {
                 self.builder.add_layer(layer, options);
                 self.feeds.extend(feed.map(|feed| (layer, feed)));
                 let _ = done.send(());
             }
-            Order::Remove(layer, done) => {
+            BuilderCommand::Remove(layer, done) => {
                 self.feeds.remove(&layer);
                 self.builder.remove_layer(layer);
                 self.publish();
                 let _ = done.send(());
             }
-            Order::Follow(follower) => self.followers.push(follower),
-            Order::Explain(name, told) => {
-                let _ = told.send(self.builder.explain(&name));
+            BuilderCommand::Observe(observer) => self.observers.push(observer),
+            BuilderCommand::Explain(name, reply_tx) => {
+                let _ = reply_tx.send(self.builder.explain(&name));
             }
-            Order::Survey(told) => {
-                let _ = told.send(self.builder.survey());
+            BuilderCommand::List(reply_tx) => {
+                let _ = reply_tx.send(self.builder.listing());
             }
-            Order::Census(told) => {
-                let _ = told.send((self.builder.census().clone(), self.builder.figures()));
+            BuilderCommand::Count(reply_tx) => {
+                let _ = reply_tx.send((self.builder.name_counts().clone(), self.builder.stats()));
             }
         }
     }
 
     /// Applies a batch, and notes it for those who listen.
-    fn apply(&mut self, batch: Batch) {
+    fn apply(&mut self, batch: ChangeBatch) {
         let layers = batch.changes.chunk_by(|one, next| one.layer == next.layer);
         for changes in layers {
             let layer = changes.first().map(|change| change.layer);
             if let Some(feed) = layer.and_then(|layer| self.feeds.get(&layer)) {
-                feed.note(changes);
+                feed.apply(changes);
             }
         }
         for change in batch.changes {
@@ -286,15 +301,15 @@ impl BuilderTask {
             timer.observe_duration();
             self.retired = true;
             self.families.swaps.inc();
-            self.families.count(&self.builder);
-            self.followers.retain(|follower| {
-                let follower = follower.upgrade();
-                follower.is_some_and(|follower| {
-                    follower.follow();
+            self.families.update_gauges(&self.builder);
+            self.observers.retain(|observer| {
+                let observer = observer.upgrade();
+                observer.is_some_and(|observer| {
+                    observer.on_table_change();
                     true
                 })
             });
-            self.turnover.note(self.builder.take_turnover());
+            self.change_log.record(self.builder.take_name_changes());
         } else {
             timer.stop_and_discard();
         }
@@ -306,7 +321,7 @@ impl BuilderTask {
 
 // === impl Families ===
 
-impl Families {
+impl BuilderMetrics {
     /// Registers the families.
     fn register(registry: &Registry) -> prometheus::Result<Self> {
         let families = Self {
@@ -339,12 +354,12 @@ impl Families {
     }
 
     /// Notes how large the table is.
-    fn count(&self, builder: &Builder) {
-        let figure = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);
-        let figures = builder.figures();
-        self.names.set(figure(figures.names));
-        self.rows.set(figure(figures.rows));
-        self.hidden.set(figure(figures.hidden));
+    fn update_gauges(&self, builder: &TableBuilder) {
+        let to_gauge = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);
+        let stats = builder.stats();
+        self.names.set(to_gauge(stats.names));
+        self.rows.set(to_gauge(stats.rows));
+        self.hidden.set(to_gauge(stats.hidden));
     }
 }
 
@@ -353,14 +368,14 @@ mod tests {
     use std::sync::Arc;
     use std::sync::atomic::{AtomicUsize, Ordering};
 
-    use portolan_table::{Change, Row, Source, Table};
+    use portolan_table::{RecordRow, RecordSource, RecordTable, SourceChange};
 
     use super::*;
 
     /// A builder at work, its table, and what ends it.
-    fn start() -> (BuilderHandle, Arc<Table>, CancellationToken) {
-        let table = Arc::new(Table::new());
-        let builder = Builder::new(Arc::clone(&table));
+    fn start() -> (BuilderHandle, Arc<RecordTable>, CancellationToken) {
+        let table = Arc::new(RecordTable::new());
+        let builder = TableBuilder::new(Arc::clone(&table));
         let stop = CancellationToken::new();
         let tasks = TaskTracker::new();
         let handle = BuilderHandle::spawn(builder, &Registry::new(), &tasks, stop.clone());
@@ -368,17 +383,17 @@ mod tests {
     }
 
     /// A batch of one name in a layer; `published` counts.
-    fn batch(layer: LayerId, owner: &str, published: &Arc<AtomicUsize>) -> Batch {
-        let row = Row {
+    fn batch(layer: LayerId, owner: &str, published: &Arc<AtomicUsize>) -> ChangeBatch {
+        let row = RecordRow {
             owner: owner.parse().unwrap(),
             rdata: portolan_proto::Rdata::A([192, 0, 2, 1].into()),
             ttl: 60,
         };
         let published = Arc::clone(published);
-        Batch {
-            changes: vec![Change {
+        ChangeBatch {
+            changes: vec![SourceChange {
                 layer,
-                source: Source::HostsFile(owner.into()),
+                source: RecordSource::HostsFile(owner.into()),
                 rows: vec![row],
             }],
             published: Some(Box::new(move || {
@@ -399,15 +414,15 @@ mod tests {
             let batch = batch(LayerId(0), owner, &published);
             handle.batches().send(batch).await.unwrap();
         }
-        tokio::time::sleep(COALESCE / 2).await;
+        tokio::time::sleep(COALESCE_INTERVAL / 2).await;
         assert_eq!(published.load(Ordering::Relaxed), 1);
-        tokio::time::sleep(COALESCE).await;
+        tokio::time::sleep(COALESCE_INTERVAL).await;
         assert_eq!(published.load(Ordering::Relaxed), 3);
         assert_eq!(table.load().serial(), before + 2);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn what_a_removed_layer_still_has_to_say_is_dropped() {
+    async fn late_changes_to_a_removed_layer_are_dropped() {
         let (handle, table, _stop) = start();
         let published = Arc::new(AtomicUsize::new(0));
         handle
@@ -417,35 +432,38 @@ mod tests {
         handle.remove_layer(LayerId(0)).await;
         let before = table.load().serial();
         handle.batches().send(late).await.unwrap();
-        tokio::time::sleep(COALESCE * 2).await;
+        tokio::time::sleep(COALESCE_INTERVAL * 2).await;
         // Whoever waits for it is told all the same.
         assert_eq!(published.load(Ordering::Relaxed), 1);
         assert_eq!(table.load().serial(), before);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_layer_with_a_feed_is_heard_until_it_is_removed() {
+    async fn a_feed_receives_a_layers_changes_until_it_is_removed() {
         let (handle, _table, _stop) = start();
-        let (feed, published) = (Feed::default(), Arc::default());
-        let listener = feed.listen(Arc::default());
+        let (feed, published) = (SourceFeed::default(), Arc::default());
+        let listener = feed.subscribe(Arc::default());
         let options = LayerOptions::default();
         handle.add_layer(LayerId(0), options, Some(feed)).await;
         handle.add_layer(LayerId(1), options, None).await;
-        let say = async |layer, owner: &str| {
+        let send_change = async |layer, owner: &str| {
             let batch = batch(LayerId(layer), owner, &published);
             handle.batches().send(batch).await.unwrap();
-            tokio::time::sleep(COALESCE * 2).await;
-            let told = listener.take().into_iter();
-            told.map(|(source, _)| source).collect::<Vec<_>>()
+            tokio::time::sleep(COALESCE_INTERVAL * 2).await;
+            let changes = listener.take().into_iter();
+            changes.map(|(source, _)| source).collect::<Vec<_>>()
         };
-        assert_eq!(say(0, "a.test").await, [Source::HostsFile("a.test".into())]);
-        assert_eq!(say(1, "b.test").await, []);
+        assert_eq!(
+            send_change(0, "a.test").await,
+            [RecordSource::HostsFile("a.test".into())]
+        );
+        assert_eq!(send_change(1, "b.test").await, []);
         handle.remove_layer(LayerId(0)).await;
-        assert_eq!(say(0, "c.test").await, []);
+        assert_eq!(send_change(0, "c.test").await, []);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn where_the_values_of_a_name_come_from_is_explained() {
+    async fn explain_returns_the_sources_of_a_name() {
         let (handle, _table, _stop) = start();
         let published = Arc::new(AtomicUsize::new(0));
         for layer in [LayerId(1), LayerId(0)] {
@@ -453,11 +471,11 @@ mod tests {
             let batch = batch(layer, "a.test", &published);
             handle.batches().send(batch).await.unwrap();
         }
-        tokio::time::sleep(COALESCE * 2).await;
+        tokio::time::sleep(COALESCE_INTERVAL * 2).await;
         assert_eq!(published.load(Ordering::Relaxed), 2);
-        let explained = |layer| Explanation {
+        let explained = |layer| RowExplanation {
             layer,
-            source: Source::HostsFile("a.test".into()),
+            source: RecordSource::HostsFile("a.test".into()),
             rdata: portolan_proto::Rdata::A([192, 0, 2, 1].into()),
             ttl: 60,
             hidden: None,
@@ -469,7 +487,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_end_of_the_task_is_told_and_holds_nobody_up() {
+    async fn a_stopped_task_is_detected_and_blocks_no_caller() {
         let (handle, _table, stop) = start();
         let early = tokio::time::timeout(Duration::from_secs(60), handle.ended()).await;
         assert!(early.is_err(), "it ended by itself");

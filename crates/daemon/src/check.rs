@@ -13,38 +13,39 @@ use std::process::ExitCode;
 
 use anyhow::Context as _;
 use portolan_config::{
-    Bind, Config, Forward, Loaded, Located, Position, Scheme, Upstream, Warning,
+    Bind, ConfigWarning, ForwardStanza, LoadedConfig, Located, Scheme, SourcePosition, Upstream,
+    ValidatedConfig,
 };
 use prometheus::Registry;
 
-use crate::check::finding::Finding;
-use crate::cli::Options;
-use crate::load::{LoadError, Origin, redact};
+use crate::check::finding::CheckFinding;
+use crate::cli::ServerOptions;
+use crate::load::{ConfigOrigin, LoadError, redact};
 use crate::pipeline::check_zones;
-use crate::source::Directives;
-use crate::terminal::{complain, print};
+use crate::source::SourceDirectives;
+use crate::terminal::{print, print_error};
 use crate::{addresses, bindings, dnssec, dnstap, translate};
 
 /// What is said of a configuration that is wrong only in this environment.
-const REFUSED: &str = "the server would not start here";
+const WOULD_NOT_START: &str = "the server would not start here";
 
 /// Checks the file named, or the one that would be served: prints warnings
 /// and the order of stages, or every mistake. For programs it is all in JSON.
-pub(crate) fn check(options: &Options, file: Option<&str>, json: bool) -> ExitCode {
+pub(crate) fn check(options: &ServerOptions, file: Option<&str>, json: bool) -> ExitCode {
     let origin = match file {
-        Some(file) => Ok(Origin::of_file(file)),
-        None => Origin::find(options),
+        Some(file) => Ok(ConfigOrigin::from_path(file)),
+        None => ConfigOrigin::find(options),
     };
     let loaded = origin.and_then(|origin| Ok((origin.load(options.port)?, origin)));
     let findings = match &loaded {
-        Ok((loaded, _)) => doubts(loaded),
-        Err(error) => Finding::all_of(error),
+        Ok((loaded, _)) => collect_findings(loaded),
+        Err(error) => CheckFinding::from_load_error(error),
     };
-    let is_valid = !findings.iter().any(|finding| finding.is_mistake);
+    let is_valid = !findings.iter().any(|finding| finding.is_error);
     if json {
         print(&finding::to_json(&findings));
     } else {
-        tell(&loaded, &findings, is_valid);
+        print_report(&loaded, &findings, is_valid);
     }
     if is_valid {
         ExitCode::SUCCESS
@@ -54,60 +55,64 @@ pub(crate) fn check(options: &Options, file: Option<&str>, json: bool) -> ExitCo
 }
 
 /// Tells people what was found.
-fn tell(loaded: &Result<(Loaded, Origin), LoadError>, findings: &[Finding], is_valid: bool) {
+fn print_report(
+    loaded: &Result<(LoadedConfig, ConfigOrigin), LoadError>,
+    findings: &[CheckFinding],
+    is_valid: bool,
+) {
     match loaded {
         Ok((loaded, origin)) => {
             for finding in findings {
-                complain(&finding.line);
+                print_error(&finding.line);
             }
             if is_valid {
-                let is_refused = findings.iter().any(|it| it.line.contains(REFUSED));
+                let is_refused = findings.iter().any(|it| it.line.contains(WOULD_NOT_START));
                 print(&match is_refused {
-                    true => format!("{origin}: valid, but {REFUSED}"),
+                    true => format!("{origin}: valid, but {WOULD_NOT_START}"),
                     false => format!("{origin}: valid"),
                 });
-                print(redact(&stages(&loaded.config)).trim_end());
+                print(redact(&format_stages(&loaded.config)).trim_end());
             }
         }
-        Err(error) => complain(&error.to_string()),
+        Err(error) => print_error(&error.to_string()),
     }
 }
 
 /// What is wrong, or doubtful, about a configuration that could be read.
-fn doubts(loaded: &Loaded) -> Vec<Finding> {
-    let mut findings: Vec<Finding> = loaded.warnings.iter().map(Finding::from).collect();
-    let refused = refused_here(&loaded.config);
+fn collect_findings(loaded: &LoadedConfig) -> Vec<CheckFinding> {
+    let mut findings: Vec<CheckFinding> = loaded.warnings.iter().map(CheckFinding::from).collect();
+    let refused = startup_errors(&loaded.config);
     findings.extend(refused.into_iter().map(|(position, error)| {
-        let message = format!("{REFUSED}: {error:#}");
-        Finding::from(&Warning { position, message })
+        let message = format!("{WOULD_NOT_START}: {error:#}");
+        CheckFinding::from(&ConfigWarning { position, message })
     }));
     // A file may be that of several zones.
-    let mut told = BTreeSet::new();
+    let mut reported = BTreeSet::new();
     for block in &loaded.config.blocks {
         if let Some(bind) = block.bind.first() {
             findings.extend(bindings::warnings(&block.bind).into_iter().map(|message| {
                 let position = bind.position.clone();
-                Finding::from(&Warning { position, message })
+                CheckFinding::from(&ConfigWarning { position, message })
             }));
         }
         for forward in &block.forward {
             findings.extend(unreadable_upstreams(forward).map(|message| {
                 let position = forward.position.clone();
-                Finding::from(&Warning { position, message })
+                CheckFinding::from(&ConfigWarning { position, message })
             }));
         }
         if let Some(tls) = &block.tls {
-            findings.extend(certificates::doubts(tls).into_iter().map(|message| {
+            findings.extend(certificates::warnings(tls).into_iter().map(|message| {
                 let position = tls.position.clone();
-                Finding::from(&Warning { position, message })
+                CheckFinding::from(&ConfigWarning { position, message })
             }));
         }
         let keys = dnssec::check(block)
             .into_iter()
             .map(|it| (it, &block.position));
-        for (finding, asked) in check_zones(block).into_iter().chain(keys) {
-            let finding = Finding::in_zone(&finding, asked);
-            if told.insert(finding.line.clone()) {
+        for (finding, directive_position) in check_zones(block).into_iter().chain(keys) {
+            let finding = CheckFinding::from_zone_finding(&finding, directive_position);
+            if reported.insert(finding.line.clone()) {
                 findings.push(finding);
             }
         }
@@ -117,13 +122,13 @@ fn doubts(loaded: &Loaded) -> Vec<Finding> {
 
 /// What the server would refuse at start in this environment, and where it is
 /// asked for.
-fn refused_here(config: &Config) -> Vec<(Position, anyhow::Error)> {
-    let directives =
-        Directives::register(&Registry::new()).expect("the metrics of sources have distinct names");
+fn startup_errors(config: &ValidatedConfig) -> Vec<(SourcePosition, anyhow::Error)> {
+    let directives = SourceDirectives::register(&Registry::new())
+        .expect("the metrics of sources have distinct names");
     let mut refused = Vec::new();
     for block in &config.blocks {
         if let Some(first) = block.bind.first()
-            && let Err(error) = listen_here(&block.bind)
+            && let Err(error) = check_bind(&block.bind)
         {
             refused.push((first.position.clone(), error));
         }
@@ -150,12 +155,12 @@ fn refused_here(config: &Config) -> Vec<(Position, anyhow::Error)> {
 }
 
 /// Fails if `except` leaves no address of `bind`.
-fn listen_here(bind: &[Located<Bind>]) -> anyhow::Result<()> {
+fn check_bind(bind: &[Located<Bind>]) -> anyhow::Result<()> {
     addresses::listeners(bind, Scheme::Dns, 0).map(drop)
 }
 
 /// Says which files of upstreams cannot be opened.
-fn unreadable_upstreams(forward: &Forward) -> impl Iterator<Item = String> {
+fn unreadable_upstreams(forward: &ForwardStanza) -> impl Iterator<Item = String> {
     forward.to.iter().filter_map(|upstream| {
         let Upstream::ResolvConf(path) = upstream else {
             return None;
@@ -169,7 +174,7 @@ fn unreadable_upstreams(forward: &Forward) -> impl Iterator<Item = String> {
 }
 
 /// Opens the files of `tls`.
-fn open_certificates(forward: &Forward) -> anyhow::Result<()> {
+fn open_certificates(forward: &ForwardStanza) -> anyhow::Result<()> {
     let Some(files) = &forward.tls else {
         return Ok(());
     };
@@ -181,7 +186,7 @@ fn open_certificates(forward: &Forward) -> anyhow::Result<()> {
 }
 
 /// The stages of each server block, in the order in which they are tried, and its other directives.
-fn stages(config: &Config) -> String {
+fn format_stages(config: &ValidatedConfig) -> String {
     let mut text = String::new();
     for block in &config.blocks {
         let keys: Vec<String> = block
@@ -198,7 +203,7 @@ fn stages(config: &Config) -> String {
         // Writing to a string does not fail.
         let _ = writeln!(text, "\n{} ({})", keys.join(" "), block.position);
         for (index, stage) in block.value.stages().iter().enumerate() {
-            let mark = if stage.reached {
+            let suffix = if stage.reached {
                 ""
             } else {
                 "  (never reached)"
@@ -206,7 +211,7 @@ fn stages(config: &Config) -> String {
             let note = if stage.note.is_empty() { "" } else { "  - " };
             let _ = writeln!(
                 text,
-                "  {}. {:<18} {}{note}{}{mark}",
+                "  {}. {:<18} {}{note}{}{suffix}",
                 index + 1,
                 stage.name,
                 stage.position,

@@ -19,7 +19,7 @@ pub(crate) struct Cli {
     pub(crate) command: Option<Command>,
     /// How to serve.
     #[command(flatten)]
-    pub(crate) options: Options,
+    pub(crate) options: ServerOptions,
     /// Anything else on the line.
     #[arg(hide = true, value_name = "ARGUMENT")]
     pub(crate) extra: Vec<String>,
@@ -28,7 +28,7 @@ pub(crate) struct Cli {
 /// Flags of the server, which are accepted after any command.
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Server options")]
-pub(crate) struct Options {
+pub(crate) struct ServerOptions {
     /// Corefile to load; `stdin` reads standard input [default: ./Corefile if it exists, otherwise
     /// the built-in configuration]
     #[arg(long, global = true, value_name = "FILE")]
@@ -89,13 +89,13 @@ pub(crate) enum Command {
     Health {
         /// Where the server is asked.
         #[command(flatten)]
-        address: Address,
+        address: HealthAddressArgs,
     },
     /// List the members of the cluster
     Members {
         /// Where the server is asked.
         #[command(flatten)]
-        address: Address,
+        address: HealthAddressArgs,
         /// Print JSON
         #[arg(long)]
         json: bool,
@@ -106,7 +106,7 @@ pub(crate) enum Command {
         name: String,
         /// Where the server is asked.
         #[command(flatten)]
-        address: Address,
+        address: HealthAddressArgs,
         /// Remove only records of this type
         #[arg(long = "type", value_name = "TYPE")]
         qtype: Option<String>,
@@ -125,15 +125,15 @@ pub(crate) enum Command {
     Upstreams {
         /// How the server is asked.
         #[command(flatten)]
-        asker: Asker,
+        asker: ServerArgs,
     },
     /// List the pool targets and their health (exit code 4 if one is down)
-    Pools(Asker),
+    Pools(ServerArgs),
     /// Show the public IP address (exit code 4 if it is unknown or unconfirmed)
-    Wan(Asker),
+    Wan(ServerArgs),
     /// Generate a Corefile from another server's configuration
     #[command(subcommand)]
-    Import(Import),
+    Import(ImportCommand),
     /// Show the server's status (exit code 3 if it is not running, 4 if it has a problem)
     Status(StatusArgs),
     /// Show a live overview of the server; press `q` to quit
@@ -175,7 +175,7 @@ pub(crate) enum Shell {
 
 /// How a running server is asked.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Asker {
+pub(crate) struct ServerArgs {
     /// Server to connect to: `HOST:PORT` of its health endpoint, or `portolan/DNS-PORT` to choose
     /// among several on this host [default: `PORTOLAN_AT` if set, otherwise the local server]
     #[arg(long, value_name = "SERVER")]
@@ -187,7 +187,7 @@ pub(crate) struct Asker {
 
 /// Where `health`, `members` and `flush` ask.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Address {
+pub(crate) struct HealthAddressArgs {
     /// `HOST:PORT` of the server's health endpoint [default: the `health` address in ./Corefile or
     /// in the file given with `-conf`]
     address: Option<String>,
@@ -216,7 +216,7 @@ pub(crate) struct ExplainArgs {
     pub(crate) resolve: bool,
     /// How the server is asked.
     #[command(flatten)]
-    pub(crate) asker: Asker,
+    pub(crate) asker: ServerArgs,
 }
 
 /// Which records are listed.
@@ -238,7 +238,7 @@ pub(crate) struct RecordsArgs {
     pub(crate) after: Option<String>,
     /// How the server is asked.
     #[command(flatten)]
-    pub(crate) asker: Asker,
+    pub(crate) asker: ServerArgs,
 }
 
 /// What is asked of publishers.
@@ -264,7 +264,7 @@ pub(crate) struct PublishArgs {
     pub(crate) action: Option<PublishAction>,
     /// How the server is asked.
     #[command(flatten)]
-    pub(crate) asker: Asker,
+    pub(crate) asker: ServerArgs,
 }
 
 /// What to do.
@@ -276,16 +276,16 @@ pub(crate) enum PublishAction {
         name: String,
         /// How the server is asked.
         #[command(flatten)]
-        asker: Asker,
+        asker: ServerArgs,
     },
 }
 
 /// The server whose flags are read.
 #[derive(Debug, Subcommand)]
-pub(crate) enum Import {
+pub(crate) enum ImportCommand {
     /// Import the flags of a-healthy-dns
     #[command(name = "a-healthy-dns")]
-    AHealthyDns(HealthyFlags),
+    AHealthyDns(AHealthyDnsArgs),
     /// Import the flags, the Helm values or the Deployment of external-dns
     #[command(name = "external-dns")]
     ExternalDns(ExternalDnsArgs),
@@ -308,7 +308,7 @@ pub(crate) struct ExternalDnsArgs {
 
 /// The flags of a-healthy-dns.
 #[derive(Debug, clap::Args)]
-pub(crate) struct HealthyFlags {
+pub(crate) struct AHealthyDnsArgs {
     /// Name of the zone
     #[arg(long, value_name = "ZONE")]
     pub(crate) hosted_zone: String,
@@ -358,7 +358,7 @@ pub(crate) struct StatusArgs {
     pub(crate) wait: Option<humantime::Duration>,
     /// How the server is asked.
     #[command(flatten)]
-    pub(crate) asker: Asker,
+    pub(crate) asker: ServerArgs,
 }
 
 /// Form of the log lines.
@@ -418,23 +418,28 @@ impl Cli {
     /// # Errors
     ///
     /// clap's, which exits with 2 as CoreDNS does for an unknown flag.
-    pub(crate) fn read(args: impl IntoIterator<Item = OsString>) -> Result<Self, clap::Error> {
-        let args = args.into_iter().map(two_dashes).filter_map(without_value);
+    pub(crate) fn parse_args(
+        args: impl IntoIterator<Item = OsString>,
+    ) -> Result<Self, clap::Error> {
+        let args = args
+            .into_iter()
+            .map(normalize_dashes)
+            .filter_map(normalize_boolean_flag);
         Self::from_arg_matches(&Self::definition().try_get_matches_from(args)?)
     }
 }
 
 // === impl Address ===
 
-impl Address {
+impl HealthAddressArgs {
     /// The one that was given, in either way.
-    pub(crate) fn given(&self) -> Option<&str> {
+    pub(crate) fn explicit(&self) -> Option<&str> {
         self.at.as_deref().or(self.address.as_deref())
     }
 }
 
 /// Gives a long flag that was written with one dash its second.
-fn two_dashes(arg: OsString) -> OsString {
+fn normalize_dashes(arg: OsString) -> OsString {
     let Some(flag) = arg.to_str().and_then(|text| text.strip_prefix('-')) else {
         return arg;
     };
@@ -448,9 +453,9 @@ fn two_dashes(arg: OsString) -> OsString {
 
 /// Takes the value off a boolean flag: none if it is not given after all. What
 /// is no truth value of Go stays, to be refused.
-fn without_value(arg: OsString) -> Option<OsString> {
-    let written = arg.to_str().and_then(|text| text.strip_prefix("--"));
-    let Some((name, value)) = written.and_then(|flag| flag.split_once('=')) else {
+fn normalize_boolean_flag(arg: OsString) -> Option<OsString> {
+    let long_flag = arg.to_str().and_then(|text| text.strip_prefix("--"));
+    let Some((name, value)) = long_flag.and_then(|flag| flag.split_once('=')) else {
         return Some(arg);
     };
     if !BOOLEAN_FLAGS.contains(&name) {
@@ -467,8 +472,8 @@ fn without_value(arg: OsString) -> Option<OsString> {
 mod tests {
     use super::*;
 
-    fn read(args: &[&str]) -> Result<Cli, clap::Error> {
-        Cli::read(
+    fn parse(args: &[&str]) -> Result<Cli, clap::Error> {
+        Cli::parse_args(
             std::iter::once("portolan")
                 .chain(args.iter().copied())
                 .map(OsString::from),
@@ -476,7 +481,7 @@ mod tests {
     }
 
     #[test]
-    fn one_dash_is_as_good_as_two() {
+    fn long_flags_accept_one_or_two_dashes() {
         for args in [
             &[
                 "-conf",
@@ -504,7 +509,7 @@ mod tests {
                 "-log-format=text",
             ],
         ] {
-            let options = read(args).unwrap().options;
+            let options = parse(args).unwrap().options;
             assert_eq!(options.conf.as_deref(), Some("F"), "{args:?}");
             assert_eq!(options.port, Some(5354), "{args:?}");
             assert!(options.quiet, "{args:?}");
@@ -531,7 +536,7 @@ mod tests {
             &["publish", "confirm", "name"],
         ] {
             for args in [[command, &flags].concat(), [&flags, command].concat()] {
-                let options = read(&args).unwrap().options;
+                let options = parse(&args).unwrap().options;
                 assert_eq!(options.conf.as_deref(), Some("F"), "{args:?}");
                 assert_eq!(options.port, Some(54), "{args:?}");
                 assert_eq!(options.pidfile, Some("P".into()), "{args:?}");
@@ -555,7 +560,7 @@ mod tests {
                 [command, &["--help"]].concat(),
                 [&["help"], command].concat(),
             ] {
-                let help = read(&args).unwrap_err().to_string();
+                let help = parse(&args).unwrap_err().to_string();
                 assert_eq!(help.contains("--conf"), has_conf, "{help}");
                 assert_eq!(help.contains("--pidfile"), has_pidfile, "{help}");
             }
@@ -563,7 +568,7 @@ mod tests {
     }
 
     #[test]
-    fn a_boolean_flag_may_say_so() {
+    fn boolean_flags_accept_an_explicit_value() {
         for (args, expected) in [
             (&["-quiet"][..], Some(true)),
             (&["-quiet=true"], Some(true)),
@@ -573,19 +578,19 @@ mod tests {
             (&["-quiet=yes"], None),
             (&["-quiet="], None),
         ] {
-            let quiet = read(args).ok().map(|cli| cli.options.quiet);
+            let quiet = parse(args).ok().map(|cli| cli.options.quiet);
             assert_eq!(quiet, expected, "{args:?}");
         }
     }
 
     #[test]
     fn stray_arguments_are_kept_for_the_error() {
-        assert_eq!(read(&["stray", "more"]).unwrap().extra, ["stray", "more"]);
+        assert_eq!(parse(&["stray", "more"]).unwrap().extra, ["stray", "more"]);
     }
 
     #[test]
     fn an_unknown_flag_is_a_usage_error() {
-        assert_eq!(read(&["-nope"]).unwrap_err().exit_code(), 2);
-        assert_eq!(read(&["-p", "x"]).unwrap_err().exit_code(), 2);
+        assert_eq!(parse(&["-nope"]).unwrap_err().exit_code(), 2);
+        assert_eq!(parse(&["-p", "x"]).unwrap_err().exit_code(), 2);
     }
 }

@@ -21,37 +21,37 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 pub(crate) use self::translate::identity;
-use crate::place::Place;
-use crate::readiness::Holder;
+use crate::location::ConfigLocation;
+use crate::readiness::ReadinessGate;
 
 /// A member that is at work.
 #[derive(Clone, Debug)]
-pub(crate) struct Running {
+pub(crate) struct RunningMember {
     /// What it is known by: its configuration without the settings.
-    identity: cluster::Config,
+    identity: cluster::ClusterConfig,
     /// The settings it is to have.
-    settings: cluster::Settings,
+    settings: cluster::ClusterSettings,
     /// The member.
-    pub(crate) cluster: Arc<cluster::Cluster>,
+    pub(crate) cluster: Arc<cluster::ClusterHandle>,
 }
 
 /// The members at work, for whoever wants to see them.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Shown(Arc<ArcSwap<Vec<Arc<cluster::Cluster>>>>);
+pub(crate) struct ActiveClusters(Arc<ArcSwap<Vec<Arc<cluster::ClusterHandle>>>>);
 
 /// The directive that has a cluster.
 const PLUGIN: &str = "docker-cluster";
 
 /// How long a start waits for the records of other members.
-const PATIENCE: Duration = Duration::from_secs(1);
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Adds the member of a block to `next`, if the block shares its names: one of `before`, or
 /// a new one.
-pub(crate) async fn add(
+pub(crate) async fn add_member(
     block: &ServerBlock,
-    before: &[Running],
-    next: &mut Vec<Running>,
-    metrics: &cluster::Families,
+    before: &[RunningMember],
+    next: &mut Vec<RunningMember>,
+    metrics: &cluster::ClusterMetrics,
 ) -> anyhow::Result<()> {
     let Some(directive) = &block.docker_cluster else {
         return Ok(());
@@ -59,18 +59,20 @@ pub(crate) async fn add(
     let Some(identity) = identity(directive) else {
         return Ok(());
     };
-    if member(directive, next).is_none() {
-        let running = Running::find(identity, directive, before, metrics).await;
-        next.push(running.with_context(|| Place::of(PLUGIN, directive).to_string())?);
+    if running_member(directive, next).is_none() {
+        let running = RunningMember::reuse_or_start(identity, directive, before, metrics).await;
+        next.push(
+            running.with_context(|| ConfigLocation::directive(PLUGIN, directive).to_string())?,
+        );
     }
     Ok(())
 }
 
 /// The member of a directive, if the directive shares its names.
-pub(crate) fn member<'a>(
+pub(crate) fn running_member<'a>(
     directive: &DockerCluster,
-    running: &'a [Running],
-) -> Option<&'a cluster::Cluster> {
+    running: &'a [RunningMember],
+) -> Option<&'a cluster::ClusterHandle> {
     let identity = identity(directive)?;
     let mut running = running.iter();
     let member = running.find(|running| running.identity == identity)?;
@@ -79,15 +81,15 @@ pub(crate) fn member<'a>(
 
 // === impl Running ===
 
-impl Running {
+impl RunningMember {
     /// The member with an identity: one of `before`, or a new one.
-    async fn find(
-        identity: cluster::Config,
+    async fn reuse_or_start(
+        identity: cluster::ClusterConfig,
         directive: &DockerCluster,
         before: &[Self],
-        metrics: &cluster::Families,
+        metrics: &cluster::ClusterMetrics,
     ) -> anyhow::Result<Self> {
-        let wanted = translate::member(directive);
+        let wanted = translate::member_config(directive);
         let settings = wanted.settings.clone();
         let kept = before.iter().find(|running| running.identity == identity);
         let cluster = match kept {
@@ -102,7 +104,7 @@ impl Running {
                      cluster_bind_addr, cluster_advertise_addr, cluster_label, cluster_networks \
                      or discovery_port: changing these requires a restart"
                 );
-                let starting = Box::pin(cluster::Cluster::start(wanted, metrics.clone()));
+                let starting = Box::pin(cluster::ClusterHandle::start(wanted, metrics.clone()));
                 Arc::new(starting.await?)
             }
         };
@@ -123,18 +125,18 @@ impl Running {
 
 /// Waits until the members that `before` did not have know the others'
 /// records: without them a name of another host would be unknown.
-pub(crate) async fn settle(next: &[Running], before: &[Running]) {
+pub(crate) async fn wait_until_settled(next: &[RunningMember], before: &[RunningMember]) {
     let all = async {
         for running in next.iter().filter(|running| !running.is_among(before)) {
             drop(running.cluster.settled().wait_for(|settled| *settled).await);
         }
     };
     // What has not come by then is served when it has.
-    drop(tokio::time::timeout(PATIENCE, all).await);
+    drop(tokio::time::timeout(SETTLE_TIMEOUT, all).await);
 }
 
 /// Waits until one of these members ends, although nobody told it to.
-pub(crate) async fn ended(running: &[Running]) {
+pub(crate) async fn wait_for_failure(running: &[RunningMember]) {
     let mut all: Vec<_> = running
         .iter()
         .map(|running| Box::pin(running.cluster.ended()))
@@ -150,10 +152,10 @@ pub(crate) async fn ended(running: &[Running]) {
 
 /// Makes readiness wait until the members that `before` did not have know the
 /// others' records.
-pub(crate) fn count_for_readiness(
-    next: &[Running],
-    before: &[Running],
-    readiness: &Holder,
+pub(crate) fn gate_readiness(
+    next: &[RunningMember],
+    before: &[RunningMember],
+    readiness: &ReadinessGate,
     stop: &CancellationToken,
 ) {
     for running in next.iter().filter(|running| !running.is_among(before)) {
@@ -166,7 +168,7 @@ pub(crate) fn count_for_readiness(
 
 /// Hands over from `before` to `next`: members that stay get their settings,
 /// the others leave.
-pub(crate) fn hand_over(before: Vec<Running>, next: &[Running], tasks: &TaskTracker) {
+pub(crate) fn hand_over(before: Vec<RunningMember>, next: &[RunningMember], tasks: &TaskTracker) {
     for running in next {
         running.cluster.reconfigure(running.settings.clone());
     }
@@ -178,7 +180,7 @@ pub(crate) fn hand_over(before: Vec<Running>, next: &[Running], tasks: &TaskTrac
 }
 
 /// Ends members that only `next` has.
-pub(crate) async fn discard(next: Vec<Running>, before: &[Running]) {
+pub(crate) async fn discard(next: Vec<RunningMember>, before: &[RunningMember]) {
     for running in next {
         if !running.is_among(before) {
             running.cluster.leave().await;
@@ -188,15 +190,15 @@ pub(crate) async fn discard(next: Vec<Running>, before: &[Running]) {
 
 // === impl Shown ===
 
-impl Shown {
+impl ActiveClusters {
     /// Shows these from now on.
-    pub(crate) fn replace(&self, running: &[Running]) {
+    pub(crate) fn replace(&self, running: &[RunningMember]) {
         let clusters = running.iter().map(|running| Arc::clone(&running.cluster));
         self.0.store(Arc::new(clusters.collect()));
     }
 
     /// Who is in them.
-    pub(crate) fn members(&self) -> Vec<cluster::Member> {
+    pub(crate) fn members(&self) -> Vec<cluster::MemberStatus> {
         let clusters = self.0.load();
         let members = clusters.iter().map(|cluster| cluster.members());
         members.flat_map(|members| members.to_vec()).collect()

@@ -4,15 +4,14 @@
 //! The shapes and sentences are those of the crate `console`; here is gathered what they are
 //! made of. Nothing of that is kept ready: whoever asks waits for it.
 
-mod asked;
 mod changes;
 mod events;
 mod explain;
 mod facts;
 mod health;
-mod held;
 mod hidden;
 mod kubernetes;
+mod matches;
 mod members;
 mod owner;
 mod pages;
@@ -22,71 +21,72 @@ mod problems;
 mod publish;
 mod records;
 mod routes;
+mod rows;
 mod search;
 mod series;
 mod signing;
 mod sources;
 mod split;
 mod steps;
+mod top_names;
 mod traffic;
 mod unreachable;
 mod upstreams;
-mod witnesses;
 mod zone_records;
 mod zones;
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use portolan_pool::Pools;
+use portolan_pool::PoolRegistry;
 use portolan_proto::Name;
 use portolan_server::Server;
 use portolan_table::is_reverse;
-use portolan_telemetry::metrics::Metrics;
+use portolan_telemetry::metrics::MetricsRegistry;
 use portolan_telemetry::readiness::Readiness;
-use portolan_wan::Wan;
+use portolan_wan::WanMonitor;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::at_work::AtWork;
+use crate::active_config::ActiveConfig;
 use crate::builder::BuilderHandle;
+use crate::change_log::now;
 use crate::clusters;
-use crate::flush::Caches;
-use crate::parts::Parts;
+use crate::flush::ActiveCaches;
 use crate::publish::Publishers;
-use crate::turnover::now;
+use crate::services::SharedServices;
 
-pub(crate) use self::asked::Asked;
-use self::traffic::Traffic;
+pub(crate) use self::top_names::TopName;
+use self::traffic::TrafficHistory;
 
 /// What people are told is made of this. Clones are the same.
 #[derive(Clone)]
-pub(crate) struct Console(Arc<Shared>);
+pub(crate) struct Console(Arc<ConsoleState>);
 
 /// What the clones share.
-struct Shared {
+struct ConsoleState {
     /// Answers queries.
     server: Arc<Server>,
     /// Knows who says what.
     builder: BuilderHandle,
     /// The members of clusters.
-    clusters: clusters::Shown,
+    clusters: clusters::ActiveClusters,
     /// The configuration in effect.
-    at_work: AtWork,
+    active_config: ActiveConfig,
     /// Whether the server is ready.
     readiness: Readiness,
     /// What is counted.
-    metrics: Metrics,
+    metrics: MetricsRegistry,
     /// What became of questions.
-    traffic: Traffic,
+    traffic: TrafficHistory,
     /// The caches, which may be told to forget something.
-    caches: Caches,
+    caches: ActiveCaches,
     /// What tells other servers names.
     publishers: Publishers,
     /// The pools.
-    pools: Pools,
+    pools: PoolRegistry,
     /// The public address.
-    wan: Wan,
+    wan: WanMonitor,
     /// Tasks that tell clients what happens.
     tasks: TaskTracker,
     /// Ends them.
@@ -99,16 +99,18 @@ struct Shared {
 
 impl Console {
     /// Tells of what generations share, and follows what becomes of questions.
-    pub(crate) fn new(parts: &Parts, metrics: &Metrics, readiness: &Readiness) -> Self {
-        let traffic = Traffic::new(parts);
-        parts
-            .tasks
-            .spawn(traffic.clone().follow(parts.stop.clone()));
-        let shared = Arc::new(Shared {
+    pub(crate) fn new(
+        parts: &SharedServices,
+        metrics: &MetricsRegistry,
+        readiness: &Readiness,
+    ) -> Self {
+        let traffic = TrafficHistory::new(parts);
+        parts.tasks.spawn(traffic.clone().run(parts.stop.clone()));
+        let shared = Arc::new(ConsoleState {
             server: Arc::clone(&parts.server),
             builder: parts.sources.builder.clone(),
             clusters: parts.clusters.clone(),
-            at_work: parts.at_work.clone(),
+            active_config: parts.active_config.clone(),
             readiness: readiness.clone(),
             metrics: metrics.clone(),
             traffic,
@@ -120,7 +122,7 @@ impl Console {
             stop: parts.stop.clone(),
             started: now(),
         });
-        let check = unreachable::follow(Arc::clone(&shared));
+        let check = unreachable::run(Arc::clone(&shared));
         let check = parts.stop.clone().run_until_cancelled_owned(check);
         parts.tasks.spawn(check);
         Self(shared)
@@ -130,27 +132,30 @@ impl Console {
     fn host(&self) -> String {
         let members = self.0.clusters.members();
         let own = members.into_iter().find(|member| member.state == "self");
-        own.map_or_else(|| self.0.at_work.load().host.clone(), |member| member.name)
+        own.map_or_else(
+            || self.0.active_config.load().host.clone(),
+            |member| member.name,
+        )
     }
 }
 
 /// A point in time as the API has it: RFC 3339 in UTC, in whole seconds.
-fn stamp(time: SystemTime) -> String {
+fn format_timestamp(time: SystemTime) -> String {
     humantime::format_rfc3339_seconds(time).to_string()
 }
 
 /// How long ago something was.
-fn since(time: SystemTime) -> Duration {
+fn elapsed_since(time: SystemTime) -> Duration {
     now().duration_since(time).unwrap_or_default()
 }
 
 /// Whether a name is one of something, and not that of an address.
-fn is_host(name: &Name) -> bool {
+fn is_forward_name(name: &Name) -> bool {
     !name.is_root() && !is_reverse(name.as_wire())
 }
 
 /// A name as people write it, without the final dot.
-fn plain(name: &Name) -> String {
+fn display_name(name: &Name) -> String {
     if name.is_root() {
         return ".".to_owned();
     }

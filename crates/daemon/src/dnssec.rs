@@ -7,6 +7,6 @@ mod ds;
 mod keys;
 
 pub(crate) use self::check::{PRESIGNED, check};
-pub(crate) use self::clock::{earliest, now};
+pub(crate) use self::clock::{earliest_plausible, now};
 pub(crate) use self::ds::ds;
 pub(crate) use self::keys::KeyFiles;

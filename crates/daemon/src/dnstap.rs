@@ -6,29 +6,34 @@ use std::time::SystemTime;
 
 use anyhow::Context as _;
 use portolan_config::{Dnstap, DnstapEndpoint, ListenAddress, Located};
-use portolan_dnstap::{Destination, Exchange, Format, Output, Outputs, Protocol};
-use portolan_server::{Event, QueryLog, Transport};
-use portolan_transport::{Address, HostPort, client_config, system_authorities};
+use portolan_dnstap::{
+    ClientExchange, DnstapDestination, DnstapEncoder, DnstapOutput, DnstapOutputs, SocketProtocol,
+};
+use portolan_server::{QueryEvent, QueryLog, Transport};
+use portolan_transport::{HostPort, ServerEndpoint, client_config, system_authorities};
 
-use crate::place::Place;
+use crate::location::ConfigLocation;
 use crate::translate;
 use crate::version::VERSION;
 
 /// One `dnstap` directive.
-pub(crate) struct Tap {
+pub(crate) struct DnstapLogger {
     /// What its messages say.
-    format: Format,
+    format: DnstapEncoder,
     /// Where they go.
-    output: Arc<Output>,
+    output: Arc<DnstapOutput>,
     /// Most octets that wait there.
     capacity: usize,
 }
 
 // === impl Tap ===
 
-impl Tap {
+impl DnstapLogger {
     /// Opens the output of a directive, or shares the one that is open.
-    pub(crate) fn open(directive: &Located<Dnstap>, outputs: &mut Outputs) -> anyhow::Result<Self> {
+    pub(crate) fn open(
+        directive: &Located<Dnstap>,
+        outputs: &mut DnstapOutputs,
+    ) -> anyhow::Result<Self> {
         let Dnstap {
             endpoint,
             full,
@@ -40,37 +45,41 @@ impl Tap {
         let output =
             destination(&endpoint).and_then(|to| Ok(outputs.open(&endpoint.to_string(), to)?));
         Ok(Self {
-            format: Format {
+            format: DnstapEncoder {
                 identity: identity.unwrap_or_else(translate::host_name),
                 version: version.unwrap_or_else(|| format!("Portolan-{VERSION}")),
                 extra,
                 full,
             },
-            output: output
-                .with_context(|| format!("{}: {endpoint}", Place::of("dnstap", directive)))?,
+            output: output.with_context(|| {
+                format!(
+                    "{}: {endpoint}",
+                    ConfigLocation::directive("dnstap", directive)
+                )
+            })?,
             capacity: buffer,
         })
     }
 }
 
-impl QueryLog for Tap {
+impl QueryLog for DnstapLogger {
     #[expect(clippy::disallowed_methods, reason = "messages tell the time of day")]
-    fn log(&self, event: &Event<'_>) {
-        let answered = SystemTime::now();
-        let frames = self.format.encode(&Exchange {
+    fn log(&self, event: &QueryEvent<'_>) {
+        let response_time = SystemTime::now();
+        let frames = self.format.encode(&ClientExchange {
             client: event.client,
             local: event.local,
             protocol: match event.transport {
-                Transport::Udp => Protocol::Udp,
-                Transport::Tcp => Protocol::Tcp,
-                Transport::Tls => Protocol::Tls,
-                Transport::Https => Protocol::Https,
-                Transport::Quic => Protocol::Quic,
+                Transport::Udp => SocketProtocol::Udp,
+                Transport::Tcp => SocketProtocol::Tcp,
+                Transport::Tls => SocketProtocol::Tls,
+                Transport::Https => SocketProtocol::Https,
+                Transport::Quic => SocketProtocol::Quic,
             },
             query: event.message,
-            asked: answered - event.duration,
+            query_time: response_time - event.duration,
             response: event.response,
-            answered,
+            response_time,
         });
         self.output.send(&frames, self.capacity);
     }
@@ -78,27 +87,33 @@ impl QueryLog for Tap {
 
 /// Whether the endpoint of a directive can be had. No file is made.
 pub(crate) fn check(directive: &Dnstap) -> anyhow::Result<()> {
-    if let Destination::File(path) = destination(&directive.endpoint)? {
-        let is_there = std::path::absolute(&path)?
+    if let DnstapDestination::File(path) = destination(&directive.endpoint)? {
+        let has_directory = std::path::absolute(&path)?
             .parent()
             .is_some_and(Path::is_dir);
-        anyhow::ensure!(is_there, "{}: its directory is missing", path.display());
+        anyhow::ensure!(
+            has_directory,
+            "{}: its directory is missing",
+            path.display()
+        );
     }
     Ok(())
 }
 
 /// Where the messages for an endpoint go.
-fn destination(endpoint: &DnstapEndpoint) -> anyhow::Result<Destination> {
+fn destination(endpoint: &DnstapEndpoint) -> anyhow::Result<DnstapDestination> {
     let server = |ListenAddress { host, port }| HostPort { host, port };
     Ok(match endpoint.clone() {
-        DnstapEndpoint::File(path) => Destination::File(path),
-        DnstapEndpoint::Unix(path) => Destination::Socket(Address::Unix(path)),
-        DnstapEndpoint::Tcp(address) => Destination::Socket(Address::Tcp(server(address))),
+        DnstapEndpoint::File(path) => DnstapDestination::File(path),
+        DnstapEndpoint::Unix(path) => DnstapDestination::Socket(ServerEndpoint::Unix(path)),
+        DnstapEndpoint::Tcp(address) => {
+            DnstapDestination::Socket(ServerEndpoint::Tcp(server(address)))
+        }
         DnstapEndpoint::Tls(address) => {
             let authorities = system_authorities()?
                 .context("no trusted CA certificates were found: set SSL_CERT_FILE")?;
             let tls = Arc::new(client_config(authorities, None)?);
-            Destination::Socket(Address::Tls(server(address), tls))
+            DnstapDestination::Socket(ServerEndpoint::Tls(server(address), tls))
         }
     })
 }

@@ -18,10 +18,10 @@ use std::fs::File;
 
 use anyhow::Context as _;
 
-use self::draft::Draft;
-use self::flags::Flags;
+use self::draft::CorefileDraft;
+use self::flags::ExternalDnsFlags;
 use crate::cli::ExternalDnsArgs;
-use crate::terminal::complain;
+use crate::terminal::print_error;
 
 const MAX_FILE_SIZE: u64 = 4 << 20;
 
@@ -33,7 +33,10 @@ pub(crate) fn import(args: &ExternalDnsArgs) -> anyhow::Result<String> {
     };
     let environment = std::env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
-    let (mut flags, mut draft) = (Flags::new(environment.collect()), Draft::default());
+    let (mut flags, mut draft) = (
+        ExternalDnsFlags::new(environment.collect()),
+        CorefileDraft::default(),
+    );
     if let Some(file) = file {
         read(file)
             .and_then(|text| manifest::read(&text, &mut flags, &mut draft))
@@ -50,7 +53,7 @@ pub(crate) fn import(args: &ExternalDnsArgs) -> anyhow::Result<String> {
     leftovers::report(flags, &mut draft);
     draft.check()?;
     for note in draft.notes() {
-        complain(&note);
+        print_error(&note);
     }
     Ok(draft.corefile())
 }
@@ -65,5 +68,5 @@ fn read(file: &str) -> anyhow::Result<String> {
         "-" => portolan_text::file::read_to_limit(std::io::stdin(), MAX_FILE_SIZE)?,
         _ => portolan_text::file::read_to_limit(File::open(file)?, MAX_FILE_SIZE)?,
     };
-    Ok(portolan_config::text_of(bytes))
+    Ok(portolan_config::decode_config_text(bytes))
 }

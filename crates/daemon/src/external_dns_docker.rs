@@ -7,7 +7,7 @@ use clap::CommandFactory as _;
 use crate::cli::Cli;
 
 /// The flags whose `EXTERNAL_DNS_*` variables are read.
-const WITH_VARIABLE: [&str; 20] = [
+const FLAGS_WITH_VARIABLE: [&str; 20] = [
     "rfc2136-host",
     "rfc2136-port",
     "rfc2136-zone",
@@ -65,7 +65,7 @@ fn equivalent(flag: &str) -> Option<String> {
         "docker-tls-ca" | "docker-tls-cert" | "docker-tls-key" => {
             "set DOCKER_CERT_PATH and DOCKER_TLS_VERIFY"
         }
-        _ if WITH_VARIABLE.contains(&flag) => {
+        _ if FLAGS_WITH_VARIABLE.contains(&flag) => {
             let name = flag.to_ascii_uppercase().replace('-', "_");
             let value = match flag {
                 "dry-run" | "skip-preflight" => "=true",

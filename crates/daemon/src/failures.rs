@@ -1,11 +1,11 @@
 //! Raises problems when clients get many failed answers, whatever the cause.
 
-use portolan_problems::{Kind, Problem, Reporter};
-use portolan_server::Totals;
+use portolan_problems::{Problem, ProblemKind, ProblemReporter};
+use portolan_server::QueryTotals;
 
-const FAILURES: Kind = Kind::critical("failures");
-const OVERLOADED: Kind = Kind::critical("overloaded");
-const QUERIES_REFUSED: Kind = Kind::warning("queries_refused");
+const FAILURES: ProblemKind = ProblemKind::critical("failures");
+const OVERLOADED: ProblemKind = ProblemKind::critical("overloaded");
+const QUERIES_REFUSED: ProblemKind = ProblemKind::warning("queries_refused");
 
 /// Failures are a problem once one in this many answers fails, as for the alert.
 const ONE_IN: u64 = 20;
@@ -14,7 +14,7 @@ const ONE_IN: u64 = 20;
 const MIN_FAILURES: u64 = 10;
 
 /// Raises or clears the problems, given the totals of the last minute.
-pub(crate) fn report(reporter: &Reporter, minute: &Totals) {
+pub(crate) fn report(reporter: &ProblemReporter, minute: &QueryTotals) {
     reporter.replace(FAILURES, failures(minute.all(), minute.failed));
     reporter.replace(OVERLOADED, overloaded(minute.rejected));
     reporter.replace(QUERIES_REFUSED, refused(minute.all(), minute.refused));

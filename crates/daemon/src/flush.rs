@@ -6,9 +6,11 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use arc_swap::ArcSwap;
-use portolan_forward::{Cache, Names};
+use portolan_forward::{FlushSelector, ResponseCache};
 use portolan_proto::{Name, Rtype};
-use portolan_telemetry::admin::{Access, Handler, Method, Response, Route, Serves};
+use portolan_telemetry::admin::{
+    AdminResponse, AdminRoute, EndpointKind, RouteAccess, RouteHandler, RouteMethod,
+};
 use serde::{Deserialize, Serialize};
 
 use crate::url::{escaped, unescaped};
@@ -17,15 +19,15 @@ use crate::url::{escaped, unescaped};
 const PATH: &str = "/cache/flush";
 
 /// So many names are looked for one by one.
-const FEW: usize = 8;
+const MAX_INDIVIDUAL_NAMES: usize = 8;
 
 /// The caches of the configuration in effect.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Caches(Arc<ArcSwap<Vec<Arc<Cache>>>>);
+pub(crate) struct ActiveCaches(Arc<ArcSwap<Vec<Arc<ResponseCache>>>>);
 
 /// What was forgotten.
 #[derive(Debug, Deserialize, Serialize)]
-struct Flushed {
+struct FlushReport {
     /// The name.
     name: String,
     /// The type; none for all.
@@ -39,24 +41,24 @@ struct Flushed {
 
 // === impl Caches ===
 
-impl Caches {
+impl ActiveCaches {
     /// Takes the place of those before.
-    pub(crate) fn replace(&self, caches: Vec<Arc<Cache>>) {
+    pub(crate) fn replace(&self, caches: Vec<Arc<ResponseCache>>) {
         self.0.store(Arc::new(caches));
     }
 
     /// Forgets what upstreams said of names of a zone; of many, what they said of the zone.
-    pub(crate) fn forget(&self, zone: &Name, names: &[&Name]) {
-        let is_many = names.len() > FEW;
+    pub(crate) fn invalidate(&self, zone: &Name, names: &[&Name]) {
+        let is_many = names.len() > MAX_INDIVIDUAL_NAMES;
         let names = if is_many { &[zone] } else { names };
         for name in names {
-            let names = Names {
+            let names = FlushSelector {
                 name: (*name).clone(),
                 qtype: None,
                 below: is_many,
             };
             for cache in &**self.0.load() {
-                cache.forget(&names);
+                cache.flush(&names);
             }
         }
     }
@@ -69,13 +71,13 @@ impl Caches {
     pub(crate) fn flush(&self, query: &str) -> Result<String, String> {
         let names = read(query)?;
         let caches = self.0.load();
-        let flushed = caches.iter().map(|cache| cache.forget(&names)).sum();
+        let flushed = caches.iter().map(|cache| cache.flush(&names)).sum();
         tracing::info!(
             plugin = "cache",
             entries = flushed,
             "names are flushed from the cache"
         );
-        let report = Flushed {
+        let report = FlushReport {
             name: names.name.to_string(),
             qtype: names.qtype.map(|qtype| qtype.to_string()),
             below: names.below,
@@ -86,18 +88,18 @@ impl Caches {
 }
 
 /// The admin endpoint that forgets names of `caches`.
-pub(crate) fn route(caches: Caches) -> Route {
+pub(crate) fn route(caches: ActiveCaches) -> AdminRoute {
     let flush = move |query: String| match caches.flush(&query) {
-        Ok(report) => Response::Json(report),
-        Err(fault) => Response::BadRequest(fault),
+        Ok(report) => AdminResponse::Json(report),
+        Err(error) => AdminResponse::BadRequest(error),
     };
-    Route {
-        serves: Serves::Health,
+    AdminRoute {
+        serves: EndpointKind::Health,
         path: PATH,
-        method: Method::Post,
-        access: Access::Local,
-        refusal: None,
-        handler: Handler::new(move |query| ready(flush(query))),
+        method: RouteMethod::Post,
+        access: RouteAccess::Local,
+        method_hint: None,
+        handler: RouteHandler::new(move |query| ready(flush(query))),
     }
 }
 
@@ -106,7 +108,7 @@ pub(crate) fn route(caches: Caches) -> Route {
 /// # Errors
 ///
 /// What the server would refuse.
-pub(crate) fn path(name: &str, qtype: Option<&str>, below: bool) -> anyhow::Result<String> {
+pub(crate) fn request_path(name: &str, qtype: Option<&str>, below: bool) -> anyhow::Result<String> {
     let mut query = format!("name={}", escaped(name));
     if let Some(qtype) = qtype {
         query.push_str("&type=");
@@ -120,8 +122,8 @@ pub(crate) fn path(name: &str, qtype: Option<&str>, below: bool) -> anyhow::Resu
 }
 
 /// What the operator is shown: the JSON itself, or a sentence.
-pub(crate) fn show(document: String, json: bool) -> anyhow::Result<String> {
-    let Flushed { flushed, .. } = serde_json::from_str(&document)
+pub(crate) fn format_report(document: String, json: bool) -> anyhow::Result<String> {
+    let FlushReport { flushed, .. } = serde_json::from_str(&document)
         .context("cannot parse the server's response to the flush request")?;
     Ok(match flushed {
         _ if json => document,
@@ -131,7 +133,7 @@ pub(crate) fn show(document: String, json: bool) -> anyhow::Result<String> {
 }
 
 /// Reads `name=NAME[&type=TYPE][&below=true|false]`.
-fn read(query: &str) -> Result<Names, String> {
+fn read(query: &str) -> Result<FlushSelector, String> {
     let (mut name, mut qtype, mut below) = (None, None, None);
     for parameter in query.split('&').filter(|parameter| !parameter.is_empty()) {
         let (key, value) = parameter.split_once('=').unwrap_or((parameter, ""));
@@ -163,7 +165,7 @@ fn read(query: &str) -> Result<Names, String> {
             return Err(format!("{key} is given twice"));
         }
     }
-    Ok(Names {
+    Ok(FlushSelector {
         name: name.ok_or(
             "the name is missing: pass name=NAME, or name=. with below=true for all names",
         )?,
@@ -177,7 +179,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_query_names_what_is_forgotten() {
+    fn a_query_string_selects_the_entries_to_flush() {
         for (query, name, qtype, below) in [
             ("name=example.org", "example.org.", None, false),
             (
@@ -196,12 +198,12 @@ mod tests {
         ] {
             let names = read(query).unwrap();
             let name: Name = name.parse().unwrap();
-            assert_eq!(names, Names { name, qtype, below }, "{query}");
+            assert_eq!(names, FlushSelector { name, qtype, below }, "{query}");
         }
     }
 
     #[test]
-    fn a_query_that_cannot_be_meant_is_refused() {
+    fn an_invalid_query_string_is_rejected() {
         for (query, message) in [
             ("", "the name is missing"),
             ("below=true", "the name is missing"),
@@ -222,32 +224,38 @@ mod tests {
     }
 
     #[test]
-    fn what_the_command_line_says_arrives() {
+    fn command_line_arguments_round_trip_through_the_path() {
         for name in [
             "example.org",
             "*.example.org",
             "a\\&b.example",
             "b\u{fc}cher.example",
         ] {
-            let path = path(name, Some("A"), true).unwrap();
+            let path = request_path(name, Some("A"), true).unwrap();
             assert!(path.is_ascii() && !path.contains(' '), "{path}");
             let names = read(path.strip_prefix("/cache/flush?").unwrap()).unwrap();
             assert_eq!(names.name, name.parse().unwrap(), "{name}");
             assert_eq!((names.qtype, names.below), (Some(Rtype::A), true));
         }
-        assert!(path("a..b", None, false).is_err());
-        assert!(path("a", Some("NOPE"), false).is_err());
+        assert!(request_path("a..b", None, false).is_err());
+        assert!(request_path("a", Some("NOPE"), false).is_err());
     }
 
     #[test]
-    fn the_operator_is_told_how_many_entries_went() {
+    fn the_report_shows_the_number_of_removed_entries() {
         let document =
             |flushed| format!(r#"{{"name":"a.","type":null,"below":false,"flushed":{flushed}}}"#);
-        assert_eq!(show(document(1), false).unwrap(), "1 cache entry removed");
-        assert_eq!(show(document(3), false).unwrap(), "3 cache entries removed");
-        assert_eq!(show(document(3), true).unwrap(), document(3));
-        assert!(show("OK".to_owned(), false).is_err());
-        let answer = Caches::default().flush("name=a").unwrap();
+        assert_eq!(
+            format_report(document(1), false).unwrap(),
+            "1 cache entry removed"
+        );
+        assert_eq!(
+            format_report(document(3), false).unwrap(),
+            "3 cache entries removed"
+        );
+        assert_eq!(format_report(document(3), true).unwrap(), document(3));
+        assert!(format_report("OK".to_owned(), false).is_err());
+        let answer = ActiveCaches::default().flush("name=a").unwrap();
         assert_eq!(answer, document(0));
     }
 }

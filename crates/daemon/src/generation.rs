@@ -12,23 +12,23 @@ mod upstreams;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_config::Config;
+use portolan_config::ValidatedConfig;
 use portolan_target::WanSettings;
 use portolan_telemetry::errors::ErrorReporter;
 use tokio_util::sync::CancellationToken;
 
-use self::build::Build;
-use self::next::{Lasting, Next};
-use crate::parts::Parts;
-use crate::source::Source;
+use self::build::GenerationBuilder;
+use self::next::{PendingGeneration, RetainedState};
+use crate::services::SharedServices;
+use crate::source::RunningSource;
 use crate::{clusters, pools, wan};
 
-pub(crate) use self::next::Plan;
+pub(crate) use self::next::ListenPlan;
 
 /// What one configuration has at work.
 pub(crate) struct Generation {
     /// What the next one may keep.
-    lasting: Lasting,
+    retained: RetainedState,
     /// Ends what belongs to it alone.
     stop: CancellationToken,
     /// How long to go on after the signal to stop.
@@ -41,9 +41,9 @@ pub(crate) struct Generation {
 
 impl Generation {
     /// Nothing at work.
-    pub(crate) fn none() -> Self {
+    pub(crate) fn empty() -> Self {
         Self {
-            lasting: Lasting::default(),
+            retained: RetainedState::default(),
             stop: CancellationToken::new(),
             lameduck: Duration::ZERO,
             reporters: Vec::new(),
@@ -59,24 +59,25 @@ impl Generation {
     /// cannot be read, for example.
     pub(crate) async fn prepare(
         &self,
-        config: &Config,
-        parts: &mut Parts,
-        patience: Duration,
-    ) -> anyhow::Result<Next> {
-        let mut next = Next::new(&parts.stop);
-        match Build::new(&self.lasting, &mut next, parts)
-            .all(config)
+        config: &ValidatedConfig,
+        parts: &mut SharedServices,
+        load_timeout: Duration,
+    ) -> anyhow::Result<PendingGeneration> {
+        let mut next = PendingGeneration::new(&parts.stop);
+        match GenerationBuilder::new(&self.retained, &mut next, parts)
+            .build(config)
             .await
         {
             Ok(()) => {
                 let all = async {
-                    for source in next.lasting.sources.all() {
+                    for source in next.retained.sources.all() {
                         source.loaded().await;
                     }
                 };
                 // What has not loaded by then is served when it has.
-                drop(tokio::time::timeout(patience, all).await);
-                clusters::settle(&next.lasting.clusters, &self.lasting.clusters).await;
+                drop(tokio::time::timeout(load_timeout, all).await);
+                clusters::wait_until_settled(&next.retained.clusters, &self.retained.clusters)
+                    .await;
                 Ok(next)
             }
             Err(error) => {
@@ -88,12 +89,12 @@ impl Generation {
 
     /// Makes `next` the current generation, once its listeners are served:
     /// ends what it does not use.
-    pub(crate) fn hand_over(&mut self, next: Next, parts: &Parts) {
-        let Next {
-            lasting,
+    pub(crate) fn hand_over(&mut self, next: PendingGeneration, parts: &SharedServices) {
+        let PendingGeneration {
+            retained,
             identities,
             stop,
-            begun,
+            activated,
             plan: _,
             lameduck,
             reporters,
@@ -102,36 +103,36 @@ impl Generation {
             publishers,
             wan,
         } = next;
-        let before = std::mem::replace(&mut self.lasting, lasting);
-        for source in self.lasting.sources.all() {
+        let before = std::mem::replace(&mut self.retained, retained);
+        for source in self.retained.sources.all() {
             source.serve();
         }
-        let is_kept = |source: &Source| identities.contains(source.identity());
+        let is_kept = |source: &RunningSource| identities.contains(source.identity());
         let sources = before.sources.into_vec().into_iter();
         let (kept, ended): (Vec<_>, Vec<_>) = sources.partition(is_kept);
         for source in kept {
-            self.lasting.sources.push(source);
+            self.retained.sources.push(source);
         }
-        clusters::hand_over(before.clusters, &self.lasting.clusters, &parts.tasks);
-        parts.clusters.replace(&self.lasting.clusters);
+        clusters::hand_over(before.clusters, &self.retained.clusters, &parts.tasks);
+        parts.clusters.replace(&self.retained.clusters);
         parts.publishers.replace(publishers);
         for source in ended {
             source.retire(&parts.sources);
         }
         self.stop.cancel();
-        self.flush();
+        self.flush_errors();
         self.stop = stop;
-        begun.cancel();
-        parts.caches.replace(self.lasting.caches.all());
-        let sources = self.lasting.sources.all().iter().map(Source::shown);
-        parts.at_work.replace(blocks, sources.collect());
+        activated.cancel();
+        parts.caches.replace(self.retained.caches.all());
+        let sources = self.retained.sources.all().iter().map(RunningSource::info);
+        parts.active_config.replace(blocks, sources.collect());
         pools::hand_over(
-            self.lasting.sources.all(),
-            &self.lasting.clusters,
+            self.retained.sources.all(),
+            &self.retained.clusters,
             &parts.sources,
             &self.stop,
         );
-        self.find_public_address(wan.as_ref(), parts);
+        self.configure_public_address(wan.as_ref(), parts);
         self.lameduck = lameduck;
         self.reporters = reporters;
         parts.plugin_enabled.reset();
@@ -144,14 +145,17 @@ impl Generation {
     }
 
     /// Has the public address found in this way from now on, or not at all.
-    fn find_public_address(&self, settings: Option<&WanSettings>, parts: &Parts) {
+    fn configure_public_address(&self, settings: Option<&WanSettings>, parts: &SharedServices) {
         let wan = &parts.sources.wan;
         wan.configure(settings, &parts.tasks, &parts.stop);
         if settings.is_none() {
-            return wan.note_records("", &[]);
+            return wan.update_records("", &[]);
         }
-        let (table, layout) = (Arc::clone(&parts.table), Arc::clone(&parts.at_work.load()));
-        let work = wan::follow(wan.clone(), table, parts.sources.builder.clone(), layout);
+        let (table, layout) = (
+            Arc::clone(&parts.table),
+            Arc::clone(&parts.active_config.load()),
+        );
+        let work = wan::track_records(wan.clone(), table, parts.sources.builder.clone(), layout);
         parts
             .tasks
             .spawn(self.stop.clone().run_until_cancelled_owned(work));
@@ -159,38 +163,38 @@ impl Generation {
 
     /// Makes readiness wait for what is new in `next`, which is served from now
     /// on.
-    pub(crate) fn count_for_readiness(&self, next: &Next, parts: &Parts) {
-        for source in next.lasting.sources.all() {
-            source.count_for_readiness(&parts.sources);
+    pub(crate) fn gate_readiness(&self, next: &PendingGeneration, parts: &SharedServices) {
+        for source in next.retained.sources.all() {
+            source.gate_readiness(&parts.sources);
         }
-        parts.zones.count_for_readiness(&parts.sources.readiness);
-        let (next, before) = (&next.lasting.clusters, &self.lasting.clusters);
-        clusters::count_for_readiness(next, before, &parts.sources.readiness, &parts.stop);
+        parts.zones.gate_readiness(&parts.sources.readiness);
+        let (next, before) = (&next.retained.clusters, &self.retained.clusters);
+        clusters::gate_readiness(next, before, &parts.sources.readiness, &parts.stop);
     }
 
     /// Ends what was started for a generation that will not be.
-    pub(crate) async fn discard(&self, next: Next, parts: &Parts) {
+    pub(crate) async fn discard(&self, next: PendingGeneration, parts: &SharedServices) {
         next.stop.cancel();
-        for source in next.lasting.sources.into_vec() {
+        for source in next.retained.sources.into_vec() {
             source.discard(&parts.sources).await;
         }
-        clusters::discard(next.lasting.clusters, &self.lasting.clusters).await;
+        clusters::discard(next.retained.clusters, &self.retained.clusters).await;
     }
 
     /// Tells other members that this server ends.
     pub(crate) async fn leave(&self) {
-        for running in &self.lasting.clusters {
+        for running in &self.retained.clusters {
             running.cluster.leave().await;
         }
     }
 
     /// Waits until a member ends, although nobody told it to.
-    pub(crate) async fn member_ended(&self) {
-        clusters::ended(&self.lasting.clusters).await;
+    pub(crate) async fn wait_for_member_failure(&self) {
+        clusters::wait_for_failure(&self.retained.clusters).await;
     }
 
     /// Logs the errors that were being counted.
-    pub(crate) fn flush(&self) {
+    pub(crate) fn flush_errors(&self) {
         for reporter in &self.reporters {
             reporter.flush();
         }

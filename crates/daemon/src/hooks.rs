@@ -1,20 +1,20 @@
 //! From the server's events to the `log`, `dnstap` and `errors` directives.
 
 use portolan_config as config;
-use portolan_dnstap::Outputs;
+use portolan_dnstap::DnstapOutputs;
 use portolan_proto::{Message, Name, Query, Rcode, Rtype, Section};
-use portolan_server::{ErrorLog, Event, QueryLog, Transport};
-use portolan_telemetry::errors::{ErrorReporter, Failure, Level, Rule};
+use portolan_server::{ErrorLog, QueryEvent, QueryLog, Transport};
+use portolan_telemetry::errors::{ConsolidateRule, ErrorLogLevel, ErrorReporter, QueryFailure};
 use portolan_telemetry::query_log;
-use portolan_telemetry::query_log::{QueryRecord, ResponseClass, ResponseType, Template};
+use portolan_telemetry::query_log::{QueryLogEntry, QueryLogFormat, ResponseClass, ResponseType};
 
-use crate::dnstap::Tap;
+use crate::dnstap::DnstapLogger;
 
 /// All that is told of each query of a server block.
 pub(crate) struct QueryLogs(Vec<Box<dyn QueryLog>>);
 
 /// The `log` directives of a server block.
-struct Log {
+struct RuleLogger {
     /// The first rule that is about a name decides.
     rules: Vec<LogRule>,
 }
@@ -24,13 +24,13 @@ struct LogRule {
     /// Names it is about, with all below them.
     names: Vec<Name>,
     /// Its line.
-    template: Template,
+    template: QueryLogFormat,
     /// The responses it is for; none for all.
     classes: Vec<ResponseClass>,
 }
 
 /// The `errors` directive of a server block.
-pub(crate) struct Errors(pub(crate) std::sync::Arc<ErrorReporter>);
+pub(crate) struct ErrorHook(pub(crate) std::sync::Arc<ErrorReporter>);
 
 // === impl QueryLogs ===
 
@@ -38,21 +38,21 @@ impl QueryLogs {
     /// Those of a block; `None` if it has none.
     pub(crate) fn open(
         block: &config::ServerBlock,
-        outputs: &mut Outputs,
+        outputs: &mut DnstapOutputs,
     ) -> anyhow::Result<Option<Self>> {
         let mut logs: Vec<Box<dyn QueryLog>> = Vec::new();
         if !block.log.is_empty() {
-            logs.push(Box::new(Log::new(block)));
+            logs.push(Box::new(RuleLogger::new(block)));
         }
         for directive in &block.dnstap {
-            logs.push(Box::new(Tap::open(directive, outputs)?));
+            logs.push(Box::new(DnstapLogger::open(directive, outputs)?));
         }
         Ok((!logs.is_empty()).then_some(Self(logs)))
     }
 }
 
 impl QueryLog for QueryLogs {
-    fn log(&self, event: &Event<'_>) {
+    fn log(&self, event: &QueryEvent<'_>) {
         for log in &self.0 {
             log.log(event);
         }
@@ -61,14 +61,16 @@ impl QueryLog for QueryLogs {
 
 // === impl Log ===
 
-impl Log {
+impl RuleLogger {
     /// Reads those of a block.
     fn new(block: &config::ServerBlock) -> Self {
         let view = Some(block.view_name()).filter(|name| !name.is_empty());
         let rules = block.log.iter().map(|rule| LogRule {
             names: rule.names.clone(),
             // It is the same for every query of the block.
-            template: Template::parse(&rule.format.replace("{/view/name}", view.unwrap_or("-"))),
+            template: QueryLogFormat::parse(
+                &rule.format.replace("{/view/name}", view.unwrap_or("-")),
+            ),
             classes: classes(rule),
         });
         Self {
@@ -77,11 +79,11 @@ impl Log {
     }
 }
 
-impl QueryLog for Log {
-    fn log(&self, event: &Event<'_>) {
+impl QueryLog for RuleLogger {
+    fn log(&self, event: &QueryEvent<'_>) {
         let qname = &event.query.qname;
-        let about = |rule: &&LogRule| rule.names.iter().any(|name| qname.is_within(name));
-        let Some(rule) = self.rules.iter().find(about) else {
+        let is_match = |rule: &&LogRule| rule.names.iter().any(|name| qname.is_within(name));
+        let Some(rule) = self.rules.iter().find(is_match) else {
             return;
         };
         let response = response_type(event);
@@ -108,7 +110,7 @@ fn classes(rule: &config::LogRule) -> Vec<ResponseClass> {
 }
 
 /// What kind of response an event is about.
-fn response_type(event: &Event<'_>) -> ResponseType {
+fn response_type(event: &QueryEvent<'_>) -> ResponseType {
     let message = Message::parse(event.response.to_vec()).ok();
     let has = |section: Section, rtype: Option<Rtype>| {
         message.as_ref().is_some_and(|message| {
@@ -117,7 +119,7 @@ fn response_type(event: &Event<'_>) -> ResponseType {
             })
         })
     };
-    ResponseType::of(
+    ResponseType::classify(
         event.rcode.map(|rcode| rcode.0),
         has(Section::Answer, None),
         has(Section::Authority, Some(Rtype::SOA)),
@@ -126,7 +128,7 @@ fn response_type(event: &Event<'_>) -> ResponseType {
 }
 
 /// Logs one query.
-fn emit(template: &Template, event: &Event<'_>, response: ResponseType) {
+fn emit(template: &QueryLogFormat, event: &QueryEvent<'_>, response: ResponseType) {
     let query = event.query;
     let (name, qtype, qclass) = (
         query.qname.to_string(),
@@ -139,7 +141,7 @@ fn emit(template: &Template, event: &Event<'_>, response: ResponseType) {
         Transport::Udp => query.edns.map_or(512, |edns| edns.udp_payload.max(512)),
         Transport::Tcp | Transport::Tls | Transport::Https | Transport::Quic => u16::MAX,
     };
-    let record = QueryRecord {
+    let record = QueryLogEntry {
         client: event.client,
         local: event.local,
         id: query.id,
@@ -164,9 +166,9 @@ fn emit(template: &Template, event: &Event<'_>, response: ResponseType) {
 
 // === impl Errors ===
 
-impl ErrorLog for Errors {
+impl ErrorLog for ErrorHook {
     fn report(&self, query: &Query<'_>, rcode: Rcode, reason: &str) {
-        self.0.report(&Failure {
+        self.0.report(&QueryFailure {
             rcode: rcode.0,
             name: &query.qname.to_string(),
             qtype: &query.qtype.to_string(),
@@ -179,15 +181,15 @@ impl ErrorLog for Errors {
 pub(crate) fn reporter(directive: &config::ErrorLog) -> ErrorReporter {
     let rules = directive.consolidate.iter().filter_map(|rule| {
         let rule = &rule.value;
-        Some(Rule {
+        Some(ConsolidateRule {
             period: rule.period,
             // The pattern compiled when the configuration was read.
             pattern: portolan_expression::compile_regex(&rule.pattern).ok()?,
             level: match rule.level {
-                config::ReportLevel::Error => Level::Error,
-                config::ReportLevel::Warning => Level::Warning,
-                config::ReportLevel::Info => Level::Info,
-                config::ReportLevel::Debug => Level::Debug,
+                config::ReportLevel::Error => ErrorLogLevel::Error,
+                config::ReportLevel::Warning => ErrorLogLevel::Warning,
+                config::ReportLevel::Info => ErrorLogLevel::Info,
+                config::ReportLevel::Debug => ErrorLogLevel::Debug,
             },
             show_first: rule.show_first,
         })

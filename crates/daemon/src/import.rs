@@ -3,20 +3,20 @@
 use std::net::IpAddr;
 
 use anyhow::{Context as _, anyhow, bail, ensure};
-use portolan_config::{Config, DnssecKey};
+use portolan_config::{DnssecKey, ValidatedConfig};
 use portolan_proto::Name;
-use portolan_target::{AddressSource, Target};
+use portolan_target::{AddressSource, AddressTarget};
 use serde_json::Value;
 
-use crate::cli::HealthyFlags;
+use crate::cli::AHealthyDnsArgs;
 use crate::dnssec::KeyFiles;
-use crate::terminal::complain;
+use crate::terminal::print_error;
 
 /// The Corefile that does what the flags say. Its warnings go to standard error.
-pub(crate) fn corefile(flags: &HealthyFlags) -> anyhow::Result<String> {
+pub(crate) fn corefile(flags: &AHealthyDnsArgs) -> anyhow::Result<String> {
     let zone = name(&flags.hosted_zone).context("--hosted-zone")?;
-    let aliases = names(&flags.alias_zones).context("--alias-zones")?;
-    let servers = names(&flags.ns).context("--ns")?;
+    let aliases = parse_names(&flags.alias_zones).context("--alias-zones")?;
+    let servers = parse_names(&flags.ns).context("--ns")?;
     ensure!(!servers.is_empty(), "--ns: list at least one name server");
     ensure!(flags.test_timeout > 0, "--test-timeout: write 1 or more");
 
@@ -30,7 +30,8 @@ pub(crate) fn corefile(flags: &HealthyFlags) -> anyhow::Result<String> {
     lines.extend(servers.iter().map(|server| format!("        ns {server}")));
     lines.extend(aliases.iter().map(|alias| format!("        alias {alias}")));
     lines.push("    }".to_owned());
-    let Value::Object(resolutions) = json(&flags.zone_resolutions).context("--zone-resolutions")?
+    let Value::Object(resolutions) =
+        parse_json(&flags.zone_resolutions).context("--zone-resolutions")?
     else {
         bail!(r#"--zone-resolutions: write an object such as {{"www":["192.0.2.1"]}}"#);
     };
@@ -49,7 +50,7 @@ pub(crate) fn corefile(flags: &HealthyFlags) -> anyhow::Result<String> {
     lines.push("    errors\n    reload\n}".to_owned());
 
     let text = lines.join("\n");
-    let options = portolan_config::Options {
+    let options = portolan_config::LoadOptions {
         default_port: None,
         env: &|_: &str| None,
     };
@@ -57,7 +58,7 @@ pub(crate) fn corefile(flags: &HealthyFlags) -> anyhow::Result<String> {
         anyhow!("the flags translate to an invalid Corefile:\n{text}\n{errors}")
     })?;
     for warning in &loaded.warnings {
-        complain(&warning.to_string());
+        print_error(&warning.to_string());
     }
     check_key(&loaded.config);
     Ok(text)
@@ -65,7 +66,7 @@ pub(crate) fn corefile(flags: &HealthyFlags) -> anyhow::Result<String> {
 
 // === impl HealthyFlags ===
 
-impl HealthyFlags {
+impl AHealthyDnsArgs {
     /// Returns the lines that sign the zone with the key of a-healthy-dns, if it has one.
     fn dnssec(&self, zone: &str) -> anyhow::Result<Vec<String>> {
         let Some(path) = self.priv_key_path.as_deref().filter(|it| !it.is_empty()) else {
@@ -74,7 +75,7 @@ impl HealthyFlags {
         let algorithm = self.priv_key_alg.as_deref().filter(|it| !it.is_empty());
         let algorithm = algorithm.unwrap_or("RSASHA256");
         if DnssecKey::algorithm(algorithm).is_none() {
-            complain(&format!(
+            print_error(&format!(
                 "Portolan cannot sign with the algorithm {algorithm:?}, so the zone is not signed. \
                  Remove its DS record from the parent zone before you switch, or validating \
                  resolvers will reject the zone."
@@ -145,14 +146,14 @@ impl HealthyFlags {
 }
 
 /// Warns if the key cannot be used. That is no error, because the path may be one in a container.
-fn check_key(config: &Config) {
+fn check_key(config: &ValidatedConfig) {
     for dnssec in config.blocks.iter().filter_map(|it| it.dnssec.as_ref()) {
         for error in dnssec
             .keys
             .iter()
             .filter_map(|key| KeyFiles::read(key, dnssec).err())
         {
-            complain(&format!(
+            print_error(&format!(
                 "the server will not start until it can use the key: {error}"
             ));
         }
@@ -167,7 +168,7 @@ fn target(text: &str) -> Option<String> {
         return Some(IpAddr::from(octets).to_string());
     }
     match text.parse().ok()? {
-        AddressSource::Address(Target::Fixed(address)) => Some(address.to_string()),
+        AddressSource::Address(AddressTarget::Fixed(address)) => Some(address.to_string()),
         // These words and `wan` have another meaning in a line of targets.
         AddressSource::Host(host) if !matches!(&*host, "off" | "weight") => Some(host.to_string()),
         _ => None,
@@ -175,17 +176,17 @@ fn target(text: &str) -> Option<String> {
 }
 
 /// Reads JSON.
-fn json(text: &str) -> anyhow::Result<Value> {
+fn parse_json(text: &str) -> anyhow::Result<Value> {
     serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(|error| {
-        let place = format!("line {}, column {}", error.line(), error.column());
-        anyhow::anyhow!("this is not JSON at {place}; a shell needs single quotes around JSON")
+        let position = format!("line {}, column {}", error.line(), error.column());
+        anyhow::anyhow!("this is not JSON at {position}; a shell needs single quotes around JSON")
     })
 }
 
 /// Reads a list of names.
-fn names(text: &str) -> anyhow::Result<Vec<String>> {
+fn parse_names(text: &str) -> anyhow::Result<Vec<String>> {
     let remedy = r#"write a list of names, such as '["example.org"]'"#;
-    json(text)
+    parse_json(text)
         .context(remedy)?
         .as_array()
         .context(remedy)?

@@ -6,13 +6,15 @@
 
 #![forbid(unsafe_code)]
 
+mod access;
+mod active_config;
+mod active_zones;
 mod addresses;
-mod ask;
-mod at_work;
+mod admin_client;
 mod bindings;
 mod builder;
+mod change_log;
 mod check;
-mod clash;
 mod cli;
 mod clusters;
 mod completions;
@@ -27,52 +29,50 @@ mod flush;
 mod generation;
 mod hooks;
 mod import;
+mod inspect;
 mod load;
+mod location;
 mod members;
 mod memory;
 mod network;
-mod once;
-mod parts;
 mod pipeline;
-mod place;
 mod pools;
+mod port_conflict;
+mod priority;
 mod privileges;
 mod process;
 mod publish;
-mod readers;
+mod publish_once;
 mod readiness;
 mod run;
+mod services;
 mod signals;
 mod source;
 mod startup;
-mod tell;
 mod terminal;
 mod tls;
 mod top;
 mod translate;
-mod turnover;
 mod url;
 mod version;
 mod wan;
-mod yielding;
-mod zones_at_work;
 
 use std::process::ExitCode;
 
-use portolan_telemetry::admin::Method;
+use portolan_telemetry::admin::RouteMethod;
 
-use crate::ask::{ask, ask_or_socket};
-use crate::cli::{Cli, Command, DnssecAction, Import};
-use crate::terminal::{complain, print};
+use crate::admin_client::{send_request, send_request_with_fallback};
+use crate::cli::{Cli, Command, DnssecAction, ImportCommand};
+use crate::terminal::{print, print_error};
 
 /// Runs the program with the arguments of the process. A server calls `settled` once, when its
 /// start is over.
-pub fn main(settled: fn()) -> ExitCode {
+pub fn main(on_started: fn()) -> ExitCode {
     if let Some(advice) = external_dns_docker::advice(std::env::args_os()) {
-        complain(&advice);
+        print_error(&advice);
         return ExitCode::from(2);
     }
-    let cli = match Cli::read(std::env::args_os()) {
+    let cli = match Cli::parse_args(std::env::args_os()) {
         Ok(cli) => cli,
         Err(error) => {
             // Without a reader there is nobody to tell.
@@ -81,7 +81,7 @@ pub fn main(settled: fn()) -> ExitCode {
         }
     };
     if !cli.extra.is_empty() {
-        complain(&format!(
+        print_error(&format!(
             "extra command line arguments: [{}]",
             cli.extra.join(" ")
         ));
@@ -99,12 +99,18 @@ pub fn main(settled: fn()) -> ExitCode {
         return ExitCode::SUCCESS;
     }
     match &cli.command {
-        None | Some(Command::Serve) => run::serve(&cli.options, settled),
+        None | Some(Command::Serve) => run::serve(&cli.options, on_started),
         Some(Command::Check { file, json }) => check::check(&cli.options, file.as_deref(), *json),
         Some(Command::Convert { file }) => convert::convert(&cli.options, file.as_deref()),
-        Some(Command::Health { address }) => {
-            report(ask(&cli.options, address.given(), Method::Get, "/health").map(drop))
-        }
+        Some(Command::Health { address }) => report(
+            send_request(
+                &cli.options,
+                address.explicit(),
+                RouteMethod::Get,
+                "/health",
+            )
+            .map(drop),
+        ),
         Some(Command::Flush {
             name,
             address,
@@ -112,26 +118,38 @@ pub fn main(settled: fn()) -> ExitCode {
             below,
             json,
         }) => report(
-            flush::path(name, qtype.as_deref(), *below)
-                .and_then(|path| ask_or_socket(&cli.options, address.given(), Method::Post, &path))
-                .and_then(|text| flush::show(text, *json))
+            flush::request_path(name, qtype.as_deref(), *below)
+                .and_then(|path| {
+                    send_request_with_fallback(
+                        &cli.options,
+                        address.explicit(),
+                        RouteMethod::Post,
+                        &path,
+                    )
+                })
+                .and_then(|text| flush::format_report(text, *json))
                 .map(|text| print(&text)),
         ),
         Some(Command::Members { address, json }) => report(
-            ask_or_socket(&cli.options, address.given(), Method::Get, members::PATH)
-                .and_then(|text| members::show(text, *json))
-                .map(|text| print(&text)),
+            send_request_with_fallback(
+                &cli.options,
+                address.explicit(),
+                RouteMethod::Get,
+                members::PATH,
+            )
+            .and_then(|text| members::format_members(text, *json))
+            .map(|text| print(&text)),
         ),
-        Some(Command::Explain(args)) => tell::explain(&cli.options, args),
-        Some(Command::Records(args)) => tell::records(&cli.options, args),
-        Some(Command::Status(args)) => tell::status(&cli.options, args),
-        Some(Command::Upstreams { asker }) => tell::upstreams(&cli.options, asker),
-        Some(Command::Pools(asker)) => pools::command(&cli.options, asker),
-        Some(Command::Wan(asker)) => wan::command(&cli.options, asker),
+        Some(Command::Explain(args)) => inspect::explain(&cli.options, args),
+        Some(Command::Records(args)) => inspect::records(&cli.options, args),
+        Some(Command::Status(args)) => inspect::status(&cli.options, args),
+        Some(Command::Upstreams { asker: server }) => inspect::upstreams(&cli.options, server),
+        Some(Command::Pools(server)) => pools::command(&cli.options, server),
+        Some(Command::Wan(server)) => wan::command(&cli.options, server),
         Some(Command::Import(from)) => {
             let corefile = match from {
-                Import::AHealthyDns(flags) => import::corefile(flags),
-                Import::ExternalDns(args) => external_dns::import(args),
+                ImportCommand::AHealthyDns(flags) => import::corefile(flags),
+                ImportCommand::ExternalDns(args) => external_dns::import(args),
             };
             report(corefile.map(|text| terminal::print_verbatim(&text)))
         }
@@ -141,7 +159,7 @@ pub fn main(settled: fn()) -> ExitCode {
             ExitCode::SUCCESS
         }
         Some(Command::Publish(args)) if args.once || args.withdraw => {
-            once::publish(&cli.options, args)
+            publish_once::publish(&cli.options, args)
         }
         Some(Command::Publish(args)) => publish::publish(&cli.options, args),
         Some(Command::Dnssec(DnssecAction::Ds { zone })) => {
@@ -159,7 +177,7 @@ fn report(result: anyhow::Result<()>) -> ExitCode {
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            complain(&format!("{error:#}"));
+            print_error(&format!("{error:#}"));
             ExitCode::FAILURE
         }
     }

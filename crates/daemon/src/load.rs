@@ -6,15 +6,15 @@ use std::path::Path;
 use std::{fmt, fs};
 
 use portolan_config as config;
-use portolan_config::{Converted, Environment, Loaded};
+use portolan_config::{ConvertedConfig, Environment, LoadedConfig};
 
-use crate::cli::Options;
+use crate::cli::ServerOptions;
 
 pub(crate) use self::secrets::redact;
 
 /// Where the configuration comes from.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Origin {
+pub(crate) enum ConfigOrigin {
     /// A Corefile.
     Corefile(String),
     /// A file in TOML.
@@ -37,8 +37,8 @@ pub(crate) enum LoadError {
         reason: std::io::Error,
     },
     /// It has mistakes.
-    #[error("{}", mistakes_text(.0))]
-    Mistakes(config::Errors),
+    #[error("{}", format_errors(.0))]
+    Invalid(config::ConfigErrors),
 }
 
 /// Name by which CoreDNS knows standard input.
@@ -54,29 +54,29 @@ const DEFAULT_FILE: &str = "Corefile";
 const SIMILAR_FILES: [&str; 4] = ["corefile", "CoreFile", "Corefile.txt", "portolan.toml"];
 
 /// Most octets of a configuration file.
-const MAX_FILE: u64 = 16 << 20;
+const MAX_FILE_SIZE: u64 = 16 << 20;
 
 // === impl Origin ===
 
-impl Origin {
+impl ConfigOrigin {
     /// Where the options say to look.
-    pub(crate) fn find(options: &Options) -> Result<Self, LoadError> {
+    pub(crate) fn find(options: &ServerOptions) -> Result<Self, LoadError> {
         if let Some(path) = &options.config {
             return Ok(Self::Toml(path.clone()));
         }
         match options.conf.as_deref() {
             Some(STDIN) => Ok(Self::Stdin(read_stdin()?)),
-            Some(path) => Ok(Self::of_file(path)),
+            Some(path) => Ok(Self::from_path(path)),
             None if Path::new(DEFAULT_FILE).exists() => Ok(Self::Corefile(DEFAULT_FILE.to_owned())),
             None => Ok(Self::BuiltIn),
         }
     }
 
     /// A file by its name.
-    pub(crate) fn of_file(path: &str) -> Self {
+    pub(crate) fn from_path(path: &str) -> Self {
         if Path::new(path)
             .extension()
-            .is_some_and(|ending| ending.eq_ignore_ascii_case("toml"))
+            .is_some_and(|extension| extension.eq_ignore_ascii_case("toml"))
         {
             Self::Toml(path.to_owned())
         } else {
@@ -93,10 +93,10 @@ impl Origin {
     }
 
     /// Reads and validates the configuration.
-    pub(crate) fn load(&self, port: Option<u16>) -> Result<Loaded, LoadError> {
-        let options = config::Options {
+    pub(crate) fn load(&self, port: Option<u16>) -> Result<LoadedConfig, LoadError> {
+        let options = config::LoadOptions {
             default_port: port,
-            env: &Process,
+            env: &ProcessEnvironment,
         };
         match self {
             Self::Corefile(path) => config::load_corefile(path, &read(path)?, &options),
@@ -108,14 +108,14 @@ impl Origin {
             }),
         }
         .inspect(|loaded| secrets::remember(&loaded.secrets))
-        .map_err(LoadError::Mistakes)
+        .map_err(LoadError::Invalid)
     }
 
     /// Reads the configuration and writes it in its other form.
-    pub(crate) fn convert(&self, port: Option<u16>) -> Result<Converted, LoadError> {
-        let options = config::Options {
+    pub(crate) fn convert(&self, port: Option<u16>) -> Result<ConvertedConfig, LoadError> {
+        let options = config::LoadOptions {
             default_port: port,
-            env: &Process,
+            env: &ProcessEnvironment,
         };
         match self {
             Self::Corefile(path) => config::corefile_to_toml(path, &read(path)?, &options),
@@ -125,11 +125,11 @@ impl Origin {
                 config::corefile_to_toml("built-in Corefile", config::BUILTIN_COREFILE, &options)
             }
         }
-        .map_err(LoadError::Mistakes)
+        .map_err(LoadError::Invalid)
     }
 }
 
-impl fmt::Display for Origin {
+impl fmt::Display for ConfigOrigin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Corefile(path) | Self::Toml(path) => f.write_str(path),
@@ -140,9 +140,9 @@ impl fmt::Display for Origin {
 }
 
 /// The variables of this process.
-struct Process;
+struct ProcessEnvironment;
 
-impl Environment for Process {
+impl Environment for ProcessEnvironment {
     fn value(&self, name: &str) -> Option<String> {
         // What is not UTF-8 must not count as unset: it may be a secret.
         std::env::var_os(name).map(|value| value.to_string_lossy().into_owned())
@@ -155,12 +155,12 @@ impl Environment for Process {
 }
 
 /// Warns of a file that was probably meant instead of the built-in configuration.
-fn unread_file() -> Option<config::Warning> {
+fn unread_file() -> Option<config::ConfigWarning> {
     let file = SIMILAR_FILES
         .into_iter()
         .find(|it| Path::new(it).is_file())?;
-    Some(config::Warning {
-        position: config::Position {
+    Some(config::ConfigWarning {
+        position: config::SourcePosition {
             file: file.into(),
             line: 1,
             column: 1,
@@ -174,17 +174,17 @@ fn unread_file() -> Option<config::Warning> {
 
 /// Every mistake, each followed by the doubts about its line, which may be why
 /// it is one: a variable that is not set.
-fn mistakes_text(errors: &config::Errors) -> String {
+fn format_errors(errors: &config::ConfigErrors) -> String {
     let mut lines: Vec<String> = Vec::new();
     for error in errors.iter() {
         lines.push(error.to_string());
-        let place = error.position();
-        let doubts = errors.warnings().iter().filter(|warning| {
-            (&warning.position.file, warning.position.line) == (&place.file, place.line)
+        let position = error.position();
+        let warnings = errors.warnings().iter().filter(|warning| {
+            (&warning.position.file, warning.position.line) == (&position.file, position.line)
         });
-        for doubt in doubts.map(ToString::to_string) {
-            if !lines.contains(&doubt) {
-                lines.push(doubt);
+        for warning in warnings.map(ToString::to_string) {
+            if !lines.contains(&warning) {
+                lines.push(warning);
             }
         }
     }
@@ -212,7 +212,7 @@ fn read_stdin() -> Result<String, LoadError> {
 
 /// Reads a text, up to [`MAX_FILE`].
 fn read_text(source: impl std::io::Read) -> std::io::Result<String> {
-    portolan_text::file::read_to_limit(source, MAX_FILE).map(config::text_of)
+    portolan_text::file::read_to_limit(source, MAX_FILE_SIZE).map(config::decode_config_text)
 }
 
 /// Where a relative path was looked for.

@@ -3,35 +3,39 @@
 use std::future::ready;
 
 use anyhow::Context as _;
-use portolan_cluster::Member;
+use portolan_cluster::MemberStatus;
 use portolan_console::table;
-use portolan_telemetry::admin::{Access, Handler, Method, Response, Route, Serves};
+use portolan_telemetry::admin::{
+    AdminResponse, AdminRoute, EndpointKind, RouteAccess, RouteHandler, RouteMethod,
+};
 
-use crate::clusters::Shown;
+use crate::clusters::ActiveClusters;
 
 /// Where a server tells it.
 pub(crate) const PATH: &str = "/members";
 
 /// The admin endpoint that tells who is in `clusters`.
-pub(crate) fn route(clusters: Shown) -> Route {
-    Route {
-        serves: Serves::Health,
+pub(crate) fn route(clusters: ActiveClusters) -> AdminRoute {
+    AdminRoute {
+        serves: EndpointKind::Health,
         path: PATH,
-        method: Method::Get,
-        access: Access::Anyone,
-        refusal: None,
-        handler: Handler::new(move |_| ready(Response::Json(document(&clusters.members())))),
+        method: RouteMethod::Get,
+        access: RouteAccess::Anyone,
+        method_hint: None,
+        handler: RouteHandler::new(move |_| {
+            ready(AdminResponse::Json(to_json(&clusters.members())))
+        }),
     }
 }
 
 /// Members as JSON.
-fn document(members: &[Member]) -> String {
+fn to_json(members: &[MemberStatus]) -> String {
     serde_json::to_string(members).unwrap_or_else(|_| "[]".to_owned())
 }
 
 /// What the operator is shown of it: the JSON itself, or a table.
-pub(crate) fn show(document: String, json: bool) -> anyhow::Result<String> {
-    let members: Vec<Member> = serde_json::from_str(&document)
+pub(crate) fn format_members(document: String, json: bool) -> anyhow::Result<String> {
+    let members: Vec<MemberStatus> = serde_json::from_str(&document)
         .context("the server did not return a valid list of members")?;
     if json {
         return Ok(document);
@@ -46,7 +50,7 @@ pub(crate) fn show(document: String, json: bool) -> anyhow::Result<String> {
 }
 
 /// One line of the table.
-fn row(member: &Member) -> [String; 6] {
+fn row(member: &MemberStatus) -> [String; 6] {
     [
         member.name.clone(),
         member.address.clone().unwrap_or_default(),
@@ -62,8 +66,8 @@ mod tests {
     use super::*;
 
     /// A member with a name and so many records.
-    fn member(name: &str, records: usize) -> Member {
-        Member {
+    fn member(name: &str, records: usize) -> MemberStatus {
+        MemberStatus {
             id: format!("{name}#0000000000000001"),
             name: name.to_owned(),
             address: Some("192.0.2.1:7946".to_owned()),
@@ -77,9 +81,9 @@ mod tests {
     }
 
     #[test]
-    fn a_member_is_told_with_these_fields() {
+    fn a_member_serializes_with_these_fields() {
         assert_eq!(
-            document(&[member("a", 3)]),
+            to_json(&[member("a", 3)]),
             concat!(
                 r#"[{"id":"a#0000000000000001","name":"a","address":"192.0.2.1:7946","#,
                 r#""state":"alive","epoch":1,"version":12,"records":3,"served":true,"#,
@@ -90,15 +94,18 @@ mod tests {
 
     #[test]
     fn members_are_shown_in_columns() {
-        let document = document(&[member("a", 3), member("longer", 1000)]);
+        let document = to_json(&[member("a", 3), member("longer", 1000)]);
         assert_eq!(
-            show(document.clone(), false).unwrap(),
+            format_members(document.clone(), false).unwrap(),
             "NAME    ADDRESS         STATE  RECORDS  SERVED  VERSION\n\
              a       192.0.2.1:7946  alive  3        yes     1.12\n\
              longer  192.0.2.1:7946  alive  1000     yes     1.12"
         );
-        assert_eq!(show(document.clone(), true).unwrap(), document);
-        assert_eq!(show("[]".to_owned(), false).unwrap(), "no cluster");
-        assert!(show("404".to_owned(), false).is_err());
+        assert_eq!(format_members(document.clone(), true).unwrap(), document);
+        assert_eq!(
+            format_members("[]".to_owned(), false).unwrap(),
+            "no cluster"
+        );
+        assert!(format_members("404".to_owned(), false).is_err());
     }
 }

@@ -8,24 +8,24 @@ use std::fs;
 use std::path::Path;
 
 /// Where control groups are.
-const GROUPS: &str = "/sys/fs/cgroup";
+const CGROUP_ROOT: &str = "/sys/fs/cgroup";
 
 /// Octets of memory that the process may have: the least limit of its control
 /// groups, or what the machine has. `None` if nobody says.
 pub(crate) fn limit() -> Option<u64> {
-    let of_groups = fs::read_to_string("/proc/self/cgroup")
+    let cgroup_bytes = fs::read_to_string("/proc/self/cgroup")
         .ok()
-        .and_then(|groups| of_groups(&groups, Path::new(GROUPS)));
-    let of_machine = fs::read_to_string("/proc/meminfo")
+        .and_then(|groups| cgroup_limit(&groups, Path::new(CGROUP_ROOT)));
+    let machine_bytes = fs::read_to_string("/proc/meminfo")
         .ok()
-        .and_then(|text| of_machine(&text));
-    of_groups.into_iter().chain(of_machine).min()
+        .and_then(|text| total_memory(&text));
+    cgroup_bytes.into_iter().chain(machine_bytes).min()
 }
 
 /// The least limit of the groups in the form of /proc/PID/cgroup
 /// (`cgroups(7)`).
-fn of_groups(groups: &str, root: &Path) -> Option<u64> {
-    let mut least: Option<u64> = None;
+fn cgroup_limit(groups: &str, root: &Path) -> Option<u64> {
+    let mut lowest: Option<u64> = None;
     for line in groups.lines() {
         let mut fields = line.splitn(3, ':').skip(1);
         let (Some(controllers), Some(path)) = (fields.next(), fields.next()) else {
@@ -45,14 +45,14 @@ fn of_groups(groups: &str, root: &Path) -> Option<u64> {
             let limit = fs::read_to_string(root.join(group).join(file))
                 .ok()
                 .and_then(|text| text.trim().parse().ok());
-            least = least.into_iter().chain(limit).min();
+            lowest = lowest.into_iter().chain(limit).min();
         }
     }
-    least
+    lowest
 }
 
 /// What the machine has, in the form of /proc/meminfo.
-fn of_machine(text: &str) -> Option<u64> {
+fn total_memory(text: &str) -> Option<u64> {
     let line = text
         .lines()
         .find_map(|line| line.strip_prefix("MemTotal:"))?;
@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_least_limit_of_the_groups_holds() {
+    fn the_lowest_cgroup_limit_applies() {
         for (groups, files, expected) in [
             ("0::/a/b\n", &[("a/b/memory.max", "max\n")][..], None),
             (
@@ -105,15 +105,15 @@ mod tests {
                 fs::create_dir_all(path.parent().unwrap()).unwrap();
                 fs::write(path, text).unwrap();
             }
-            assert_eq!(of_groups(groups, root.path()), expected, "{groups}");
+            assert_eq!(cgroup_limit(groups, root.path()), expected, "{groups}");
         }
     }
 
     #[test]
-    fn a_machine_has_what_it_says() {
+    fn total_memory_is_read_from_meminfo() {
         let text = "MemTotal:       24684956 kB\nMemFree: 1 kB\n";
-        assert_eq!(of_machine(text), Some(24_684_956 * 1024));
-        assert_eq!(of_machine("MemFree: 1 kB\n"), None);
+        assert_eq!(total_memory(text), Some(24_684_956 * 1024));
+        assert_eq!(total_memory("MemFree: 1 kB\n"), None);
         assert!(limit().is_some_and(|limit| limit > 1 << 20));
     }
 }

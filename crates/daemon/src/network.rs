@@ -11,9 +11,9 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use ipnet::IpNet;
-use portolan_config::{BindTarget, Config};
+use portolan_config::{BindTarget, ValidatedConfig};
 use portolan_docker::HostIps;
-use portolan_forward::{Neighbors, OwnAddress};
+use portolan_forward::{HostInterfaceAddress, NeighborNetworks};
 use portolan_server::HostNetworks;
 use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior};
@@ -25,11 +25,11 @@ use crate::addresses;
 
 /// The network of this host, as it changes. Clones are the same.
 #[derive(Clone, Debug)]
-pub(crate) struct Network {
+pub(crate) struct NetworkMonitor {
     /// The addresses that others reach this host by.
     addresses: watch::Receiver<Vec<IpAddr>>,
     /// Who is in one network with it.
-    neighbors: Neighbors,
+    neighbors: NeighborNetworks,
     /// All networks that it is in.
     networks: HostNetworks,
     /// The addresses that it has had and lost, without those in `bound`.
@@ -39,16 +39,16 @@ pub(crate) struct Network {
 }
 
 /// How often the host is looked at.
-const EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 // === impl Network ===
 
-impl Network {
+impl NetworkMonitor {
     /// Looks at the network, and goes on to do so until `stop`.
-    pub(crate) fn follow(tasks: &TaskTracker, stop: CancellationToken) -> Self {
-        let (neighbors, networks) = (Neighbors::default(), HostNetworks::default());
+    pub(crate) fn spawn(tasks: &TaskTracker, stop: CancellationToken) -> Self {
+        let (neighbors, networks) = (NeighborNetworks::default(), HostNetworks::default());
         let mut host_ips = HostIps::default();
-        host_ips.look(now());
+        host_ips.refresh(now());
         let mut history = LostAddresses::default();
         history.update(update(&neighbors, &networks).unwrap_or_default(), now());
         let (lost_sender, lost) = watch::channel(BTreeSet::new());
@@ -62,11 +62,11 @@ impl Network {
             bound,
         };
         tasks.spawn(stop.run_until_cancelled_owned(async move {
-            let mut ticks = tokio::time::interval(EVERY);
+            let mut ticks = tokio::time::interval(POLL_INTERVAL);
             ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
             loop {
                 ticks.tick().await;
-                if host_ips.look(now()) {
+                if host_ips.refresh(now()) {
                     sender.send_replace(host_ips.addresses());
                 }
                 if let Some(present) = update(&neighbors, &networks) {
@@ -92,7 +92,7 @@ impl Network {
     }
 
     /// Records the addresses that `bind` names in the configuration in effect.
-    pub(crate) fn set_bound(&self, config: &Config) {
+    pub(crate) fn set_bound(&self, config: &ValidatedConfig) {
         let binds = config.blocks.iter().flat_map(|block| &block.bind);
         let targets = binds.flat_map(|bind| &bind.value.addresses);
         let bound = targets.filter_map(|target| match target {
@@ -103,7 +103,7 @@ impl Network {
     }
 
     /// Who is in one network with this host.
-    pub(crate) fn neighbors(&self) -> Neighbors {
+    pub(crate) fn neighbors(&self) -> NeighborNetworks {
         self.neighbors.clone()
     }
 
@@ -114,11 +114,11 @@ impl Network {
 }
 
 /// Brings the networks of this host up to date, and returns its addresses.
-fn update(neighbors: &Neighbors, networks: &HostNetworks) -> Option<BTreeSet<IpAddr>> {
+fn update(neighbors: &NeighborNetworks, networks: &HostNetworks) -> Option<BTreeSet<IpAddr>> {
     // Where the system does not tell, they stay as they are.
     let interfaces = addresses::interfaces().ok()?;
     neighbors.set(&interfaces);
-    let network = |own: &OwnAddress| IpNet::new(own.address, own.prefix).ok();
+    let network = |own: &HostInterfaceAddress| IpNet::new(own.address, own.prefix).ok();
     networks.set(interfaces.iter().filter_map(network).collect());
     Some(interfaces.iter().map(|own| own.address).collect())
 }

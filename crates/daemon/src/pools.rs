@@ -2,27 +2,27 @@
 
 use std::process::ExitCode;
 
-use portolan_console::{List, PoolItem, show_pools};
-use portolan_target::{Ballot, Count};
+use portolan_console::{ListPage, PoolItem, show_pools};
+use portolan_target::{HealthBallot, PeerVotes};
 use tokio_util::sync::CancellationToken;
 
-use crate::ask::Server;
-use crate::cli::{Asker, Options};
-use crate::clusters::Running;
-use crate::source::{Source, SourceParts};
-use crate::tell::{DEGRADED, finish, read, show};
+use crate::admin_client::AdminTarget;
+use crate::cli::{ServerArgs, ServerOptions};
+use crate::clusters::RunningMember;
+use crate::inspect::{EXIT_DEGRADED, finish, parse_response, show};
+use crate::source::{RunningSource, SourceServices};
 use crate::url::escaped;
 
 /// Serves the pools among `sources`. Until `stop` they vote in the first of `clusters`.
 pub(crate) fn hand_over(
-    sources: &[Source],
-    clusters: &[Running],
-    parts: &SourceParts,
+    sources: &[RunningSource],
+    clusters: &[RunningMember],
+    parts: &SourceServices,
     stop: &CancellationToken,
 ) {
     let groups: Vec<_> = sources
         .iter()
-        .filter_map(|it| it.shown().tellers.pools().cloned())
+        .filter_map(|it| it.info().inspector.pools().cloned())
         .collect();
     let mut members = clusters.iter().map(|it| it.cluster.votes());
     let voter = if groups.is_empty() {
@@ -38,19 +38,21 @@ pub(crate) fn hand_over(
                 .tasks
                 .spawn(stop.clone().run_until_cancelled_owned(work));
         }
-        None => parts.pools.hear(Count::default()),
+        None => parts.pools.set_votes(PeerVotes::default()),
     }
     for (ballot, _) in members {
-        ballot.send_replace(Ballot::new());
+        ballot.send_replace(HealthBallot::new());
     }
 }
 
 /// `portolan pools`.
-pub(crate) fn command(options: &Options, asker: &Asker) -> ExitCode {
+pub(crate) fn command(options: &ServerOptions, args: &ServerArgs) -> ExitCode {
     finish(
-        Server::find(options, asker.at.as_deref()).and_then(|server| {
+        AdminTarget::find(options, args.at.as_deref()).and_then(|server| {
             let page = |after: &str| {
-                read::<List<PoolItem>>(&server.get(&format!("/api/v1/pools?limit=20{after}"))?)
+                parse_response::<ListPage<PoolItem>>(
+                    &server.get(&format!("/api/v1/pools?limit=20{after}"))?,
+                )
             };
             let mut list = page("")?;
             while let Some(next) = &list.next {
@@ -59,12 +61,12 @@ pub(crate) fn command(options: &Options, asker: &Asker) -> ExitCode {
                 list.next = more.next;
             }
             show(
-                asker,
+                args,
                 &serde_json::to_string(&list)?,
                 show_pools(&list.items),
             );
             Ok(if list.items.iter().any(PoolItem::is_degraded) {
-                DEGRADED
+                EXIT_DEGRADED
             } else {
                 0
             })

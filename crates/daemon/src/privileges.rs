@@ -30,16 +30,16 @@ use rustix::thread::{
     set_no_new_privs,
 };
 
-use self::account::Account;
+use self::account::UserAccount;
 use self::container::is_main_process;
 
 /// The way from root to an ordinary user.
 #[derive(Debug)]
-pub(crate) struct Descent {
+pub(crate) struct PrivilegeDrop {
     /// Who the process is to be.
-    account: Account,
+    account: UserAccount,
     /// Whether somebody asked for it: then it has to succeed.
-    asked: bool,
+    is_required: bool,
     /// Whether the groups that root was started with are kept, as a container
     /// runtime was told to add them.
     keeps_groups: bool,
@@ -47,7 +47,7 @@ pub(crate) struct Descent {
 
 /// The result of an attempt to drop privileges.
 #[derive(Debug)]
-pub(crate) enum Outcome {
+pub(crate) enum PrivilegeDropResult {
     Dropped,
     /// The process cannot change its user, and the operator did not insist that it does.
     StillRoot {
@@ -59,7 +59,7 @@ pub(crate) enum Outcome {
 
 // === impl Descent ===
 
-impl Descent {
+impl PrivilegeDrop {
     /// Decides who the process is to be; none if it stays who it is.
     ///
     /// `user` is what the command line says, `USER[:GROUP]`; without it the
@@ -69,26 +69,26 @@ impl Descent {
         if !Uid::effective().is_root() {
             return Ok(None);
         }
-        let variable = std::env::var(VARIABLE)
+        let variable = std::env::var(USER_VARIABLE)
             .ok()
             .filter(|value| !value.is_empty());
-        let asked = user.map(str::to_owned).or(variable);
+        let requested = user.map(str::to_owned).or(variable);
         let in_container = is_main_process();
-        let account = match &asked {
-            Some(text) => Account::parse(text).with_context(|| format!("user {text}"))?,
-            None if in_container => Account::usual(),
+        let account = match &requested {
+            Some(text) => UserAccount::parse(text).with_context(|| format!("user {text}"))?,
+            None if in_container => UserAccount::container_default(),
             None => return Ok(None),
         };
         Ok((!account.uid.is_root()).then_some(Self {
             account,
-            asked: asked.is_some(),
+            is_required: requested.is_some(),
             keeps_groups: in_container,
         }))
     }
 
     /// Forbids the process to gain privileges by running a program. To be
     /// called before any thread is started.
-    pub(crate) fn forbid_gain(&self) -> anyhow::Result<()> {
+    pub(crate) fn forbid_new_privileges(&self) -> anyhow::Result<()> {
         set_no_new_privs(true).context("cannot set no_new_privs")
     }
 
@@ -99,16 +99,16 @@ impl Descent {
     ///
     /// If somebody asked for the change and it is refused, or if it is refused
     /// half-way. Otherwise the process stays root, with a warning.
-    pub(crate) fn descend(&self, sockets: &[PathBuf]) -> anyhow::Result<Outcome> {
-        let Account { uid, gid, .. } = self.account;
-        let groups = match self.take_groups(sockets) {
+    pub(crate) fn apply(&self, sockets: &[PathBuf]) -> anyhow::Result<PrivilegeDropResult> {
+        let UserAccount { uid, gid, .. } = self.account;
+        let groups = match self.set_supplementary_groups(sockets) {
             Ok(groups) => groups,
-            Err(error) if self.asked => {
+            Err(error) if self.is_required => {
                 return Err(error.context(format!("cannot become user {uid}")));
             }
             Err(error) => {
                 let user = format!("{uid}:{gid}");
-                return Ok(Outcome::StillRoot { error, user });
+                return Ok(PrivilegeDropResult::StillRoot { error, user });
             }
         };
         let absent: Vec<&PathBuf> = sockets.iter().filter(|path| !path.exists()).collect();
@@ -125,13 +125,13 @@ impl Descent {
         };
         set_capabilities(None, sets).context("cannot drop capabilities")?;
         tracing::info!(%uid, %gid, ?groups, "no longer root");
-        self.look_ahead(sockets, &absent);
-        Ok(Outcome::Dropped)
+        self.warn_about_sockets(sockets, &absent);
+        Ok(PrivilegeDropResult::Dropped)
     }
 
     /// Takes the supplementary groups: those of the account, those that a
     /// container was given, those of the sockets.
-    fn take_groups(&self, sockets: &[PathBuf]) -> anyhow::Result<Vec<u32>> {
+    fn set_supplementary_groups(&self, sockets: &[PathBuf]) -> anyhow::Result<Vec<u32>> {
         let held = capabilities(None).context("cannot read capabilities")?;
         for (right, name) in [
             (CapabilitySet::SETUID, "SETUID"),
@@ -157,8 +157,8 @@ impl Descent {
 
     /// Warns about what the ordinary user will not be able to open. What was
     /// `absent` has been found out as root, who may look everywhere.
-    fn look_ahead(&self, sockets: &[PathBuf], absent: &[&PathBuf]) {
-        let Account { uid, .. } = self.account;
+    fn warn_about_sockets(&self, sockets: &[PathBuf], absent: &[&PathBuf]) {
+        let UserAccount { uid, .. } = self.account;
         for path in sockets {
             if absent.contains(&path) {
                 tracing::warn!(
@@ -186,4 +186,4 @@ fn group_of(path: &Path) -> Option<u32> {
 const GROUP_ACCESS: u32 = 0o060;
 
 /// Variable of the environment that says who to be, as `--user` does.
-const VARIABLE: &str = "PORTOLAN_USER";
+const USER_VARIABLE: &str = "PORTOLAN_USER";

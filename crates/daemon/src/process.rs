@@ -4,19 +4,22 @@ use std::backtrace::Backtrace;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use portolan_config::{Config, Loaded, ReportLevel};
+use portolan_config::{LoadedConfig, ReportLevel, ValidatedConfig};
 use portolan_telemetry::log;
 use portolan_telemetry::log::LogGuard;
-use portolan_telemetry::metrics::{BuildInfo, Metrics};
+use portolan_telemetry::metrics::{BuildInfo, MetricsRegistry};
 use prometheus::IntCounter;
 use tokio::runtime::Builder;
 use tracing::Level;
 
-use crate::cli::{LogFormat, Options};
+use crate::cli::{LogFormat, ServerOptions};
 use crate::version;
 
 /// Starts the log.
-pub(crate) fn start_log(options: &Options, config: &Config) -> anyhow::Result<LogGuard> {
+pub(crate) fn start_log(
+    options: &ServerOptions,
+    config: &ValidatedConfig,
+) -> anyhow::Result<LogGuard> {
     Ok(log::init(log::LogConfig {
         format: match options.log_format {
             LogFormat::Json => log::LogFormat::Json,
@@ -33,8 +36,8 @@ pub(crate) fn start_log(options: &Options, config: &Config) -> anyhow::Result<Lo
 }
 
 /// The metrics of the process.
-pub(crate) fn metrics(log: &LogGuard) -> anyhow::Result<Metrics> {
-    Ok(Metrics::new(
+pub(crate) fn metrics(log: &LogGuard) -> anyhow::Result<MetricsRegistry> {
+    Ok(MetricsRegistry::new(
         &BuildInfo {
             version: version::VERSION.to_owned(),
             revision: version::REVISION.to_owned(),
@@ -55,7 +58,7 @@ pub(crate) fn runtime(name: &str, threads: usize) -> Builder {
 }
 
 /// Whether the environment or a server block asks for debug messages.
-pub(crate) fn debug(config: &Config) -> bool {
+pub(crate) fn debug(config: &ValidatedConfig) -> bool {
     config.log_level == Some(ReportLevel::Debug)
         || config
             .blocks
@@ -64,7 +67,7 @@ pub(crate) fn debug(config: &Config) -> bool {
 }
 
 /// Whether a server block asks for the stack of a panic.
-pub(crate) fn stacktrace(config: &Config) -> bool {
+pub(crate) fn stacktrace(config: &ValidatedConfig) -> bool {
     let errors = config
         .blocks
         .iter()
@@ -87,7 +90,7 @@ pub(crate) fn hook_panics(panics: IntCounter, stacktrace: Arc<AtomicBool>) {
 }
 
 /// Logs what the configuration has that is legal and likely not meant.
-pub(crate) fn warn(loaded: &Loaded) {
+pub(crate) fn warn(loaded: &LoadedConfig) {
     for warning in &loaded.warnings {
         tracing::warn!("{warning}");
     }

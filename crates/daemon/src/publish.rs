@@ -1,10 +1,10 @@
 //! The `publish` directive: names for other DNS servers.
 
+mod collect;
 mod command;
-mod gather;
+mod report;
 mod routes;
 mod takeover;
-mod told;
 mod translate;
 
 use std::collections::BTreeSet;
@@ -12,47 +12,49 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use portolan_config as config;
 use portolan_config::{Located, ServerBlock};
-use portolan_feed::{Board, Wanted, Wishes};
+use portolan_feed::{DesiredBySource, DesiredState, PublisherElection};
 use portolan_proto::Name;
-use portolan_publish::{Ending, Families, Provider, Publisher, Reports, Takeovers};
+use portolan_publish::{
+    Provider, PublishFamilies, PublishReports, Publisher, RunResult, TakeoverHandle,
+};
 use portolan_table::LayerId;
-use portolan_wan::Wan;
+use portolan_wan::WanMonitor;
 use prometheus::Registry;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use self::translate::{job, rfc2136, translated, web};
-use crate::flush::Caches;
-use crate::source::Source;
+use self::translate::{job, publisher_config, rfc2136, web};
+use crate::flush::ActiveCaches;
+use crate::source::RunningSource;
 
+pub(crate) use self::collect::{DesiredCollector, primary_source};
 pub(crate) use self::command::publish;
-pub(crate) use self::gather::{Gatherer, lead};
+pub(crate) use self::report::ZoneReport;
 pub(crate) use self::routes::routes;
 pub(crate) use self::takeover::names_to_take_over;
-pub(crate) use self::told::ToldZone;
 
 /// What tells other servers names, whatever the configuration in effect. Clones are the same.
 #[derive(Clone)]
-pub(crate) struct Publishers(Arc<Shared>);
+pub(crate) struct Publishers(Arc<PublishersState>);
 
 /// What the clones share.
-struct Shared {
+struct PublishersState {
     /// What it says of its names.
-    reports: Reports,
+    reports: PublishReports,
     /// Where figures are registered, once there is a publisher.
     registry: Registry,
     /// The figures.
-    families: OnceLock<Option<Families>>,
+    families: OnceLock<Option<PublishFamilies>>,
     /// What upstreams said of names, which is another thing once they are published.
-    caches: Caches,
+    caches: ActiveCaches,
     /// The public address.
-    wan: Wan,
+    wan: WanMonitor,
     /// Those that run.
-    running: Mutex<Vec<Running>>,
+    running: Mutex<Vec<RunningPublisher>>,
     /// Ends the gatherers of the configuration in effect.
-    gathering: Mutex<CancellationToken>,
+    collectors_stop: Mutex<CancellationToken>,
     /// Their tasks.
     tasks: TaskTracker,
     /// Ends them all.
@@ -60,32 +62,32 @@ struct Shared {
 }
 
 /// A publisher that a configuration asks for.
-pub(crate) struct Planned {
+pub(crate) struct PlannedPublisher {
     /// What it does.
     directive: config::Publish,
     /// The layer of the source that it publishes names of.
     layer: LayerId,
     /// What that wants.
-    wishes: Wishes,
+    desired: DesiredState,
     /// Where it takes turns with other members, in a cluster.
-    board: Option<Board>,
+    election: Option<PublisherElection>,
     /// Whether each source of its block has said what it has.
     complete: Vec<watch::Receiver<bool>>,
     /// What gathers all names of its block, with the first publisher there.
-    gatherer: Option<Gatherer>,
+    collector: Option<DesiredCollector>,
 }
 
 /// A publisher at work.
-struct Running {
+struct RunningPublisher {
     /// What it does.
     directive: config::Publish,
     /// The layer of the source that it publishes names of.
     layer: LayerId,
     /// What that wants.
-    wanted: watch::Receiver<Wanted>,
+    wanted: watch::Receiver<DesiredBySource>,
     /// Counts how often somebody agreed that many names go.
     confirmed: watch::Sender<u64>,
-    takeovers: Takeovers,
+    takeovers: TakeoverHandle,
     /// Ends it.
     stop: CancellationToken,
     /// Its task.
@@ -93,27 +95,30 @@ struct Running {
 }
 
 /// The publishers of a server block that has these sources.
-pub(crate) fn planned(block: &ServerBlock, sources: &[&Source]) -> Vec<Planned> {
+pub(crate) fn plan(block: &ServerBlock, sources: &[&RunningSource]) -> Vec<PlannedPublisher> {
     if block.publish.is_empty() {
         return Vec::new();
     }
     let loads = sources.iter().flat_map(|source| source.loads());
     let mut complete: Vec<_> = loads.map(|load| load.is_complete.clone()).collect();
-    let mut gatherer = Gatherer::new(block, sources);
-    complete.extend(gatherer.as_ref().map(Gatherer::is_gathered));
-    let wanting =
-        lead(sources).and_then(|source| Some((source.layer, source.wishes()?, source.board())));
-    let Some((layer, wishes, board)) = wanting else {
+    let mut collector = DesiredCollector::new(block, sources);
+    complete.extend(collector.as_ref().map(DesiredCollector::is_collected));
+    let wanting = primary_source(sources)
+        .and_then(|source| Some((source.layer, source.desired()?, source.election())));
+    let Some((layer, desired, election)) = wanting else {
         return Vec::new();
     };
-    let publishers = block.publish.iter().map(|publish: &Located<_>| Planned {
-        directive: publish.value.clone(),
-        layer,
-        wishes: wishes.clone(),
-        board: board.cloned(),
-        complete: complete.clone(),
-        gatherer: gatherer.take(),
-    });
+    let publishers = block
+        .publish
+        .iter()
+        .map(|publish: &Located<_>| PlannedPublisher {
+            directive: publish.value.clone(),
+            layer,
+            desired: desired.clone(),
+            election: election.cloned(),
+            complete: complete.clone(),
+            collector: collector.take(),
+        });
     publishers.collect()
 }
 
@@ -123,31 +128,31 @@ impl Publishers {
     /// None yet.
     pub(crate) fn new(
         registry: &Registry,
-        caches: &Caches,
-        wan: &Wan,
+        caches: &ActiveCaches,
+        wan: &WanMonitor,
         tasks: &TaskTracker,
         stop: &CancellationToken,
     ) -> Self {
-        Self(Arc::new(Shared {
-            reports: Reports::default(),
+        Self(Arc::new(PublishersState {
+            reports: PublishReports::default(),
             registry: registry.clone(),
             families: OnceLock::new(),
             caches: caches.clone(),
             wan: wan.clone(),
             running: Mutex::default(),
-            gathering: Mutex::default(),
+            collectors_stop: Mutex::default(),
             tasks: tasks.clone(),
             stop: stop.clone(),
         }))
     }
 
     /// These publish from now on. One that is the same as before goes on.
-    pub(crate) fn replace(&self, mut planned: Vec<Planned>) {
-        self.gather(planned.iter_mut().filter_map(|it| it.gatherer.take()));
+    pub(crate) fn replace(&self, mut planned: Vec<PlannedPublisher>) {
+        self.replace_collectors(planned.iter_mut().filter_map(|it| it.collector.take()));
         let mut running = self.lock();
         let (mut kept, mut new) = (Vec::new(), Vec::new());
         for planned in planned {
-            match running.iter().position(|running| running.is(&planned)) {
+            match running.iter().position(|running| running.matches(&planned)) {
                 Some(index) => kept.push(running.swap_remove(index)),
                 None => new.push(planned),
             }
@@ -177,46 +182,52 @@ impl Publishers {
     }
 
     /// These gather names from now on.
-    pub(crate) fn gather(&self, gatherers: impl IntoIterator<Item = Gatherer>) {
+    pub(crate) fn replace_collectors(
+        &self,
+        collectors: impl IntoIterator<Item = DesiredCollector>,
+    ) {
         let mut stop = self
             .0
-            .gathering
+            .collectors_stop
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
         std::mem::replace(&mut *stop, self.0.stop.child_token()).cancel();
-        for gatherer in gatherers {
-            gatherer.spawn(&self.0.tasks, stop.clone());
+        for collector in collectors {
+            collector.spawn(&self.0.tasks, stop.clone());
         }
     }
 
     /// Runs one cycle of a publisher. Without wishes it withdraws all that is ours.
-    pub(crate) async fn once(
+    pub(crate) async fn run_once(
         &self,
         directive: &config::Publish,
-        wishes: Option<&Wishes>,
+        desired: Option<&DesiredState>,
         take_over: BTreeSet<Name>,
-    ) -> Ending {
+    ) -> RunResult {
         match web(directive, &self.0.tasks) {
-            Some(web) => Box::pin(self.once_at(web, directive, wishes, take_over)).await,
-            None => Box::pin(self.once_at(rfc2136(directive), directive, wishes, take_over)).await,
+            Some(web) => Box::pin(self.run_once_with(web, directive, desired, take_over)).await,
+            None => {
+                Box::pin(self.run_once_with(rfc2136(directive), directive, desired, take_over))
+                    .await
+            }
         }
     }
 
     /// Does that at a provider.
-    async fn once_at(
+    async fn run_once_with(
         &self,
         provider: impl Provider,
         directive: &config::Publish,
-        wishes: Option<&Wishes>,
+        desired: Option<&DesiredState>,
         take_over: BTreeSet<Name>,
-    ) -> Ending {
-        match self.publisher(provider, directive, &wishes.cloned().unwrap_or_default()) {
-            Some(mut publisher) if wishes.is_some() => {
+    ) -> RunResult {
+        match self.publisher(provider, directive, &desired.cloned().unwrap_or_default()) {
+            Some(mut publisher) if desired.is_some() => {
                 publisher.take_over(take_over);
                 publisher.once().await
             }
             Some(publisher) => publisher.withdraw().await,
-            None => Ending::Failed,
+            None => RunResult::Failed,
         }
     }
 
@@ -225,10 +236,10 @@ impl Publishers {
         &self,
         provider: P,
         directive: &config::Publish,
-        wishes: &Wishes,
+        desired: &DesiredState,
     ) -> Option<Publisher<P>> {
         let families = self.0.families.get_or_init(|| {
-            let families = Families::register(&self.0.registry);
+            let families = PublishFamilies::register(&self.0.registry);
             // Names of figures are ours: a test shows that they differ.
             families
                 .inspect_err(
@@ -238,12 +249,12 @@ impl Publishers {
         });
         let caches = self.0.caches.clone();
         let mut publisher = Publisher::new(
-            translated(directive),
+            publisher_config(directive),
             provider,
-            wishes.listen(),
+            desired.subscribe(),
             self.0.reports.clone(),
             families.clone()?,
-            Box::new(move |zone, names| caches.forget(zone, names)),
+            Box::new(move |zone, names| caches.invalidate(zone, names)),
         );
         let targets = match &directive.target {
             Some(config::PublishTarget::Public(targets)) => targets.clone(),
@@ -253,7 +264,7 @@ impl Publishers {
         publisher.follow_public(
             wan.public(),
             targets,
-            Box::new(move |zone, records| wan.note_records(&format!("{name} {zone}"), records)),
+            Box::new(move |zone, records| wan.update_records(&format!("{name} {zone}"), records)),
         );
         Some(publisher)
     }
@@ -262,22 +273,22 @@ impl Publishers {
     fn start(
         &self,
         provider: impl Provider,
-        planned: Planned,
+        planned: PlannedPublisher,
         mut is_over: watch::Receiver<bool>,
-    ) -> Option<Running> {
-        let Planned {
+    ) -> Option<RunningPublisher> {
+        let PlannedPublisher {
             directive,
             layer,
-            wishes,
-            board,
+            desired,
+            election,
             mut complete,
             ..
         } = planned;
-        let mut publisher = self.publisher(provider, &directive, &wishes)?;
-        if let Some(board) = board {
-            publisher.join(board, &job(&directive));
+        let mut publisher = self.publisher(provider, &directive, &desired)?;
+        if let Some(election) = election {
+            publisher.join(election, &job(&directive));
         }
-        let wanted = wishes.listen();
+        let wanted = desired.subscribe();
         let takeovers = publisher.takeovers();
         let (confirmed, confirmations) = watch::channel(0);
         let stop = self.0.stop.child_token();
@@ -292,14 +303,14 @@ impl Publishers {
                 }
             };
             // What it waits for keeps what is wanted alive.
-            let _wishes = wishes;
+            let _desired = desired;
             publisher.run(complete, confirmations).await;
         };
         let work = stop.clone().run_until_cancelled_owned(work);
         let task = self.0.tasks.spawn(async move {
             Box::pin(work).await;
         });
-        Some(Running {
+        Some(RunningPublisher {
             directive,
             layer,
             wanted,
@@ -322,7 +333,7 @@ impl Publishers {
     /// Whether each publisher has seen all its zones as they should be, or stands by.
     fn are_ready(&self) -> bool {
         let reports = self.0.reports.all();
-        let is_ready = |running: &Running| {
+        let is_ready = |running: &RunningPublisher| {
             let name = running.directive.name.as_str();
             let mut own = reports.iter().filter(|((it, _), _)| **it == *name);
             own.clone().count() >= running.directive.zones.len().max(1)
@@ -332,7 +343,7 @@ impl Publishers {
     }
 
     /// Those that run, locked. A panic elsewhere leaves them as good as they were.
-    fn lock(&self) -> MutexGuard<'_, Vec<Running>> {
+    fn lock(&self) -> MutexGuard<'_, Vec<RunningPublisher>> {
         self.0
             .running
             .lock()
@@ -342,9 +353,9 @@ impl Publishers {
 
 // === impl Running ===
 
-impl Running {
+impl RunningPublisher {
     /// Whether it does what is planned.
-    fn is(&self, planned: &Planned) -> bool {
+    fn matches(&self, planned: &PlannedPublisher) -> bool {
         self.layer == planned.layer && self.directive == planned.directive
     }
 }

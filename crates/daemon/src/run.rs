@@ -15,47 +15,47 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::Context as _;
-use portolan_config::{Config, Loaded};
-use portolan_problems::Reporter;
-use portolan_telemetry::admin::{Admin, Prepared, Services};
+use portolan_config::{LoadedConfig, ValidatedConfig};
+use portolan_problems::ProblemReporter;
+use portolan_telemetry::admin::{AdminServer, AdminServices, PreparedEndpoints};
 use portolan_telemetry::errors::GoDuration;
 use portolan_telemetry::log::LogGuard;
 use portolan_telemetry::readiness::Readiness;
 use tokio::runtime::Runtime;
 use tokio::time::MissedTickBehavior;
 
-use self::digests::{Digests, ReloadCounters};
+use self::digests::{ConfigDigests, ReloadCounters};
 use self::listeners::ListenerLog;
 use crate::addresses;
-use crate::bindings::Bindings;
-use crate::cli::Options;
+use crate::bindings::BindWatcher;
+use crate::cli::ServerOptions;
 use crate::console::Console;
-use crate::generation::{Generation, Plan};
-use crate::load::Origin;
-use crate::parts::{Parts, cores};
-use crate::place::Askers;
-use crate::privileges::{Descent, Outcome};
+use crate::generation::{Generation, ListenPlan};
+use crate::load::ConfigOrigin;
+use crate::location::ListenerLocations;
+use crate::priority::LowPriorityThreads;
+use crate::privileges::{PrivilegeDrop, PrivilegeDropResult};
 use crate::process::{banner, debug, hook_panics, metrics, runtime, stacktrace, start_log, warn};
-use crate::signals::{Request, Signals};
-use crate::terminal::complain;
-use crate::yielding::Yielding;
-use crate::{clash, flush, members, publish, version, wan};
+use crate::services::{SharedServices, cores};
+use crate::signals::{SignalListener, SignalRequest};
+use crate::terminal::print_error;
+use crate::{flush, members, port_conflict, publish, version, wan};
 
 /// How long sources may delay the first answer. What they have not said by
 /// then, they say later.
-const START_PATIENCE: Duration = Duration::from_millis(100);
+const START_LOAD_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// How long after the first answer sources have, as a rule, said what they know.
-const SETTLING: Duration = Duration::from_secs(1);
+const STARTUP_SETTLE_TIME: Duration = Duration::from_secs(1);
 
 /// How long queries in flight may take after the signal to stop.
-const GRACE: Duration = Duration::from_secs(5);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long background tasks may take to end after that.
-const TASKS_GRACE: Duration = Duration::from_secs(1);
+const TASK_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How often an admin port that another program has is tried again.
-const ADMIN_RETRY: Duration = Duration::from_secs(5);
+const ADMIN_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 /// What is wrong if there cannot be a runtime.
 const NO_THREADS: &str = "cannot start threads";
@@ -63,23 +63,23 @@ const NO_THREADS: &str = "cannot start threads";
 /// The program at work.
 struct Supervisor {
     /// Where the configuration comes from.
-    origin: Origin,
+    origin: ConfigOrigin,
     /// Port of server blocks that name none.
     port: Option<u16>,
     /// What generations share.
-    parts: Parts,
+    parts: SharedServices,
     /// The configuration in effect.
     generation: Generation,
     /// Its digest, and that of the one that failed last.
-    digests: Digests,
+    digests: ConfigDigests,
     /// `reload` of the configuration in effect.
     reload: Option<portolan_config::Reload>,
     /// Tells whether a program is writing the configuration file, once `reload` reads it.
     writers: Option<portolan_files::WriteWatch>,
     /// The `bind` directives of the configuration in effect.
-    bindings: Bindings,
+    bindings: BindWatcher,
     /// The admin endpoints.
-    admin: Admin,
+    admin: AdminServer,
     listener_log: ListenerLog,
     /// What `/ready` looks at.
     readiness: Readiness,
@@ -89,7 +89,7 @@ struct Supervisor {
     counters: ReloadCounters,
     /// Whether a panic is logged with its stack, as `errors` may ask.
     stacktrace: Arc<AtomicBool>,
-    problems: Reporter,
+    problems: ProblemReporter,
     /// Whether the configuration came from a regular file, which can be read again.
     was_file: bool,
     /// The pid file, until it has been written.
@@ -103,45 +103,45 @@ struct Supervisor {
 }
 
 /// Serves until told to stop. `settled` is called when the start is over.
-pub(crate) fn serve(options: &Options, settled: fn()) -> ExitCode {
-    match try_serve(options, settled) {
+pub(crate) fn serve(options: &ServerOptions, on_started: fn()) -> ExitCode {
+    match try_serve(options, on_started) {
         Ok(code) => code,
         Err(error) => {
-            complain(&format!("{error:#}"));
+            print_error(&format!("{error:#}"));
             ExitCode::FAILURE
         }
     }
 }
 
 /// Sets up everything, then runs.
-fn try_serve(options: &Options, settled: fn()) -> anyhow::Result<ExitCode> {
-    let origin = Origin::find(options)?;
+fn try_serve(options: &ServerOptions, on_started: fn()) -> anyhow::Result<ExitCode> {
+    let origin = ConfigOrigin::find(options)?;
     let loaded = origin.load(options.port)?;
-    let descent = Descent::plan(options.user.as_deref())?;
-    if let Some(descent) = &descent {
-        descent.forbid_gain()?;
+    let privilege_drop = PrivilegeDrop::plan(options.user.as_deref())?;
+    if let Some(privilege_drop) = &privilege_drop {
+        privilege_drop.forbid_new_privileges()?;
     }
     let log = start_log(options, &loaded.config)?;
-    let yielding = Yielding::default();
+    let low_priority = LowPriorityThreads::default();
     let control = runtime("control", 1)
-        .on_thread_start(yielding.started())
-        .on_thread_stop(yielding.stopped())
+        .on_thread_start(low_priority.on_thread_start())
+        .on_thread_stop(low_priority.on_thread_stop())
         .build()
         .context(NO_THREADS)?;
     let queries = runtime("query", cores()).build().context(NO_THREADS)?;
     let code = control.block_on(async {
         // From here on a signal is obeyed: scripts send them once they see the
         // banner.
-        let mut signals = Signals::listen().context("cannot listen for signals")?;
-        let starting = Supervisor::start(options, origin, loaded, log, descent, &queries);
+        let mut signals = SignalListener::listen().context("cannot listen for signals")?;
+        let starting = Supervisor::start(options, origin, loaded, log, privilege_drop, &queries);
         match signals.during(starting).await {
             Ok((supervisor, waiting)) => {
                 let (supervisor, pidfile) = (supervisor?, options.pidfile.as_deref());
-                yielding.begin();
+                low_priority.lower_priority();
                 let (tasks, stop) = (&supervisor.parts.tasks, supervisor.parts.stop.clone());
                 tasks.spawn(stop.run_until_cancelled_owned(async move {
-                    tokio::time::sleep(SETTLING).await;
-                    settled();
+                    tokio::time::sleep(STARTUP_SETTLE_TIME).await;
+                    on_started();
                 }));
                 Ok(Box::pin(supervisor.run(pidfile, signals, waiting)).await)
             }
@@ -149,8 +149,8 @@ fn try_serve(options: &Options, settled: fn()) -> anyhow::Result<ExitCode> {
             Err(_stop) => Ok(ExitCode::SUCCESS),
         }
     });
-    control.shutdown_timeout(TASKS_GRACE);
-    queries.shutdown_timeout(TASKS_GRACE);
+    control.shutdown_timeout(TASK_SHUTDOWN_TIMEOUT);
+    queries.shutdown_timeout(TASK_SHUTDOWN_TIMEOUT);
     code
 }
 
@@ -159,18 +159,18 @@ fn try_serve(options: &Options, settled: fn()) -> anyhow::Result<ExitCode> {
 impl Supervisor {
     /// Builds everything, opens every port and serves.
     async fn start(
-        options: &Options,
-        origin: Origin,
-        loaded: Loaded,
+        options: &ServerOptions,
+        origin: ConfigOrigin,
+        loaded: LoadedConfig,
         log: LogGuard,
-        descent: Option<Descent>,
+        privilege_drop: Option<PrivilegeDrop>,
         queries: &Runtime,
     ) -> anyhow::Result<Self> {
         let metrics = metrics(&log)?;
         let stacktrace = Arc::new(AtomicBool::new(false));
         hook_panics(metrics.panics().clone(), Arc::clone(&stacktrace));
         let readiness = Readiness::default();
-        let parts = Parts::new(&metrics, &readiness, queries.handle())?;
+        let parts = SharedServices::new(&metrics, &readiness, queries.handle())?;
         let mut routes = vec![
             members::route(parts.clusters.clone()),
             flush::route(parts.caches.clone()),
@@ -180,17 +180,17 @@ impl Supervisor {
         ];
         routes.extend(publish::routes(&parts.publishers, &readiness));
         routes.extend(Console::new(&parts, &metrics, &readiness).routes());
-        let services = Services {
+        let services = AdminServices {
             metrics: metrics.clone(),
             readiness: readiness.clone(),
             routes,
-            readers: parts.access.readers(&parts.server),
+            access_policy: parts.access.policy(&parts.server),
         };
-        let admin = Admin::bind(services, &[])?;
+        let admin = AdminServer::bind(services, &[])?;
         let counters = ReloadCounters::register(metrics.registry())?;
         let mut keys = loaded.config.blocks.iter().flat_map(|it| &it.value.keys);
         let mut supervisor = Self {
-            problems: Reporter::new(),
+            problems: ProblemReporter::new(),
             was_file: origin.path().is_some_and(Path::is_file),
             pending_pid_file: options.pidfile.clone(),
             pending_command_socket: Some(keys.next().map_or(0, |key| key.value.port)),
@@ -199,11 +199,11 @@ impl Supervisor {
             origin,
             port: options.port,
             parts,
-            generation: Generation::none(),
-            digests: Digests::default(),
+            generation: Generation::empty(),
+            digests: ConfigDigests::default(),
             reload: None,
             writers: None,
-            bindings: Bindings::new(),
+            bindings: BindWatcher::new(),
             admin,
             listener_log: ListenerLog::default(),
             readiness,
@@ -212,11 +212,13 @@ impl Supervisor {
             stacktrace,
         };
         warn(&loaded);
-        let zones = supervisor.apply(&loaded, START_PATIENCE).await?;
+        let zones = supervisor.apply(&loaded, START_LOAD_TIMEOUT).await?;
         supervisor.open_command_socket();
         supervisor.write_pid_file();
-        if let Some(descent) = descent {
-            supervisor.drop_privileges(&descent, &loaded.config).await?;
+        if let Some(privilege_drop) = privilege_drop {
+            supervisor
+                .drop_privileges(&privilege_drop, &loaded.config)
+                .await?;
         }
         banner(&zones);
         supervisor.counters.loaded(&supervisor.digests.current);
@@ -225,13 +227,17 @@ impl Supervisor {
 
     /// Serves a configuration from now on, or leaves everything as it was. Gives the
     /// banner's line for each zone and listener.
-    async fn apply(&mut self, loaded: &Loaded, patience: Duration) -> anyhow::Result<Vec<String>> {
+    async fn apply(
+        &mut self,
+        loaded: &LoadedConfig,
+        load_timeout: Duration,
+    ) -> anyhow::Result<Vec<String>> {
         let config = &loaded.config;
         self.watch_writers(config).await;
-        let zones = Box::pin(self.install(config, patience)).await?;
-        self.digests = Digests {
+        let zones = Box::pin(self.install(config, load_timeout)).await?;
+        self.digests = ConfigDigests {
             current: config.digest.clone(),
-            ..Digests::default()
+            ..ConfigDigests::default()
         };
         self.note_up_to_date();
         // Each warning has been logged by itself.
@@ -245,8 +251,8 @@ impl Supervisor {
     }
 
     /// Applies the configuration in effect again, because an interface has gained an address.
-    async fn rebind(&mut self, config: &Config) {
-        match self.install(config, START_PATIENCE).await {
+    async fn rebind(&mut self, config: &ValidatedConfig) {
+        match self.install(config, START_LOAD_TIMEOUT).await {
             Ok(_zones) => tracing::info!(
                 plugin = "bind",
                 "listening on the new addresses of an interface"
@@ -258,29 +264,29 @@ impl Supervisor {
     /// Builds and serves a configuration, without regard to the file that it came from.
     async fn install(
         &mut self,
-        config: &Config,
-        patience: Duration,
+        config: &ValidatedConfig,
+        load_timeout: Duration,
     ) -> anyhow::Result<Vec<String>> {
         let mut next = self
             .generation
-            .prepare(config, &mut self.parts, patience)
+            .prepare(config, &mut self.parts, load_timeout)
             .await?;
-        let Plan {
+        let ListenPlan {
             routings,
             endpoints,
             monitor,
             zones,
-            askers,
+            locations,
         } = std::mem::take(&mut next.plan);
         // What can fail is over once a DNS socket is open: queries that wait in
         // one that is not served would be lost with it.
-        let bound = clash::check(&endpoints, routings.keys())
+        let bound = port_conflict::check(&endpoints, routings.keys())
             .and_then(|()| self.admin.prepare(&endpoints))
-            .map_err(|error| askers.admin_error(error))
+            .map_err(|error| locations.admin_error(error))
             .and_then(|admin| {
                 let dns = self.parts.server.prepare(routings);
                 Ok((
-                    dns.map_err(|error| clash::dns_error(&askers, &error))?,
+                    dns.map_err(|error| port_conflict::dns_error(&locations, &error))?,
                     admin,
                 ))
             });
@@ -291,8 +297,8 @@ impl Supervisor {
                 return Err(error);
             }
         };
-        self.report_admin_ports(&mut admin, &askers);
-        self.generation.count_for_readiness(&next, &self.parts);
+        self.report_admin_ports(&mut admin, &locations);
+        self.generation.gate_readiness(&next, &self.parts);
         let neighbors = self.parts.sources.network.neighbors();
         self.parts.access.replace(config, neighbors);
         self.parts.server.commit(dns);
@@ -318,15 +324,18 @@ impl Supervisor {
     }
 
     /// Raises a problem for each admin endpoint that a new configuration cannot open.
-    fn report_admin_ports(&self, admin: &mut Prepared, askers: &Askers) {
+    fn report_admin_ports(&self, admin: &mut PreparedEndpoints, locations: &ListenerLocations) {
         let mut addresses = Vec::new();
-        for error in admin.taken() {
+        for error in admin.waiting_errors() {
             let address = error.addr().unwrap_or_default().to_owned();
-            let error = askers.admin_error(error);
+            let error = locations.admin_error(error);
             let problem = problems::admin_port_unavailable(&address, &error);
             self.problems.raise_with(problem, |problem| {
                 let (error, problem) = (error.to_string().replace('\n', "; "), problem.kind.code);
-                tracing::error!(problem, "{error}; trying again every {ADMIN_RETRY:?}");
+                tracing::error!(
+                    problem,
+                    "{error}; trying again every {ADMIN_RETRY_INTERVAL:?}"
+                );
             });
             addresses.push(address);
         }
@@ -348,14 +357,18 @@ impl Supervisor {
     }
 
     /// Changes to an ordinary user, who keeps access to the sockets of the engines.
-    async fn drop_privileges(&mut self, descent: &Descent, config: &Config) -> anyhow::Result<()> {
+    async fn drop_privileges(
+        &mut self,
+        privilege_drop: &PrivilegeDrop,
+        config: &ValidatedConfig,
+    ) -> anyhow::Result<()> {
         let blocks = config.blocks.iter();
         let sources = blocks.flat_map(|block| self.parts.directives.sources(&block.value));
         let sockets: Vec<PathBuf> = sources.flat_map(|source| source.sockets()).collect();
-        match descent.descend(&sockets)? {
-            Outcome::Dropped if self.was_file => self.check_access().await,
-            Outcome::Dropped => {}
-            Outcome::StillRoot { error, user } => {
+        match privilege_drop.apply(&sockets)? {
+            PrivilegeDropResult::Dropped if self.was_file => self.check_access().await,
+            PrivilegeDropResult::Dropped => {}
+            PrivilegeDropResult::StillRoot { error, user } => {
                 self.problems.raise_with(problems::running_as_root(&error, &user), |problem| {
                     tracing::warn!(
                         problem = problem.kind.code,
@@ -373,13 +386,13 @@ impl Supervisor {
     async fn run(
         mut self,
         pidfile: Option<&Path>,
-        mut signals: Signals,
-        mut waiting: Option<Request>,
+        mut signals: SignalListener,
+        mut waiting: Option<SignalRequest>,
     ) -> ExitCode {
-        let mut retry = tokio::time::interval(ADMIN_RETRY);
+        let mut retry = tokio::time::interval(ADMIN_RETRY_INTERVAL);
         retry.set_missed_tick_behavior(MissedTickBehavior::Delay);
         // It runs on while admin ports are tried again.
-        let mut due = pin!(self.next_look());
+        let mut due = pin!(self.reload_timer());
         let mut inspection = pin!(tokio::time::sleep(inspect::MIN_INTERVAL));
         let code = loop {
             let request = match waiting.take() {
@@ -411,7 +424,7 @@ impl Supervisor {
                         self.stop(&mut signals).await;
                         break ExitCode::FAILURE;
                     }
-                    () = self.generation.member_ended() => {
+                    () = self.generation.wait_for_member_failure() => {
                         // The same goes for names of other hosts, and for ours there.
                         tracing::error!("the member of the cluster has broken down, ending");
                         self.stop(&mut signals).await;
@@ -421,31 +434,31 @@ impl Supervisor {
             };
             match request {
                 None => waiting = signals.until_stop(self.reload_if_changed()).await,
-                Some(Request::Reload(signal)) => {
+                Some(SignalRequest::Reload(signal)) => {
                     tracing::info!("{signal}: Reloading");
                     waiting = signals.until_stop(self.reload_now(signal)).await;
                 }
-                Some(Request::Quit) => break ExitCode::SUCCESS,
-                Some(Request::Terminate) => {
+                Some(SignalRequest::Quit) => break ExitCode::SUCCESS,
+                Some(SignalRequest::Terminate) => {
                     tracing::info!("SIGTERM: Shutting down servers then terminating");
                     break self.stop(&mut signals).await;
                 }
-                Some(Request::Interrupt) => {
+                Some(SignalRequest::Interrupt) => {
                     tracing::info!("SIGINT: Shutting down");
                     break self.stop(&mut signals).await;
                 }
             }
-            due.set(self.next_look());
+            due.set(self.reload_timer());
         };
         if let Some(path) = pidfile {
             drop(fs::remove_file(path));
         }
-        self.log.flush(TASKS_GRACE);
+        self.log.flush(TASK_SHUTDOWN_TIMEOUT);
         code
     }
 
     /// Stops gracefully, unless that takes longer than the shutdown timeout.
-    async fn stop(&self, signals: &mut Signals) -> ExitCode {
+    async fn stop(&self, signals: &mut SignalListener) -> ExitCode {
         let stopping = self.stop_gracefully(signals);
         let Some(limit) = self.shutdown_timeout else {
             return stopping.await;
@@ -458,9 +471,9 @@ impl Supervisor {
     }
 
     /// Stops: not ready at once, then the lame-duck time, then the drain.
-    async fn stop_gracefully(&self, signals: &mut Signals) -> ExitCode {
+    async fn stop_gracefully(&self, signals: &mut SignalListener) -> ExitCode {
         self.readiness.shut_down();
-        let gentle = async {
+        let graceful = async {
             let lameduck = self.generation.lameduck;
             if !lameduck.is_zero() {
                 tracing::info!(
@@ -470,29 +483,29 @@ impl Supervisor {
                 );
                 tokio::time::sleep(lameduck).await;
             }
-            let drained = self.parts.server.shut_down(GRACE).await;
+            let drained = self.parts.server.shut_down(DRAIN_TIMEOUT).await;
             if !drained {
-                tracing::warn!("queries in flight were not answered within {GRACE:?}");
+                tracing::warn!("queries in flight were not answered within {DRAIN_TIMEOUT:?}");
             }
         };
-        let impatient = async {
+        let interrupted = async {
             loop {
                 match signals.next().await {
-                    Request::Interrupt => return ExitCode::from(2),
-                    Request::Quit => return ExitCode::SUCCESS,
-                    Request::Terminate | Request::Reload(_) => {}
+                    SignalRequest::Interrupt => return ExitCode::from(2),
+                    SignalRequest::Quit => return ExitCode::SUCCESS,
+                    SignalRequest::Terminate | SignalRequest::Reload(_) => {}
                 }
             }
         };
         let code = tokio::select! {
-            () = gentle => ExitCode::SUCCESS,
-            code = impatient => return code,
+            () = graceful => ExitCode::SUCCESS,
+            code = interrupted => return code,
         };
         self.generation.leave().await;
-        self.generation.flush();
+        self.generation.flush_errors();
         self.parts.stop.cancel();
         self.parts.tasks.close();
-        drop(tokio::time::timeout(TASKS_GRACE, self.parts.tasks.wait()).await);
+        drop(tokio::time::timeout(TASK_SHUTDOWN_TIMEOUT, self.parts.tasks.wait()).await);
         code
     }
 }

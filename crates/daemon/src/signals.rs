@@ -6,7 +6,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 
 /// What a signal asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Request {
+pub(crate) enum SignalRequest {
     /// SIGTERM: stop, gently.
     Terminate,
     /// SIGINT: stop, gently.
@@ -19,7 +19,7 @@ pub(crate) enum Request {
 }
 
 /// The signals, being listened for.
-pub(crate) struct Signals {
+pub(crate) struct SignalListener {
     /// SIGTERM.
     terminate: Signal,
     /// SIGINT.
@@ -36,7 +36,7 @@ pub(crate) struct Signals {
 
 // === impl Signals ===
 
-impl Signals {
+impl SignalListener {
     /// Begins to listen.
     ///
     /// # Errors
@@ -54,14 +54,14 @@ impl Signals {
     }
 
     /// The next request. Cancel safe.
-    pub(crate) async fn next(&mut self) -> Request {
+    pub(crate) async fn next(&mut self) -> SignalRequest {
         tokio::select! {
-            _ = self.terminate.recv() => Request::Terminate,
-            _ = self.interrupt.recv() => Request::Interrupt,
-            _ = self.quit.recv() => Request::Quit,
-            _ = self.hangup.recv() => Request::Reload("SIGHUP"),
-            _ = self.user1.recv() => Request::Reload("SIGUSR1"),
-            _ = self.user2.recv() => Request::Reload("SIGUSR2"),
+            _ = self.terminate.recv() => SignalRequest::Terminate,
+            _ = self.interrupt.recv() => SignalRequest::Interrupt,
+            _ = self.quit.recv() => SignalRequest::Quit,
+            _ = self.hangup.recv() => SignalRequest::Reload("SIGHUP"),
+            _ = self.user1.recv() => SignalRequest::Reload("SIGUSR1"),
+            _ = self.user2.recv() => SignalRequest::Reload("SIGUSR2"),
         }
     }
 
@@ -73,7 +73,7 @@ impl Signals {
     pub(crate) async fn during<T>(
         &mut self,
         work: impl Future<Output = T>,
-    ) -> Result<(T, Option<Request>), Request> {
+    ) -> Result<(T, Option<SignalRequest>), SignalRequest> {
         let mut work = std::pin::pin!(work);
         let mut waiting = None;
         loop {
@@ -81,8 +81,8 @@ impl Signals {
                 biased;
                 done = &mut work => return Ok((done, waiting)),
                 request = self.next() => match request {
-                    Request::Reload(_) => waiting = Some(request),
-                    Request::Terminate | Request::Interrupt | Request::Quit => {
+                    SignalRequest::Reload(_) => waiting = Some(request),
+                    SignalRequest::Terminate | SignalRequest::Interrupt | SignalRequest::Quit => {
                         return Err(request);
                     }
                 },
@@ -91,7 +91,10 @@ impl Signals {
     }
 
     /// As [`Self::during`], and gives whatever request there is to obey next.
-    pub(crate) async fn until_stop(&mut self, work: impl Future<Output = ()>) -> Option<Request> {
+    pub(crate) async fn until_stop(
+        &mut self,
+        work: impl Future<Output = ()>,
+    ) -> Option<SignalRequest> {
         match self.during(work).await {
             Ok(((), waiting)) => waiting,
             Err(stop) => Some(stop),

@@ -24,7 +24,7 @@ pub(crate) fn print_verbatim(text: &str) {
 
 /// Prints lines for the operator; a closed pipe is no error. What they quote may
 /// have control characters, which are not the terminal's to obey.
-pub(crate) fn complain(text: &str) {
+pub(crate) fn print_error(text: &str) {
     let mut shown = String::with_capacity(text.len() + 1);
     for line in crate::load::redact(text).lines() {
         log::escape(line, &mut shown);

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use anyhow::Context as _;
-use portolan_certificates::{ClientAuth, Origin, ServerTls, Watcher};
-use portolan_config::{self as config, Certificate, Designation, Tls};
-use portolan_server::{Designated, ListenAddr};
+use portolan_certificates::{CertificateSource, CertificateWatcher, ClientAuth, ServerTls};
+use portolan_config::{self as config, DdrPolicy, Tls, TlsCertificateSource};
+use portolan_server::{DesignatedResolver, ListenAddr};
 use portolan_transport::{authorities, system_authorities};
 
 /// TLS as a directive has it, with certificates that are followed; `None` if it is off.
@@ -14,7 +14,7 @@ use portolan_transport::{authorities, system_authorities};
 /// is an error, so that a reload with a wrong path does not take its certificate away.
 pub(crate) fn serve(
     directive: &Tls,
-    watcher: &Arc<Watcher>,
+    watcher: &Arc<CertificateWatcher>,
     is_running: bool,
 ) -> anyhow::Result<Option<Arc<ServerTls>>> {
     if directive.is_off() {
@@ -23,7 +23,7 @@ pub(crate) fn serve(
     let stores = directive
         .certificates
         .iter()
-        .map(|it| watcher.follow(origin(it), is_running));
+        .map(|it| watcher.watch(origin(it), is_running));
     let mut tls = ServerTls::new(stores.collect::<Result<_, _>>()?, client_auth(directive)?)?;
     if let Some(path) = &directive.keylog {
         let file = watcher.key_file(path);
@@ -37,34 +37,34 @@ pub(crate) fn designated(
     directive: &Tls,
     addr: ListenAddr,
     tls: &Arc<ServerTls>,
-) -> Option<Designated> {
-    let config::Designated {
-        when,
+) -> Option<DesignatedResolver> {
+    let config::DdrSettings {
+        policy,
         name,
         addresses,
     } = directive.designated.clone();
-    let is_told = match when {
-        Designation::Off => false,
+    let is_advertised = match policy {
+        DdrPolicy::Off => false,
         // Who has to discover a listener has no certificate for it.
-        Designation::Verifiable => directive.client_auth != config::ClientAuth::Required,
-        Designation::Always => true,
+        DdrPolicy::Verifiable => directive.client_auth != config::ClientAuth::Required,
+        DdrPolicy::Always => true,
     };
-    is_told.then(|| Designated {
+    is_advertised.then(|| DesignatedResolver {
         addr,
         tls: Arc::clone(tls),
         name,
         addresses,
-        always: when == Designation::Always,
+        always: policy == DdrPolicy::Always,
     })
 }
 
 /// Where a certificate is kept.
-pub(crate) fn origin(certificate: &Certificate) -> Origin {
+pub(crate) fn origin(certificate: &TlsCertificateSource) -> CertificateSource {
     match certificate.clone() {
-        Certificate::Files { chain, key } => Origin::Files { chain, key },
-        Certificate::Traefik(file) => Origin::Traefik(file),
-        Certificate::Caddy(directory) => Origin::Caddy(directory),
-        Certificate::Own => Origin::SelfSigned,
+        TlsCertificateSource::Files { chain, key } => CertificateSource::Files { chain, key },
+        TlsCertificateSource::Traefik(file) => CertificateSource::Traefik(file),
+        TlsCertificateSource::Caddy(directory) => CertificateSource::Caddy(directory),
+        TlsCertificateSource::SelfSigned => CertificateSource::SelfSigned,
     }
 }
 

@@ -10,10 +10,10 @@ use ipnet::IpNet;
 use nix::net::if_::if_nametoindex;
 use portolan_config as config;
 use portolan_forward as forward;
-use portolan_forward::{Clients, Neighbors};
+use portolan_forward::{AllowedClients, NeighborNetworks};
 use portolan_proto::{Name, Rcode};
 use portolan_server::{
-    Fallthrough, HostNetworks, Networks, SocketOptions, Timeouts, UnknownAction,
+    ClientNetworks, Fallthrough, HostNetworks, SocketOptions, TimeoutOverrides, UnknownNameAction,
 };
 
 /// A `multisocket` directive.
@@ -29,8 +29,8 @@ pub(crate) fn sockets(from: config::Multisocket) -> SocketOptions {
 }
 
 /// What the connections of a listener may take.
-pub(crate) fn timeouts(from: config::Timeouts) -> Timeouts {
-    Timeouts {
+pub(crate) fn timeouts(from: config::Timeouts) -> TimeoutOverrides {
+    TimeoutOverrides {
         read: from.read,
         write: from.write,
         idle: from.idle,
@@ -39,21 +39,21 @@ pub(crate) fn timeouts(from: config::Timeouts) -> Timeouts {
 }
 
 /// Which networks clients are told apart by, if they are.
-pub(crate) fn networks(from: Option<&Vec<IpNet>>, host: HostNetworks) -> Option<Networks> {
+pub(crate) fn networks(from: Option<&Vec<IpNet>>, host: HostNetworks) -> Option<ClientNetworks> {
     Some(match &from?[..] {
-        [] => Networks::Known(host),
-        written => Networks::Written(written.to_vec()),
+        [] => ClientNetworks::Detected(host),
+        written => ClientNetworks::Configured(written.to_vec()),
     })
 }
 
 /// A `forward` directive.
 pub(crate) fn forward(
-    from: &config::Forward,
-    neighbors: Neighbors,
-) -> anyhow::Result<forward::Config> {
-    let defaults = forward::Config::default();
+    from: &config::ForwardStanza,
+    neighbors: NeighborNetworks,
+) -> anyhow::Result<forward::ForwardConfig> {
+    let defaults = forward::ForwardConfig::default();
     let failover = defaults.failover.iter().chain(&from.failover).copied();
-    Ok(forward::Config {
+    Ok(forward::ForwardConfig {
         from: vec![from.from.clone()],
         except: from.except.clone(),
         upstreams: from
@@ -62,10 +62,10 @@ pub(crate) fn forward(
             .map(upstream)
             .collect::<anyhow::Result<_>>()?,
         policy: match from.policy {
-            config::ForwardPolicy::Random => forward::Policy::Random,
-            config::ForwardPolicy::RoundRobin => forward::Policy::RoundRobin,
-            config::ForwardPolicy::Sequential => forward::Policy::Sequential,
-            config::ForwardPolicy::Fastest => forward::Policy::Fastest,
+            config::ForwardPolicy::Random => forward::SelectionPolicy::Random,
+            config::ForwardPolicy::RoundRobin => forward::SelectionPolicy::RoundRobin,
+            config::ForwardPolicy::Sequential => forward::SelectionPolicy::Sequential,
+            config::ForwardPolicy::Fastest => forward::SelectionPolicy::Fastest,
         },
         max_fails: from.max_fails,
         expire: from.expire,
@@ -85,7 +85,7 @@ pub(crate) fn forward(
             config::DohMethod::Post => forward::DohMethod::Post,
             config::DohMethod::Get => forward::DohMethod::Get,
         },
-        health_check: forward::HealthCheck {
+        health_check: forward::HealthCheckConfig {
             interval: from.health_check.interval,
             no_rec: !from.health_check.recursion_desired,
             domain: from.health_check.qname.clone(),
@@ -109,11 +109,14 @@ pub(crate) fn forward(
 }
 
 /// Who is let in; by default those of this host and of private networks.
-pub(crate) fn clients(from: Option<&config::AllowFrom>, neighbors: Neighbors) -> Clients {
+pub(crate) fn clients(
+    from: Option<&config::AllowFrom>,
+    neighbors: NeighborNetworks,
+) -> AllowedClients {
     match from {
-        None => Clients::local(neighbors),
+        None => AllowedClients::local(neighbors),
         Some(config::AllowFrom::Local(networks)) => {
-            let mut clients = Clients::local(neighbors);
+            let mut clients = AllowedClients::local(neighbors);
             clients.extend(networks.iter().copied());
             clients
         }
@@ -172,9 +175,9 @@ fn upstream(from: &config::Upstream) -> anyhow::Result<forward::UpstreamConfig> 
 }
 
 /// Certificates and name of the encrypted upstreams of a `forward` directive.
-fn tls(from: &config::Forward) -> forward::TlsConfig {
+fn tls(from: &config::ForwardStanza) -> forward::UpstreamTlsConfig {
     let files = from.tls.clone().unwrap_or_default();
-    forward::TlsConfig {
+    forward::UpstreamTlsConfig {
         identity: files.identity,
         authority: files.authority,
         server_name: from.tls_server_name.clone(),
@@ -182,8 +185,8 @@ fn tls(from: &config::Forward) -> forward::TlsConfig {
 }
 
 /// A `cache` directive.
-pub(crate) fn cache(from: &config::Cache) -> forward::CacheConfig {
-    let store = |store: &config::CacheStore| forward::StoreConfig {
+pub(crate) fn cache(from: &config::CacheSettings) -> forward::CacheConfig {
+    let store = |store: &config::CacheStoreLimits| forward::CacheStoreConfig {
         capacity: store.capacity,
         max_ttl: store.max_ttl,
         min_ttl: store.min_ttl,
@@ -193,23 +196,29 @@ pub(crate) fn cache(from: &config::Cache) -> forward::CacheConfig {
         success: store(&from.success),
         denial: store(&from.denial),
         max_size: from.max_size,
-        prefetch: from.prefetch.as_ref().map(|prefetch| forward::Prefetch {
-            amount: prefetch.amount,
-            duration: prefetch.duration,
-            percentage: prefetch.percentage,
-        }),
-        serve_stale: from.serve_stale.as_ref().map(|stale| forward::ServeStale {
-            duration: stale.window,
-            mode: match stale.refresh {
-                config::StaleRefresh::Immediate => forward::StaleMode::Immediate,
-                config::StaleRefresh::Verify { timeout } => forward::StaleMode::Verify {
-                    timeout: timeout.unwrap_or_default(),
+        prefetch: from
+            .prefetch
+            .as_ref()
+            .map(|prefetch| forward::PrefetchConfig {
+                amount: prefetch.amount,
+                duration: prefetch.duration,
+                percentage: prefetch.percentage,
+            }),
+        serve_stale: from
+            .serve_stale
+            .as_ref()
+            .map(|stale| forward::ServeStaleConfig {
+                duration: stale.window,
+                mode: match stale.refresh {
+                    config::StaleRefresh::Immediate => forward::StaleMode::Immediate,
+                    config::StaleRefresh::Verify { timeout } => forward::StaleMode::Verify {
+                        timeout: timeout.unwrap_or_default(),
+                    },
                 },
-            },
-            reply_ttl: stale.ttl,
-            recheck: stale.recheck.unwrap_or_default(),
-            prefer_positive: stale.prefer_positive,
-        }),
+                reply_ttl: stale.ttl,
+                recheck: stale.recheck.unwrap_or_default(),
+                prefer_positive: stale.prefer_positive,
+            }),
         servfail: from.servfail,
         disable_success: from.success_disabled.clone(),
         disable_denial: from.denial_disabled.clone(),
@@ -234,13 +243,13 @@ pub(crate) fn fallthrough(from: Option<&config::Fallthrough>) -> Fallthrough {
 }
 
 /// `unknown_action`.
-pub(crate) fn unknown_action(from: config::UnknownAction) -> UnknownAction {
+pub(crate) fn unknown_action(from: config::UnknownAction) -> UnknownNameAction {
     match from {
-        config::UnknownAction::Drop => UnknownAction::Drop,
-        config::UnknownAction::NxDomain => UnknownAction::NxDomain,
-        config::UnknownAction::Refused => UnknownAction::Refused,
-        config::UnknownAction::NoData => UnknownAction::NoData,
-        config::UnknownAction::ServFail => UnknownAction::ServFail,
+        config::UnknownAction::Drop => UnknownNameAction::Drop,
+        config::UnknownAction::NxDomain => UnknownNameAction::NxDomain,
+        config::UnknownAction::Refused => UnknownNameAction::Refused,
+        config::UnknownAction::NoData => UnknownNameAction::NoData,
+        config::UnknownAction::ServFail => UnknownNameAction::ServFail,
     }
 }
 

@@ -2,7 +2,9 @@
 
 use std::future::ready;
 
-use portolan_telemetry::admin::{Access, Handler, Method, Response, Route, Serves};
+use portolan_telemetry::admin::{
+    AdminResponse, AdminRoute, EndpointKind, RouteAccess, RouteHandler, RouteMethod,
+};
 
 /// Version of the program.
 pub(crate) const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -42,32 +44,32 @@ pub(crate) fn lines() -> [String; 2] {
 }
 
 /// The admin endpoint `/version`, as Joyride has it.
-pub(crate) fn route() -> Route {
-    Route {
-        serves: Serves::Version,
+pub(crate) fn route() -> AdminRoute {
+    AdminRoute {
+        serves: EndpointKind::Version,
         path: "/version",
-        method: Method::Get,
-        access: Access::Anyone,
-        refusal: Some("Method not allowed\n"),
-        handler: Handler::new(|_| ready(Response::Json(document()))),
+        method: RouteMethod::Get,
+        access: RouteAccess::Anyone,
+        method_hint: Some("Method not allowed\n"),
+        handler: RouteHandler::new(|_| ready(AdminResponse::Json(document()))),
     }
 }
 
 /// What `/version` says, in Joyride's words.
 fn document() -> String {
     let or_unknown = |text: &'static str| if text.is_empty() { "unknown" } else { text };
-    let told = Told {
+    let info = VersionInfo {
         version: VERSION,
         git_commit: or_unknown(REVISION),
         build_time: or_unknown(BUILD_TIME),
     };
     // Strings always have a JSON form.
-    serde_json::to_string(&told).unwrap_or_default() + "\n"
+    serde_json::to_string(&info).unwrap_or_default() + "\n"
 }
 
 /// The fields of `/version`.
 #[derive(serde::Serialize)]
-struct Told {
+struct VersionInfo {
     /// Version of the program.
     version: &'static str,
     /// Commit it was built from.

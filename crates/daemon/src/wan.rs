@@ -6,4 +6,4 @@ mod records;
 
 pub(crate) use self::command::command;
 pub(crate) use self::documents::{document, page_route, route};
-pub(crate) use self::records::follow;
+pub(crate) use self::records::track_records;

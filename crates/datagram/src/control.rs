@@ -9,9 +9,9 @@ use nix::libc;
 
 /// What the kernel is told of all datagrams of one call.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Control {
+pub struct SendControl {
     /// Where they are sent from; `None` leaves it to the kernel.
-    pub local: Option<Local>,
+    pub local: Option<LocalAddress>,
     /// The length at which each message is cut up (`UDP_SEGMENT`, udp(7)), in
     /// octets; 0 is not at all.
     pub segment: u16,
@@ -20,7 +20,7 @@ pub struct Control {
 /// The address of this host that a datagram was sent to, or leaves from
 /// (`IP_PKTINFO`, ip(7); RFC 3542 §6.1, §6.2).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Local {
+pub struct LocalAddress {
     /// The address, as the socket names it.
     pub ip: IpAddr,
     /// The interface, where the address is good for one interface only; else 0:
@@ -30,29 +30,29 @@ pub struct Local {
 
 /// Control messages in wire form.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Octets {
+pub(crate) struct ControlBuffer {
     /// The octets.
-    room: [u8; ROOM],
+    bytes: [u8; CONTROL_CAPACITY],
     /// How many there are.
     used: usize,
 }
 
 /// What control messages of a received datagram say.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Heard {
+pub(crate) struct ControlInfo {
     /// Where it was sent to.
-    pub(crate) local: Option<Local>,
+    pub(crate) local: Option<LocalAddress>,
     /// The length of the datagrams that were put together.
     pub(crate) segment: Option<usize>,
 }
 
 // === impl Control ===
 
-impl Control {
+impl SendControl {
     /// Writes the control messages.
-    pub(crate) fn write(self) -> Octets {
-        let mut octets = Octets {
-            room: [0; ROOM],
+    pub(crate) fn write(self) -> ControlBuffer {
+        let mut octets = ControlBuffer {
+            bytes: [0; CONTROL_CAPACITY],
             used: 0,
         };
         if let Some(local) = self.local {
@@ -68,11 +68,11 @@ impl Control {
 
 // === impl Local ===
 
-impl Local {
+impl LocalAddress {
     /// Writes it. An IPv6 socket may be told either way for an IPv4 client;
     /// this is the shorter one, and with it the kernel needs no room beside its
     /// stack.
-    fn write(self, octets: &mut Octets) {
+    fn write(self, octets: &mut ControlBuffer) {
         match self.ip.to_canonical() {
             // Interface, address, and the one that received tells.
             IpAddr::V4(ip) => {
@@ -115,17 +115,17 @@ impl Local {
 
 // === impl Octets ===
 
-impl Octets {
+impl ControlBuffer {
     /// The octets.
     pub(crate) fn as_slice(&self) -> &[u8] {
-        self.room.get(..self.used).unwrap_or_default()
+        self.bytes.get(..self.used).unwrap_or_default()
     }
 
     /// Adds a control message, if it fits.
     fn push(&mut self, level: i32, kind: i32, data: &[u8]) {
         let length = HEADER + data.len();
         let end = self.used + length.next_multiple_of(ALIGN);
-        let Some(room) = self.room.get_mut(self.used..end) else {
+        let Some(room) = self.bytes.get_mut(self.used..end) else {
             return;
         };
         let (head, rest) = room.split_at_mut(HEADER);
@@ -139,11 +139,11 @@ impl Octets {
 
 // === impl Heard ===
 
-impl Heard {
+impl ControlInfo {
     /// Reads control messages. What is not understood is passed over.
     #[inline]
     pub(crate) fn read(mut octets: &[u8]) -> Self {
-        let mut heard = Self::default();
+        let mut info = Self::default();
         while let Some((head, _)) = octets.split_at_checked(HEADER) {
             let (length, rest) = head.split_at(ALIGN);
             let length = length.first_chunk().copied().map(usize::from_ne_bytes);
@@ -152,19 +152,21 @@ impl Heard {
             };
             let number = |octets: &[u8]| octets.first_chunk().copied().map(i32::from_ne_bytes);
             match (number(rest), number(&rest[4..])) {
-                (Some(libc::IPPROTO_IP), Some(libc::IP_PKTINFO)) => heard.local = Local::v4(data),
+                (Some(libc::IPPROTO_IP), Some(libc::IP_PKTINFO)) => {
+                    info.local = LocalAddress::v4(data)
+                }
                 (Some(libc::IPPROTO_IPV6), Some(libc::IPV6_PKTINFO)) => {
-                    heard.local = Local::v6(data);
+                    info.local = LocalAddress::v6(data);
                 }
                 (Some(libc::SOL_UDP), Some(libc::UDP_GRO)) => {
-                    heard.segment = number(data).and_then(|size| usize::try_from(size).ok());
+                    info.segment = number(data).and_then(|size| usize::try_from(size).ok());
                 }
                 _ => {}
             }
             let length = (HEADER + data.len()).next_multiple_of(ALIGN);
             octets = octets.get(length..).unwrap_or_default();
         }
-        heard
+        info
     }
 }
 
@@ -175,14 +177,14 @@ const ALIGN: usize = size_of::<usize>();
 const HEADER: usize = ALIGN + 8;
 
 /// Octets of all control messages that are sent with a datagram.
-const ROOM: usize = 64;
+const CONTROL_CAPACITY: usize = 64;
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_is_what_the_system_headers_say() {
+    fn encoded_lengths_match_the_system_headers() {
         let v4 = local("192.0.2.1", 0);
         let v6 = local("2001:db8::1", 3);
         for (local, segment, length) in [
@@ -196,39 +198,39 @@ mod tests {
                 space(size_of::<libc::in6_pktinfo>()) + space(2),
             ),
         ] {
-            let written = Control { local, segment }.write();
+            let written = SendControl { local, segment }.write();
             assert_eq!(written.as_slice().len(), length, "{local:?} {segment}");
         }
     }
 
     #[test]
-    fn an_address_in_ipv6_clothes_is_written_as_ipv4() {
-        let of = |text| Control {
+    fn an_ipv4_mapped_address_is_written_as_ipv4() {
+        let of = |text| SendControl {
             local: Some(local(text, 0)),
             segment: 0,
         };
-        let (plain, dressed) = (of("192.0.2.1").write(), of("::ffff:192.0.2.1").write());
-        assert_eq!(plain.as_slice(), dressed.as_slice());
+        let (plain, mapped) = (of("192.0.2.1").write(), of("::ffff:192.0.2.1").write());
+        assert_eq!(plain.as_slice(), mapped.as_slice());
     }
 
     #[test]
-    fn what_is_broken_or_not_understood_is_passed_over() {
-        let mut octets = Octets {
-            room: [0; ROOM],
+    fn malformed_and_unknown_messages_are_skipped() {
+        let mut octets = ControlBuffer {
+            bytes: [0; CONTROL_CAPACITY],
             used: 0,
         };
         octets.push(libc::SOL_SOCKET, libc::SO_TIMESTAMP, &[0; 16]);
         octets.push(libc::SOL_UDP, libc::UDP_GRO, &512_i32.to_ne_bytes());
-        let heard = Heard::read(octets.as_slice());
-        assert_eq!((heard.local, heard.segment), (None, Some(512)));
+        let info = ControlInfo::read(octets.as_slice());
+        assert_eq!((info.local, info.segment), (None, Some(512)));
         for end in 0..octets.used {
-            let heard = Heard::read(&octets.as_slice()[..end]);
-            assert!(heard.segment.is_none_or(|size| size == 512));
+            let info = ControlInfo::read(&octets.as_slice()[..end]);
+            assert!(info.segment.is_none_or(|size| size == 512));
         }
-        for length in [0, 1, HEADER - 1, ROOM, usize::MAX] {
+        for length in [0, 1, HEADER - 1, CONTROL_CAPACITY, usize::MAX] {
             let mut broken = octets;
-            broken.room[..ALIGN].copy_from_slice(&length.to_ne_bytes());
-            assert_eq!(Heard::read(broken.as_slice()), Heard::default());
+            broken.bytes[..ALIGN].copy_from_slice(&length.to_ne_bytes());
+            assert_eq!(ControlInfo::read(broken.as_slice()), ControlInfo::default());
         }
     }
 
@@ -242,8 +244,8 @@ mod tests {
     }
 
     /// An address of this host.
-    fn local(ip: &str, interface: u32) -> Local {
-        Local {
+    fn local(ip: &str, interface: u32) -> LocalAddress {
+        LocalAddress {
             ip: ip.parse().unwrap(),
             interface,
         }

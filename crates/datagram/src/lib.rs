@@ -20,11 +20,11 @@ mod control;
 mod receive;
 mod send;
 
-pub use control::Control;
-pub use control::Local;
-pub use receive::MOST as MOST_RECEIVED;
-pub use receive::Received;
-pub use receive::Receiver;
-pub use send::MOST as MOST_SENT;
-pub use send::Sender;
+pub use control::LocalAddress;
+pub use control::SendControl;
+pub use receive::BatchReceiver;
+pub use receive::MAX_RECEIVE_BATCH;
+pub use receive::ReceivedDatagram;
+pub use send::BatchSender;
+pub use send::MAX_SEND_BATCH;
 pub use send::send_one;

@@ -8,15 +8,15 @@ use nix::errno::Errno;
 use nix::libc;
 use nix::sys::socket::SockaddrLike;
 
-use crate::Control;
+use crate::SendControl;
 
 /// Most datagrams, or runs of them, that one call sends.
-pub const MOST: usize = 64;
+pub const MAX_SEND_BATCH: usize = 64;
 
 /// Sends many datagrams by one system call, from room that is kept. It stays
 /// with the thread that made it.
 #[derive(Debug)]
-pub struct Sender<P> {
+pub struct BatchSender<P> {
     /// To whom.
     peers: Vec<P>,
     /// Where their octets are.
@@ -27,13 +27,13 @@ pub struct Sender<P> {
 
 // === impl Sender ===
 
-impl<P: SockaddrLike + Copy> Sender<P> {
+impl<P: SockaddrLike + Copy> BatchSender<P> {
     /// Room for as many as one call sends.
     pub fn new() -> Self {
         Self {
-            peers: Vec::with_capacity(MOST),
-            parts: Vec::with_capacity(MOST),
-            headers: Vec::with_capacity(MOST),
+            peers: Vec::with_capacity(MAX_SEND_BATCH),
+            parts: Vec::with_capacity(MAX_SEND_BATCH),
+            headers: Vec::with_capacity(MAX_SEND_BATCH),
         }
     }
 
@@ -47,11 +47,11 @@ impl<P: SockaddrLike + Copy> Sender<P> {
         &mut self,
         socket: &UdpSocket,
         datagrams: impl Iterator<Item = (&'a [u8], P)>,
-        control: Control,
+        control: SendControl,
     ) -> Result<usize, Errno> {
         self.peers.clear();
         self.parts.clear();
-        for (octets, peer) in datagrams.take(MOST) {
+        for (octets, peer) in datagrams.take(MAX_SEND_BATCH) {
             self.parts.push(part(octets));
             self.peers.push(peer);
         }
@@ -76,7 +76,7 @@ impl<P: SockaddrLike + Copy> Sender<P> {
     }
 }
 
-impl<P: SockaddrLike + Copy> Default for Sender<P> {
+impl<P: SockaddrLike + Copy> Default for BatchSender<P> {
     fn default() -> Self {
         Self::new()
     }
@@ -87,7 +87,7 @@ pub fn send_one<P: SockaddrLike>(
     socket: &UdpSocket,
     octets: &[u8],
     peer: &P,
-    control: Control,
+    control: SendControl,
 ) -> bool {
     let control = control.write();
     let mut part = part(octets);
@@ -109,7 +109,7 @@ fn part(octets: &[u8]) -> libc::iovec {
 
 /// A header of a datagram.
 fn header(part: &mut libc::iovec, peer: &impl SockaddrLike, control: &[u8]) -> libc::msghdr {
-    let mut header = empty();
+    let mut header = empty_header();
     header.msg_name = peer.as_ptr().cast_mut().cast();
     header.msg_namelen = peer.len();
     header.msg_iov = ptr::from_mut(part);
@@ -124,7 +124,7 @@ fn header(part: &mut libc::iovec, peer: &impl SockaddrLike, control: &[u8]) -> l
 }
 
 /// A header that names nothing.
-pub(crate) fn empty() -> libc::msghdr {
+pub(crate) fn empty_header() -> libc::msghdr {
     #[expect(unsafe_code, reason = "padding that has no name")]
     // SAFETY: all of its fields are numbers and pointers, of which 0 is one.
     unsafe {

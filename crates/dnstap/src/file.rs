@@ -11,7 +11,7 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 use std::path::PathBuf;
 
-use crate::frame::Control;
+use crate::frame::ControlFrame;
 
 /// A file that frames are appended to.
 #[derive(Debug)]
@@ -35,7 +35,7 @@ impl FrameFile {
             .create(true)
             .mode(0o600)
             .open(path)?;
-        let (start, mut found) = (Control::Start.encode(), Vec::new());
+        let (start, mut found) = (ControlFrame::Start.encode(), Vec::new());
         let is_file = file.metadata()?.is_file();
         if is_file {
             (&file).take(start.len() as u64).read_to_end(&mut found)?;
@@ -78,7 +78,7 @@ impl FrameFile {
         }
         self.end = Some(end);
         let start = if end == 0 {
-            Control::Start.encode()
+            ControlFrame::Start.encode()
         } else {
             Vec::new()
         };
@@ -92,7 +92,7 @@ impl FrameFile {
 
     /// Where the last whole data frame ends.
     fn find_end(&self, length: u64) -> io::Result<u64> {
-        let mut end = Control::Start.encode().len() as u64;
+        let mut end = ControlFrame::Start.encode().len() as u64;
         if length < end {
             return Ok(0);
         }
@@ -121,9 +121,9 @@ mod tests {
     const FRAME: &[u8] = b"\0\0\0\x02hi";
 
     #[test]
-    fn a_file_goes_on_behind_its_last_whole_frame() {
+    fn appending_resumes_after_the_last_complete_frame() {
         let file = tempfile::NamedTempFile::new().unwrap();
-        for tail in [&[][..], &Control::Stop.encode(), b"\0\0", &FRAME[..5]] {
+        for tail in [&[][..], &ControlFrame::Stop.encode(), b"\0\0", &FRAME[..5]] {
             fs::write(&file, [&stream(1), tail].concat()).unwrap();
             FrameFile::open(file.path()).unwrap().write(FRAME).unwrap();
             assert_eq!(fs::read(&file).unwrap(), stream(2), "{tail:?}");
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rotated_file_begins_anew() {
+    fn a_rotated_file_starts_a_new_stream() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("tap");
         let mut file = FrameFile::open(&path).unwrap();
@@ -155,6 +155,6 @@ mod tests {
 
     /// A stream of so many frames that has not ended.
     fn stream(frames: usize) -> Vec<u8> {
-        [Control::Start.encode(), FRAME.repeat(frames)].concat()
+        [ControlFrame::Start.encode(), FRAME.repeat(frames)].concat()
     }
 }

@@ -2,7 +2,7 @@
 
 /// The types of control frames.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Control {
+pub(crate) enum ControlFrame {
     /// The reader takes the content type.
     Accept = 1,
     /// Data follows.
@@ -17,7 +17,7 @@ pub(crate) enum Control {
 
 // === impl Control ===
 
-impl Control {
+impl ControlFrame {
     /// The frame.
     pub(crate) fn encode(self) -> Vec<u8> {
         let mut payload = (self as u32).to_be_bytes().to_vec();

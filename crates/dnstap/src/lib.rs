@@ -13,9 +13,9 @@ mod output;
 mod problems;
 mod socket;
 
-pub use message::Exchange;
-pub use message::Format;
-pub use message::Protocol;
-pub use output::Destination;
-pub use output::Output;
-pub use output::Outputs;
+pub use message::ClientExchange;
+pub use message::DnstapEncoder;
+pub use message::SocketProtocol;
+pub use output::DnstapDestination;
+pub use output::DnstapOutput;
+pub use output::DnstapOutputs;

@@ -9,7 +9,7 @@ use crate::frame;
 
 /// What messages say beside the exchange.
 #[derive(Clone, Debug)]
-pub struct Format {
+pub struct DnstapEncoder {
     /// Name of the server.
     pub identity: String,
     /// Its version.
@@ -22,26 +22,26 @@ pub struct Format {
 
 /// A query of a client, and its response.
 #[derive(Clone, Copy, Debug)]
-pub struct Exchange<'a> {
+pub struct ClientExchange<'a> {
     /// Who asked.
     pub client: SocketAddr,
     /// Where.
     pub local: SocketAddr,
     /// How.
-    pub protocol: Protocol,
+    pub protocol: SocketProtocol,
     /// The query.
     pub query: &'a [u8],
     /// When it came.
-    pub asked: SystemTime,
+    pub query_time: SystemTime,
     /// The response; empty if there was none.
     pub response: &'a [u8],
     /// When it went.
-    pub answered: SystemTime,
+    pub response_time: SystemTime,
 }
 
 /// `SocketProtocol`
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Protocol {
+pub enum SocketProtocol {
     /// UDP.
     Udp = 1,
     /// TCP.
@@ -56,7 +56,7 @@ pub enum Protocol {
 
 /// `Message.Type`
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Kind {
+enum DnstapMessageType {
     /// `CLIENT_QUERY`
     Query = 5,
     /// `CLIENT_RESPONSE`
@@ -65,17 +65,17 @@ enum Kind {
 
 /// The fields of a message so far.
 #[derive(Default)]
-struct Fields(Vec<u8>);
+struct ProtobufWriter(Vec<u8>);
 
 // === impl Format ===
 
-impl Format {
+impl DnstapEncoder {
     /// The frame of the query, and that of the response if there was one.
-    pub fn encode(&self, exchange: &Exchange<'_>) -> Vec<u8> {
+    pub fn encode(&self, exchange: &ClientExchange<'_>) -> Vec<u8> {
         let mut frames = Vec::new();
-        let response = (!exchange.response.is_empty()).then_some(Kind::Response);
-        for kind in [Kind::Query].into_iter().chain(response) {
-            let mut dnstap = Fields::default();
+        let response = (!exchange.response.is_empty()).then_some(DnstapMessageType::Response);
+        for kind in [DnstapMessageType::Query].into_iter().chain(response) {
+            let mut dnstap = ProtobufWriter::default();
             dnstap.octets(1, self.identity.as_bytes());
             dnstap.octets(2, self.version.as_bytes());
             dnstap.octets(3, self.extra.as_bytes());
@@ -88,9 +88,9 @@ impl Format {
     }
 
     /// A `Message`.
-    fn message(&self, exchange: &Exchange<'_>, kind: Kind) -> Fields {
-        let Exchange { client, local, .. } = exchange;
-        let mut message = Fields::default();
+    fn message(&self, exchange: &ClientExchange<'_>, kind: DnstapMessageType) -> ProtobufWriter {
+        let ClientExchange { client, local, .. } = exchange;
+        let mut message = ProtobufWriter::default();
         message.number(1, kind as u64);
         message.number(2, if client.is_ipv4() { 1 } else { 2 });
         message.number(3, exchange.protocol as u64);
@@ -101,14 +101,14 @@ impl Format {
             message.address(5, local.ip());
             message.number(7, local.port().into());
         }
-        message.time(8, exchange.asked);
-        if kind == Kind::Response {
-            message.time(12, exchange.answered);
+        message.time(8, exchange.query_time);
+        if kind == DnstapMessageType::Response {
+            message.time(12, exchange.response_time);
         }
         match kind {
             _ if !self.full => {}
-            Kind::Query => message.octets(10, exchange.query),
-            Kind::Response => message.octets(14, exchange.response),
+            DnstapMessageType::Query => message.octets(10, exchange.query),
+            DnstapMessageType::Response => message.octets(14, exchange.response),
         }
         message
     }
@@ -116,7 +116,7 @@ impl Format {
 
 // === impl Fields ===
 
-impl Fields {
+impl ProtobufWriter {
     /// Appends a field of wire type `VARINT`.
     fn number(&mut self, field: u64, value: u64) {
         self.varint(field << 3);

@@ -12,9 +12,9 @@ use std::sync::PoisonError;
 use std::sync::Weak;
 use std::time::Duration;
 
-use portolan_problems::Reporter;
-use portolan_transport::Address;
+use portolan_problems::ProblemReporter;
 use portolan_transport::Backoff;
+use portolan_transport::ServerEndpoint;
 use prometheus::IntCounter;
 use prometheus::Registry;
 use tokio::sync::Notify;
@@ -25,16 +25,16 @@ use tokio_util::sync::DropGuard;
 use tokio_util::task::TaskTracker;
 
 use crate::file::FrameFile;
-use crate::frame::Control;
+use crate::frame::ControlFrame;
 use crate::problems::DNSTAP_FAILS;
 use crate::problems::dnstap_fails;
-use crate::socket::Collector;
+use crate::socket::CollectorConnection;
 
 /// The outputs of a process: one for each destination, whatever blocks and reloads name it.
 #[derive(Debug)]
-pub struct Outputs {
+pub struct DnstapOutputs {
     /// Those in use, by name of their destination.
-    open: BTreeMap<String, Weak<Output>>,
+    open: BTreeMap<String, Weak<DnstapOutput>>,
     /// `portolan_dnstap_dropped_total`
     dropped: IntCounter,
     /// Where their tasks run.
@@ -45,27 +45,27 @@ pub struct Outputs {
 
 /// Takes frames for one destination. Its stream ends when it is dropped.
 #[derive(Debug)]
-pub struct Output {
+pub struct DnstapOutput {
     /// What waits to be written.
-    buffer: Arc<Buffer>,
+    buffer: Arc<FrameBuffer>,
     /// Ends the task.
     _stop: DropGuard,
 }
 
 /// Where frames go.
 #[derive(Clone, Debug)]
-pub enum Destination {
+pub enum DnstapDestination {
     /// To a collector.
-    Socket(Address),
+    Socket(ServerEndpoint),
     /// Into a file.
     File(PathBuf),
 }
 
 /// What waits to be written.
 #[derive(Debug)]
-struct Buffer {
+struct FrameBuffer {
     /// The frames.
-    batch: Mutex<Batch>,
+    batch: Mutex<FrameBatch>,
     /// Wakes the task.
     filled: Notify,
     /// Counts exchanges that are not written.
@@ -74,7 +74,7 @@ struct Buffer {
 
 /// Frames that are written together.
 #[derive(Debug, Default)]
-struct Batch {
+struct FrameBatch {
     /// Their octets.
     frames: Vec<u8>,
     /// How many exchanges they tell of.
@@ -82,22 +82,22 @@ struct Batch {
 }
 
 /// The task of an output.
-struct Writer {
+struct DnstapWriter {
     /// What logs call the destination.
     name: String,
     /// What waits to be written.
-    buffer: Arc<Buffer>,
+    buffer: Arc<FrameBuffer>,
     /// Whether the destination fails.
     is_failing: bool,
     /// Holds the problem while it does.
-    reporter: Reporter,
+    reporter: ProblemReporter,
     /// Ends it.
     stop: CancellationToken,
 }
 
 // === impl Outputs ===
 
-impl Outputs {
+impl DnstapOutputs {
     /// None yet.
     ///
     /// # Errors
@@ -127,29 +127,35 @@ impl Outputs {
     /// # Errors
     ///
     /// If the file cannot be opened.
-    pub fn open(&mut self, name: &str, destination: Destination) -> io::Result<Arc<Output>> {
+    pub fn open(
+        &mut self,
+        name: &str,
+        destination: DnstapDestination,
+    ) -> io::Result<Arc<DnstapOutput>> {
         self.open.retain(|_, output| output.strong_count() > 0);
         if let Some(output) = self.open.get(name).and_then(Weak::upgrade) {
             return Ok(output);
         }
-        let buffer = Arc::new(Buffer {
+        let buffer = Arc::new(FrameBuffer {
             batch: Mutex::default(),
             filled: Notify::new(),
             dropped: self.dropped.clone(),
         });
         let stop = self.stop.child_token();
-        let writer = Writer {
+        let writer = DnstapWriter {
             name: name.to_owned(),
             buffer: Arc::clone(&buffer),
             is_failing: false,
-            reporter: Reporter::new(),
+            reporter: ProblemReporter::new(),
             stop: stop.clone(),
         };
         match destination {
-            Destination::File(path) => self.tasks.spawn(writer.run_file(FrameFile::open(&path)?)),
-            Destination::Socket(address) => self.tasks.spawn(writer.run_socket(address)),
+            DnstapDestination::File(path) => {
+                self.tasks.spawn(writer.run_file(FrameFile::open(&path)?))
+            }
+            DnstapDestination::Socket(address) => self.tasks.spawn(writer.run_socket(address)),
         };
-        let output = Arc::new(Output {
+        let output = Arc::new(DnstapOutput {
             buffer,
             _stop: stop.drop_guard(),
         });
@@ -160,7 +166,7 @@ impl Outputs {
 
 // === impl Output ===
 
-impl Output {
+impl DnstapOutput {
     /// Takes the frames of one exchange, unless more than `capacity` octets would wait then.
     pub fn send(&self, frames: &[u8], capacity: usize) {
         let mut batch = self.buffer.lock();
@@ -176,36 +182,36 @@ impl Output {
 
 // === impl Buffer ===
 
-impl Buffer {
+impl FrameBuffer {
     /// The frames. A panic elsewhere leaves them as good as they were.
-    fn lock(&self) -> MutexGuard<'_, Batch> {
+    fn lock(&self) -> MutexGuard<'_, FrameBatch> {
         self.batch.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 // === impl Writer ===
 
-impl Writer {
+impl DnstapWriter {
     /// Writes to a file until told to stop.
     async fn run_file(mut self, mut file: FrameFile) {
-        while let Some(Batch { frames, exchanges }) = self.next().await {
+        while let Some(FrameBatch { frames, exchanges }) = self.next().await {
             let Ok((written, back)) = spawn_blocking(move || (file.write(&frames), file)).await
             else {
                 return;
             };
             file = back;
-            if let Err(error) = self.count(written, exchanges) {
+            if let Err(error) = self.record_write(written, exchanges) {
                 self.report(true, &error);
             }
         }
         // Readers do without the STOP if they have to.
-        drop(spawn_blocking(move || file.write(&Control::Stop.encode())).await);
+        drop(spawn_blocking(move || file.write(&ControlFrame::Stop.encode())).await);
     }
 
     /// Writes to a collector until told to stop, and connects anew whenever it is gone.
-    async fn run_socket(mut self, address: Address) {
+    async fn run_socket(mut self, address: ServerEndpoint) {
         let stop = self.stop.clone();
-        let mut backoff = Backoff::new(FIRST_RETRY, LAST_RETRY);
+        let mut backoff = Backoff::new(MIN_RETRY_DELAY, MAX_RETRY_DELAY);
         let writing = async {
             while let Err(error) = self.stream(&address).await {
                 if !self.is_failing {
@@ -217,7 +223,7 @@ impl Writer {
         };
         let ended = async {
             stop.cancelled().await;
-            sleep(GRACE).await;
+            sleep(SHUTDOWN_GRACE).await;
         };
         tokio::select! {
             () = writing => {}
@@ -226,9 +232,9 @@ impl Writer {
     }
 
     /// Writes to one connection.
-    async fn stream(&mut self, address: &Address) -> io::Result<()> {
-        let mut collector = Collector::connect(address).await?;
-        let mut settled = pin!(sleep(SETTLING));
+    async fn stream(&mut self, address: &ServerEndpoint) -> io::Result<()> {
+        let mut collector = CollectorConnection::connect(address).await?;
+        let mut settled = pin!(sleep(RECOVERY_DELAY));
         loop {
             let batch = tokio::select! {
                 biased;
@@ -244,12 +250,12 @@ impl Writer {
                 drop(collector.finish().await);
                 return Ok(());
             };
-            self.count(collector.write(&batch.frames).await, batch.exchanges)?;
+            self.record_write(collector.write(&batch.frames).await, batch.exchanges)?;
         }
     }
 
     /// The frames that wait; `None` once there are none and the task is to stop. Cancel safe.
-    async fn next(&self) -> Option<Batch> {
+    async fn next(&self) -> Option<FrameBatch> {
         loop {
             let is_stopped = self.stop.is_cancelled();
             let batch = mem::take(&mut *self.buffer.lock());
@@ -266,7 +272,7 @@ impl Writer {
     }
 
     /// Notes what became of a batch.
-    fn count(&mut self, written: io::Result<()>, exchanges: u64) -> io::Result<()> {
+    fn record_write(&mut self, written: io::Result<()>, exchanges: u64) -> io::Result<()> {
         match written {
             Ok(()) => self.recovered(),
             Err(_) => self.buffer.dropped.inc_by(exchanges),
@@ -290,13 +296,13 @@ impl Writer {
 }
 
 /// How long a connection has to last for the collector to count as working, if nothing is written.
-const SETTLING: Duration = Duration::from_secs(1);
+const RECOVERY_DELAY: Duration = Duration::from_secs(1);
 
 /// How long to wait after a collector has failed once.
-const FIRST_RETRY: Duration = Duration::from_millis(100);
+const MIN_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// How long after it has failed many times.
-const LAST_RETRY: Duration = Duration::from_secs(5);
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(5);
 
 /// How long a collector has for the last frames.
-const GRACE: Duration = Duration::from_millis(500);
+const SHUTDOWN_GRACE: Duration = Duration::from_millis(500);

@@ -2,9 +2,9 @@
 
 use std::io::{self, ErrorKind};
 
-use portolan_problems::{Kind, Problem};
+use portolan_problems::{Problem, ProblemKind};
 
-pub(crate) const DNSTAP_FAILS: Kind = Kind::warning("dnstap_fails");
+pub(crate) const DNSTAP_FAILS: ProblemKind = ProblemKind::warning("dnstap_fails");
 
 /// Frames cannot be written to a file or a collector.
 pub(crate) fn dnstap_fails(name: &str, is_file: bool, error: &io::Error) -> Problem {

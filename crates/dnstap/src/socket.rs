@@ -3,33 +3,33 @@
 use std::io;
 use std::time::Duration;
 
-use portolan_transport::Address;
-use portolan_transport::Stream;
+use portolan_transport::ByteStream;
+use portolan_transport::ServerEndpoint;
 use tokio::io::AsyncReadExt as _;
 use tokio::io::AsyncWriteExt as _;
 use tokio::time::timeout;
 
-use crate::frame::Control;
+use crate::frame::ControlFrame;
 
 /// A connection to a collector.
-pub(crate) struct Collector(Box<dyn Stream>);
+pub(crate) struct CollectorConnection(Box<dyn ByteStream>);
 
 // === impl Collector ===
 
-impl Collector {
+impl CollectorConnection {
     /// Connects, and starts the stream.
-    pub(crate) async fn connect(address: &Address) -> io::Result<Self> {
+    pub(crate) async fn connect(address: &ServerEndpoint) -> io::Result<Self> {
         let mut collector = Self(address.connect().await?);
-        collector.write(&Control::Ready.encode()).await?;
-        timeout(PATIENCE, collector.expect(Control::Accept)).await??;
-        collector.write(&Control::Start.encode()).await?;
+        collector.write(&ControlFrame::Ready.encode()).await?;
+        timeout(IO_TIMEOUT, collector.expect(ControlFrame::Accept)).await??;
+        collector.write(&ControlFrame::Start.encode()).await?;
         Ok(collector)
     }
 
     /// Sends frames.
     pub(crate) async fn write(&mut self, frames: &[u8]) -> io::Result<()> {
-        timeout(PATIENCE, self.0.write_all(frames)).await??;
-        timeout(PATIENCE, self.0.flush()).await?
+        timeout(IO_TIMEOUT, self.0.write_all(frames)).await??;
+        timeout(IO_TIMEOUT, self.0.flush()).await?
     }
 
     /// Waits until the collector hangs up: it has nothing to say meanwhile. Cancel safe.
@@ -40,12 +40,12 @@ impl Collector {
 
     /// Ends the stream.
     pub(crate) async fn finish(mut self) -> io::Result<()> {
-        self.write(&Control::Stop.encode()).await?;
-        self.expect(Control::Finish).await
+        self.write(&ControlFrame::Stop.encode()).await?;
+        self.expect(ControlFrame::Finish).await
     }
 
     /// Reads a control frame of one type.
-    async fn expect(&mut self, control: Control) -> io::Result<()> {
+    async fn expect(&mut self, control: ControlFrame) -> io::Result<()> {
         let wrong = || io::Error::other("the collector does not use the Frame Streams protocol");
         let (escape, length) = (self.0.read_u32().await?, self.0.read_u32().await?);
         if escape != 0 || length > MAX_CONTROL {
@@ -59,7 +59,7 @@ impl Collector {
 }
 
 /// How long a collector may take to answer, or to take what it is sent.
-const PATIENCE: Duration = Duration::from_secs(5);
+const IO_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Most octets of a control frame.
 const MAX_CONTROL: u32 = 512;

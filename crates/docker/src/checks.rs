@@ -5,53 +5,53 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use portolan_check::{Probe, Prober};
-use portolan_problems::Reporter;
+use portolan_check::{HealthProbe, HealthProber};
+use portolan_problems::ProblemReporter;
 use portolan_proto::{Name, Rdata};
-use portolan_table::{Change, LayerId, Row, Source};
+use portolan_table::{LayerId, RecordRow, RecordSource, SourceChange};
 use tokio::sync::watch;
 
-use crate::config::Config;
+use crate::config::DockerConfig;
+use crate::escape::escape_for_log;
 use crate::failing_check::FailingCheck;
 use crate::host_ip::host_addresses;
-use crate::inventory::Inventory;
+use crate::inventory::ContainerInventory;
 use crate::labels::LabelCheck;
+use crate::probe_policy::{ProbeRefusal, permit};
 use crate::problems::{self, CHECK_SKIPPED, NO_CONTAINER_ADDRESS, PLUGIN, TARGET_DOWN};
-use crate::reach::{Refusal, permit};
-use crate::shown::shown;
 
 /// The checks of the containers of one engine.
-pub(crate) struct Checks {
+pub(crate) struct ContainerChecks {
     /// Sends probes, and tells when their results change.
-    prober: Option<(Prober, watch::Receiver<()>)>,
+    prober: Option<(HealthProber, watch::Receiver<()>)>,
     /// Takes the checks that fail.
     failing: watch::Sender<Vec<FailingCheck>>,
     /// The containers that have a check.
-    containers: BTreeMap<Source, Checked>,
+    containers: BTreeMap<RecordSource, CheckedContainer>,
     /// The containers whose names wait for the public address, with their own names.
-    placeholders: BTreeMap<(Source, LayerId), Arc<str>>,
-    reporter: Reporter,
+    placeholders: BTreeMap<(RecordSource, LayerId), Arc<str>>,
+    reporter: ProblemReporter,
 }
 
 /// A container with a check.
 #[derive(Default)]
-struct Checked {
+struct CheckedContainer {
     /// Its name, fit for a log.
     name: String,
     /// The check. That of a service may change.
     label: Option<LabelCheck>,
     /// Its rows in each layer, without marks.
-    layers: Vec<Change>,
+    layers: Vec<SourceChange>,
     /// The addresses that these have.
-    targets: Vec<Target>,
+    targets: Vec<CheckedAddress>,
 }
 
 /// An address of a container.
-struct Target {
+struct CheckedAddress {
     /// The address.
     address: IpAddr,
     /// Its probe, unless it may not be probed.
-    probe: Result<Arc<Probe>, Refusal>,
+    probe: Result<Arc<HealthProbe>, ProbeRefusal>,
     /// Whether its rows are marked.
     is_down: bool,
 }
@@ -61,9 +61,9 @@ const MAX_PROBES: usize = 1_024;
 
 // === impl Checks ===
 
-impl Checks {
+impl ContainerChecks {
     /// None yet.
-    pub(crate) fn new(config: &Config) -> Self {
+    pub(crate) fn new(config: &DockerConfig) -> Self {
         Self {
             prober: config
                 .prober
@@ -72,33 +72,33 @@ impl Checks {
             failing: config.failing.clone(),
             containers: BTreeMap::new(),
             placeholders: BTreeMap::new(),
-            reporter: Reporter::new(),
+            reporter: ProblemReporter::new(),
         }
     }
 
     /// Starts and ends probes as changes ask for, and marks their rows.
-    pub(crate) fn pass(&mut self, changes: &mut [Change], inventory: &Inventory) {
+    pub(crate) fn apply(&mut self, changes: &mut [SourceChange], inventory: &ContainerInventory) {
         let mut interfaces: Option<Vec<IpAddr>> = None;
 
         for change in changes {
             let (
-                Source::Container { id, name, .. } | Source::Service { id, name, .. },
+                RecordSource::Container { id, name, .. } | RecordSource::Service { id, name, .. },
                 Some((prober, _)),
             ) = (&change.source, &self.prober)
             else {
                 continue;
             };
             let key = (change.source.clone(), change.layer);
-            if change.rows.first().is_some_and(Row::is_placeholder) {
+            if change.rows.first().is_some_and(RecordRow::is_placeholder) {
                 self.placeholders.insert(key, Arc::clone(name));
             } else {
                 self.placeholders.remove(&key);
             }
             let mut checked = self.containers.remove(&change.source).unwrap_or_default();
-            let Some((label, reach)) = inventory.check_of(id) else {
+            let Some((label, probe_policy)) = inventory.requested_check(id) else {
                 continue;
             };
-            checked.name = shown(name);
+            checked.name = escape_for_log(name);
             if checked.label.replace(label.clone()).as_ref() != Some(label) {
                 checked.targets.clear();
             }
@@ -106,8 +106,8 @@ impl Checks {
                 .get_or_insert_with(|| host_addresses().iter().map(|it| it.address).collect());
             let others = self.containers.values().flat_map(|it| &it.targets);
             let room = MAX_PROBES.saturating_sub(others.filter(|it| it.probe.is_ok()).count());
-            checked.take(change, room, &|address| {
-                permit(address, &reach, interfaces)?;
+            checked.update_layer(change, room, &|address| {
+                permit(address, &probe_policy, interfaces)?;
                 Ok(prober.probe(address, &label.check, label.timing))
             });
             checked.mark(change);
@@ -115,19 +115,19 @@ impl Checks {
                 self.containers.insert(change.source.clone(), checked);
             }
         }
-        self.tell();
+        self.publish_failing();
         self.report_placeholders();
     }
 
     /// Waits for results, and gives the changes that follow from them. Cancel safe.
-    pub(crate) async fn changed(&mut self) -> Vec<Change> {
+    pub(crate) async fn changed(&mut self) -> Vec<SourceChange> {
         match &mut self.prober {
             Some((_, results)) if !self.containers.is_empty() => drop(results.changed().await),
             _ => std::future::pending().await,
         }
         let mut changes = Vec::new();
         for checked in self.containers.values_mut() {
-            if checked.look() {
+            if checked.refresh_health() {
                 for mut change in checked.layers.iter().cloned() {
                     checked.mark(&mut change);
                     changes.push(change);
@@ -135,13 +135,13 @@ impl Checks {
             }
         }
         if !changes.is_empty() {
-            self.tell();
+            self.publish_failing();
         }
         changes
     }
 
     /// Tells which checks fail.
-    fn tell(&self) {
+    fn publish_failing(&self) {
         let mut failing = Vec::new();
         for (source, checked) in &self.containers {
             for target in checked.targets.iter().filter(|it| it.is_down) {
@@ -171,7 +171,7 @@ impl Checks {
             .replace_with(NO_CONTAINER_ADDRESS, problem, |problem| {
                 tracing::warn!(
                     plugin = PLUGIN,
-                    container = example.map(|name| shown(name)),
+                    container = example.map(|name| escape_for_log(name)),
                     problem = problem.kind.code,
                     hint = problem.remedy,
                     "names have no address until wan-address has found the public one"
@@ -182,13 +182,13 @@ impl Checks {
 
 // === impl Checked ===
 
-impl Checked {
+impl CheckedContainer {
     /// Takes the rows of one layer, and has `room` addresses probed at most.
-    fn take(
+    fn update_layer(
         &mut self,
-        change: &Change,
-        room: usize,
-        probe: &dyn Fn(IpAddr) -> Result<Arc<Probe>, Refusal>,
+        change: &SourceChange,
+        max_probes: usize,
+        probe: &dyn Fn(IpAddr) -> Result<Arc<HealthProbe>, ProbeRefusal>,
     ) {
         self.layers.retain(|it| it.layer != change.layer);
         self.layers.push(change.clone());
@@ -202,15 +202,15 @@ impl Checked {
             .retain(|it| addresses().any(|address| address == it.address));
         for address in addresses() {
             if self.targets.iter().all(|it| it.address != address) {
-                let probe = if self.targets.len() < room {
+                let probe = if self.targets.len() < max_probes {
                     probe(address)
                 } else {
-                    Err(Refusal::TooMany)
+                    Err(ProbeRefusal::TooMany)
                 };
                 let is_down = probe
                     .as_ref()
                     .is_ok_and(|it| it.health().is_up == Some(false));
-                self.targets.push(Target {
+                self.targets.push(CheckedAddress {
                     address,
                     probe,
                     is_down,
@@ -221,7 +221,12 @@ impl Checked {
 
     /// Raises a problem for each address that is down and one for those that are not probed, and
     /// adds their subjects to `subjects`.
-    fn report(&self, source: &Source, reporter: &Reporter, subjects: &mut BTreeSet<String>) {
+    fn report(
+        &self,
+        source: &RecordSource,
+        reporter: &ProblemReporter,
+        subjects: &mut BTreeSet<String>,
+    ) {
         if self
             .targets
             .iter()
@@ -231,11 +236,11 @@ impl Checked {
         }
         let container = &self.name;
         let owner = match source {
-            Source::Service { .. } => format!("service {container}"),
+            RecordSource::Service { .. } => format!("service {container}"),
             _ => format!("container {container}"),
         };
         let mut is_skip_reported = false;
-        for Target {
+        for CheckedAddress {
             address,
             probe,
             is_down,
@@ -249,19 +254,22 @@ impl Checked {
                 _ => continue,
             };
             subjects.insert(problem.subject.clone());
-            reporter.raise_with(problems::within(problem, self.first_name()), |problem| {
-                let (problem, hint) = (problem.kind.code, &problem.remedy);
-                match probe {
-                    Ok(probe) => tracing::warn!(
-                        plugin = PLUGIN, container, %address, check = %probe.check(),
-                        cause = probe.cause(), problem, hint, "target is down"
-                    ),
-                    Err(why) => tracing::warn!(
-                        plugin = PLUGIN, container, %address, problem, hint,
-                        "address is not checked: {why}"
-                    ),
-                }
-            });
+            reporter.raise_with(
+                problems::scope_to_name(problem, self.first_name()),
+                |problem| {
+                    let (problem, hint) = (problem.kind.code, &problem.remedy);
+                    match probe {
+                        Ok(probe) => tracing::warn!(
+                            plugin = PLUGIN, container, %address, check = %probe.check(),
+                            cause = probe.cause(), problem, hint, "target is down"
+                        ),
+                        Err(why) => tracing::warn!(
+                            plugin = PLUGIN, container, %address, problem, hint,
+                            "address is not checked: {why}"
+                        ),
+                    }
+                },
+            );
         }
     }
 
@@ -272,9 +280,9 @@ impl Checked {
     }
 
     /// Looks at the probes. Says whether an address has gone down or come back.
-    fn look(&mut self) -> bool {
+    fn refresh_health(&mut self) -> bool {
         let (container, mut has_changed) = (&self.name, false);
-        for Target {
+        for CheckedAddress {
             address,
             probe,
             is_down,
@@ -295,7 +303,7 @@ impl Checked {
     }
 
     /// Marks the rows whose addresses are down.
-    fn mark(&self, change: &mut Change) {
+    fn mark(&self, change: &mut SourceChange) {
         for row in &mut change.rows {
             if self
                 .targets
@@ -309,7 +317,7 @@ impl Checked {
 }
 
 /// The address of a row of a container that runs.
-fn address_of(row: &Row) -> Option<IpAddr> {
+fn address_of(row: &RecordRow) -> Option<IpAddr> {
     match row.rdata {
         _ if row.is_standby() => None,
         Rdata::A(v4) => Some(v4.into()),

@@ -24,18 +24,18 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::config::Config;
-use crate::endpoint::Endpoint;
-use crate::error::Error;
-use crate::events::events;
+use crate::config::DockerConfig;
+use crate::endpoint::EngineEndpoint;
+use crate::error::EngineError;
+use crate::events::event_stream;
 use crate::inspection;
-use crate::list::List;
-use crate::model::Event;
-use crate::model::Inspected;
-use crate::model::Observed;
+use crate::list::ContainerList;
+use crate::model::ContainerEvent;
+use crate::model::InspectionResult;
+use crate::model::ObservedContainer;
 use crate::swarm;
-use crate::swarm::Service;
-use crate::version::Prefix;
+use crate::swarm::SwarmService;
+use crate::version::VersionPrefix;
 
 /// How long an engine may take to say that it is there. Long, because one that
 /// is starting accepts connections before it answers.
@@ -51,7 +51,7 @@ const INSPECT_TIMEOUT: Duration = Duration::from_secs(10);
 const VERSION_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long the words of a refusal may take; its status says enough.
-const REFUSAL_TIMEOUT: Duration = Duration::from_secs(1);
+const ERROR_BODY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The state of a container that is about to be started again. Podman has no such state
 /// and refuses its name.
@@ -88,57 +88,57 @@ const MAX_ATTEMPTS: usize = 3;
 const MAX_SHARING_DEPTH: usize = 4;
 
 /// Longest answer, in octets: the list of a hundred thousand containers.
-const MAX_ANSWER: usize = 256 << 20;
+const MAX_RESPONSE_SIZE: usize = 256 << 20;
 
 /// Longest answer that says no, in octets.
-const MAX_REFUSAL: usize = 1 << 20;
+const MAX_ERROR_BODY_SIZE: usize = 1 << 20;
 
 /// Longest complaint that is kept, in characters.
-const MAX_COMPLAINT: usize = 300;
+const MAX_ERROR_MESSAGE_CHARS: usize = 300;
 
 /// A client of one engine, for one connection.
 #[derive(Clone)]
-pub(crate) struct Client {
+pub(crate) struct EngineClient {
     /// Carries requests and answers.
     http: HttpClient,
     /// What stands before the engine's paths, as far as it is known.
-    prefix: Arc<Mutex<Prefix>>,
+    prefix: Arc<Mutex<VersionPrefix>>,
     /// Rung when the answer to `/events` begins.
     subscribed: Arc<Notify>,
 }
 
 // === impl Client ===
 
-impl Client {
+impl EngineClient {
     /// Prepares a client; nothing is sent yet.
     ///
     /// # Errors
     ///
     /// If TLS certificates cannot be read.
     pub(crate) fn new(
-        endpoint: &Endpoint,
+        endpoint: &EngineEndpoint,
         tracker: &TaskTracker,
         cancel: &CancellationToken,
-    ) -> Result<Self, Error> {
+    ) -> Result<Self, EngineError> {
         Ok(Self {
             http: HttpClient::new(endpoint.address()?, tracker, cancel),
-            prefix: Arc::new(Mutex::new(Prefix::of(None))),
+            prefix: Arc::new(Mutex::new(VersionPrefix::for_engine(None))),
             subscribed: Arc::new(Notify::new()),
         })
     }
 
     /// Asks whether the engine answers, and which version of the API it
     /// speaks. A proxy that does not let the question pass is an answer, too.
-    pub(crate) async fn ping(&self) -> Result<(), Error> {
+    pub(crate) async fn ping(&self) -> Result<(), EngineError> {
         let answer = timeout(PING_TIMEOUT, self.send("/_ping")).await;
-        let answer = answer.map_err(|_| Error::Timeout)??;
+        let answer = answer.map_err(|_| EngineError::Timeout)??;
         let version = answer.headers().get("api-version");
         let version = version.and_then(|version| version.to_str().ok());
-        self.set_prefix(Prefix::of(version));
+        self.set_prefix(VersionPrefix::for_engine(version));
         match answer.status().as_u16() {
             403 | 404 => Ok(()),
             _ if answer.status().is_success() => Ok(()),
-            _ => Err(refusal(answer).await),
+            _ => Err(error_from_response(answer).await),
         }
     }
 
@@ -147,7 +147,7 @@ impl Client {
         /// What an engine says of itself.
         #[derive(Deserialize)]
         #[serde(rename_all = "PascalCase")]
-        struct Version {
+        struct VersionResponse {
             /// Its version.
             version: Option<String>,
         }
@@ -155,7 +155,7 @@ impl Client {
         let answer = timeout(VERSION_TIMEOUT, self.fetch("/version")).await;
         // What a proxy does with this path says nothing of the others.
         self.set_prefix(prefix);
-        let version: Version = serde_json::from_slice(&answer.ok()?.ok()?).ok()?;
+        let version: VersionResponse = serde_json::from_slice(&answer.ok()?.ok()?).ok()?;
         version.version
     }
 
@@ -164,16 +164,16 @@ impl Client {
     pub(crate) fn events(
         &self,
         since: Option<&str>,
-        config: &Config,
-    ) -> impl Stream<Item = Result<Event, Error>> + use<> {
+        config: &DockerConfig,
+    ) -> impl Stream<Item = Result<ContainerEvent, EngineError>> + use<> {
         let client = self.clone();
         let since = since.map(|since| format!("&since={since}"));
-        let events_path = events_of(config);
+        let events_path = subscription_path(config);
         let target = format!("{events_path}{}", since.unwrap_or_default());
         let subscribe = async move {
             let answer = client.get(&target).await?;
             client.subscribed.notify_one();
-            Ok::<_, Error>(events(answer.into_body()))
+            Ok::<_, EngineError>(event_stream(answer.into_body()))
         };
         stream::once(subscribe).try_flatten()
     }
@@ -185,28 +185,32 @@ impl Client {
 
     /// The containers that run or are about to, and those that have stopped if they are
     /// wanted.
-    pub(crate) async fn list(&self, with_stopped: bool) -> Result<List, Error> {
+    pub(crate) async fn list(&self, with_stopped: bool) -> Result<ContainerList, EngineError> {
         let exited = with_stopped.then_some(EXITED);
         let fetch = async {
-            match self.fetch(&list_of(Some(RESTARTING), exited)).await {
-                Err(Error::Refused { message, .. }) if message.contains(RESTARTING) => {
-                    self.fetch(&list_of(None, exited)).await
+            match self.fetch(&list_path(Some(RESTARTING), exited)).await {
+                Err(EngineError::Refused { message, .. }) if message.contains(RESTARTING) => {
+                    self.fetch(&list_path(None, exited)).await
                 }
                 answer => answer,
             }
         };
         let answer = timeout(LIST_TIMEOUT, fetch).await;
-        Ok(List::new(answer.map_err(|_| Error::Timeout)??)?)
+        Ok(ContainerList::new(
+            answer.map_err(|_| EngineError::Timeout)??,
+        )?)
     }
 
     /// All containers, stopped ones among them.
-    pub(crate) async fn list_all(&self) -> Result<List, Error> {
+    pub(crate) async fn list_all(&self) -> Result<ContainerList, EngineError> {
         let answer = timeout(LIST_TIMEOUT, self.fetch(LIST_ALL)).await;
-        Ok(List::new(answer.map_err(|_| Error::Timeout)??)?)
+        Ok(ContainerList::new(
+            answer.map_err(|_| EngineError::Timeout)??,
+        )?)
     }
 
     /// The services of the swarm, with their tasks.
-    pub(crate) async fn services(&self) -> Result<Vec<Service>, Error> {
+    pub(crate) async fn services(&self) -> Result<Vec<SwarmService>, EngineError> {
         let [mut services, mut tasks, mut nodes] = [const { Vec::new() }; 3];
         for (path, answer) in [
             ("/services", &mut services),
@@ -214,34 +218,37 @@ impl Client {
             ("/nodes", &mut nodes),
         ] {
             let fetched = timeout(LIST_TIMEOUT, self.fetch(path)).await;
-            *answer = fetched.map_err(|_| Error::Timeout)??;
+            *answer = fetched.map_err(|_| EngineError::Timeout)??;
         }
-        Ok(swarm::read(&services, &tasks, &nodes)?)
+        Ok(swarm::parse_services(&services, &tasks, &nodes)?)
     }
 
     /// One container.
-    pub(crate) async fn inspect(&self, id: &str) -> (Inspected, Option<Error>) {
-        let found = timeout(INSPECT_TIMEOUT, self.inspect_all(id)).await;
-        match found.unwrap_or(Err(Error::Timeout)) {
-            Ok(observed) => (Inspected::Found(observed), None),
-            Err(error) if error.status() == Some(404) => (Inspected::Gone, None),
-            Err(error) if error.status() == Some(403) => (Inspected::Refused, Some(error)),
-            Err(error) => (Inspected::Failed, Some(error)),
+    pub(crate) async fn inspect(&self, id: &str) -> (InspectionResult, Option<EngineError>) {
+        let found = timeout(INSPECT_TIMEOUT, self.inspect_with_shared_networks(id)).await;
+        match found.unwrap_or(Err(EngineError::Timeout)) {
+            Ok(observed) => (InspectionResult::Found(observed), None),
+            Err(error) if error.status() == Some(404) => (InspectionResult::Gone, None),
+            Err(error) if error.status() == Some(403) => (InspectionResult::Refused, Some(error)),
+            Err(error) => (InspectionResult::Failed, Some(error)),
         }
     }
 
     /// One container, with the networks of the other one that it shares those of.
-    async fn inspect_all(&self, id: &str) -> Result<Observed, Error> {
+    async fn inspect_with_shared_networks(
+        &self,
+        id: &str,
+    ) -> Result<ObservedContainer, EngineError> {
         let path = |id: &str| format!("/containers/{id}/json");
         let answer = self.fetch(&path(id)).await?;
-        let (mut observed, mut host) = inspection::read(id, &answer)?;
+        let (mut observed, mut host) = inspection::parse(id, &answer)?;
         for _ in 0..MAX_SHARING_DEPTH {
             let Some(name) = host.take().filter(|name| is_container_name(name)) else {
                 break;
             };
             let (id, networks) = match self.fetch(&path(&name)).await {
                 Ok(answer) => {
-                    let (other, next) = inspection::read(&name, &answer)?;
+                    let (other, next) = inspection::parse(&name, &answer)?;
                     host = next;
                     (other.id, other.networks)
                 }
@@ -255,48 +262,52 @@ impl Client {
     }
 
     /// The whole answer to a question, as the engine wrote it.
-    async fn fetch(&self, target: &str) -> Result<Vec<u8>, Error> {
+    async fn fetch(&self, target: &str) -> Result<Vec<u8>, EngineError> {
         let answer = self.get(target).await?;
-        Ok(read_body(answer.into_body(), MAX_ANSWER).await?)
+        Ok(read_body(answer.into_body(), MAX_RESPONSE_SIZE).await?)
     }
 
     /// Asks a question, with another version of the API before it, or none, if
     /// that is what the engine or a proxy wants.
-    async fn get(&self, target: &str) -> Result<Response<Incoming>, Error> {
+    async fn get(&self, target: &str) -> Result<Response<Incoming>, EngineError> {
         let mut prefix = self.prefix();
         for _ in 1..MAX_ATTEMPTS {
-            let refusal = match self.ask(prefix, target).await {
+            let refusal = match self.get_with_prefix(prefix, target).await {
                 Err(refusal) => refusal,
                 answer => return answer,
             };
-            prefix = prefix.instead(&refusal).ok_or(refusal)?;
+            prefix = prefix.fallback(&refusal).ok_or(refusal)?;
         }
-        self.ask(prefix, target).await
+        self.get_with_prefix(prefix, target).await
     }
 
     /// Asks a question with this before its path; keeps that if it is answered.
-    async fn ask(&self, prefix: Prefix, target: &str) -> Result<Response<Incoming>, Error> {
+    async fn get_with_prefix(
+        &self,
+        prefix: VersionPrefix,
+        target: &str,
+    ) -> Result<Response<Incoming>, EngineError> {
         let answer = self.send(&format!("{prefix}{target}")).await?;
         if !answer.status().is_success() {
-            return Err(refusal(answer).await);
+            return Err(error_from_response(answer).await);
         }
         self.set_prefix(prefix.proven());
         Ok(answer)
     }
 
     /// Sends a question, a path and what may follow it.
-    async fn send(&self, target: &str) -> Result<Response<Incoming>, Error> {
+    async fn send(&self, target: &str) -> Result<Response<Incoming>, EngineError> {
         let request = Request::get(target).body(String::new());
         Ok(self.http.send(request.map_err(HttpError::from)?).await?)
     }
 
     /// What stands before the engine's paths.
-    fn prefix(&self) -> Prefix {
+    fn prefix(&self) -> VersionPrefix {
         *self.prefix.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Notes what stands before the engine's paths.
-    fn set_prefix(&self, prefix: Prefix) {
+    fn set_prefix(&self, prefix: VersionPrefix) {
         *self.prefix.lock().unwrap_or_else(PoisonError::into_inner) = prefix;
     }
 }
@@ -311,7 +322,7 @@ fn is_container_name(text: &str) -> bool {
 
 /// The path of the list of containers that run, paused ones among them, and those in the
 /// other states: `filters` is `{"status":["running","paused",...]}`.
-fn list_of(restarting: Option<&str>, exited: Option<&str>) -> String {
+fn list_path(restarting: Option<&str>, exited: Option<&str>) -> String {
     let states = ["running", "paused"].into_iter();
     let states = states.chain(restarting).chain(exited);
     let states = json_list(&states.collect::<Vec<_>>());
@@ -320,7 +331,7 @@ fn list_of(restarting: Option<&str>, exited: Option<&str>) -> String {
 
 /// The path of the events that a configuration needs: `filters` is
 /// `{"type":["container",...],"event":["start",...]}`.
-fn events_of(config: &Config) -> String {
+fn subscription_path(config: &DockerConfig) -> String {
     let (mut types, mut events) = (vec!["container"], EVENTS.to_vec());
     if config.follows_networks() {
         types.push("network");
@@ -340,22 +351,29 @@ fn json_list(words: &[&str]) -> String {
 }
 
 /// What an answer says that is none.
-async fn refusal(answer: Response<Incoming>) -> Error {
+async fn error_from_response(answer: Response<Incoming>) -> EngineError {
     /// How engines say it.
     #[derive(Deserialize)]
-    struct Complaint {
+    struct ApiErrorBody {
         /// In words.
         message: String,
     }
     let status = answer.status().as_u16();
-    let body = timeout(REFUSAL_TIMEOUT, read_body(answer.into_body(), MAX_REFUSAL));
+    let body = timeout(
+        ERROR_BODY_TIMEOUT,
+        read_body(answer.into_body(), MAX_ERROR_BODY_SIZE),
+    );
     let body = body.await.ok().and_then(Result::ok).unwrap_or_default();
     let message = serde_json::from_slice(&body).map_or_else(
         |_| String::from_utf8_lossy(&body).into_owned(),
-        |Complaint { message }| message,
+        |ApiErrorBody { message }| message,
     );
-    let message = message.trim().chars().take(MAX_COMPLAINT).collect();
-    Error::Refused { status, message }
+    let message = message
+        .trim()
+        .chars()
+        .take(MAX_ERROR_MESSAGE_CHARS)
+        .collect();
+    EngineError::Refused { status, message }
 }
 
 #[cfg(test)]
@@ -381,12 +399,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_refusal_whose_words_do_not_come_is_told_all_the_same() {
+    async fn error_status_is_reported_even_if_the_body_never_arrives() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("tcp://{}", listener.local_addr().unwrap());
-        let endpoint = Endpoint::parse(&url, None).unwrap();
+        let endpoint = EngineEndpoint::parse(&url, None).unwrap();
         let (tracker, cancel) = (TaskTracker::new(), CancellationToken::new());
-        let client = Client::new(&endpoint, &tracker, &cancel).unwrap();
+        let client = EngineClient::new(&endpoint, &tracker, &cancel).unwrap();
         let refuse = async {
             let (mut stream, _) = listener.accept().await.unwrap();
             let head = b"HTTP/1.1 500 Out of order\r\nContent-Length: 100\r\n\r\n";
@@ -394,7 +412,7 @@ mod tests {
             // Until the client goes.
             let _ = stream.read_to_end(&mut Vec::new()).await;
         };
-        let asked = timeout(2 * REFUSAL_TIMEOUT, client.ping());
+        let asked = timeout(2 * ERROR_BODY_TIMEOUT, client.ping());
         let (answer, ()) = tokio::join!(asked, refuse);
         let error = answer.expect("in time").unwrap_err();
         assert_eq!(error.status(), Some(500));

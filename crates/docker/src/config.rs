@@ -4,18 +4,18 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_check::Prober;
-use portolan_feed::Wishes;
+use portolan_check::HealthProber;
+use portolan_feed::DesiredState;
 use portolan_proto::Name;
 use portolan_table::LayerId;
-use portolan_target::Public;
-use portolan_text::Selector;
+use portolan_target::PublicAddresses;
+use portolan_text::LabelSelector;
 use tokio::sync::watch;
 
-use crate::endpoint::Endpoint;
+use crate::endpoint::EngineEndpoint;
 use crate::failing_check::FailingCheck;
-use crate::labels::Wanted;
-use crate::pattern::Derived;
+use crate::labels::LabelOptions;
+use crate::pattern::DerivedNames;
 
 /// Labels that carry names unless others are configured.
 pub const DEFAULT_LABELS: [&str; 2] = ["coredns.host.name", "joyride.host.name"];
@@ -35,13 +35,13 @@ pub const DEFAULT_RECONCILE: Duration = Duration::from_mins(1);
 
 /// Configuration of one Docker source: one engine, one layer.
 #[derive(Clone, Debug)]
-pub struct Config {
+pub struct DockerConfig {
     /// Layer that the records belong to.
     pub layer: LayerId,
     /// Cluster member, or engine, that the records are attributed to.
     pub member: Arc<str>,
     /// The engine.
-    pub endpoint: Endpoint,
+    pub endpoint: EngineEndpoint,
     /// Container labels that carry names, most important first.
     pub labels: Vec<String>,
     /// Whether the rules of Traefik's routers, as container labels have them,
@@ -53,10 +53,10 @@ pub struct Config {
     /// Whether the variables that nginx-proxy reads name containers as well.
     pub nginx_proxy: bool,
     /// Names that patterns make, if there are patterns.
-    pub derived: Option<Derived>,
+    pub derived: Option<DerivedNames>,
     /// Containers that patterns and the labels of other tools name: those that
     /// match one of these, or all.
-    pub only: Vec<Selector>,
+    pub only: Vec<LabelSelector>,
     /// The zones that names must be in. If there are none, only sensitive names are restricted.
     pub allowed_zones: Vec<Name>,
     /// Whether the labels of Swarm services are read as well.
@@ -83,9 +83,9 @@ pub struct Config {
     /// Whether a container with a health check must pass it first.
     pub healthy_only: bool,
     /// The public address, which may change.
-    pub public: watch::Receiver<Public>,
+    pub public: watch::Receiver<PublicAddresses>,
     /// Sends the probes that labels ask for.
-    pub prober: Option<Prober>,
+    pub prober: Option<HealthProber>,
     /// Whether those may go to other hosts.
     pub checks_anywhere: bool,
     /// Takes the checks that fail.
@@ -97,19 +97,19 @@ pub struct Config {
     /// How often the container list is compared with what events said.
     pub reconcile: Duration,
     /// Takes what other servers are to be told, if they are told names.
-    pub wishes: Option<Wishes>,
+    pub desired: Option<DesiredState>,
     /// Whether names are noted there that no label asks to publish.
-    pub wishes_all: bool,
+    pub desires_all_names: bool,
 }
 
 // === impl Config ===
 
-impl Config {
+impl DockerConfig {
     /// A configuration with the defaults, and addresses that do not change.
     pub fn new(
         layer: LayerId,
         member: Arc<str>,
-        endpoint: Endpoint,
+        endpoint: EngineEndpoint,
         host_ips: Vec<IpAddr>,
     ) -> Self {
         Self {
@@ -133,15 +133,15 @@ impl Config {
             linger: DEFAULT_LINGER,
             keeps_stopped: false,
             healthy_only: false,
-            public: watch::channel(Public::default()).1,
+            public: watch::channel(PublicAddresses::default()).1,
             prober: None,
             checks_anywhere: false,
             failing: watch::Sender::default(),
             reverse: false,
             max_names: DEFAULT_MAX_NAMES,
             reconcile: DEFAULT_RECONCILE,
-            wishes: None,
-            wishes_all: false,
+            desired: None,
+            desires_all_names: false,
         }
     }
 
@@ -156,12 +156,16 @@ impl Config {
 
     /// Whether names come from what only an inspection tells.
     pub(crate) fn needs_details(&self) -> bool {
-        self.nginx_proxy || self.derived.as_ref().is_some_and(Derived::needs_details)
+        self.nginx_proxy
+            || self
+                .derived
+                .as_ref()
+                .is_some_and(DerivedNames::needs_details)
     }
 
     /// Whether names come from what a container is called in its networks.
     pub(crate) fn has_aliases(&self) -> bool {
-        self.derived.as_ref().is_some_and(Derived::has_aliases)
+        self.derived.as_ref().is_some_and(DerivedNames::has_aliases)
     }
 
     /// Whether it matters at once which networks a container is in.
@@ -170,8 +174,8 @@ impl Config {
     }
 
     /// Which labels names come from.
-    pub(crate) fn wanted(&self) -> Wanted<'_> {
-        Wanted {
+    pub(crate) fn label_options(&self) -> LabelOptions<'_> {
+        LabelOptions {
             keys: &self.labels,
             rules: self.traefik_labels,
             caddy: &self.caddy_labels,
@@ -179,7 +183,7 @@ impl Config {
             derived: self.derived.as_ref(),
             only: &self.only,
             max_names: self.max_names,
-            publishes: self.wishes.is_some(),
+            publishes: self.desired.is_some(),
         }
     }
 }

@@ -5,9 +5,9 @@ use std::path::Path;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use portolan_transport::Address;
 use portolan_transport::CertificateError;
 use portolan_transport::HostPort;
+use portolan_transport::ServerEndpoint;
 
 use crate::tls;
 
@@ -19,7 +19,7 @@ const TLS_PORT: u16 = 2376;
 
 /// Where a Docker Engine listens.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Endpoint {
+pub enum EngineEndpoint {
     /// A Unix socket.
     Unix(PathBuf),
     /// Plain HTTP.
@@ -57,7 +57,7 @@ pub enum EndpointError {
 
 // === impl Endpoint ===
 
-impl Endpoint {
+impl EngineEndpoint {
     /// Reads an endpoint as `docker_socket` and `DOCKER_HOST` write it:
     /// `unix:///path`, `/path`, `tcp://host:port`, `http://host:port` or
     /// `https://host:port`, the last with certificates from `cert_path`.
@@ -68,20 +68,20 @@ impl Endpoint {
     pub fn parse(url: &str, cert_path: Option<&Path>) -> Result<Self, EndpointError> {
         let url = url.trim();
         let Some((scheme, rest)) = url.split_once("://") else {
-            let has_port = url.contains(':') && server(url, url, PLAIN_PORT).is_ok();
+            let has_port = url.contains(':') && parse_host_port(url, url, PLAIN_PORT).is_ok();
             if has_port || url.parse::<std::net::IpAddr>().is_ok() {
                 return Err(EndpointError::MissingScheme(url.to_owned()));
             }
-            return unix(url, url);
+            return parse_unix_socket(url, url);
         };
         match scheme.to_ascii_lowercase().as_str() {
-            "unix" => unix(url, rest),
-            "tcp" | "http" => server(url, rest, PLAIN_PORT).map(Self::Tcp),
+            "unix" => parse_unix_socket(url, rest),
+            "tcp" | "http" => parse_host_port(url, rest, PLAIN_PORT).map(Self::Tcp),
             "https" => {
                 let cert_path = cert_path
                     .ok_or_else(|| EndpointError::MissingCertPath(url.to_owned()))?
                     .to_owned();
-                let server = server(url, rest, TLS_PORT)?;
+                let server = parse_host_port(url, rest, TLS_PORT)?;
                 Ok(Self::Tls { server, cert_path })
             }
             _ => Err(EndpointError::UnsupportedScheme(url.to_owned())),
@@ -101,17 +101,17 @@ impl Endpoint {
         tls_verify: Option<&str>,
         cert_path: Option<&str>,
     ) -> Result<Option<Self>, EndpointError> {
-        let Some(host) = present(host) else {
+        let Some(host) = non_empty(host) else {
             return Ok(None);
         };
-        let cert_path = present(cert_path).map(Path::new);
-        let wants_tls = cert_path.is_some() || present(tls_verify).is_some();
+        let cert_path = non_empty(cert_path).map(Path::new);
+        let wants_tls = cert_path.is_some() || non_empty(tls_verify).is_some();
         match host.split_once("://") {
             Some((scheme, rest)) if wants_tls && scheme.eq_ignore_ascii_case("tcp") => {
                 let cert_path = cert_path
                     .ok_or_else(|| EndpointError::MissingCertPath(host.to_owned()))?
                     .to_owned();
-                let server = server(host, rest, TLS_PORT)?;
+                let server = parse_host_port(host, rest, TLS_PORT)?;
                 Ok(Some(Self::Tls { server, cert_path }))
             }
             _ => Self::parse(host, cert_path).map(Some),
@@ -120,12 +120,12 @@ impl Endpoint {
 
     /// The way to the engine. Certificates are read anew each time, so that
     /// renewed ones are taken up.
-    pub(crate) fn address(&self) -> Result<Address, CertificateError> {
+    pub(crate) fn address(&self) -> Result<ServerEndpoint, CertificateError> {
         Ok(match self {
-            Self::Unix(path) => Address::Unix(path.clone()),
-            Self::Tcp(server) => Address::Tcp(server.clone()),
+            Self::Unix(path) => ServerEndpoint::Unix(path.clone()),
+            Self::Tcp(server) => ServerEndpoint::Tcp(server.clone()),
             Self::Tls { server, cert_path } => {
-                Address::Tls(server.clone(), Arc::new(tls::client_config(cert_path)?))
+                ServerEndpoint::Tls(server.clone(), Arc::new(tls::client_config(cert_path)?))
             }
         })
     }
@@ -139,7 +139,7 @@ impl Endpoint {
     }
 }
 
-impl fmt::Display for Endpoint {
+impl fmt::Display for EngineEndpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Unix(path) => write!(f, "unix://{}", path.display()),
@@ -150,20 +150,20 @@ impl fmt::Display for Endpoint {
 }
 
 /// A value of the environment, where an empty one is none.
-fn present(value: Option<&str>) -> Option<&str> {
+fn non_empty(value: Option<&str>) -> Option<&str> {
     value.map(str::trim).filter(|value| !value.is_empty())
 }
 
 /// A Unix socket by its absolute path.
-fn unix(url: &str, path: &str) -> Result<Endpoint, EndpointError> {
+fn parse_unix_socket(url: &str, path: &str) -> Result<EngineEndpoint, EndpointError> {
     if path.len() < 2 || !path.starts_with('/') || path.contains('\0') {
         return Err(EndpointError::BadPath(url.to_owned()));
     }
-    Ok(Endpoint::Unix(PathBuf::from(path)))
+    Ok(EngineEndpoint::Unix(PathBuf::from(path)))
 }
 
 /// A host, perhaps with a port and a final slash.
-fn server(url: &str, text: &str, default_port: u16) -> Result<HostPort, EndpointError> {
+fn parse_host_port(url: &str, text: &str, default_port: u16) -> Result<HostPort, EndpointError> {
     HostPort::parse(text.strip_suffix('/').unwrap_or(text), default_port)
         .ok_or_else(|| EndpointError::BadAuthority(url.to_owned()))
 }
@@ -173,7 +173,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn endpoints_are_read_as_docker_writes_them() {
+    fn endpoints_are_parsed_in_docker_syntax() {
         for (url, expected) in [
             ("unix:///var/run/docker.sock", "unix:///var/run/docker.sock"),
             ("UNIX:///run/docker.sock", "unix:///run/docker.sock"),
@@ -193,13 +193,13 @@ mod tests {
             ),
             ("https://192.0.2.1:1234", "https://192.0.2.1:1234"),
         ] {
-            let endpoint = Endpoint::parse(url, Some(Path::new("/certs"))).unwrap();
+            let endpoint = EngineEndpoint::parse(url, Some(Path::new("/certs"))).unwrap();
             assert_eq!(endpoint.to_string(), expected, "{url}");
         }
     }
 
     #[test]
-    fn endpoints_that_cannot_work_are_refused() {
+    fn invalid_endpoints_are_rejected() {
         for url in [
             "",
             "unix://",
@@ -222,12 +222,12 @@ mod tests {
             "npipe:////./pipe/docker_engine",
             "fd://",
         ] {
-            assert!(Endpoint::parse(url, None).is_err(), "{url}");
+            assert!(EngineEndpoint::parse(url, None).is_err(), "{url}");
         }
-        let error = Endpoint::parse("192.0.2.4:2375", None).unwrap_err();
+        let error = EngineEndpoint::parse("192.0.2.4:2375", None).unwrap_err();
         assert!(error.to_string().ends_with("write tcp://192.0.2.4:2375"));
         assert_eq!(
-            Endpoint::parse("https://host", None),
+            EngineEndpoint::parse("https://host", None),
             Err(EndpointError::MissingCertPath("https://host".to_owned()))
         );
     }
@@ -271,7 +271,7 @@ mod tests {
             (Some("tcp://h:2376"), Some("1"), None, Err(())),
             (Some("ssh://h"), None, None, Err(())),
         ] {
-            let read = Endpoint::from_env(host, verify, certs)
+            let read = EngineEndpoint::from_env(host, verify, certs)
                 .map(|endpoint| endpoint.map(|endpoint| endpoint.to_string()))
                 .map_err(|_| ());
             assert_eq!(

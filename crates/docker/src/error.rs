@@ -7,7 +7,7 @@ use portolan_transport::HttpError;
 
 /// Why an engine did not do what it was asked for.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Error {
+pub(crate) enum EngineError {
     /// The certificates for TLS are of no use.
     #[error(transparent)]
     Certificate(#[from] CertificateError),
@@ -35,7 +35,7 @@ pub(crate) enum Error {
 
 // === impl Error ===
 
-impl Error {
+impl EngineError {
     /// The kind of the I/O error, if it is one.
     pub(crate) fn io_kind(&self) -> Option<io::ErrorKind> {
         match self {
@@ -46,13 +46,13 @@ impl Error {
 
     /// Whether the engine says that it is a worker, or in no swarm. A manager that is
     /// starting begins with the same words.
-    pub(crate) fn is_no_manager(&self) -> bool {
+    pub(crate) fn is_not_swarm_manager(&self) -> bool {
         matches!(self, Self::Refused { status: 503, message }
             if message.contains("not a swarm manager") && !message.contains("being prepared"))
     }
 
     /// Whether a proxy does not let the request pass, or the engine has no such path.
-    pub(crate) fn is_barred(&self) -> bool {
+    pub(crate) fn is_blocked(&self) -> bool {
         matches!(self.status(), Some(403 | 404))
     }
 

@@ -5,23 +5,23 @@ use std::sync::Arc;
 use futures_util::Stream;
 use futures_util::stream;
 use hyper::body::Incoming;
-use portolan_transport::Lines;
+use portolan_transport::BodyLines;
 use serde::Deserialize;
 
-use crate::error::Error;
-use crate::model::Action;
-use crate::model::Event;
+use crate::error::EngineError;
+use crate::model::ContainerEvent;
+use crate::model::EventAction;
 use crate::model::Labels;
-use crate::model::plain;
+use crate::model::strip_leading_slash;
 
 /// Longest event, in octets. It has all labels of a container.
-const MAX_EVENT: usize = 16 << 20;
+const MAX_EVENT_SIZE: usize = 16 << 20;
 
 /// An event, as far as it matters. What an engine leaves out or has no value
 /// for is as good as nothing.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-struct Message {
+struct EventJson {
     /// What happened.
     #[serde(rename = "Action")]
     action: Option<String>,
@@ -30,7 +30,7 @@ struct Message {
     kind: Option<String>,
     /// To which one.
     #[serde(rename = "Actor")]
-    actor: Option<Actor>,
+    actor: Option<EventActor>,
     /// What a health check says; Podman has it here.
     #[serde(rename = "HealthStatus")]
     health: Option<String>,
@@ -44,7 +44,7 @@ struct Message {
 /// The container, or the network, of an event.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-struct Actor {
+struct EventActor {
     /// Its id.
     #[serde(rename = "ID")]
     id: Option<String>,
@@ -54,39 +54,44 @@ struct Actor {
 }
 
 /// The events about containers in the body of an answer, one after the other.
-pub(crate) fn events(body: Incoming) -> impl Stream<Item = Result<Event, Error>> {
-    stream::try_unfold(Lines::new(body, MAX_EVENT), |mut lines| async move {
-        while let Some(line) = lines.next().await? {
-            if let Some(event) = read(&line)? {
-                return Ok(Some((event, lines)));
+pub(crate) fn event_stream(
+    body: Incoming,
+) -> impl Stream<Item = Result<ContainerEvent, EngineError>> {
+    stream::try_unfold(
+        BodyLines::new(body, MAX_EVENT_SIZE),
+        |mut lines| async move {
+            while let Some(line) = lines.next().await? {
+                if let Some(event) = parse_line(&line)? {
+                    return Ok(Some((event, lines)));
+                }
             }
-        }
-        Ok(None)
-    })
+            Ok(None)
+        },
+    )
 }
 
 /// Reads an event; one without a container is none.
-fn read(line: &[u8]) -> Result<Option<Event>, Error> {
+fn parse_line(line: &[u8]) -> Result<Option<ContainerEvent>, EngineError> {
     if line.trim_ascii().is_empty() {
         return Ok(None);
     }
-    Ok(event(serde_json::from_slice(line)?))
+    Ok(convert_event(serde_json::from_slice(line)?))
 }
 
 /// The event in our own words.
-fn event(message: Message) -> Option<Event> {
+fn convert_event(message: EventJson) -> Option<ContainerEvent> {
     let actor = message.actor?;
     let id = actor.id.filter(|id| !id.is_empty())?;
     let mut labels = actor.attributes.unwrap_or_default();
     if message.kind.as_deref() == Some("network") {
         let is_move = matches!(message.action.as_deref(), Some("connect" | "disconnect"));
         let (id, action) = match labels.remove("container").filter(|id| !id.is_empty()) {
-            Some(container) => (container, Action::Network),
+            Some(container) => (container, EventAction::Network),
             // For Podman, the actor is the container instead of the network.
-            None if is_move => (id, Action::PodmanNetwork),
+            None if is_move => (id, EventAction::PodmanNetwork),
             None => return None,
         };
-        return Some(Event {
+        return Some(ContainerEvent {
             id: Arc::from(id),
             action,
             name: None,
@@ -97,18 +102,18 @@ fn event(message: Message) -> Option<Event> {
     let health = message.health.as_deref();
     let health = health.or_else(|| labels.get("health_status").map(String::as_str));
     let action = match message.kind.as_deref() {
-        Some("service" | "node") => Action::Swarm,
-        _ => Action::parse(message.action.as_deref().unwrap_or_default(), health),
+        Some("service" | "node") => EventAction::Swarm,
+        _ => EventAction::parse(message.action.as_deref().unwrap_or_default(), health),
     };
     let seconds = || {
         message
             .time
             .and_then(|time| time.checked_mul(1_000_000_000))
     };
-    Some(Event {
+    Some(ContainerEvent {
         id: Arc::from(id),
         action,
-        name: labels.get("name").map(|name| plain(name)),
+        name: labels.get("name").map(|name| strip_leading_slash(name)),
         labels,
         time: message.time_nano.or_else(seconds).unwrap_or_default(),
     })
@@ -117,10 +122,10 @@ fn event(message: Message) -> Option<Event> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::Health;
+    use crate::model::HealthStatus;
 
     #[test]
-    fn a_line_may_have_no_event_and_has_to_be_json() {
+    fn lines_without_an_event_are_skipped_and_invalid_json_fails() {
         for line in [
             "",
             "\r",
@@ -128,50 +133,53 @@ mod tests {
             r#"{"Action":"pull"}"#,
             r#"{"Actor":{"ID":""}}"#,
         ] {
-            assert!(read(line.as_bytes()).unwrap().is_none(), "{line}");
+            assert!(parse_line(line.as_bytes()).unwrap().is_none(), "{line}");
         }
-        assert!(matches!(read(b"<html>"), Err(Error::Json(_))));
+        assert!(matches!(parse_line(b"<html>"), Err(EngineError::Json(_))));
     }
 
     #[test]
-    fn the_result_of_a_health_check_is_found_where_each_engine_has_it() {
+    fn health_status_is_read_from_docker_and_podman_events() {
         for (message, expected) in [
             (
                 r#""Action": "health_status: healthy""#,
-                Action::Health(Health::Healthy),
+                EventAction::Health(HealthStatus::Healthy),
             ),
             (
                 r#""Action": "health_status", "HealthStatus": "unhealthy""#,
-                Action::PodmanHealth(Health::Unhealthy),
+                EventAction::PodmanHealth(HealthStatus::Unhealthy),
             ),
             (
                 r#""Action": "health_status""#,
-                Action::PodmanHealth(Health::Unknown),
+                EventAction::PodmanHealth(HealthStatus::Unknown),
             ),
             (
                 r#""Action": "health_status", "HealthStatus": null"#,
-                Action::PodmanHealth(Health::Unknown),
+                EventAction::PodmanHealth(HealthStatus::Unknown),
             ),
         ] {
             let line = format!(r#"{{"Actor": {{"ID": "c1", "Attributes": null}}, {message}}}"#);
-            let event = read(line.as_bytes()).unwrap().unwrap();
+            let event = parse_line(line.as_bytes()).unwrap().unwrap();
             assert_eq!(event.action, expected, "{message}");
         }
     }
 
     #[test]
-    fn an_event_of_a_network_is_one_of_the_container_in_it() {
+    fn network_event_is_attributed_to_its_container() {
         let line = r#"{"Type":"network","Action":"connect","Actor":{"ID":"949d",
             "Attributes":{"container":"c1","name":"shop_default","type":"bridge"}}}"#;
-        let event = read(line.as_bytes()).unwrap().unwrap();
-        assert_eq!((&*event.id, event.action), ("c1", Action::Network));
+        let event = parse_line(line.as_bytes()).unwrap().unwrap();
+        assert_eq!((&*event.id, event.action), ("c1", EventAction::Network));
         assert!(event.name.is_none() && event.facts().is_none());
         let line = r#"{"Type":"network","Action":"connect","Actor":{"ID":"c1",
             "Attributes":{"containerExitCode":"0","image":"","name":"web","podId":""}}}"#;
-        let event = read(line.as_bytes()).unwrap().unwrap();
-        assert_eq!((&*event.id, event.action), ("c1", Action::PodmanNetwork));
+        let event = parse_line(line.as_bytes()).unwrap().unwrap();
+        assert_eq!(
+            (&*event.id, event.action),
+            ("c1", EventAction::PodmanNetwork)
+        );
         let line = line.replace("connect", "create");
-        assert!(read(line.as_bytes()).unwrap().is_none());
+        assert!(parse_line(line.as_bytes()).unwrap().is_none());
     }
 
     #[test]
@@ -182,7 +190,7 @@ mod tests {
             (r#""scope": "local""#, 0),
         ] {
             let line = format!(r#"{{"Actor": {{"ID": "c1"}}, {message}}}"#);
-            let event = read(line.as_bytes()).unwrap().unwrap();
+            let event = parse_line(line.as_bytes()).unwrap().unwrap();
             assert_eq!(event.time, expected, "{message}");
         }
     }

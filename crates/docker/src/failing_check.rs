@@ -3,20 +3,20 @@
 use std::net::IpAddr;
 use std::sync::Weak;
 
-use portolan_check::Probe;
-use portolan_table::Source;
+use portolan_check::HealthProbe;
+use portolan_table::RecordSource;
 
 /// An address of a container that fails its check.
 #[derive(Clone, Debug)]
 pub struct FailingCheck {
     /// The container.
-    pub source: Source,
+    pub source: RecordSource,
     /// Its name, fit to be shown.
     pub name: String,
     /// The address.
     pub address: IpAddr,
     /// What probes it.
-    pub(crate) probe: Weak<Probe>,
+    pub(crate) probe: Weak<HealthProbe>,
 }
 
 // === impl FailingCheck ===

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use portolan_problems::{Problem, Reporter};
+use portolan_problems::{Problem, ProblemReporter};
 
-use crate::inventory::{AddressFault, Fault};
-use crate::labels::{Misspelt, Problems};
-use crate::metrics::Families;
-use crate::model::Kind;
+use crate::escape::escape_for_log;
+use crate::inventory::{AddressProblem, InventoryProblem};
+use crate::labels::{IgnoredValues, MisspelledTarget};
+use crate::metrics::DockerMetrics;
+use crate::model::WorkloadKind;
 use crate::problems::{self, PLUGIN};
-use crate::shown::shown;
 
 /// How many faults of containers are remembered as logged.
 const MAX_LOGGED: usize = 4_096;
@@ -17,25 +17,30 @@ const MAX_LOGGED: usize = 4_096;
 /// The faults of one engine's containers and services, as the registry has them.
 #[derive(Debug, Default)]
 pub(crate) struct FaultReport {
-    reporter: Reporter,
-    raised: BTreeSet<Fault>,
+    reporter: ProblemReporter,
+    raised: BTreeSet<InventoryProblem>,
     /// A container that keeps restarting is logged and counted only once.
-    logged: BTreeSet<Fault>,
+    logged: BTreeSet<InventoryProblem>,
 }
 
 /// Writes the log lines of one problem.
-struct Lines<'a> {
+struct ProblemLogger<'a> {
     endpoint: &'a str,
     problem: &'a Problem,
-    metrics: &'a Families,
+    metrics: &'a DockerMetrics,
 }
 
 // === impl FaultReport ===
 
 impl FaultReport {
     /// Raises the faults that are new, and clears those that are gone.
-    pub(crate) fn update(&mut self, faults: BTreeSet<Fault>, endpoint: &str, metrics: &Families) {
-        let describe = |fault| (fault, problems::of_fault(fault, endpoint));
+    pub(crate) fn update(
+        &mut self,
+        faults: BTreeSet<InventoryProblem>,
+        endpoint: &str,
+        metrics: &DockerMetrics,
+    ) {
+        let describe = |fault| (fault, problems::from_fault(fault, endpoint));
         let new: Vec<_> = faults.difference(&self.raised).map(describe).collect();
         // A problem whose text stays the same is updated in place, and so is not logged again.
         let texts: BTreeSet<_> = new
@@ -54,16 +59,16 @@ impl FaultReport {
                 }
                 let may_repeat = matches!(
                     fault,
-                    Fault::Labels {
-                        kind: Kind::Container,
+                    InventoryProblem::Labels {
+                        kind: WorkloadKind::Container,
                         ..
-                    } | Fault::Name {
-                        kind: Kind::Container,
+                    } | InventoryProblem::Name {
+                        kind: WorkloadKind::Container,
                         ..
-                    } | Fault::Address { .. }
+                    } | InventoryProblem::Address { .. }
                 );
                 if !may_repeat || self.logged.insert(fault.clone()) {
-                    Lines {
+                    ProblemLogger {
                         endpoint,
                         problem,
                         metrics,
@@ -78,44 +83,44 @@ impl FaultReport {
 
 // === impl Lines ===
 
-impl Lines<'_> {
-    fn write(&self, fault: &Fault) {
+impl ProblemLogger<'_> {
+    fn write(&self, fault: &InventoryProblem) {
         match fault {
-            Fault::Labels {
+            InventoryProblem::Labels {
                 kind, name, faults, ..
             } => {
-                if let Some(Misspelt { word, meant }) = &faults.misspelt {
+                if let Some(MisspelledTarget { word, meant }) = &faults.misspelt {
                     self.warn(None, &format!(
                         "names of {kind} {} are aliases of the name {word}, as its label \
                          portolan.target says: write {meant} if you mean that, or {word}. with a dot",
-                        shown(name)
+                        escape_for_log(name)
                     ));
                 }
                 if faults.ignored.count > 0 {
                     self.ignored(*kind, name, &faults.ignored);
                 }
             }
-            Fault::Address {
+            InventoryProblem::Address {
                 name,
-                fault: AddressFault::NotInNetwork(label),
+                fault: AddressProblem::NotInNetwork(label),
                 ..
             } => {
-                self.ignored(Kind::Container, name, label);
+                self.ignored(WorkloadKind::Container, name, label);
             }
-            Fault::Address { name, .. } => self.warn(
+            InventoryProblem::Address { name, .. } => self.warn(
                 None,
                 &format!(
                     "the engine knows no address of container {}, whose names point to this host \
                  now: write the address into its label portolan.target",
-                    shown(name)
+                    escape_for_log(name)
                 ),
             ),
-            Fault::Name { .. } => {
+            InventoryProblem::Name { .. } => {
                 let Problem { title, detail, .. } = self.problem;
                 self.warn(None, &format!("{title} {detail}"));
             }
-            Fault::Inspection { .. } => self.warn(None, &self.problem.title),
-            Fault::UnknownNetwork {
+            InventoryProblem::Inspection { .. } => self.warn(None, &self.problem.title),
+            InventoryProblem::UnknownNetwork {
                 wanted,
                 name,
                 networks,
@@ -124,10 +129,10 @@ impl Lines<'_> {
                 &format!(
                     "no container is in the network {wanted} that target names: container {}, for \
                  one, is in {networks}, and its names point to this host",
-                    shown(name)
+                    escape_for_log(name)
                 ),
             ),
-            Fault::Clash {
+            InventoryProblem::Clash {
                 name,
                 projects: [one, other],
                 instead,
@@ -136,15 +141,15 @@ impl Lines<'_> {
                 &format!(
                     "services of the projects {} and {} are both called {name}, and clients reach \
                  one or the other: write names {instead}",
-                    shown(one),
-                    shown(other)
+                    escape_for_log(one),
+                    escape_for_log(other)
                 ),
             ),
-            Fault::TooMany { kind, name } => {
-                let name = shown(name);
+            InventoryProblem::TooMany { kind, name } => {
+                let name = escape_for_log(name);
                 let message = match kind {
-                    Kind::Container => format!("too many containers, ignoring {name}"),
-                    Kind::Service => {
+                    WorkloadKind::Container => format!("too many containers, ignoring {name}"),
+                    WorkloadKind::Service => {
                         format!("too many services, ignoring {name} and those after it")
                     }
                 };
@@ -153,22 +158,22 @@ impl Lines<'_> {
         }
     }
 
-    fn ignored(&self, kind: Kind, name: &str, ignored: &Problems) {
+    fn ignored(&self, kind: WorkloadKind, name: &str, ignored: &IgnoredValues) {
         self.metrics.invalid_names.inc_by(ignored.count);
-        let name = shown(name);
+        let name = escape_for_log(name);
         if ignored
-            .shown
+            .descriptions
             .iter()
             .any(|it| it.contains("external-dns.io/"))
         {
             // Filters that were written for external-dns-docker look for these words.
             tracing::warn!(plugin = "publish", container = %name, "container has invalid labels of external-dns");
         }
-        let fault = match ignored.are_of_variables() {
+        let fault = match ignored.are_all_variables() {
             true => "has variables that cannot be used, ignoring",
             false => "has labels that cannot be used, ignoring",
         };
-        let message = format!("{kind} {name} {fault}: {}", ignored.shown.join("; "));
+        let message = format!("{kind} {name} {fault}: {}", ignored.descriptions.join("; "));
         self.warn(Some(ignored.count), &message);
     }
 

@@ -1,29 +1,29 @@
 //! The names of a container or service that screening has left out or found sensitive.
 
-use portolan_namespace::Sensitive;
+use portolan_namespace::SensitiveNameKind;
 use portolan_proto::Name;
 
 /// A name that is left out, or that is served although it deserves attention.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Flagged {
-    pub(crate) verdict: Verdict,
+pub(crate) struct FlaggedName {
+    pub(crate) verdict: ScreeningVerdict,
     pub(crate) name: Name,
 }
 
 /// What happens to a flagged name. The most important verdict sorts first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Verdict {
+pub(crate) enum ScreeningVerdict {
     /// The name is left out because it does not point to this host.
-    Redirected(Sensitive),
+    Redirected(SensitiveNameKind),
     /// The name is served.
-    Served(Sensitive),
+    Served(SensitiveNameKind),
     /// The name is left out because `label_allowed_zones` does not contain it.
     OutsideZones,
 }
 
 // === impl Flagged ===
 
-impl Flagged {
+impl FlaggedName {
     /// Returns whether this is `name`, or a wildcard that would answer for it.
     pub(crate) fn covers(&self, name: &Name) -> bool {
         let parent = self.name.parent().filter(|_| self.name.is_wildcard());
@@ -38,7 +38,7 @@ impl Flagged {
 
 // === impl Verdict ===
 
-impl Verdict {
+impl ScreeningVerdict {
     /// Returns why the name is left out, as a clause, and the remedy. `None` if it is served.
     pub(crate) fn refusal(self) -> Option<(&'static str, &'static str)> {
         const OUTSIDE: &str = "Add its zone to label_allowed_zones in docker-cluster, or remove \
@@ -49,7 +49,7 @@ impl Verdict {
         match self {
             Self::Served(_) => None,
             Self::OutsideZones => Some(("it is outside label_allowed_zones", OUTSIDE)),
-            Self::Redirected(Sensitive::PublicWildcard) => Some((
+            Self::Redirected(SensitiveNameKind::PublicWildcard) => Some((
                 "it covers a whole public suffix and its target is not this host",
                 REDIRECTED,
             )),
@@ -67,8 +67,8 @@ mod tests {
 
     #[test]
     fn a_wildcard_covers_names_at_any_depth_but_not_its_parent() {
-        let flagged = Flagged {
-            verdict: Verdict::OutsideZones,
+        let flagged = FlaggedName {
+            verdict: ScreeningVerdict::OutsideZones,
             name: "*.org".parse().unwrap(),
         };
         let covers = ["a.org", "a.b.org", "*.org", "org", "a.net"];

@@ -14,9 +14,9 @@ use std::net::IpAddr;
 use std::time::Duration;
 use std::time::Instant;
 
-use address::Address;
+use address::LocalAddress;
 use address::is_reachable;
-use system::Host;
+use system::HostAddressSnapshot;
 
 mod address;
 mod container;
@@ -24,38 +24,38 @@ mod system;
 #[cfg(test)]
 mod tests;
 
-pub use container::container_with;
+pub use container::container_owning_address;
 
 /// For so long an address may be gone before one of another interface takes its
 /// place, or none: a lease that is renewed is gone for a moment.
-const GRACE: Duration = Duration::from_secs(3);
+const MISSING_ADDRESS_GRACE: Duration = Duration::from_secs(3);
 
 /// The addresses of this host that names point to: one of each family.
 #[derive(Debug, Default)]
 pub struct HostIps {
     /// The one of IPv4.
-    v4: Option<Held>,
+    v4: Option<SelectedAddress>,
     /// The one of IPv6.
-    v6: Option<Held>,
+    v6: Option<SelectedAddress>,
 }
 
 /// An address that names point to.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Held {
+struct SelectedAddress {
     /// The address.
     address: IpAddr,
     /// The interface that had it.
     interface: String,
     /// Since when the host has it no more.
-    gone: Option<Instant>,
+    missing_since: Option<Instant>,
 }
 
 /// All addresses that this host has now.
-pub fn host_addresses() -> Vec<portolan_target::HostAddress> {
-    let Host { addresses, routed } = Host::read();
+pub fn host_addresses() -> Vec<portolan_target::InterfaceAddress> {
+    let HostAddressSnapshot { addresses, routed } = HostAddressSnapshot::read();
     let addresses = addresses
         .into_iter()
-        .map(|it| portolan_target::HostAddress {
+        .map(|it| portolan_target::InterfaceAddress {
             address: it.address,
             interface: it.interface,
             is_stable: it.is_stable,
@@ -68,9 +68,9 @@ pub fn host_addresses() -> Vec<portolan_target::HostAddress> {
 
 impl HostIps {
     /// Looks at the host; whether the addresses are others now.
-    pub fn look(&mut self, now: Instant) -> bool {
+    pub fn refresh(&mut self, now: Instant) -> bool {
         let before = self.addresses();
-        self.follow(&Host::read(), now);
+        self.update(&HostAddressSnapshot::read(), now);
         self.addresses() != before
     }
 
@@ -82,43 +82,48 @@ impl HostIps {
     }
 
     /// Takes what the host has now.
-    fn follow(&mut self, host: &Host, now: Instant) {
+    fn update(&mut self, host: &HostAddressSnapshot, now: Instant) {
         let has_none = self.v4.is_none() && self.v6.is_none();
-        let v4 = next(self.v4.take(), host, IpAddr::is_ipv4, has_none, now);
-        let v6 = next(self.v6.take(), host, IpAddr::is_ipv6, has_none, now);
+        let v4 = select_address(self.v4.take(), host, IpAddr::is_ipv4, has_none, now);
+        let v6 = select_address(self.v6.take(), host, IpAddr::is_ipv6, has_none, now);
         // A host that has lost all its addresses keeps what it had: without them
         // nobody reaches it anyway.
-        let is_there = |held: &Option<Held>| held.as_ref().is_some_and(|held| held.gone.is_none());
-        let is_over = |held: &Held| {
-            let gone = held.gone.map(|gone| now.saturating_duration_since(gone));
-            gone.is_some_and(|gone| gone >= GRACE)
+        let is_present = |held: &Option<SelectedAddress>| {
+            held.as_ref()
+                .is_some_and(|held| held.missing_since.is_none())
         };
-        let (has_v4, has_v6) = (is_there(&v4), is_there(&v6));
+        let is_over = |held: &SelectedAddress| {
+            let gone = held
+                .missing_since
+                .map(|gone| now.saturating_duration_since(gone));
+            gone.is_some_and(|gone| gone >= MISSING_ADDRESS_GRACE)
+        };
+        let (has_v4, has_v6) = (is_present(&v4), is_present(&v6));
         self.v4 = v4.filter(|held| !(has_v6 && is_over(held)));
         self.v6 = v6.filter(|held| !(has_v4 && is_over(held)));
     }
 }
 
 /// The address of one family after `held`.
-fn next(
-    held: Option<Held>,
-    host: &Host,
+fn select_address(
+    held: Option<SelectedAddress>,
+    host: &HostAddressSnapshot,
     is_of_family: fn(&IpAddr) -> bool,
     has_none: bool,
     now: Instant,
-) -> Option<Held> {
-    let usable = |found: &&Address| {
+) -> Option<SelectedAddress> {
+    let usable = |found: &&LocalAddress| {
         is_of_family(&found.address) && found.is_stable && is_reachable(found.address)
     };
     let routed = host.routed.iter().filter_map(|address| host.find(*address));
     let mut routed = routed.filter(usable);
     let Some(mut held) = held else {
         let found = routed.find(|found| has_none || !found.is_tunnel);
-        return found.map(Held::of);
+        return found.map(SelectedAddress::from_local);
     };
     let there = host.find(held.address);
     if there.is_some_and(|there| there.is_stable) {
-        held.gone = None;
+        held.missing_since = None;
         return Some(held);
     }
     let mut own = host.addresses.iter().filter(usable);
@@ -127,24 +132,26 @@ fn next(
         .find(|found| found.interface == held.interface)
         .or_else(|| own.find(|found| found.interface == held.interface));
     if let Some(successor) = successor {
-        return Some(Held::of(successor));
+        return Some(SelectedAddress::from_local(successor));
     }
     if there.is_some() {
         // Deprecated, and still the best there is.
-        held.gone = None;
+        held.missing_since = None;
         return Some(held);
     }
-    let gone = *held.gone.get_or_insert(now);
+    let gone = *held.missing_since.get_or_insert(now);
     let elsewhere = routed.find(|found| !found.is_tunnel);
     match elsewhere {
-        Some(found) if now.saturating_duration_since(gone) >= GRACE => Some(Held::of(found)),
+        Some(found) if now.saturating_duration_since(gone) >= MISSING_ADDRESS_GRACE => {
+            Some(SelectedAddress::from_local(found))
+        }
         _ => Some(held),
     }
 }
 
 /// Returns the name of the interface that has `address`, if it is a bridge of Docker or Podman.
 pub fn container_bridge(address: IpAddr) -> Option<String> {
-    let interface = Host::read().find(address)?.interface.clone();
+    let interface = HostAddressSnapshot::read().find(address)?.interface.clone();
     is_container_bridge(&interface).then_some(interface)
 }
 
@@ -160,13 +167,13 @@ fn is_container_bridge(interface: &str) -> bool {
 
 // === impl Held ===
 
-impl Held {
+impl SelectedAddress {
     /// An address that the host has.
-    fn of(found: &Address) -> Self {
+    fn from_local(found: &LocalAddress) -> Self {
         Self {
             address: found.address,
             interface: found.interface.clone(),
-            gone: None,
+            missing_since: None,
         }
     }
 }

@@ -9,40 +9,40 @@ use std::time::UNIX_EPOCH;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
-use crate::details::Details;
-use crate::model::Health;
+use crate::details::ContainerDetails;
+use crate::model::HealthStatus;
 use crate::model::Labels;
-use crate::model::Observed;
-use crate::model::Process;
-use crate::model::plain;
-use crate::network::Mode;
-use crate::network::Networks;
+use crate::model::ObservedContainer;
+use crate::model::ProcessState;
+use crate::model::strip_leading_slash;
+use crate::network::ContainerNetworks;
+use crate::network::NetworkModeJson;
 use crate::pattern::project;
-use crate::variables::Variables;
+use crate::variables::NginxProxyVariables;
 
 /// A container, as far as it matters. What an engine leaves out or has no
 /// value for is as good as nothing.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
-struct Container {
+struct InspectionJson {
     /// Its id.
     id: Option<String>,
     /// Its name.
     name: Option<String>,
     /// What it was made from.
-    config: Option<Settings>,
+    config: Option<ContainerConfigJson>,
     /// How it is.
-    state: Option<State>,
+    state: Option<ContainerStateJson>,
     /// Its networks.
-    network_settings: Option<Networks>,
+    network_settings: Option<ContainerNetworks>,
     /// How its network was asked for.
-    host_config: Option<Lenient<Mode>>,
+    host_config: Option<LenientJson<NetworkModeJson>>,
 }
 
 /// A value that some engines may have in other words.
 #[derive(Debug, Deserialize)]
 #[serde(untagged)]
-enum Lenient<T> {
+enum LenientJson<T> {
     /// In words that are known.
     Known(T),
     /// In others.
@@ -52,7 +52,7 @@ enum Lenient<T> {
 /// What a container was made from.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
-struct Settings {
+struct ContainerConfigJson {
     /// Its labels.
     labels: Option<Labels>,
     /// The image, as it was asked for.
@@ -62,13 +62,13 @@ struct Settings {
     /// The domain of that name.
     domainname: Option<String>,
     /// Its variables, as far as they matter.
-    env: Variables,
+    env: NginxProxyVariables,
 }
 
 /// How a container is.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
-struct State {
+struct ContainerStateJson {
     /// In one word.
     status: Option<String>,
     /// Whether its process exists, or is about to.
@@ -76,22 +76,22 @@ struct State {
     /// Whether its process is about to exist.
     restarting: Option<bool>,
     /// Its health check, if it has one.
-    health: Option<Check>,
+    health: Option<HealthJson>,
 }
 
 /// A health check.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
-struct Check {
+struct HealthJson {
     /// Its result.
     status: Option<String>,
     /// Its latest runs, oldest first.
-    log: Option<Lenient<Vec<Run>>>,
+    log: Option<LenientJson<Vec<HealthLogEntry>>>,
 }
 
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct Run {
+struct HealthLogEntry {
     end: String,
 }
 
@@ -101,15 +101,15 @@ struct Run {
 /// # Errors
 ///
 /// If it is none.
-pub(crate) fn read(
+pub(crate) fn parse(
     id: &str,
     answer: &[u8],
-) -> Result<(Observed, Option<String>), serde_json::Error> {
-    let container: Container = serde_json::from_slice(answer)?;
+) -> Result<(ObservedContainer, Option<String>), serde_json::Error> {
+    let container: InspectionJson = serde_json::from_slice(answer)?;
     let id = container.id.as_deref().unwrap_or(id);
     let network_host = container.host_config.and_then(|mode| match mode {
-        Lenient::Known(mode) => mode.host().map(str::to_owned),
-        Lenient::Other(_) => None,
+        LenientJson::Known(mode) => mode.host().map(str::to_owned),
+        LenientJson::Other(_) => None,
     });
     let state = container.state.unwrap_or_default();
     let health = state
@@ -123,20 +123,24 @@ pub(crate) fn read(
         None => settings.hostname(),
     };
     let mut networks = container.network_settings.unwrap_or_default();
-    let details = Details::new(id, settings.env, hostname, networks.take_aliases());
+    let details = ContainerDetails::new(id, settings.env, hostname, networks.take_aliases());
     let labels = settings.labels.unwrap_or_default();
-    let observed = Observed {
+    let observed = ObservedContainer {
         id: Arc::from(id),
-        name: container.name.as_deref().map(plain).unwrap_or_default(),
+        name: container
+            .name
+            .as_deref()
+            .map(strip_leading_slash)
+            .unwrap_or_default(),
         image: settings.image.unwrap_or_default(),
         details: Some(Arc::new(details)),
-        networks: Some(networks.of_project(project(&labels))),
+        networks: Some(networks.with_project(project(&labels))),
         labels,
         process: state.process(),
-        checked_at: state.health.as_ref().and_then(Check::ended_at),
+        checked_at: state.health.as_ref().and_then(HealthJson::ended_at),
         health: match health {
-            None | Some("") => Health::Unchecked,
-            Some(status) => Health::parse(status),
+            None | Some("") => HealthStatus::Unchecked,
+            Some(status) => HealthStatus::parse(status),
         },
     };
     Ok((observed, network_host))
@@ -144,7 +148,7 @@ pub(crate) fn read(
 
 // === impl Settings ===
 
-impl Settings {
+impl ContainerConfigJson {
     /// The name that the container has for itself, with its domain.
     fn hostname(&self) -> String {
         let parts = [&self.hostname, &self.domainname];
@@ -156,25 +160,25 @@ impl Settings {
 
 // === impl Check ===
 
-impl Check {
+impl HealthJson {
     fn ended_at(&self) -> Option<i64> {
         match self.log.as_ref()? {
-            Lenient::Known(runs) => unix_nanos(&runs.last()?.end),
-            Lenient::Other(_) => None,
+            LenientJson::Known(runs) => unix_nanos(&runs.last()?.end),
+            LenientJson::Other(_) => None,
         }
     }
 }
 
 // === impl State ===
 
-impl State {
+impl ContainerStateJson {
     /// Whether there is a process.
-    fn process(&self) -> Process {
-        let told = self.status.as_deref().and_then(Process::parse);
-        told.unwrap_or(match (self.restarting, self.running) {
-            (Some(true), _) => Process::Restarting,
-            (_, Some(true)) => Process::Running,
-            _ => Process::Stopped,
+    fn process(&self) -> ProcessState {
+        let from_status = self.status.as_deref().and_then(ProcessState::parse);
+        from_status.unwrap_or(match (self.restarting, self.running) {
+            (Some(true), _) => ProcessState::Restarting,
+            (_, Some(true)) => ProcessState::Running,
+            _ => ProcessState::Stopped,
         })
     }
 }
@@ -197,24 +201,27 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_process_is_told_in_a_word_or_in_flags() {
+    fn process_state_is_read_from_the_status_or_the_flags() {
         for (state, expected) in [
-            (r#""Status": "running""#, Process::Running),
-            (r#""Status": "paused", "Running": true"#, Process::Running),
+            (r#""Status": "running""#, ProcessState::Running),
+            (
+                r#""Status": "paused", "Running": true"#,
+                ProcessState::Running,
+            ),
             (
                 r#""Status": "restarting", "Running": true"#,
-                Process::Restarting,
+                ProcessState::Restarting,
             ),
-            (r#""Status": "exited""#, Process::Stopped),
-            (r#""Status": "", "Running": true"#, Process::Running),
+            (r#""Status": "exited""#, ProcessState::Stopped),
+            (r#""Status": "", "Running": true"#, ProcessState::Running),
             (
                 r#""Running": true, "Restarting": true"#,
-                Process::Restarting,
+                ProcessState::Restarting,
             ),
-            (r#""Running": false"#, Process::Stopped),
+            (r#""Running": false"#, ProcessState::Stopped),
         ] {
             let answer = format!(r#"{{"State": {{{state}}}}}"#);
-            let (observed, _) = read("c1", answer.as_bytes()).unwrap();
+            let (observed, _) = parse("c1", answer.as_bytes()).unwrap();
             assert_eq!(observed.process, expected, "{state}");
         }
     }
@@ -230,34 +237,37 @@ mod tests {
             let answer = format!(
                 r#"{{"State": {{"Health": {{"Log": [{{"End": ""}}, {{"End": "{end}"}}]}}}}}}"#
             );
-            let (observed, _) = read("c1", answer.as_bytes()).unwrap();
+            let (observed, _) = parse("c1", answer.as_bytes()).unwrap();
             assert_eq!(observed.checked_at, expected, "{end}");
         }
     }
 
     #[test]
-    fn words_of_other_engines_do_no_harm() {
+    fn unknown_values_from_other_engines_are_tolerated() {
         for (health, expected) in [
-            ("null", Health::Unchecked),
-            (r#"{"Status": ""}"#, Health::Unchecked),
-            (r#"{"Status": "none"}"#, Health::Unchecked),
-            (r#"{"Status": "healthy", "Log": null}"#, Health::Healthy),
+            ("null", HealthStatus::Unchecked),
+            (r#"{"Status": ""}"#, HealthStatus::Unchecked),
+            (r#"{"Status": "none"}"#, HealthStatus::Unchecked),
+            (
+                r#"{"Status": "healthy", "Log": null}"#,
+                HealthStatus::Healthy,
+            ),
             // Podman after unpause.
-            (r#"{"Status": "reset"}"#, Health::Unknown),
-            (r#"{"Status": "stopped"}"#, Health::Unknown),
+            (r#"{"Status": "reset"}"#, HealthStatus::Unknown),
+            (r#"{"Status": "stopped"}"#, HealthStatus::Unknown),
         ] {
             let answer = format!(
                 r#"{{"Name": "/web", "Config": {{"Labels": {{"a": "b"}}}}, "HostConfig": [7],
                     "State": {{"Status": "running", "Health": {health}, "Pid": "x"}}}}"#
             );
-            let (observed, _) = read("c1", answer.as_bytes()).unwrap();
+            let (observed, _) = parse("c1", answer.as_bytes()).unwrap();
             assert_eq!(observed.health, expected, "{health}");
             assert_eq!((&*observed.name, observed.labels.len()), ("web", 1));
         }
     }
 
     #[test]
-    fn a_container_has_a_name_for_itself_if_somebody_gave_it_one() {
+    fn hostname_is_used_only_if_set_explicitly() {
         for (config, mode, expected) in [
             (
                 r#""Hostname": "mail.example.org""#,
@@ -282,7 +292,7 @@ mod tests {
                     "NetworkSettings": {{"Networks": {{
                         "a": {{"Aliases": ["db", "0123456789ab"]}}, "b": {{"Aliases": null}}, "c": null}}}}}}"#
             );
-            let (observed, host) = read("0123456789abcd", answer.as_bytes()).unwrap();
+            let (observed, host) = parse("0123456789abcd", answer.as_bytes()).unwrap();
             let details = observed.details.unwrap();
             assert_eq!(details.hostname.as_deref(), expected, "{config}");
             assert_eq!(details.aliases, ["db"]);

@@ -41,83 +41,83 @@ use std::time::Instant;
 
 use portolan_proto::Name;
 
-use self::bounds::MAX_CONTAINERS;
-use self::clashes::Clashes;
-use self::container::Container;
-use self::container::Inspection;
-use self::ended::Ended;
-use self::mislabeled::Mislabeled;
-use self::refusals::Refusals;
-use self::services::Services;
-use self::unseen::Unseen;
-use self::vacant::Vacant;
-use crate::config::Config;
-use crate::endpoint::Endpoint;
+use self::clashes::NameClashDetector;
+use self::container::InspectionState;
+use self::container::TrackedContainer;
+use self::limits::MAX_CONTAINERS;
+use self::mislabeled::MislabeledContainers;
+use self::recent_exits::RecentExits;
+use self::refusals::RefusalBackoff;
+use self::released_addresses::ReleasedAddresses;
+use self::services::ServiceInventory;
+use self::unused_networks::UnusedNetworks;
+use crate::config::DockerConfig;
+use crate::endpoint::EngineEndpoint;
 use crate::labels;
-use crate::model::Id;
-use crate::names::Names;
-use crate::reach::Reach;
+use crate::model::ContainerId;
+use crate::names::PackedNames;
+use crate::probe_policy::ProbePolicy;
 
 mod actions;
 mod addresses;
-mod bounds;
 mod clashes;
 mod container;
-mod ended;
+mod emitter;
 mod events;
 mod faults;
 mod inspections;
+mod limits;
 mod lists;
 mod mislabeled;
 mod naming;
 mod pending_check;
+mod recent_exits;
 mod refusals;
+mod released_addresses;
 mod services;
 mod serving;
-mod teller;
 mod timers;
-mod unseen;
-mod vacant;
+mod unused_networks;
 
-pub(crate) use actions::Actions;
-pub(crate) use actions::Notice;
-pub(crate) use actions::Ticket;
-pub(crate) use faults::{AddressFault, Fault, LabelFaults};
+pub(crate) use actions::InspectionRequest;
+pub(crate) use actions::InventoryActions;
+pub(crate) use actions::ServingNotice;
+pub(crate) use faults::{AddressProblem, InventoryProblem, LabelDiagnostics};
 
 /// The containers of one engine.
 #[derive(Debug)]
-pub(crate) struct Inventory {
+pub(crate) struct ContainerInventory {
     /// What is wanted.
-    config: Arc<Config>,
+    config: Arc<DockerConfig>,
     /// The addresses of this host, as they are now.
     host_ips: Vec<IpAddr>,
     /// Containers that run, or whose rows are in the table.
     /// Each in a piece of its own: nodes of the map are half empty.
-    containers: BTreeMap<Id, Box<Container>>,
+    containers: BTreeMap<ContainerId, Box<TrackedContainer>>,
     /// The services of the swarm.
-    services: Services,
+    services: ServiceInventory,
     /// When to look at which container again.
-    alarms: BTreeSet<(Instant, Id)>,
+    deadlines: BTreeSet<(Instant, ContainerId)>,
     /// Containers that events spoke of since the list under way was asked for.
-    touched: Option<BTreeSet<Id>>,
+    touched: Option<BTreeSet<ContainerId>>,
     /// Containers that have just ended.
-    ended: Ended,
+    ended: RecentExits,
     /// Containers that had a fault when they were last settled.
-    troubled: BTreeSet<Id>,
+    faulty: BTreeSet<ContainerId>,
     /// Containers that are served with the addresses of this host.
-    host_users: BTreeSet<Id>,
+    host_users: BTreeSet<ContainerId>,
     /// The first container since the last list that was not followed, because there are too many.
     first_ignored: Option<Arc<str>>,
     /// Containers that have bad labels.
-    mislabeled: Mislabeled,
+    mislabeled: MislabeledContainers,
     /// Names that services of two projects have.
-    clashes: Clashes,
+    clashes: NameClashDetector,
     /// Networks that names are to point into, and that no container is in.
-    unseen: Unseen,
+    unused_networks: UnusedNetworks,
     /// Addresses that names point to, and that their containers have left.
-    vacant: Vacant,
+    released_addresses: ReleasedAddresses,
     /// When to ask again where inspections are refused.
-    refusals: Refusals,
+    refusals: RefusalBackoff,
     /// Counts what was learned; numbers the generations of containers.
     generation: u64,
     /// Sum of the names served.
@@ -128,27 +128,27 @@ pub(crate) struct Inventory {
 
 // === impl Inventory ===
 
-impl Inventory {
+impl ContainerInventory {
     /// An engine without containers.
-    pub(crate) fn new(config: Arc<Config>) -> Self {
+    pub(crate) fn new(config: Arc<DockerConfig>) -> Self {
         let host_ips = config.host_ips.borrow().clone();
-        let unseen = Unseen::new(config.own_networks.as_deref());
+        let unused_networks = UnusedNetworks::new(config.own_networks.as_deref());
         Self {
-            services: Services::new(&config),
+            services: ServiceInventory::new(&config),
             config,
             host_ips,
             containers: BTreeMap::new(),
-            alarms: BTreeSet::new(),
+            deadlines: BTreeSet::new(),
             touched: None,
-            ended: Ended::default(),
-            troubled: BTreeSet::new(),
+            ended: RecentExits::default(),
+            faulty: BTreeSet::new(),
             host_users: BTreeSet::new(),
             first_ignored: None,
-            mislabeled: Mislabeled::default(),
-            clashes: Clashes::default(),
-            unseen,
-            vacant: Vacant::default(),
-            refusals: Refusals::default(),
+            mislabeled: MislabeledContainers::default(),
+            clashes: NameClashDetector::default(),
+            unused_networks,
+            released_addresses: ReleasedAddresses::default(),
+            refusals: RefusalBackoff::default(),
             generation: 0,
             name_count: 0,
             served_count: 0,
@@ -177,12 +177,12 @@ impl Inventory {
 
     /// What people want to know of these notices: a name is gone once no container
     /// here has it, and one that was only replaced has nothing to tell.
-    pub(crate) fn news(&self, mut notices: Vec<Notice>) -> Vec<Notice> {
+    pub(crate) fn filter_notices(&self, mut notices: Vec<ServingNotice>) -> Vec<ServingNotice> {
         let stopped = notices.iter().filter_map(|notice| match notice {
-            Notice::Stopped { hostnames, .. } => Some(hostnames),
+            ServingNotice::Stopped { hostnames, .. } => Some(hostnames),
             _ => None,
         });
-        let mut gone: BTreeSet<Name> = stopped.flat_map(Names::iter).collect();
+        let mut gone: BTreeSet<Name> = stopped.flat_map(PackedNames::iter).collect();
         if gone.is_empty() {
             return notices;
         }
@@ -193,11 +193,11 @@ impl Inventory {
             }
         }
         notices.retain_mut(|notice| {
-            let Notice::Stopped { hostnames, .. } = notice else {
+            let ServingNotice::Stopped { hostnames, .. } = notice else {
                 return true;
             };
             let left: Vec<Name> = hostnames.iter().filter(|it| gone.contains(it)).collect();
-            *hostnames = Names::new(&left);
+            *hostnames = PackedNames::new(&left);
             !left.is_empty()
         });
         notices
@@ -207,30 +207,33 @@ impl Inventory {
     /// may have entered networks.
     pub(crate) fn forget_requests(&mut self) {
         self.touched = None;
-        self.ended = Ended::default();
-        self.refusals = Refusals::default();
+        self.ended = RecentExits::default();
+        self.refusals = RefusalBackoff::default();
         let has_aliases = self.config.has_aliases();
         for container in self.containers.values_mut() {
-            container.inspection = Inspection::Idle;
-            container.are_details_doubtful |= has_aliases;
+            container.inspection = InspectionState::Idle;
+            container.are_details_stale |= has_aliases;
         }
     }
 
     /// The check that a container or service asks for, and where it may go.
-    pub(crate) fn check_of(&self, id: &str) -> Option<(&labels::LabelCheck, Reach<'_>)> {
+    pub(crate) fn requested_check(
+        &self,
+        id: &str,
+    ) -> Option<(&labels::LabelCheck, ProbePolicy<'_>)> {
         let container = self.containers.get(id);
         let records = container.and_then(|it| it.records.as_ref());
         let check = records.or_else(|| self.services.records(id))?.check()?;
         let own = container.and_then(|it| it.addresses.as_deref());
-        let reach = Reach {
+        let reach = ProbePolicy {
             host_ips: &self.host_ips,
             public: self
                 .config
                 .host_is_public
                 .then(|| *self.config.public.borrow()),
             container: own.unwrap_or_default(),
-            is_local: matches!(self.config.endpoint, Endpoint::Unix(_)),
-            is_anywhere: self.config.checks_anywhere,
+            is_local: matches!(self.config.endpoint, EngineEndpoint::Unix(_)),
+            allows_any_host: self.config.checks_anywhere,
         };
         Some((check, reach))
     }
@@ -244,7 +247,7 @@ impl Inventory {
     }
 
     /// Notes that an event spoke of a container.
-    fn touch(&mut self, id: &Id) {
+    fn touch(&mut self, id: &ContainerId) {
         if let Some(touched) = &mut self.touched
             && touched.len() < MAX_CONTAINERS
         {
@@ -257,14 +260,14 @@ impl Inventory {
     }
 
     /// The container `id`, made known if need be.
-    fn entry(&mut self, id: &Id, name: &str) -> Option<&mut Container> {
+    fn entry(&mut self, id: &ContainerId, name: &str) -> Option<&mut TrackedContainer> {
         if !self.containers.contains_key(id) {
             if self.containers.len() >= MAX_CONTAINERS {
                 self.first_ignored.get_or_insert_with(|| Arc::from(name));
                 return None;
             }
             self.containers
-                .insert(Arc::clone(id), Box::new(Container::new(name)));
+                .insert(Arc::clone(id), Box::new(TrackedContainer::new(name)));
         }
         self.containers.get_mut(id).map(Box::as_mut)
     }

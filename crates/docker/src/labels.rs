@@ -11,7 +11,7 @@ mod caddy;
 mod check;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzz;
-mod misspelt;
+mod misspelled;
 mod problems;
 mod publish;
 pub(crate) mod rules;
@@ -21,66 +21,66 @@ mod ttl;
 use std::collections::HashSet;
 
 use portolan_proto::Name;
-use portolan_text::Selector;
+use portolan_text::LabelSelector;
 use portolan_text::unquoted;
 use portolan_text::words;
-use portolan_traefik::Rule;
+use portolan_traefik::RouterRule;
 
 use self::check::CHECK_LABEL;
 pub(crate) use self::check::LabelCheck;
-pub(crate) use self::misspelt::Misspelt;
-pub(crate) use self::problems::Problems;
+pub(crate) use self::misspelled::MisspelledTarget;
+pub(crate) use self::problems::IgnoredValues;
 use self::problems::bounded;
-pub(crate) use self::publish::Published;
+pub(crate) use self::publish::PublishRequest;
+pub(crate) use self::target::LabelTarget;
 pub(crate) use self::target::MAX_TARGETS;
 pub use self::target::TARGET_LABEL;
-pub(crate) use self::target::Target;
-pub(crate) use self::target::no_network;
+pub(crate) use self::target::missing_network_problem;
 use self::target::read_target;
 pub use self::ttl::MAX_TTL;
 pub use self::ttl::TTL_LABEL;
 use self::ttl::read_ttl;
-use crate::flagged::Flagged;
-use crate::model::Facts;
+use crate::flagged::FlaggedName;
 use crate::model::Labels;
+use crate::model::NamingInputs;
 use crate::pattern;
-use crate::pattern::Derived;
-use crate::variables::Variables;
+use crate::pattern::DerivedNames;
+use crate::variables::NginxProxyVariables;
 
 /// Label that keeps patterns and the labels of other tools from naming a container.
 pub const NAMES_LABEL: &str = "portolan.names";
 
 /// What is shown in the place of a label for a name that a pattern made.
-const PATTERNS: &str = "names";
+const PATTERNS_KEY: &str = "names";
 
 /// What a container asks for.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Request {
+pub(crate) struct LabelRequest {
     /// The names, each once, in the order written.
     pub(crate) names: Vec<Name>,
     /// How many of them somebody wrote out; patterns made the others.
-    pub(crate) written: usize,
+    pub(crate) explicit_count: usize,
     /// Where they point, if not to this host.
-    pub(crate) target: Option<Target>,
+    pub(crate) target: Option<LabelTarget>,
     /// How the addresses are checked, if they are.
     pub(crate) check: Option<LabelCheck>,
     /// TTL of the records, if not the common one.
     pub(crate) ttl: Option<u32>,
     /// What other servers are told of it, if they are.
-    pub(crate) published: Option<Published>,
+    pub(crate) published: Option<PublishRequest>,
     /// Whether a label forbids that they are told anything.
-    pub(crate) is_withheld: bool,
+    pub(crate) is_publish_disabled: bool,
     /// What was probably meant, where that is not what is written.
-    pub(crate) misspelt: Option<Misspelt>,
+    pub(crate) misspelt: Option<MisspelledTarget>,
     /// The names that screening has flagged, most important first.
-    pub(crate) flagged: Vec<Flagged>,
+    pub(crate) flagged: Vec<FlaggedName>,
     /// What was ignored.
-    pub(crate) problems: Problems,
+    pub(crate) problems: IgnoredValues,
 }
 
 /// Where names come from.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Wanted<'a> {
+pub(crate) struct LabelOptions<'a> {
     /// Labels that hold names, most important first.
     pub(crate) keys: &'a [String],
     /// Whether the rules of Traefik's routers count as well.
@@ -90,9 +90,9 @@ pub(crate) struct Wanted<'a> {
     /// Whether the variables that nginx-proxy reads count as well.
     pub(crate) nginx_proxy: bool,
     /// The patterns that make names, if there are any.
-    pub(crate) derived: Option<&'a Derived>,
+    pub(crate) derived: Option<&'a DerivedNames>,
     /// Where patterns and rules count: for containers that match one of these, or all.
-    pub(crate) only: &'a [Selector],
+    pub(crate) only: &'a [LabelSelector],
     /// How many names there may be.
     pub(crate) max_names: usize,
     /// Whether other servers are told names.
@@ -100,9 +100,9 @@ pub(crate) struct Wanted<'a> {
 }
 
 /// The names so far.
-struct Names<'r> {
+struct NameCollector<'r> {
     /// Where they go.
-    request: &'r mut Request,
+    request: &'r mut LabelRequest,
     /// Those that are there.
     seen: HashSet<Name>,
     /// How many there may be.
@@ -112,37 +112,37 @@ struct Names<'r> {
 }
 
 /// Whether a container may have names.
-pub(crate) fn has_names(labels: &Labels, wanted: Wanted<'_>) -> bool {
-    wanted.keys.iter().any(|key| labels.contains_key(key))
-        || wanted.derived.is_some()
-        || wanted.nginx_proxy
-        || wanted
+pub(crate) fn has_names(labels: &Labels, options: LabelOptions<'_>) -> bool {
+    options.keys.iter().any(|key| labels.contains_key(key))
+        || options.derived.is_some()
+        || options.nginx_proxy
+        || options
             .caddy
             .iter()
-            .any(|prefix| caddy::is_there(labels, prefix))
-        || (wanted.rules && rules::are_there(labels))
-        || (wanted.publishes && publish::is_there(labels))
+            .any(|prefix| caddy::has_site(labels, prefix))
+        || (options.rules && rules::has_rules(labels))
+        || (options.publishes && publish::has_publish_labels(labels))
 }
 
 /// Reads what a container asks for.
-pub(crate) fn read(facts: Facts<'_>, wanted: Wanted<'_>) -> Request {
+pub(crate) fn read(facts: NamingInputs<'_>, options: LabelOptions<'_>) -> LabelRequest {
     let labels = facts.labels;
-    let mut request = Request::default();
-    read_names(facts, wanted, &mut request);
-    if wanted.publishes {
-        request.is_withheld = publish::is_withheld(labels);
-        request.published = publish::read(labels, wanted.max_names, &mut request.problems);
+    let mut request = LabelRequest::default();
+    read_names(facts, options, &mut request);
+    if options.publishes {
+        request.is_publish_disabled = publish::is_disabled(labels);
+        request.published = publish::read(labels, options.max_names, &mut request.problems);
     }
     if !request.names.is_empty() || request.published.is_some() {
         if let Some(text) = labels.get(TARGET_LABEL) {
             request.target = read_target(TARGET_LABEL, text, &mut request.problems);
-            if matches!(request.target, Some(Target::Alias(_))) {
-                request.misspelt = misspelt::find(text);
+            if matches!(request.target, Some(LabelTarget::Alias(_))) {
+                request.misspelt = misspelled::find(text);
             }
         }
         if let (Some(text), Some(name)) = (labels.get(CHECK_LABEL), request.names.first()) {
             let check = match request.target {
-                Some(Target::Alias(_)) => Err("an alias has no address to check"),
+                Some(LabelTarget::Alias(_)) => Err("an alias has no address to check"),
                 _ => check::read(text, name),
             };
             request.check = check
@@ -158,7 +158,7 @@ pub(crate) fn read(facts: Facts<'_>, wanted: Wanted<'_>) -> Request {
 
 // === impl Names ===
 
-impl Names<'_> {
+impl NameCollector<'_> {
     /// Reads a label that is a list of names.
     fn read_list(&mut self, key: &str, text: &str) {
         for word in words(bounded(key, text, &mut self.request.problems)) {
@@ -167,14 +167,14 @@ impl Names<'_> {
                 Err(reason) => self.request.problems.add(key, word, reason),
             }
         }
-        self.close(key);
+        self.finish_label(key);
     }
 
     /// Reads a label that is a rule.
     fn read_rule(&mut self, key: &str, text: &str) {
         let problems = &mut self.request.problems;
         let text = unquoted(text);
-        let rule = match Rule::parse(text) {
+        let rule = match RouterRule::parse(text) {
             Ok(rule) => rule,
             Err(reason) => return problems.add(key, text, reason),
         };
@@ -191,11 +191,11 @@ impl Names<'_> {
         for name in rule.names {
             self.add(name);
         }
-        self.close(key);
+        self.finish_label(key);
     }
 
     /// Reads the sites that caddy-docker-proxy finds.
-    fn read_sites(&mut self, facts: Facts<'_>, prefix: &str) {
+    fn read_sites(&mut self, facts: NamingInputs<'_>, prefix: &str) {
         for label in caddy::hosts(facts, prefix) {
             for word in &label.unknown {
                 let reason = "only Caddy can resolve this placeholder";
@@ -207,12 +207,12 @@ impl Names<'_> {
                     Err(reason) => self.request.problems.add(label.key, host, reason),
                 }
             }
-            self.close(label.key);
+            self.finish_label(label.key);
         }
     }
 
     /// Reads the hosts that nginx-proxy finds. Of variables, nothing but a host is ever shown.
-    fn read_variables(&mut self, variables: &Variables) {
+    fn read_variables(&mut self, variables: &NginxProxyVariables) {
         let key = variables.key();
         let Ok(hosts) = variables.hosts() else {
             let reason =
@@ -232,28 +232,28 @@ impl Names<'_> {
                 Err(reason) => self.request.problems.add(key, host, reason),
             }
         }
-        self.close(key);
+        self.finish_label(key);
     }
 
     /// Adds the names that patterns make.
-    fn derive(&mut self, facts: Facts<'_>, derived: &Derived) {
-        if pattern::is_passing(facts.labels) {
+    fn derive(&mut self, facts: NamingInputs<'_>, derived: &DerivedNames) {
+        if pattern::is_one_off(facts.labels) {
             return;
         }
         for pattern in &derived.patterns {
-            let names = pattern::names(pattern, &facts, &derived.node, self.max_names);
+            let names = pattern::expand(pattern, &facts, &derived.node, self.max_names);
             let Ok(names) = names else {
                 let reason = "a value exceeds the limit of 63 bytes for a DNS label";
-                self.request.problems.add_many(PATTERNS, 1, reason);
+                self.request.problems.add_many(PATTERNS_KEY, 1, reason);
                 continue;
             };
             for text in names {
                 match Name::from_host(&text) {
                     Ok(name) => self.add(name),
-                    Err(reason) => self.request.problems.add(PATTERNS, &text, reason),
+                    Err(reason) => self.request.problems.add(PATTERNS_KEY, &text, reason),
                 }
             }
-            self.close(PATTERNS);
+            self.finish_label(PATTERNS_KEY);
         }
     }
 
@@ -271,7 +271,7 @@ impl Names<'_> {
     }
 
     /// Reports the names that a label has beyond the bound.
-    fn close(&mut self, key: &str) {
+    fn finish_label(&mut self, key: &str) {
         let excess = std::mem::take(&mut self.excess);
         if excess > 0 {
             let max_names = self.max_names;
@@ -285,41 +285,45 @@ impl Names<'_> {
 /// Reads all names `wanted`. Those of rules come after those of labels: what is
 /// written for us means more than what is written for Traefik. Those of patterns come
 /// last.
-fn read_names(facts: Facts<'_>, wanted: Wanted<'_>, request: &mut Request) {
+fn read_names(facts: NamingInputs<'_>, options: LabelOptions<'_>, request: &mut LabelRequest) {
     let labels = facts.labels;
-    let is_open = is_open(labels, wanted.only, &mut request.problems);
-    let mut names = Names {
+    let allows_implicit_names = allows_implicit_names(labels, options.only, &mut request.problems);
+    let mut names = NameCollector {
         request,
         seen: HashSet::new(),
-        max_names: wanted.max_names,
+        max_names: options.max_names,
         excess: 0,
     };
-    for key in wanted.keys {
+    for key in options.keys {
         if let Some(text) = labels.get(key) {
             names.read_list(key, text);
         }
     }
-    if wanted.rules && is_open {
+    if options.rules && allows_implicit_names {
         for (key, text) in rules::rules(labels) {
             names.read_rule(key, text);
         }
     }
-    if is_open {
-        for prefix in wanted.caddy {
+    if allows_implicit_names {
+        for prefix in options.caddy {
             names.read_sites(facts, prefix);
         }
-        if let Some(details) = facts.details.filter(|_| wanted.nginx_proxy) {
+        if let Some(details) = facts.details.filter(|_| options.nginx_proxy) {
             names.read_variables(&details.variables);
         }
     }
-    names.request.written = names.request.names.len();
-    if let Some(derived) = wanted.derived.filter(|_| is_open) {
+    names.request.explicit_count = names.request.names.len();
+    if let Some(derived) = options.derived.filter(|_| allows_implicit_names) {
         names.derive(facts, derived);
     }
 }
 
 /// Whether names may come from elsewhere than the labels that are there for them.
-fn is_open(labels: &Labels, only: &[Selector], problems: &mut Problems) -> bool {
+fn allows_implicit_names(
+    labels: &Labels,
+    only: &[LabelSelector],
+    problems: &mut IgnoredValues,
+) -> bool {
     if let Some(text) = labels.get(NAMES_LABEL) {
         if unquoted(text).eq_ignore_ascii_case("off") {
             return false;

@@ -13,24 +13,24 @@ use serde::Deserializer as _;
 use serde::de::SeqAccess;
 use serde::de::Visitor;
 
-use crate::model::Health;
+use crate::model::HealthStatus;
 use crate::model::Labels;
-use crate::model::Observed;
-use crate::model::Process;
-use crate::model::plain;
-use crate::network::Mode;
-use crate::network::Networks;
+use crate::model::ObservedContainer;
+use crate::model::ProcessState;
+use crate::model::strip_leading_slash;
+use crate::network::ContainerNetworks;
+use crate::network::NetworkModeJson;
 use crate::pattern::project;
 
 /// The containers that an engine has, as it wrote them.
 #[derive(Clone, Debug)]
-pub(crate) struct List(Vec<u8>);
+pub(crate) struct ContainerList(Vec<u8>);
 
 /// One container, as far as it matters. What an engine leaves out or has no
 /// value for is as good as nothing.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
-struct Summary {
+struct ContainerSummaryJson {
     /// Its id.
     id: Option<String>,
     /// Its names.
@@ -40,9 +40,9 @@ struct Summary {
     /// The image that it was made from.
     image: Option<String>,
     /// Its networks.
-    network_settings: Option<Networks>,
+    network_settings: Option<ContainerNetworks>,
     /// How its network was asked for.
-    host_config: Option<Mode>,
+    host_config: Option<NetworkModeJson>,
     /// Its state, in one word.
     state: Option<String>,
     /// Its state, in words for people.
@@ -50,11 +50,11 @@ struct Summary {
 }
 
 /// Reads one container after the other.
-struct Each<F>(F);
+struct ForEachVisitor<F>(F);
 
 // === impl List ===
 
-impl List {
+impl ContainerList {
     /// Takes an answer over.
     ///
     /// # Errors
@@ -72,26 +72,26 @@ impl List {
     }
 
     /// Shows the containers one by one.
-    pub(crate) fn for_each(&self, mut show: impl FnMut(&Observed)) {
+    pub(crate) fn for_each(&self, mut visit: impl FnMut(&ObservedContainer)) {
         let read = self.read(|summary| {
-            if let Some(observed) = summary.observed() {
-                show(&observed);
+            if let Some(observed) = summary.into_observed() {
+                visit(&observed);
             }
         });
         debug_assert!(read.is_ok(), "it has been read before: {read:?}");
     }
 
     /// Reads it from beginning to end.
-    fn read(&self, take: impl FnMut(Summary)) -> Result<(), serde_json::Error> {
+    fn read(&self, take: impl FnMut(ContainerSummaryJson)) -> Result<(), serde_json::Error> {
         let mut json = serde_json::Deserializer::from_slice(&self.0);
-        json.deserialize_seq(Each(take))?;
+        json.deserialize_seq(ForEachVisitor(take))?;
         json.end()
     }
 }
 
 // === impl Each ===
 
-impl<'de, F: FnMut(Summary)> Visitor<'de> for Each<F> {
+impl<'de, F: FnMut(ContainerSummaryJson)> Visitor<'de> for ForEachVisitor<F> {
     type Value = ();
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -108,9 +108,9 @@ impl<'de, F: FnMut(Summary)> Visitor<'de> for Each<F> {
 
 // === impl Summary ===
 
-impl Summary {
+impl ContainerSummaryJson {
     /// The container in our own words; without an id there is none.
-    fn observed(self) -> Option<Observed> {
+    fn into_observed(self) -> Option<ObservedContainer> {
         let id = self.id.filter(|id| !id.is_empty())?;
         let names = self.names.unwrap_or_default();
         // A container that others link to has more than one name; its own is
@@ -118,23 +118,25 @@ impl Summary {
         let is_own = |name: &&String| !name.trim_start_matches('/').contains('/');
         let name = names.iter().find(is_own).or_else(|| names.first());
         // It was listed among those that run.
-        let process = self.state.as_deref().and_then(Process::parse);
+        let process = self.state.as_deref().and_then(ProcessState::parse);
         let labels = self.labels.unwrap_or_default();
-        Some(Observed {
+        Some(ObservedContainer {
             id: Arc::from(id),
-            name: name.map(|name| plain(name)).unwrap_or_default(),
+            name: name
+                .map(|name| strip_leading_slash(name))
+                .unwrap_or_default(),
             image: self.image.unwrap_or_default(),
             details: None,
             checked_at: None,
-            networks: match self.host_config.as_ref().and_then(Mode::host) {
+            networks: match self.host_config.as_ref().and_then(NetworkModeJson::host) {
                 Some(_) => None,
                 None => self
                     .network_settings
-                    .map(|it| it.of_project(project(&labels))),
+                    .map(|it| it.with_project(project(&labels))),
             },
             labels,
-            process: process.unwrap_or(Process::Running),
-            health: Health::from_status_text(self.status.as_deref().unwrap_or_default()),
+            process: process.unwrap_or(ProcessState::Running),
+            health: HealthStatus::from_status_text(self.status.as_deref().unwrap_or_default()),
         })
     }
 }
@@ -144,7 +146,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn containers_are_shown_as_they_are_listed() {
+    fn containers_are_visited_in_list_order() {
         let list = r#"[
             {"Id": "c1", "Names": ["/web"], "State": "running", "Status": "Up 1 second (healthy)",
              "Labels": {"a": "b"}, "Ports": [{"PrivatePort": 80}], "SizeRw": null},
@@ -155,42 +157,50 @@ mod tests {
             {"Id": "", "State": "running"},
             {}
         ]"#;
-        let mut shown = Vec::new();
-        List::new(list.into()).unwrap().for_each(|observed| {
-            let Observed {
-                id,
-                name,
-                labels,
-                process,
-                health,
-                ..
-            } = observed.clone();
-            shown.push((id.to_string(), name, labels.len(), process, health));
-        });
+        let mut visited = Vec::new();
+        ContainerList::new(list.into())
+            .unwrap()
+            .for_each(|observed| {
+                let ObservedContainer {
+                    id,
+                    name,
+                    labels,
+                    process,
+                    health,
+                    ..
+                } = observed.clone();
+                visited.push((id.to_string(), name, labels.len(), process, health));
+            });
         let expected = [
-            ("c1", "web", 1, Process::Running, Health::Healthy),
-            ("c2", "job", 0, Process::Restarting, Health::Unknown),
-            ("c3", "ice", 0, Process::Running, Health::Unknown),
-            ("c5", "old", 0, Process::Stopped, Health::Unknown),
-            ("c4", "", 0, Process::Running, Health::Unknown),
+            ("c1", "web", 1, ProcessState::Running, HealthStatus::Healthy),
+            (
+                "c2",
+                "job",
+                0,
+                ProcessState::Restarting,
+                HealthStatus::Unknown,
+            ),
+            ("c3", "ice", 0, ProcessState::Running, HealthStatus::Unknown),
+            ("c5", "old", 0, ProcessState::Stopped, HealthStatus::Unknown),
+            ("c4", "", 0, ProcessState::Running, HealthStatus::Unknown),
         ];
         let expected = expected.map(|(id, name, labels, process, health)| {
             (id.to_owned(), name.to_owned(), labels, process, health)
         });
-        assert_eq!(shown, expected);
+        assert_eq!(visited, expected);
     }
 
     #[test]
-    fn a_linked_container_goes_by_its_own_name() {
+    fn linked_container_uses_its_own_name() {
         let list = r#"[{"Id": "c1", "Names": ["/other/alias", "/web"]}]"#;
         let mut names = Vec::new();
-        let list = List::new(list.into()).unwrap();
+        let list = ContainerList::new(list.into()).unwrap();
         list.for_each(|observed| names.push(observed.name.clone()));
         assert_eq!(names, ["web"]);
     }
 
     #[test]
-    fn an_answer_that_is_wrong_anywhere_is_refused_as_a_whole() {
+    fn list_with_any_invalid_entry_is_rejected() {
         for answer in [
             "",
             "{}",
@@ -200,8 +210,8 @@ mod tests {
             r#"[{"Id": "c1", "Labels": {"a": 7}}]"#,
             r#"[{"Id": "c1"}] []"#,
         ] {
-            assert!(List::new(answer.into()).is_err(), "{answer}");
+            assert!(ContainerList::new(answer.into()).is_err(), "{answer}");
         }
-        assert!(List::new("[]".into()).is_ok());
+        assert!(ContainerList::new("[]".into()).is_ok());
     }
 }

@@ -10,7 +10,7 @@ use prometheus::Registry;
 
 /// The metric families of all Docker sources of a process.
 #[derive(Clone, Debug)]
-pub struct Families {
+pub struct DockerMetrics {
     /// Whether an engine is connected and in step.
     pub(crate) connected: IntGaugeVec,
     /// Containers with names.
@@ -18,7 +18,7 @@ pub struct Families {
     /// Events received.
     pub(crate) events: IntCounterVec,
     /// The same under the name that external-dns-docker has for it.
-    pub(crate) former_events: IntCounter,
+    pub(crate) legacy_events: IntCounter,
     /// Connections that replaced a lost one.
     pub(crate) reconnects: IntCounter,
     /// Connects, lists and inspects that failed.
@@ -35,7 +35,7 @@ pub struct Families {
 
 // === impl Families ===
 
-impl Families {
+impl DockerMetrics {
     /// Creates the families and registers them.
     ///
     /// # Errors
@@ -58,7 +58,7 @@ impl Families {
                 Opts::new("portolan_docker_events_total", "Container events received."),
                 &["endpoint", "action"],
             )?,
-            former_events: IntCounter::new(
+            legacy_events: IntCounter::new(
                 "external_dns_docker_docker_events_total",
                 "Container events received from all Docker engines.",
             )?,
@@ -96,7 +96,7 @@ impl Families {
         registry.register(Box::new(families.last_sync.clone()))?;
         registry.register(Box::new(families.names.clone()))?;
         registry.register(Box::new(families.mislabeled.clone()))?;
-        registry.register(Box::new(families.former_events.clone()))?;
+        registry.register(Box::new(families.legacy_events.clone()))?;
         Ok(families)
     }
 }

@@ -4,20 +4,20 @@ use std::collections::HashMap;
 use std::fmt;
 use std::sync::Arc;
 
-use portolan_table::Source;
+use portolan_table::RecordSource;
 
-use crate::details::Details;
-use crate::network::Networks;
+use crate::details::ContainerDetails;
+use crate::network::ContainerNetworks;
 
 /// Id of a container.
-pub(crate) type Id = Arc<str>;
+pub(crate) type ContainerId = Arc<str>;
 
 /// Labels of a container.
 pub(crate) type Labels = HashMap<String, String>;
 
 /// What has labels that give names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Kind {
+pub enum WorkloadKind {
     /// A container.
     Container,
     /// A service of Swarm.
@@ -26,11 +26,11 @@ pub enum Kind {
 
 /// Something that happened to a container.
 #[derive(Clone, Debug)]
-pub(crate) struct Event {
+pub(crate) struct ContainerEvent {
     /// Id of the container.
     pub(crate) id: Arc<str>,
     /// What happened.
-    pub(crate) action: Action,
+    pub(crate) action: EventAction,
     /// Name of the container, from now on.
     pub(crate) name: Option<String>,
     /// Its labels, unless the engine leaves them out.
@@ -42,7 +42,7 @@ pub(crate) struct Event {
 
 /// What names are made from.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Facts<'a> {
+pub(crate) struct NamingInputs<'a> {
     /// Labels of the container.
     pub(crate) labels: &'a Labels,
     /// Its name.
@@ -50,12 +50,12 @@ pub(crate) struct Facts<'a> {
     /// The image that it was made from, as it was asked for.
     pub(crate) image: &'a str,
     /// What an inspection told, if there was one.
-    pub(crate) details: Option<&'a Arc<Details>>,
+    pub(crate) details: Option<&'a Arc<ContainerDetails>>,
 }
 
 /// What happens to containers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Action {
+pub(crate) enum EventAction {
     /// It runs.
     Start,
     /// It has been restarted: a start has come before.
@@ -73,9 +73,9 @@ pub(crate) enum Action {
     /// It has another name.
     Rename,
     /// Its health check has another result.
-    Health(Health),
+    Health(HealthStatus),
     /// Podman runs its health check. The status may be the one from before the check.
-    PodmanHealth(Health),
+    PodmanHealth(HealthStatus),
     /// A signal, which may or may not end it.
     Kill,
     /// It has entered a network, or left one.
@@ -90,7 +90,7 @@ pub(crate) enum Action {
 
 /// Whether a container has a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Process {
+pub(crate) enum ProcessState {
     /// It has, paused or not.
     Running,
     /// It has none any more, and nobody has told whether the engine will start
@@ -106,7 +106,7 @@ pub(crate) enum Process {
 
 /// Result of a health check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Health {
+pub(crate) enum HealthStatus {
     /// Nobody has told.
     Unknown,
     /// The container has no health check.
@@ -121,7 +121,7 @@ pub(crate) enum Health {
 
 /// A container as a list or an inspection shows it.
 #[derive(Clone, Debug)]
-pub(crate) struct Observed {
+pub(crate) struct ObservedContainer {
     /// Its id.
     pub(crate) id: Arc<str>,
     /// Its name, without the slash that engines put before it.
@@ -131,13 +131,13 @@ pub(crate) struct Observed {
     /// The image that it was made from, as it was asked for.
     pub(crate) image: String,
     /// What only an inspection tells.
-    pub(crate) details: Option<Arc<Details>>,
+    pub(crate) details: Option<Arc<ContainerDetails>>,
     /// Its networks, unless they are those of another container.
-    pub(crate) networks: Option<Networks>,
+    pub(crate) networks: Option<ContainerNetworks>,
     /// Whether it has a process.
-    pub(crate) process: Process,
+    pub(crate) process: ProcessState,
     /// Its health, as far as this view tells.
-    pub(crate) health: Health,
+    pub(crate) health: HealthStatus,
     /// When its latest health check ended, in nanoseconds since 1970 on the engine's clock.
     pub(crate) checked_at: Option<i64>,
 }
@@ -148,9 +148,9 @@ pub(crate) struct Observed {
     clippy::large_enum_variant,
     reason = "nearly every inspection finds its container"
 )]
-pub(crate) enum Inspected {
+pub(crate) enum InspectionResult {
     /// The container as it is.
-    Found(Observed),
+    Found(ObservedContainer),
     /// There is no such container.
     Gone,
     /// The engine, or a proxy before it, does not tell.
@@ -161,17 +161,17 @@ pub(crate) enum Inspected {
 
 // === impl Kind ===
 
-impl Kind {
+impl WorkloadKind {
     /// One of this kind as the owner of rows, seen by `member`.
-    pub fn source(self, member: Arc<str>, id: Arc<str>, name: Arc<str>) -> Source {
+    pub fn source(self, member: Arc<str>, id: Arc<str>, name: Arc<str>) -> RecordSource {
         match self {
-            Self::Container => Source::Container { member, id, name },
-            Self::Service => Source::Service { member, id, name },
+            Self::Container => RecordSource::Container { member, id, name },
+            Self::Service => RecordSource::Service { member, id, name },
         }
     }
 }
 
-impl fmt::Display for Kind {
+impl fmt::Display for WorkloadKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Container => "container",
@@ -182,14 +182,14 @@ impl fmt::Display for Kind {
 
 // === impl Action ===
 
-impl Action {
+impl EventAction {
     /// Reads an action as Docker, or Podman, writes it. The latter has the
     /// result of a health check elsewhere in the event.
     pub(crate) fn parse(text: &str, health: Option<&str>) -> Self {
         if let Some(rest) = text.strip_prefix("health_status") {
             return match rest.strip_prefix(':') {
-                Some(status) => Self::Health(Health::parse(status.trim())),
-                None => Self::PodmanHealth(Health::parse(health.unwrap_or_default().trim())),
+                Some(status) => Self::Health(HealthStatus::parse(status.trim())),
+                None => Self::PodmanHealth(HealthStatus::parse(health.unwrap_or_default().trim())),
             };
         }
         match text {
@@ -228,12 +228,12 @@ impl Action {
 
 // === impl Event ===
 
-impl Event {
+impl ContainerEvent {
     /// What names are made from, if the event tells: some engines leave the labels
     /// out, and what is left are words about the event.
-    pub(crate) fn facts(&self) -> Option<Facts<'_>> {
-        let is_label = |key: &String| !ATTRIBUTES.contains(&key.as_str());
-        self.labels.keys().any(is_label).then(|| Facts {
+    pub(crate) fn facts(&self) -> Option<NamingInputs<'_>> {
+        let is_label = |key: &String| !EVENT_ATTRIBUTES.contains(&key.as_str());
+        self.labels.keys().any(is_label).then(|| NamingInputs {
             labels: &self.labels,
             name: self.name.as_deref().unwrap_or_default(),
             image: self.labels.get("image").map_or("", String::as_str),
@@ -244,10 +244,10 @@ impl Event {
 
 // === impl Observed ===
 
-impl Observed {
+impl ObservedContainer {
     /// What names are made from.
-    pub(crate) fn facts(&self) -> Facts<'_> {
-        Facts {
+    pub(crate) fn facts(&self) -> NamingInputs<'_> {
+        NamingInputs {
             labels: &self.labels,
             name: &self.name,
             image: &self.image,
@@ -257,13 +257,16 @@ impl Observed {
 
     /// Whether it has a process or is about to.
     pub(crate) fn is_alive(&self) -> bool {
-        matches!(self.process, Process::Running | Process::Restarting)
+        matches!(
+            self.process,
+            ProcessState::Running | ProcessState::Restarting
+        )
     }
 }
 
 // === impl Process ===
 
-impl Process {
+impl ProcessState {
     /// Reads the state of a container, if there is a word for it.
     pub(crate) fn parse(state: &str) -> Option<Self> {
         match state {
@@ -277,7 +280,7 @@ impl Process {
 
 // === impl Health ===
 
-impl Health {
+impl HealthStatus {
     /// Reads a health status.
     pub(crate) fn parse(status: &str) -> Self {
         match status {
@@ -305,7 +308,7 @@ impl Health {
 
 /// What events have among the labels of a container, in the words of Docker and
 /// Podman.
-const ATTRIBUTES: [&str; 9] = [
+const EVENT_ATTRIBUTES: [&str; 9] = [
     "name",
     "image",
     "oldName",
@@ -318,7 +321,7 @@ const ATTRIBUTES: [&str; 9] = [
 ];
 
 /// A container's name without the slash that engines put before it.
-pub(crate) fn plain(name: &str) -> String {
+pub(crate) fn strip_leading_slash(name: &str) -> String {
     name.strip_prefix('/').unwrap_or(name).to_owned()
 }
 
@@ -329,30 +332,46 @@ mod tests {
     #[test]
     fn actions_of_docker_and_podman_are_read() {
         for (text, expected) in [
-            ("start", Action::Start),
-            ("die", Action::Die),
-            ("died", Action::Die),
-            ("remove", Action::Destroy),
-            ("health_status: healthy", Action::Health(Health::Healthy)),
-            ("health_status: starting", Action::Health(Health::Starting)),
-            ("health_status", Action::PodmanHealth(Health::Unhealthy)),
-            ("health_status: odd", Action::Health(Health::Unknown)),
-            ("exec_create: sh", Action::Other),
-            ("", Action::Other),
+            ("start", EventAction::Start),
+            ("die", EventAction::Die),
+            ("died", EventAction::Die),
+            ("remove", EventAction::Destroy),
+            (
+                "health_status: healthy",
+                EventAction::Health(HealthStatus::Healthy),
+            ),
+            (
+                "health_status: starting",
+                EventAction::Health(HealthStatus::Starting),
+            ),
+            (
+                "health_status",
+                EventAction::PodmanHealth(HealthStatus::Unhealthy),
+            ),
+            (
+                "health_status: odd",
+                EventAction::Health(HealthStatus::Unknown),
+            ),
+            ("exec_create: sh", EventAction::Other),
+            ("", EventAction::Other),
         ] {
-            assert_eq!(Action::parse(text, Some("unhealthy")), expected, "{text}");
+            assert_eq!(
+                EventAction::parse(text, Some("unhealthy")),
+                expected,
+                "{text}"
+            );
         }
     }
 
     #[test]
     fn health_is_read_from_the_text_of_a_list() {
         for (text, expected) in [
-            ("Up 3 minutes (healthy)", Health::Healthy),
-            ("Up 1 second (health: starting)", Health::Starting),
-            ("Up 3 minutes (unhealthy)", Health::Unhealthy),
-            ("Up 2 hours (Paused)", Health::Unknown),
+            ("Up 3 minutes (healthy)", HealthStatus::Healthy),
+            ("Up 1 second (health: starting)", HealthStatus::Starting),
+            ("Up 3 minutes (unhealthy)", HealthStatus::Unhealthy),
+            ("Up 2 hours (Paused)", HealthStatus::Unknown),
         ] {
-            assert_eq!(Health::from_status_text(text), expected, "{text}");
+            assert_eq!(HealthStatus::from_status_text(text), expected, "{text}");
         }
     }
 }

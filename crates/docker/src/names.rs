@@ -10,11 +10,11 @@ use portolan_proto::Name;
 /// There may be thousands of containers, and what is kept of each is kept for
 /// long. Cloning is cheap: those who tell of the names share them.
 #[derive(Clone, PartialEq, Eq)]
-pub(crate) struct Names(Arc<[u8]>);
+pub(crate) struct PackedNames(Arc<[u8]>);
 
 // === impl Names ===
 
-impl Names {
+impl PackedNames {
     /// Takes names over.
     pub(crate) fn new(names: &[Name]) -> Self {
         let length = |name: &Name| 1 + name.as_wire().len();
@@ -49,7 +49,7 @@ impl Names {
     }
 }
 
-impl fmt::Debug for Names {
+impl fmt::Debug for PackedNames {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_list().entries(self.iter()).finish()
     }
@@ -64,9 +64,9 @@ mod tests {
         let long = format!("{}.example", ["a".repeat(60), "b".repeat(60)].join("."));
         let written = ["b.example", ".", &long, "a.example"];
         let written = written.map(|name| name.parse().unwrap());
-        let names = Names::new(&written);
+        let names = PackedNames::new(&written);
         assert_eq!(names.iter().collect::<Vec<_>>(), written);
         assert_eq!(names.len(), 4);
-        assert_eq!(Names::new(&[]).len(), 0);
+        assert_eq!(PackedNames::new(&[]).len(), 0);
     }
 }

@@ -8,14 +8,14 @@ use std::sync::Arc;
 
 use serde::Deserialize;
 
-use crate::shown::shown_all;
+use crate::escape::escape_list_for_log;
 
 /// The networks that a container is in, by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
-pub(crate) struct Networks {
+pub(crate) struct ContainerNetworks {
     /// What it has in each of them.
-    networks: Option<BTreeMap<String, Option<Endpoint>>>,
+    networks: Option<BTreeMap<String, Option<NetworkAttachment>>>,
     /// The project of the container, which Compose puts before the names of its networks.
     #[serde(skip)]
     project: Option<String>,
@@ -27,7 +27,7 @@ pub(crate) struct Networks {
 /// What a container has in a network.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
-struct Endpoint {
+struct NetworkAttachment {
     /// Its IPv4 address; empty for none.
     #[serde(rename = "IPAddress")]
     ipv4: Option<String>,
@@ -45,16 +45,16 @@ struct Endpoint {
 /// How the network of a container was asked for.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
-pub(crate) struct Mode {
+pub(crate) struct NetworkModeJson {
     /// In one word.
     network_mode: Option<String>,
 }
 
 // === impl Networks ===
 
-impl Networks {
+impl ContainerNetworks {
     /// The same, as those of a container of this project.
-    pub(crate) fn of_project(self, project: Option<&str>) -> Self {
+    pub(crate) fn with_project(self, project: Option<&str>) -> Self {
         Self {
             project: project.map(str::to_owned),
             ..self
@@ -75,10 +75,10 @@ impl Networks {
             let address = addresses.iter().find(|it| it.contains(':') == is_v6)?;
             address.split('/').next().map(str::to_owned)
         };
-        let endpoint = Endpoint {
+        let endpoint = NetworkAttachment {
             ipv4: first(false),
             ipv6: first(true),
-            ..Endpoint::default()
+            ..NetworkAttachment::default()
         };
         self.networks
             .get_or_insert_default()
@@ -102,8 +102,8 @@ impl Networks {
     }
 
     /// Their names, fit for a log.
-    pub(crate) fn shown(&self) -> String {
-        shown_all(
+    pub(crate) fn names_for_log(&self) -> String {
+        escape_list_for_log(
             self.networks
                 .iter()
                 .flatten()
@@ -115,19 +115,21 @@ impl Networks {
     /// in the one that is its way out if none is wanted: one a family.
     pub(crate) fn addresses(&self, wanted: &[String]) -> Vec<IpAddr> {
         let endpoint = self.chosen(wanted).and_then(|(_, endpoint)| endpoint);
-        endpoint.map(Endpoint::addresses).unwrap_or_default()
+        endpoint
+            .map(NetworkAttachment::addresses)
+            .unwrap_or_default()
     }
 
     /// All addresses that the container has.
     pub(crate) fn all_addresses(&self) -> Vec<IpAddr> {
         let endpoints = self.networks.iter().flatten();
         let endpoints = endpoints.filter_map(|(_, endpoint)| endpoint.as_ref());
-        endpoints.flat_map(Endpoint::addresses).collect()
+        endpoints.flat_map(NetworkAttachment::addresses).collect()
     }
 
     /// Whether the container should have an address there: each has, but in the network
     /// of the host and in none.
-    pub(crate) fn has_place(&self, wanted: &[String]) -> bool {
+    pub(crate) fn expects_address(&self, wanted: &[String]) -> bool {
         let chosen = self.chosen(wanted);
         chosen.is_some_and(|(name, _)| !matches!(name, "host" | "none"))
     }
@@ -141,7 +143,7 @@ impl Networks {
     }
 
     /// The network whose addresses count.
-    fn chosen(&self, wanted: &[String]) -> Option<(&str, Option<&Endpoint>)> {
+    fn chosen(&self, wanted: &[String]) -> Option<(&str, Option<&NetworkAttachment>)> {
         if !wanted.is_empty() {
             return wanted.iter().find_map(|network| self.find(network));
         }
@@ -154,7 +156,7 @@ impl Networks {
     }
 
     /// The network of that name, else the one that the project of the container calls so.
-    fn find(&self, network: &str) -> Option<(&str, Option<&Endpoint>)> {
+    fn find(&self, network: &str) -> Option<(&str, Option<&NetworkAttachment>)> {
         let networks = self.networks.as_ref()?;
         let of_project = || {
             let project = self.project.as_deref()?;
@@ -167,7 +169,7 @@ impl Networks {
 
 // === impl Endpoint ===
 
-impl Endpoint {
+impl NetworkAttachment {
     /// The addresses, as far as there are any.
     fn addresses(&self) -> Vec<IpAddr> {
         let ipv4 = self.ipv4.as_deref().and_then(|text| text.parse().ok());
@@ -181,7 +183,7 @@ impl Endpoint {
 
 // === impl Mode ===
 
-impl Mode {
+impl NetworkModeJson {
     /// The container whose network this one shares.
     pub(crate) fn host(&self) -> Option<&str> {
         let mode = self.network_mode.as_deref()?;
@@ -195,7 +197,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_network_is_chosen_and_one_address_a_family() {
+    fn one_network_is_chosen_with_one_address_per_family() {
         let networks = r#"{"Networks": {
             "b": {"IPAddress": "192.0.2.2", "GlobalIPv6Address": ""},
             "a": {"IPAddress": "192.0.2.1", "GlobalIPv6Address": "2001:db8::1"},
@@ -213,7 +215,7 @@ mod tests {
             ("{}", &[], &[]),
             (r#"{"Networks": null}"#, &[], &[]),
         ] {
-            let networks: Networks = serde_json::from_str(networks).unwrap();
+            let networks: ContainerNetworks = serde_json::from_str(networks).unwrap();
             let wanted: Vec<String> = wanted.iter().map(|&name| name.to_owned()).collect();
             let found = networks.addresses(&wanted);
             let found: Vec<String> = found.iter().map(ToString::to_string).collect();
@@ -230,7 +232,7 @@ mod tests {
             ("container:", None),
         ] {
             let network_mode = Some(mode.to_owned());
-            assert_eq!(Mode { network_mode }.host(), expected);
+            assert_eq!(NetworkModeJson { network_mode }.host(), expected);
         }
     }
 }

@@ -10,13 +10,13 @@ use std::time::{Duration, Instant};
 use std::{fs, io, iter};
 
 use nix::unistd::{Gid, getegid, getgroups};
-use portolan_problems::Reporter;
+use portolan_problems::ProblemReporter;
 use portolan_transport::HttpError;
 use tokio_rustls::rustls;
 
-use crate::endpoint::Endpoint;
-use crate::error::Error;
-use crate::problems::{self, Cause, DOCKER_AWAY, PLUGIN};
+use crate::endpoint::EngineEndpoint;
+use crate::error::EngineError;
+use crate::problems::{self, DOCKER_AWAY, OutageCause, PLUGIN};
 
 /// How long a socket may refuse connections before it may be stale. A restart takes less.
 const STALE_AFTER: Duration = Duration::from_secs(30);
@@ -26,29 +26,29 @@ const GROUP_WRITE: u32 = 0o020;
 
 /// The state of an engine's outage.
 #[derive(Debug, Default)]
-pub(crate) struct Outage {
-    reporter: Reporter,
+pub(crate) struct OutageReporter {
+    reporter: ProblemReporter,
     /// The causes that have been logged during this outage.
-    logged: Vec<Cause>,
+    logged: Vec<OutageCause>,
     refused_since: Option<Instant>,
 }
 
 // === impl Outage ===
 
-impl Outage {
+impl OutageReporter {
     /// Reports a failed attempt. `was_synced` says whether there are records to keep.
     pub(crate) fn failed(
         &mut self,
-        error: &Error,
-        endpoint: &Endpoint,
+        error: &EngineError,
+        endpoint: &EngineEndpoint,
         was_synced: bool,
         now: Instant,
     ) {
         let mut cause = diagnose(error, endpoint);
-        if cause == Cause::NotListening {
+        if cause == OutageCause::NotListening {
             let since = *self.refused_since.get_or_insert(now);
             if now.saturating_duration_since(since) >= STALE_AFTER {
-                cause = Cause::Stale;
+                cause = OutageCause::Stale;
             }
         } else {
             self.refused_since = None;
@@ -78,50 +78,51 @@ impl Outage {
     }
 }
 
-fn diagnose(error: &Error, endpoint: &Endpoint) -> Cause {
+fn diagnose(error: &EngineError, endpoint: &EngineEndpoint) -> OutageCause {
     match error {
-        Error::Certificate(_) => Cause::CertificateFiles,
-        Error::Timeout => Cause::Silent,
-        Error::EndOfEvents => Cause::Interrupted,
-        Error::Json(_) => Cause::NotAnEngine,
-        Error::Refused { status, message } => match status {
-            400 if message.contains("HTTPS") => Cause::NeedsTls,
-            401 | 403 => Cause::Forbidden,
-            500.. => Cause::ServerError,
-            _ => Cause::NotAnEngine,
+        EngineError::Certificate(_) => OutageCause::CertificateFiles,
+        EngineError::Timeout => OutageCause::Unresponsive,
+        EngineError::EndOfEvents => OutageCause::Interrupted,
+        EngineError::Json(_) => OutageCause::NotAnEngine,
+        EngineError::Refused { status, message } => match status {
+            400 if message.contains("HTTPS") => OutageCause::NeedsTls,
+            401 | 403 => OutageCause::Forbidden,
+            500.. => OutageCause::ServerError,
+            _ => OutageCause::NotAnEngine,
         },
-        Error::Http(http) => match (tls_error(http), error.io_kind(), endpoint.socket_path()) {
+        EngineError::Http(http) => match (tls_error(http), error.io_kind(), endpoint.socket_path())
+        {
             (Some(tls), ..) => diagnose_tls(tls),
             (None, Some(kind), Some(path)) => diagnose_socket(kind, path),
-            (None, Some(io::ErrorKind::ConnectionRefused), None) => Cause::PortClosed,
-            (None, Some(_), None) => Cause::Unreachable,
-            _ if matches!(http, HttpError::Http(it) if it.is_parse()) => Cause::NotAnEngine,
-            _ => Cause::Interrupted,
+            (None, Some(io::ErrorKind::ConnectionRefused), None) => OutageCause::PortClosed,
+            (None, Some(_), None) => OutageCause::Unreachable,
+            _ if matches!(http, HttpError::Http(it) if it.is_parse()) => OutageCause::NotAnEngine,
+            _ => OutageCause::Interrupted,
         },
     }
 }
 
-fn diagnose_socket(kind: io::ErrorKind, path: &Path) -> Cause {
+fn diagnose_socket(kind: io::ErrorKind, path: &Path) -> OutageCause {
     match (kind, fs::metadata(path)) {
-        (io::ErrorKind::NotFound | io::ErrorKind::NotADirectory, _) => Cause::NoSocket,
-        (_, Ok(file)) if !file.file_type().is_socket() => Cause::NotASocket,
-        (io::ErrorKind::ConnectionRefused, _) => Cause::NotListening,
-        (io::ErrorKind::PermissionDenied, Err(_)) => Cause::DirectoryDenied,
+        (io::ErrorKind::NotFound | io::ErrorKind::NotADirectory, _) => OutageCause::NoSocket,
+        (_, Ok(file)) if !file.file_type().is_socket() => OutageCause::NotASocket,
+        (io::ErrorKind::ConnectionRefused, _) => OutageCause::NotListening,
+        (io::ErrorKind::PermissionDenied, Err(_)) => OutageCause::DirectoryDenied,
         (io::ErrorKind::PermissionDenied, Ok(socket)) => {
             let group = Gid::from_raw(socket.gid());
             if socket.mode() & GROUP_WRITE == 0 {
-                Cause::ModeDenied
+                OutageCause::ModeDenied
             } else if getegid() == group || getgroups().is_ok_and(|all| all.contains(&group)) {
-                Cause::PolicyDenied
+                OutageCause::PolicyDenied
             } else {
-                Cause::NotInGroup(socket.gid())
+                OutageCause::NotInGroup(socket.gid())
             }
         }
-        _ => Cause::Interrupted,
+        _ => OutageCause::Interrupted,
     }
 }
 
-fn diagnose_tls(error: &rustls::Error) -> Cause {
+fn diagnose_tls(error: &rustls::Error) -> OutageCause {
     use rustls::CertificateError as Certificate;
     match error {
         rustls::Error::InvalidCertificate(
@@ -129,13 +130,13 @@ fn diagnose_tls(error: &rustls::Error) -> Cause {
             | Certificate::ExpiredContext { .. }
             | Certificate::NotValidYet
             | Certificate::NotValidYetContext { .. },
-        ) => Cause::CertificateDates,
+        ) => OutageCause::CertificateDates,
         rustls::Error::InvalidCertificate(
             Certificate::NotValidForName | Certificate::NotValidForNameContext { .. },
-        ) => Cause::CertificateName,
-        rustls::Error::InvalidCertificate(_) => Cause::CertificateIssuer,
-        rustls::Error::AlertReceived(_) => Cause::ClientRejected,
-        _ => Cause::NoTls,
+        ) => OutageCause::CertificateName,
+        rustls::Error::InvalidCertificate(_) => OutageCause::CertificateIssuer,
+        rustls::Error::AlertReceived(_) => OutageCause::ClientRejected,
+        _ => OutageCause::NoTls,
     }
 }
 
@@ -159,21 +160,21 @@ mod tests {
     use super::*;
     use crate::clock::now;
 
-    fn error(kind: io::ErrorKind) -> Error {
+    fn error(kind: io::ErrorKind) -> EngineError {
         HttpError::from(io::Error::from(kind)).into()
     }
 
     #[test]
     fn a_restart_is_logged_once_and_a_socket_that_keeps_refusing_once_more() {
-        let endpoint = Endpoint::Unix("/nonexistent/docker.sock".into());
-        let (mut outage, start) = (Outage::default(), now());
+        let endpoint = EngineEndpoint::Unix("/nonexistent/docker.sock".into());
+        let (mut outage, start) = (OutageReporter::default(), now());
         let refused = error(io::ErrorKind::ConnectionRefused);
-        let mut fail = |error: &Error, after: Duration| {
+        let mut fail = |error: &EngineError, after: Duration| {
             outage.failed(error, &endpoint, true, start + after);
             let remedy = outage.reporter.active().remove(0).problem.remedy;
             (outage.logged.len(), remedy.contains("stale"))
         };
-        assert_eq!(fail(&Error::EndOfEvents, Duration::ZERO), (1, false));
+        assert_eq!(fail(&EngineError::EndOfEvents, Duration::ZERO), (1, false));
         assert_eq!(fail(&refused, Duration::ZERO), (1, false));
         assert_eq!(fail(&refused, STALE_AFTER / 2), (1, false));
         assert_eq!(fail(&refused, STALE_AFTER), (2, true));
@@ -187,35 +188,41 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("docker.sock");
         let denied = || diagnose_socket(io::ErrorKind::PermissionDenied, &path);
-        assert_eq!(denied(), Cause::DirectoryDenied);
+        assert_eq!(denied(), OutageCause::DirectoryDenied);
         let _listener = UnixListener::bind(&path).unwrap();
-        for (mode, expected) in [(0o600, Cause::ModeDenied), (0o660, Cause::PolicyDenied)] {
+        for (mode, expected) in [
+            (0o600, OutageCause::ModeDenied),
+            (0o660, OutageCause::PolicyDenied),
+        ] {
             fs::set_permissions(&path, fs::Permissions::from_mode(mode)).unwrap();
             assert_eq!(denied(), expected);
         }
     }
 
     #[test]
-    fn remote_failures_are_told_apart() {
-        let endpoint = Endpoint::parse("tcp://192.0.2.1:2375", None).unwrap();
-        let status = |status, message: &str| Error::Refused {
+    fn remote_failures_are_distinguished() {
+        let endpoint = EngineEndpoint::parse("tcp://192.0.2.1:2375", None).unwrap();
+        let status = |status, message: &str| EngineError::Refused {
             status,
             message: message.to_owned(),
         };
         let alert = rustls::Error::AlertReceived(rustls::AlertDescription::BadCertificate);
         for (error, expected) in [
-            (error(io::ErrorKind::ConnectionRefused), Cause::PortClosed),
-            (error(io::ErrorKind::TimedOut), Cause::Unreachable),
-            (Error::Timeout, Cause::Silent),
+            (
+                error(io::ErrorKind::ConnectionRefused),
+                OutageCause::PortClosed,
+            ),
+            (error(io::ErrorKind::TimedOut), OutageCause::Unreachable),
+            (EngineError::Timeout, OutageCause::Unresponsive),
             (
                 status(400, "Client sent an HTTP request to an HTTPS server."),
-                Cause::NeedsTls,
+                OutageCause::NeedsTls,
             ),
-            (status(404, ""), Cause::NotAnEngine),
-            (status(503, ""), Cause::ServerError),
+            (status(404, ""), OutageCause::NotAnEngine),
+            (status(503, ""), OutageCause::ServerError),
             (
                 HttpError::from(io::Error::other(alert)).into(),
-                Cause::ClientRejected,
+                OutageCause::ClientRejected,
             ),
         ] {
             assert_eq!(diagnose(&error, &endpoint), expected, "{error}");

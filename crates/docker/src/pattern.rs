@@ -8,28 +8,28 @@ use std::sync::Arc;
 
 use portolan_proto::Name;
 use portolan_table::LayerId;
-use portolan_text::Part;
-use portolan_text::Pattern;
+use portolan_text::NamePattern;
+use portolan_text::PatternSegment;
 use portolan_text::Placeholder;
 use portolan_text::words;
 
-use crate::model::Facts;
 use crate::model::Labels;
+use crate::model::NamingInputs;
 
 /// Names that are made by patterns.
 #[derive(Clone, Debug)]
-pub struct Derived {
+pub struct DerivedNames {
     /// Layer that they belong to: they take no name from anything that somebody
     /// wrote out.
     pub layer: LayerId,
     /// The patterns.
-    pub patterns: Vec<Pattern>,
+    pub patterns: Vec<NamePattern>,
     /// What `{node}` stands for.
     pub node: Arc<str>,
 }
 
 /// What stands in the place of a placeholder.
-enum Value<'a> {
+enum PlaceholderValue<'a> {
     /// A text that becomes one label, as it was written; empty if there is none.
     Label(Cow<'a, str>),
     /// Names, with their dots.
@@ -38,11 +38,11 @@ enum Value<'a> {
 
 /// A value is longer than a label of a name can be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct TooLong;
+pub(crate) struct LabelTooLong;
 
 // === impl Derived ===
 
-impl Derived {
+impl DerivedNames {
     /// Whether a pattern has what only an inspection tells.
     pub(crate) fn needs_details(&self) -> bool {
         self.has(&Placeholder::Hostname) || self.has_aliases()
@@ -54,8 +54,8 @@ impl Derived {
     }
 
     /// The patterns by which services of two projects may have one name.
-    fn unclear(&self) -> impl Iterator<Item = &Pattern> {
-        let is_unclear = |pattern: &&Pattern| {
+    fn ambiguous_patterns(&self) -> impl Iterator<Item = &NamePattern> {
+        let is_unclear = |pattern: &&NamePattern| {
             pattern.has(&Placeholder::Service) && !pattern.has(&Placeholder::Project)
         };
         self.patterns.iter().filter(is_unclear)
@@ -63,19 +63,21 @@ impl Derived {
 
     /// The project of a container, if there is a pattern by which a service of another one
     /// may have the same name.
-    pub(crate) fn unclear_project<'a>(&self, labels: &'a Labels) -> Option<&'a str> {
-        self.unclear().next().and_then(|_| project(labels))
+    pub(crate) fn project_if_ambiguous<'a>(&self, labels: &'a Labels) -> Option<&'a str> {
+        self.ambiguous_patterns()
+            .next()
+            .and_then(|_| project(labels))
     }
 
     /// The pattern that made a name of services of two projects, mended.
-    pub(crate) fn with_project(&self, name: &Name) -> String {
+    pub(crate) fn suggest_pattern(&self, name: &Name) -> String {
         let lower = |text: &str| text.trim_end_matches('.').to_ascii_lowercase();
         let name = lower(&name.to_string());
-        let ends_so = |pattern: &&Pattern| match pattern.0.last() {
-            Some(Part::Text(end)) => name.ends_with(&lower(end)),
+        let matches_suffix = |pattern: &&NamePattern| match pattern.0.last() {
+            Some(PatternSegment::Text(end)) => name.ends_with(&lower(end)),
             _ => true,
         };
-        let made_it = self.unclear().find(ends_so);
+        let made_it = self.ambiguous_patterns().find(matches_suffix);
         let made_it = made_it.map(ToString::to_string).unwrap_or_default();
         made_it.replace("{service}", "{service}.{project}")
     }
@@ -92,22 +94,25 @@ impl Derived {
 /// # Errors
 ///
 /// If a value is too long.
-pub(crate) fn names(
-    pattern: &Pattern,
-    facts: &Facts<'_>,
+pub(crate) fn expand(
+    pattern: &NamePattern,
+    facts: &NamingInputs<'_>,
     node: &str,
-    most: usize,
-) -> Result<Vec<String>, TooLong> {
+    limit: usize,
+) -> Result<Vec<String>, LabelTooLong> {
     let mut names = vec![String::new()];
     for part in &pattern.0 {
         let values = match part {
-            Part::Text(text) => vec![Cow::Borrowed(text.as_str())],
-            Part::Value(placeholder) => match value(placeholder, facts, node) {
-                Value::Names(names) => names.into_iter().take(most).map(Cow::Borrowed).collect(),
-                Value::Label(text) => {
+            PatternSegment::Text(text) => vec![Cow::Borrowed(text.as_str())],
+            PatternSegment::Value(placeholder) => match placeholder_value(placeholder, facts, node)
+            {
+                PlaceholderValue::Names(names) => {
+                    names.into_iter().take(limit).map(Cow::Borrowed).collect()
+                }
+                PlaceholderValue::Label(text) => {
                     let label = label(&text);
                     if label.len() > MAX_LABEL {
-                        return Err(TooLong);
+                        return Err(LabelTooLong);
                     }
                     Some(label)
                         .filter(|it| !it.is_empty())
@@ -120,13 +125,17 @@ pub(crate) fn names(
             let values = values.iter();
             values.map(move |value| format!("{name}{value}"))
         });
-        names = longer.take(most).collect();
+        names = longer.take(limit).collect();
     }
     Ok(names)
 }
 
 /// What stands in the place of a placeholder.
-fn value<'a>(placeholder: &Placeholder, facts: &Facts<'a>, node: &'a str) -> Value<'a> {
+fn placeholder_value<'a>(
+    placeholder: &Placeholder,
+    facts: &NamingInputs<'a>,
+    node: &'a str,
+) -> PlaceholderValue<'a> {
     let labels = facts.labels;
     let get = |key: &str| labels.get(key).map(String::as_str);
     let details = facts.details;
@@ -146,27 +155,27 @@ fn value<'a>(placeholder: &Placeholder, facts: &Facts<'a>, node: &'a str) -> Val
             };
             let words = name.split(|c: char| !c.is_alphanumeric());
             let words: Vec<&str> = words.filter(|word| !word.is_empty()).collect();
-            return Value::Label(Cow::Owned(words.join("-")));
+            return PlaceholderValue::Label(Cow::Owned(words.join("-")));
         }
         Placeholder::Node => Some(node),
         Placeholder::Hostname => {
             let hostname = details.and_then(|details| details.hostname.as_deref());
-            return Value::Names(hostname.into_iter().collect());
+            return PlaceholderValue::Names(hostname.into_iter().collect());
         }
         Placeholder::Alias => {
             let aliases = details.map(|details| details.aliases.as_slice());
             let aliases = aliases.unwrap_or_default().iter();
-            return Value::Names(aliases.map(String::as_str).collect());
+            return PlaceholderValue::Names(aliases.map(String::as_str).collect());
         }
         Placeholder::Label(key) => {
-            return Value::Names(words(get(key).unwrap_or_default()).collect());
+            return PlaceholderValue::Names(words(get(key).unwrap_or_default()).collect());
         }
     };
-    Value::Label(Cow::Borrowed(text.unwrap_or_default()))
+    PlaceholderValue::Label(Cow::Borrowed(text.unwrap_or_default()))
 }
 
 /// Whether Compose made a container for one command: nobody looks for those.
-pub(crate) fn is_passing(labels: &Labels) -> bool {
+pub(crate) fn is_one_off(labels: &Labels) -> bool {
     let is_true = |value: &String| value.eq_ignore_ascii_case("true");
     labels.get(ONE_OFF).is_some_and(is_true) || labels.contains_key(HOOK)
 }
@@ -206,7 +215,7 @@ fn service(labels: &Labels) -> Option<&str> {
 
 /// The name of a container. While Compose recreates one, the name has twelve digits
 /// of an id before it.
-fn container<'a>(facts: &Facts<'a>) -> &'a str {
+fn container<'a>(facts: &NamingInputs<'a>) -> &'a str {
     let name = facts.name;
     let own = name.split_once('_').filter(|(id, own)| {
         let is_id = id.len() == 12 && id.bytes().all(|octet| octet.is_ascii_hexdigit());
@@ -253,7 +262,7 @@ const MAX_LABEL: usize = 63;
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::details::Details;
+    use crate::details::ContainerDetails;
 
     #[test]
     fn values_of_compose_make_names() {
@@ -302,8 +311,8 @@ mod tests {
         for (length, fits) in [(63, true), (64, false)] {
             let labels = compose("shop", &"x".repeat(length));
             let facts = facts(&labels, "x");
-            let pattern = Pattern(vec![Value(Service)]);
-            let names = super::names(&pattern, &facts, "n", 9);
+            let pattern = NamePattern(vec![Value(Service)]);
+            let names = super::expand(&pattern, &facts, "n", 9);
             assert_eq!(names.is_ok(), fits);
         }
     }
@@ -313,19 +322,19 @@ mod tests {
         let labels = Labels::from([("hosts".to_owned(), "a.b, c".to_owned())]);
         let parts = || vec![Value(Label("hosts".to_owned())), Text(".lan".to_owned())];
         assert_eq!(names(parts(), &labels, "x"), ["a.b.lan", "c.lan"]);
-        let first = super::names(&Pattern(parts()), &facts(&labels, "x"), "n", 1);
+        let first = super::expand(&NamePattern(parts()), &facts(&labels, "x"), "n", 1);
         assert_eq!(first.unwrap(), ["a.b.lan"]);
     }
 
     #[test]
-    fn names_that_a_container_has_for_itself_and_in_networks_keep_their_dots() {
+    fn hostname_and_aliases_keep_their_dots() {
         let labels = Labels::new();
-        let details = Arc::new(Details {
+        let details = Arc::new(ContainerDetails {
             hostname: Some("mail.example.org".to_owned()),
             aliases: ["a".to_owned(), "b".to_owned()].to_vec(),
-            ..Details::default()
+            ..ContainerDetails::default()
         });
-        let told = Facts {
+        let inspected = NamingInputs {
             details: Some(&details),
             ..facts(&labels, "x")
         };
@@ -334,15 +343,18 @@ mod tests {
             (vec![Value(Hostname)], &["mail.example.org"][..]),
             (vec![Value(Alias), lan()], &["a.lan", "b.lan"]),
         ] {
-            let pattern = Pattern(parts);
-            assert_eq!(super::names(&pattern, &told, "n", 9).unwrap(), expected);
-            let untold = super::names(&pattern, &facts(&labels, "x"), "n", 9);
-            assert!(untold.unwrap().is_empty());
+            let pattern = NamePattern(parts);
+            assert_eq!(
+                super::expand(&pattern, &inspected, "n", 9).unwrap(),
+                expected
+            );
+            let without_details = super::expand(&pattern, &facts(&labels, "x"), "n", 9);
+            assert!(without_details.unwrap().is_empty());
         }
     }
 
     #[test]
-    fn digits_that_compose_puts_before_a_name_do_not_count() {
+    fn compose_recreate_prefix_is_stripped() {
         let labels = compose("shop", "db");
         for (name, expected) in [
             ("0123456789ab_shop_db_1", "shop_db_1"),
@@ -370,7 +382,7 @@ mod tests {
     }
 
     #[test]
-    fn an_image_goes_by_the_last_part_of_its_name() {
+    fn image_name_is_the_last_path_segment() {
         for (reference, expected) in [
             ("postgres", Some("postgres")),
             ("registry.example:5000/team/app:1.2", Some("app")),
@@ -382,7 +394,7 @@ mod tests {
     }
 
     #[test]
-    fn containers_for_one_command_are_told_from_others() {
+    fn one_off_containers_are_recognized() {
         for (key, value, expected) in [
             (ONE_OFF, "True", true),
             (ONE_OFF, "False", false),
@@ -390,12 +402,12 @@ mod tests {
             (SERVICE, "db", false),
         ] {
             let labels = Labels::from([(key.to_owned(), value.to_owned())]);
-            assert_eq!(is_passing(&labels), expected, "{key}={value}");
+            assert_eq!(is_one_off(&labels), expected, "{key}={value}");
         }
     }
 
-    use Part::Text;
-    use Part::Value;
+    use PatternSegment::Text;
+    use PatternSegment::Value;
     use Placeholder::Alias;
     use Placeholder::Container;
     use Placeholder::Hostname;
@@ -408,7 +420,7 @@ mod tests {
     use Placeholder::Service;
 
     /// What stands between two labels.
-    fn dot() -> Part {
+    fn dot() -> PatternSegment {
         Text(".".to_owned())
     }
 
@@ -419,8 +431,8 @@ mod tests {
     }
 
     /// A container of that name.
-    fn facts<'a>(labels: &'a Labels, name: &'a str) -> Facts<'a> {
-        Facts {
+    fn facts<'a>(labels: &'a Labels, name: &'a str) -> NamingInputs<'a> {
+        NamingInputs {
             labels,
             name,
             image: "postgres:16",
@@ -429,7 +441,7 @@ mod tests {
     }
 
     /// What a pattern makes of it.
-    fn names(parts: Vec<Part>, labels: &Labels, name: &str) -> Vec<String> {
-        super::names(&Pattern(parts), &facts(labels, name), "host-a", 9).unwrap()
+    fn names(parts: Vec<PatternSegment>, labels: &Labels, name: &str) -> Vec<String> {
+        super::expand(&NamePattern(parts), &facts(labels, name), "host-a", 9).unwrap()
     }
 }

@@ -4,42 +4,42 @@ mod cause;
 
 use std::net::IpAddr;
 
-use portolan_check::Probe;
-use portolan_namespace::Sensitive;
-use portolan_problems::{Kind, Problem};
+use portolan_check::HealthProbe;
+use portolan_namespace::SensitiveNameKind;
+use portolan_problems::{Problem, ProblemKind};
 use portolan_proto::Name;
 
-pub(crate) use self::cause::Cause;
-use crate::endpoint::Endpoint;
-use crate::error::Error;
-use crate::flagged::{Flagged, Verdict};
-use crate::inventory::{AddressFault, Fault, LabelFaults};
-use crate::labels::Misspelt;
+pub(crate) use self::cause::OutageCause;
+use crate::endpoint::EngineEndpoint;
+use crate::error::EngineError;
+use crate::escape::escape_for_log;
+use crate::flagged::{FlaggedName, ScreeningVerdict};
+use crate::inventory::{AddressProblem, InventoryProblem, LabelDiagnostics};
+use crate::labels::MisspelledTarget;
 use crate::model;
-use crate::reach::Refusal;
-use crate::shown::shown;
+use crate::probe_policy::ProbeRefusal;
 
 /// The directive that these problems belong to.
 pub(crate) const PLUGIN: &str = "docker-cluster";
 
-pub(crate) const DOCKER_AWAY: Kind = Kind::critical("docker_away");
-pub(crate) const INSPECTION_FAILS: Kind = Kind::warning("inspection_fails");
-pub(crate) const SWARM_FAILS: Kind = Kind::warning("swarm_fails");
-pub(crate) const TARGET_DOWN: Kind = Kind::warning("target_down");
-const TOO_MANY_CONTAINERS: Kind = Kind::warning("too_many_containers");
-const BAD_LABELS: Kind = Kind::notice("bad_labels");
-const NAME_NOT_ALLOWED: Kind = Kind::notice("name_not_allowed");
-const SENSITIVE_NAME: Kind = Kind::info("sensitive_name");
-pub(crate) const NO_CONTAINER_ADDRESS: Kind = Kind::notice("no_container_address");
-pub(crate) const CHECK_SKIPPED: Kind = Kind::notice("check_skipped");
-const AMBIGUOUS_NAME: Kind = Kind::notice("ambiguous_name");
+pub(crate) const DOCKER_AWAY: ProblemKind = ProblemKind::critical("docker_away");
+pub(crate) const INSPECTION_FAILS: ProblemKind = ProblemKind::warning("inspection_fails");
+pub(crate) const SWARM_FAILS: ProblemKind = ProblemKind::warning("swarm_fails");
+pub(crate) const TARGET_DOWN: ProblemKind = ProblemKind::warning("target_down");
+const TOO_MANY_CONTAINERS: ProblemKind = ProblemKind::warning("too_many_containers");
+const BAD_LABELS: ProblemKind = ProblemKind::notice("bad_labels");
+const NAME_NOT_ALLOWED: ProblemKind = ProblemKind::notice("name_not_allowed");
+const SENSITIVE_NAME: ProblemKind = ProblemKind::info("sensitive_name");
+pub(crate) const NO_CONTAINER_ADDRESS: ProblemKind = ProblemKind::notice("no_container_address");
+pub(crate) const CHECK_SKIPPED: ProblemKind = ProblemKind::notice("check_skipped");
+const AMBIGUOUS_NAME: ProblemKind = ProblemKind::notice("ambiguous_name");
 // A network may be empty for a while, and other containers may be meant to point to the host.
-const UNUSED_NETWORK: Kind = Kind::info("unused_network");
+const UNUSED_NETWORK: ProblemKind = ProblemKind::info("unused_network");
 
 pub(crate) fn docker_away(
-    endpoint: &Endpoint,
-    error: &Error,
-    cause: Cause,
+    endpoint: &EngineEndpoint,
+    error: &EngineError,
+    cause: OutageCause,
     was_synced: bool,
 ) -> Problem {
     let effect = match was_synced {
@@ -52,7 +52,7 @@ pub(crate) fn docker_away(
         .with_remedy(cause.remedy())
 }
 
-pub(crate) fn inspections_refused(endpoint: &Endpoint) -> Problem {
+pub(crate) fn inspections_refused(endpoint: &EngineEndpoint) -> Problem {
     let title = format!("Docker at {endpoint} refuses to inspect containers.");
     new(INSPECTION_FAILS, endpoint.to_string(), title)
         .with_detail(
@@ -62,8 +62,8 @@ pub(crate) fn inspections_refused(endpoint: &Endpoint) -> Problem {
         .with_remedy("Configure the socket proxy to allow GET requests for /containers/ID/json.")
 }
 
-pub(crate) fn swarm_fails(endpoint: &Endpoint, error: &Error) -> Problem {
-    let remedy = match error.is_barred() {
+pub(crate) fn swarm_fails(endpoint: &EngineEndpoint, error: &EngineError) -> Problem {
+    let remedy = match error.is_blocked() {
         true => "Remove 'swarm', or let the proxy pass /services, /tasks and /nodes.",
         false => "Run `docker node ls` on that host, and check that most managers are reachable.",
     };
@@ -78,7 +78,7 @@ pub(crate) fn swarm_fails(endpoint: &Endpoint, error: &Error) -> Problem {
 }
 
 /// Describes a failing check. `owner` is a container or service, as in `container web`.
-pub(crate) fn target_down(owner: &str, address: IpAddr, probe: &Probe) -> Problem {
+pub(crate) fn target_down(owner: &str, address: IpAddr, probe: &HealthProbe) -> Problem {
     let cause = probe.cause().map(|cause| format!(": {cause}"));
     let (check, cause) = (probe.check(), cause.unwrap_or_default());
     let title = format!("The health check of {owner} fails at {address}.");
@@ -90,11 +90,15 @@ pub(crate) fn target_down(owner: &str, address: IpAddr, probe: &Probe) -> Proble
         .with_remedy("Fix the service at that address, or correct the label portolan.check.")
 }
 
-pub(crate) fn check_skipped(owner: &str, address: IpAddr, refusal: Refusal) -> Problem {
+pub(crate) fn check_skipped(owner: &str, address: IpAddr, refusal: ProbeRefusal) -> Problem {
     let remedy = match refusal {
-        Refusal::Forbidden => "Change the label portolan.target, or remove portolan.check.",
-        Refusal::OtherHost => "Add 'label_checks any' to docker-cluster, or remove portolan.check.",
-        Refusal::TooMany => "Remove portolan.check from other containers, and restart this one.",
+        ProbeRefusal::Forbidden => "Change the label portolan.target, or remove portolan.check.",
+        ProbeRefusal::OtherHost => {
+            "Add 'label_checks any' to docker-cluster, or remove portolan.check."
+        }
+        ProbeRefusal::TooMany => {
+            "Remove portolan.check from other containers, and restart this one."
+        }
     };
     let title = format!("The health check of {owner} does not run.");
     new(CHECK_SKIPPED, owner.to_owned(), title)
@@ -109,28 +113,31 @@ pub(crate) fn public_address_pending(example: &str) -> Problem {
     new(NO_CONTAINER_ADDRESS, "wan".to_owned(), title)
         .with_detail(format!(
             "The names of {}, for example, have no address until the public address is found.",
-            shown(example)
+            escape_for_log(example)
         ))
         .with_remedy("Run `portolan wan` to see the state of the search.")
 }
 
 /// Describes a fault that the inventory of an engine has found.
-pub(crate) fn of_fault(fault: &Fault, endpoint: &str) -> Problem {
+pub(crate) fn from_fault(fault: &InventoryProblem, endpoint: &str) -> Problem {
     match fault {
-        Fault::Labels {
+        InventoryProblem::Labels {
             kind, name, faults, ..
         } => bad_labels(*kind, name, faults),
-        Fault::Name {
+        InventoryProblem::Name {
             kind,
             name,
             flagged,
             ..
         } => flagged_name(*kind, name, flagged),
-        Fault::Address {
+        InventoryProblem::Address {
             name, zone, fault, ..
-        } => within(no_container_address(name, fault), zone.as_ref()),
-        Fault::Inspection { name } => {
-            let title = format!("Docker fails to inspect container {}.", shown(name));
+        } => scope_to_name(no_container_address(name, fault), zone.as_ref()),
+        InventoryProblem::Inspection { name } => {
+            let title = format!(
+                "Docker fails to inspect container {}.",
+                escape_for_log(name)
+            );
             new(INSPECTION_FAILS, format!("container {name}"), title)
                 .with_detail("Its names may be missing or out of date.")
                 .with_remedy(
@@ -138,7 +145,7 @@ pub(crate) fn of_fault(fault: &Fault, endpoint: &str) -> Problem {
                      and of any proxy in front of it.",
                 )
         }
-        Fault::UnknownNetwork {
+        InventoryProblem::UnknownNetwork {
             wanted,
             name,
             networks,
@@ -147,13 +154,13 @@ pub(crate) fn of_fault(fault: &Fault, endpoint: &str) -> Problem {
             new(UNUSED_NETWORK, wanted.clone(), title)
                 .with_detail(format!(
                     "Container {}, for example, is in {networks}, so its names point to this host.",
-                    shown(name)
+                    escape_for_log(name)
                 ))
                 .with_remedy(
                     "Compare the networks after 'target container' with `docker network ls`.",
                 )
         }
-        Fault::Clash {
+        InventoryProblem::Clash {
             name,
             projects: [one, other],
             instead,
@@ -163,16 +170,19 @@ pub(crate) fn of_fault(fault: &Fault, endpoint: &str) -> Problem {
             new(AMBIGUOUS_NAME, plain, title)
                 .with_detail(format!(
                     "Clients reach either the service of project {} or that of project {}.",
-                    shown(one),
-                    shown(other)
+                    escape_for_log(one),
+                    escape_for_log(other)
                 ))
                 .with_remedy(format!("Write 'names {instead}' in docker-cluster."))
                 .with_zone(name)
         }
-        Fault::TooMany { kind, name } => {
+        InventoryProblem::TooMany { kind, name } => {
             let title = format!("Docker at {endpoint} has more {kind}s than the server can track.");
             new(TOO_MANY_CONTAINERS, format!("{kind}s at {endpoint}"), title)
-                .with_detail(format!("Some get no names, for example {}.", shown(name)))
+                .with_detail(format!(
+                    "Some get no names, for example {}.",
+                    escape_for_log(name)
+                ))
                 .with_remedy(format!(
                     "Remove the {kind}s that are not needed, or move some elsewhere."
                 ))
@@ -180,45 +190,56 @@ pub(crate) fn of_fault(fault: &Fault, endpoint: &str) -> Problem {
     }
 }
 
-fn bad_labels(kind: model::Kind, name: &str, faults: &LabelFaults) -> Problem {
-    let LabelFaults {
+fn bad_labels(kind: model::WorkloadKind, name: &str, faults: &LabelDiagnostics) -> Problem {
+    let LabelDiagnostics {
         ignored,
         misspelt,
         zone,
         ..
     } = faults;
-    let what = match ignored.count > 0 && ignored.are_of_variables() {
+    let what = match ignored.count > 0 && ignored.are_all_variables() {
         true => "variables",
         false => "labels",
     };
     let mut sentences = Vec::new();
     if ignored.count > 0 {
-        let more = match ignored.count.saturating_sub(ignored.shown.len() as u64) {
+        let more = match ignored
+            .count
+            .saturating_sub(ignored.descriptions.len() as u64)
+        {
             0 => String::new(),
             _ => format!(" ({} in all)", ignored.count),
         };
-        sentences.push(format!("Ignored{more}: {}.", ignored.shown.join("; ")));
+        sentences.push(format!(
+            "Ignored{more}: {}.",
+            ignored.descriptions.join("; ")
+        ));
     }
-    if let Some(Misspelt { word, meant }) = misspelt {
+    if let Some(MisspelledTarget { word, meant }) = misspelt {
         sentences.push(format!(
             "portolan.target makes its names aliases of the name {word}, but {meant} was probably meant."
         ));
     }
     let remedy = match kind {
-        model::Kind::Container => format!("Correct the {what}, and recreate the container."),
-        model::Kind::Service => "Correct the labels, and update the service.".to_owned(),
+        model::WorkloadKind::Container => {
+            format!("Correct the {what}, and recreate the container.")
+        }
+        model::WorkloadKind::Service => "Correct the labels, and update the service.".to_owned(),
     };
-    let title = format!("The {kind} {} has {what} that cannot be used.", shown(name));
+    let title = format!(
+        "The {kind} {} has {what} that cannot be used.",
+        escape_for_log(name)
+    );
     let problem = new(BAD_LABELS, format!("{kind} {name}"), title)
         .with_detail(sentences.join(" "))
         .with_remedy(remedy);
-    within(problem, zone.as_ref())
+    scope_to_name(problem, zone.as_ref())
 }
 
-fn flagged_name(kind: model::Kind, owner: &str, flagged: &Flagged) -> Problem {
+fn flagged_name(kind: model::WorkloadKind, owner: &str, flagged: &FlaggedName) -> Problem {
     let name = flagged.text();
     let subject = format!("{kind} {owner}: {name}");
-    let owner = format!("{kind} {}", shown(owner));
+    let owner = format!("{kind} {}", escape_for_log(owner));
     let problem = if let Some((cause, remedy)) = flagged.verdict.refusal() {
         let title = format!("The {owner} is not allowed the name {name}.");
         new(NAME_NOT_ALLOWED, subject, title)
@@ -226,10 +247,10 @@ fn flagged_name(kind: model::Kind, owner: &str, flagged: &Flagged) -> Problem {
             .with_remedy(remedy)
     } else {
         let effect = match flagged.verdict {
-            Verdict::Served(Sensitive::PublicWildcard) => {
+            ScreeningVerdict::Served(SensitiveNameKind::PublicWildcard) => {
                 "Every name below this public suffix points to this host."
             }
-            Verdict::Served(Sensitive::Wpad) => {
+            ScreeningVerdict::Served(SensitiveNameKind::Wpad) => {
                 "Clients that detect their proxy automatically take its settings from this name."
             }
             _ => "Clients that query this name expect their own loopback address.",
@@ -244,24 +265,24 @@ fn flagged_name(kind: model::Kind, owner: &str, flagged: &Flagged) -> Problem {
                 name.trim_start_matches("*.")
             ))
     };
-    within(problem, Some(&flagged.name))
+    scope_to_name(problem, Some(&flagged.name))
 }
 
-fn no_container_address(name: &str, fault: &AddressFault) -> Problem {
+fn no_container_address(name: &str, fault: &AddressProblem) -> Problem {
     let (cause, remedy) = match fault {
-        AddressFault::NotInNetwork(label) => (
+        AddressProblem::NotInNetwork(label) => (
             format!(
                 "It is not in the network that its label names: {}",
-                label.shown.join("; ")
+                label.descriptions.join("; ")
             ),
             "Connect the container to that network, or correct the label portolan.target.",
         ),
-        AddressFault::Unknown => (
+        AddressProblem::Unknown => (
             "Docker reports no address for the container, as happens with DHCP in a macvlan network"
                 .to_owned(),
             "Write its address into the label portolan.target.",
         ),
-        AddressFault::UnknownShared => (
+        AddressProblem::UnknownShared => (
             "The container whose network it shares has no address".to_owned(),
             "Start that container and then recreate this one, or write the address into the label \
              portolan.target.",
@@ -269,7 +290,7 @@ fn no_container_address(name: &str, fault: &AddressFault) -> Problem {
     };
     let title = format!(
         "The names of container {} point to this host instead of the container.",
-        shown(name)
+        escape_for_log(name)
     );
     new(NO_CONTAINER_ADDRESS, format!("container {name}"), title)
         .with_detail(format!("{cause}."))
@@ -277,19 +298,19 @@ fn no_container_address(name: &str, fault: &AddressFault) -> Problem {
 }
 
 /// Limits a problem to a name, or to the names that a wildcard covers.
-pub(crate) fn within(problem: Problem, name: Option<&Name>) -> Problem {
+pub(crate) fn scope_to_name(problem: Problem, name: Option<&Name>) -> Problem {
     match name {
         Some(name) => problem.with_zone(&name.to_string().trim_start_matches("*.")),
         None => problem,
     }
 }
 
-fn new(kind: Kind, subject: String, title: String) -> Problem {
+fn new(kind: ProblemKind, subject: String, title: String) -> Problem {
     Problem::new(kind, subject, title).with_plugin(PLUGIN)
 }
 
 /// Quotes an error on one line: a proxy may refuse with a page of HTML.
-fn last_error(error: &Error) -> String {
+fn last_error(error: &EngineError) -> String {
     let text = error.to_string().replace(char::is_control, " ");
     format!("The last error was: {}.", text.trim_end_matches([' ', '.']))
 }

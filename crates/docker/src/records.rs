@@ -2,60 +2,64 @@
 
 use std::net::IpAddr;
 
-use portolan_feed::Ground;
-use portolan_feed::Wish;
+use portolan_feed::DesiredRecord;
+use portolan_feed::Precedence;
 use portolan_proto::Name;
 use portolan_proto::Rdata;
-use portolan_table::Row;
+use portolan_table::RecordRow;
 
-use crate::config::Config;
+use crate::config::DockerConfig;
 use crate::labels::LabelCheck;
-use crate::labels::Published;
-use crate::labels::Request;
-use crate::labels::Target;
-use crate::names::Names;
+use crate::labels::LabelRequest;
+use crate::labels::LabelTarget;
+use crate::labels::PublishRequest;
+use crate::names::PackedNames;
 
 /// What a container asks for: its names, and where they point.
 ///
 /// Rows are made when they are asked for.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Records {
+pub(crate) struct ContainerRecords {
     /// The names.
-    names: Names,
+    names: PackedNames,
     /// How many of them somebody wrote out; patterns made the others.
-    written: u32,
+    explicit_count: u32,
     /// Where they point, if not to this host.
-    target: Option<Box<Target>>,
+    target: Option<Box<LabelTarget>>,
     /// How the addresses are checked, if they are.
     check: Option<Box<LabelCheck>>,
     /// TTL, if not the common one.
     ttl: Option<u32>,
     /// What other servers are told, if they are.
-    published: Option<Box<Published>>,
+    published: Option<Box<PublishRequest>>,
     /// Whether a label forbids that they are told anything.
-    is_withheld: bool,
+    is_publish_disabled: bool,
     /// Whether there are rows or something is published, as soon as this host has an address.
     has_rows: bool,
 }
 
 // === impl Records ===
 
-impl Records {
+impl ContainerRecords {
     /// Takes a request over.
-    pub(crate) fn new(request: &Request) -> Self {
+    pub(crate) fn new(request: &LabelRequest) -> Self {
         let points = match &request.target {
-            Some(Target::Addresses(addresses)) => !addresses.is_empty(),
-            Some(Target::Alias(_) | Target::Host | Target::Own(_) | Target::Public(_)) | None => {
-                true
-            }
+            Some(LabelTarget::Addresses(addresses)) => !addresses.is_empty(),
+            Some(
+                LabelTarget::Alias(_)
+                | LabelTarget::Host
+                | LabelTarget::Own(_)
+                | LabelTarget::Public(_),
+            )
+            | None => true,
         };
         Self {
-            names: Names::new(&request.names),
-            written: u32::try_from(request.written).unwrap_or(u32::MAX),
+            names: PackedNames::new(&request.names),
+            explicit_count: u32::try_from(request.explicit_count).unwrap_or(u32::MAX),
             target: request.target.clone().map(Box::new),
             check: request.check.clone().map(Box::new),
             ttl: request.ttl,
-            is_withheld: request.is_withheld,
+            is_publish_disabled: request.is_publish_disabled,
             has_rows: points && !request.names.is_empty()
                 || request.published.iter().any(|it| !it.records.is_empty()),
             published: request.published.clone().map(Box::new),
@@ -63,7 +67,7 @@ impl Records {
     }
 
     /// The names.
-    pub(crate) fn names(&self) -> &Names {
+    pub(crate) fn names(&self) -> &PackedNames {
         &self.names
     }
 
@@ -77,23 +81,28 @@ impl Records {
         let target = self.target.as_deref();
         matches!(
             target,
-            None | Some(Target::Host | Target::Own(_) | Target::Public(_))
+            None | Some(LabelTarget::Host | LabelTarget::Own(_) | LabelTarget::Public(_))
         )
     }
 
     /// Returns whether the names get the addresses of this host, given those of the container.
     pub(crate) fn uses_host(&self, own: &[IpAddr]) -> bool {
         match self.target.as_deref() {
-            Some(Target::Host) => true,
-            None | Some(Target::Own(_)) => own.is_empty(),
-            Some(Target::Addresses(_) | Target::Public(_) | Target::Alias(_)) => false,
+            Some(LabelTarget::Host) => true,
+            None | Some(LabelTarget::Own(_)) => own.is_empty(),
+            Some(LabelTarget::Addresses(_) | LabelTarget::Public(_) | LabelTarget::Alias(_)) => {
+                false
+            }
         }
     }
 
     /// Returns whether the label `portolan.target` can contain literal addresses.
     pub(crate) fn has_literal_target(&self) -> bool {
         let target = self.target.as_deref();
-        matches!(target, Some(Target::Addresses(_) | Target::Public(_)))
+        matches!(
+            target,
+            Some(LabelTarget::Addresses(_) | LabelTarget::Public(_))
+        )
     }
 
     /// How the addresses are checked, if they are.
@@ -102,35 +111,37 @@ impl Records {
     }
 
     /// What stands in the place of this host's addresses, if the label names the public one.
-    pub(crate) fn public(&self, config: &Config) -> Option<Vec<IpAddr>> {
+    pub(crate) fn public(&self, config: &DockerConfig) -> Option<Vec<IpAddr>> {
         match self.target.as_deref() {
-            Some(Target::Public(targets)) => Some(config.public.borrow().resolve(targets)),
+            Some(LabelTarget::Public(targets)) => Some(config.public.borrow().resolve(targets)),
             _ => None,
         }
     }
 
     /// Whether the public address, where names point to it, is that of both families.
-    pub(crate) fn is_wan(&self, config: &Config) -> bool {
+    pub(crate) fn is_wan(&self, config: &DockerConfig) -> bool {
         match self.target.as_deref() {
-            Some(Target::Public(targets)) => targets.contains(&portolan_target::Target::Wan),
-            Some(Target::Host) | None => config.host_is_wan,
+            Some(LabelTarget::Public(targets)) => {
+                targets.contains(&portolan_target::AddressTarget::Wan)
+            }
+            Some(LabelTarget::Host) | None => config.host_is_wan,
             Some(_) => false,
         }
     }
 
     /// The network that the container's label asks for, if it does.
-    pub(crate) fn network_asked_for(&self) -> Option<&str> {
+    pub(crate) fn requested_network(&self) -> Option<&str> {
         match self.target.as_deref() {
-            Some(Target::Own(networks)) => networks.first().map(String::as_str),
+            Some(LabelTarget::Own(networks)) => networks.first().map(String::as_str),
             _ => None,
         }
     }
 
     /// The networks in which the container's own address is looked for, if the names
     /// point there.
-    pub(crate) fn own_networks<'a>(&'a self, config: &'a Config) -> Option<&'a [String]> {
+    pub(crate) fn own_networks<'a>(&'a self, config: &'a DockerConfig) -> Option<&'a [String]> {
         match self.target.as_deref() {
-            Some(Target::Own(networks)) => Some(networks),
+            Some(LabelTarget::Own(networks)) => Some(networks),
             Some(_) => None,
             None => config.own_networks.as_deref(),
         }
@@ -142,15 +153,19 @@ impl Records {
     }
 
     /// The rows of names that somebody wrote out.
-    pub(crate) fn rows(&self, config: &Config, host_ips: &[IpAddr]) -> Vec<Row> {
-        let mut rows = self.rows_of(|| self.written(), config, host_ips);
+    pub(crate) fn rows(&self, config: &DockerConfig, host_ips: &[IpAddr]) -> Vec<RecordRow> {
+        let mut rows = self.forward_rows(|| self.written(), config, host_ips);
         rows.extend(self.reverse_rows(self.written(), config, host_ips));
         rows
     }
 
     /// The rows of names that patterns made.
-    pub(crate) fn derived_rows(&self, config: &Config, host_ips: &[IpAddr]) -> Vec<Row> {
-        let mut rows = self.rows_of(|| self.derived(), config, host_ips);
+    pub(crate) fn derived_rows(
+        &self,
+        config: &DockerConfig,
+        host_ips: &[IpAddr],
+    ) -> Vec<RecordRow> {
+        let mut rows = self.forward_rows(|| self.derived(), config, host_ips);
         // Where a name that somebody wrote out has reverse records, others are never seen.
         if self.written().all(|name| name.is_wildcard()) {
             rows.extend(self.reverse_rows(self.derived(), config, host_ips));
@@ -160,19 +175,19 @@ impl Records {
 
     /// The names that somebody wrote out.
     fn written(&self) -> impl Iterator<Item = Name> {
-        let written = usize::try_from(self.written).unwrap_or(usize::MAX);
+        let written = usize::try_from(self.explicit_count).unwrap_or(usize::MAX);
         self.names.iter().take(written)
     }
 
     /// The names that patterns made.
     pub(crate) fn derived(&self) -> impl Iterator<Item = Name> {
-        let written = usize::try_from(self.written).unwrap_or(usize::MAX);
+        let written = usize::try_from(self.explicit_count).unwrap_or(usize::MAX);
         self.names.iter().skip(written)
     }
 
     /// What each name has.
     pub(crate) fn data(&self, host_ips: &[IpAddr]) -> Vec<Rdata> {
-        if let Some(Target::Alias(name)) = self.target.as_deref() {
+        if let Some(LabelTarget::Alias(name)) = self.target.as_deref() {
             return vec![Rdata::Cname(name.clone())];
         }
         let addresses = self.addresses(host_ips).iter();
@@ -181,55 +196,59 @@ impl Records {
 
     /// What other servers are told. A name that labels of external-dns have is told as they
     /// have it.
-    pub(crate) fn wishes(&self, host_ips: &[IpAddr]) -> Vec<Wish> {
+    pub(crate) fn desired_records(&self, host_ips: &[IpAddr]) -> Vec<DesiredRecord> {
         let Some(published) = &self.published else {
             return Vec::new();
         };
         let named = published.records.iter().map(|record| {
             let data = match &record.target {
-                Some(Target::Addresses(addresses)) => {
+                Some(LabelTarget::Addresses(addresses)) => {
                     addresses.iter().copied().map(Rdata::from).collect()
                 }
-                Some(Target::Alias(name)) => vec![Rdata::Cname(name.clone())],
-                Some(Target::Host | Target::Own(_) | Target::Public(_)) | None => {
+                Some(LabelTarget::Alias(name)) => vec![Rdata::Cname(name.clone())],
+                Some(LabelTarget::Host | LabelTarget::Own(_) | LabelTarget::Public(_)) | None => {
                     self.data(host_ips)
                 }
             };
-            let is_asked_for = |data: &Rdata| record.rtype.is_none_or(|it| it == data.rtype());
-            Wish {
+            let has_requested_type =
+                |data: &Rdata| record.rtype.is_none_or(|it| it == data.rtype());
+            DesiredRecord {
                 name: record.name.clone(),
-                data: data.into_iter().filter(is_asked_for).collect(),
+                data: data.into_iter().filter(has_requested_type).collect(),
                 ttl: record.ttl,
                 proxied: published.proxied,
                 provider_specific: None,
                 publishers: published.publishers.clone(),
-                ground: Ground::Labelled,
+                precedence: Precedence::Labelled,
             }
         });
         let is_named = |name: &Name| published.records.iter().any(|it| it.name == *name);
         let others = self
             .written()
-            .filter(|name| published.has_others && !is_named(name));
-        let others = others.map(|name| Wish {
+            .filter(|name| published.includes_other_names && !is_named(name));
+        let others = others.map(|name| DesiredRecord {
             name,
             data: self.data(host_ips),
             ttl: self.ttl,
             proxied: published.proxied,
             provider_specific: None,
             publishers: published.publishers.clone(),
-            ground: Ground::Labelled,
+            precedence: Precedence::Labelled,
         });
         named.chain(others).collect()
     }
 
     /// The names that are answered here, for publishers of all names.
-    pub(crate) fn unlabelled_wishes(&self, host_ips: &[IpAddr]) -> impl Iterator<Item = Wish> {
+    pub(crate) fn unlabelled_desired_records(
+        &self,
+        host_ips: &[IpAddr],
+    ) -> impl Iterator<Item = DesiredRecord> {
         let published = self.published.as_deref();
-        let written = self.written().map(|name| (name, Ground::Written));
-        let names = written.chain(self.derived().map(|name| (name, Ground::Derived)));
+        let written = self.written().map(|name| (name, Precedence::Explicit));
+        let names = written.chain(self.derived().map(|name| (name, Precedence::Derived)));
         names
-            .filter(|_| !self.is_withheld)
-            .map(move |(name, ground)| Wish {
+            .filter(|_| !self.is_publish_disabled)
+            .map(move |(name, precedence)| DesiredRecord {
                 name,
                 data: self.data(host_ips),
                 ttl: self.ttl,
@@ -238,34 +257,36 @@ impl Records {
                 publishers: published
                     .map(|it| it.publishers.clone())
                     .unwrap_or_default(),
-                ground,
+                precedence,
             })
     }
 
     /// The addresses that names point to; none for an alias.
     fn addresses<'a>(&'a self, host_ips: &'a [IpAddr]) -> &'a [IpAddr] {
         match self.target.as_deref() {
-            Some(Target::Alias(_)) => &[],
-            Some(Target::Addresses(addresses)) => addresses,
-            Some(Target::Host | Target::Own(_) | Target::Public(_)) | None => host_ips,
+            Some(LabelTarget::Alias(_)) => &[],
+            Some(LabelTarget::Addresses(addresses)) => addresses,
+            Some(LabelTarget::Host | LabelTarget::Own(_) | LabelTarget::Public(_)) | None => {
+                host_ips
+            }
         }
     }
 
     /// The rows of some names: each with each address, or as an alias.
-    fn rows_of<I: Iterator<Item = Name>>(
+    fn forward_rows<I: Iterator<Item = Name>>(
         &self,
         names: impl Fn() -> I,
-        config: &Config,
+        config: &DockerConfig,
         host_ips: &[IpAddr],
-    ) -> Vec<Row> {
+    ) -> Vec<RecordRow> {
         let ttl = self.ttl.unwrap_or(config.ttl);
         let data = self.data(host_ips);
         if data.is_empty() && (config.host_is_public || self.public(config).is_some()) {
-            return names().map(Row::placeholder).collect();
+            return names().map(RecordRow::placeholder).collect();
         }
         let mut rows = Vec::with_capacity(names().count() * data.len());
         for owner in names() {
-            rows.extend(data.iter().map(|rdata| Row {
+            rows.extend(data.iter().map(|rdata| RecordRow {
                 owner: owner.clone(),
                 rdata: rdata.clone(),
                 ttl,
@@ -279,15 +300,15 @@ impl Records {
     fn reverse_rows(
         &self,
         mut names: impl Iterator<Item = Name>,
-        config: &Config,
+        config: &DockerConfig,
         host_ips: &[IpAddr],
-    ) -> Vec<Row> {
+    ) -> Vec<RecordRow> {
         let named = names.find(|name| !name.is_wildcard());
         let Some(name) = named.filter(|_| config.reverse) else {
             return Vec::new();
         };
         let addresses = self.addresses(host_ips).iter();
-        let rows = addresses.map(|&address| Row {
+        let rows = addresses.map(|&address| RecordRow {
             owner: Name::reverse(address),
             rdata: Rdata::Ptr(name.clone()),
             ttl: self.ttl.unwrap_or(config.ttl),
@@ -303,13 +324,13 @@ mod tests {
     use portolan_table::LayerId;
 
     use super::*;
-    use crate::endpoint::Endpoint;
+    use crate::endpoint::EngineEndpoint;
 
     #[test]
     fn each_name_points_to_each_host_address() {
-        let asked = request(&["a.example", "*.b.example"], None);
+        let label_request = request(&["a.example", "*.b.example"], None);
         assert_eq!(
-            lines(&asked, &config()),
+            lines(&label_request, &config()),
             [
                 "a.example. 60 A(192.0.2.1)",
                 "a.example. 60 Aaaa(2001:db8::1)",
@@ -321,55 +342,58 @@ mod tests {
 
     #[test]
     fn own_target_and_ttl_win() {
-        let target = Target::Addresses(vec!["192.0.2.9".parse().unwrap()]);
-        let mut asked = request(&["a.example"], Some(target));
-        asked.ttl = Some(5);
-        assert_eq!(lines(&asked, &config()), ["a.example. 5 A(192.0.2.9)"]);
-        let alias = Target::Alias("proxy.example".parse().unwrap());
-        let asked = request(&["a.example"], Some(alias));
+        let target = LabelTarget::Addresses(vec!["192.0.2.9".parse().unwrap()]);
+        let mut label_request = request(&["a.example"], Some(target));
+        label_request.ttl = Some(5);
         assert_eq!(
-            lines(&asked, &config()),
+            lines(&label_request, &config()),
+            ["a.example. 5 A(192.0.2.9)"]
+        );
+        let alias = LabelTarget::Alias("proxy.example".parse().unwrap());
+        let label_request = request(&["a.example"], Some(alias));
+        assert_eq!(
+            lines(&label_request, &config()),
             ["a.example. 60 Cname(proxy.example.)"]
         );
     }
 
     #[test]
     fn reverse_records_lead_to_the_first_plain_name() {
-        let config = Config {
+        let config = DockerConfig {
             reverse: true,
             ..config()
         };
-        let target = Target::Addresses(vec!["192.0.2.9".parse().unwrap()]);
-        let asked = request(&["*.example", "b.example", "c.example"], Some(target));
+        let target = LabelTarget::Addresses(vec!["192.0.2.9".parse().unwrap()]);
+        let label_request = request(&["*.example", "b.example", "c.example"], Some(target));
         assert_eq!(
-            lines(&asked, &config).last().map(String::as_str),
+            lines(&label_request, &config).last().map(String::as_str),
             Some("9.2.0.192.in-addr.arpa. 60 Ptr(b.example.)")
         );
         assert_eq!(lines(&request(&["*.example"], None), &config).len(), 2);
     }
 
     #[test]
-    fn names_by_patterns_have_reverse_records_where_no_other_name_has() {
-        let config = Config {
+    fn derived_names_get_ptr_records_only_without_an_explicit_name() {
+        let config = DockerConfig {
             reverse: true,
             ..config()
         };
         for (written, expected) in [("a.example", 2), ("*.example", 4)] {
-            let mut asked = request(&[written, "b.example"], None);
-            asked.written = 1;
-            let rows = Records::new(&asked).derived_rows(&config, &host_ips());
+            let mut label_request = request(&[written, "b.example"], None);
+            label_request.explicit_count = 1;
+            let rows = ContainerRecords::new(&label_request).derived_rows(&config, &host_ips());
             assert_eq!(rows.len(), expected, "{written}");
         }
     }
 
     #[test]
     fn without_a_name_or_an_address_there_are_no_rows() {
-        let config = Config {
+        let config = DockerConfig {
             reverse: true,
             ..config()
         };
-        let alias = Target::Alias("proxy.example".parse().unwrap());
-        let nowhere = Target::Addresses(Vec::new());
+        let alias = LabelTarget::Alias("proxy.example".parse().unwrap());
+        let nowhere = LabelTarget::Addresses(Vec::new());
         let here = &host_ips()[..];
         for (names, target, host_ips, has_rows, is_served) in [
             (&["a.example"][..], None, here, true, true),
@@ -379,34 +403,34 @@ mod tests {
             (&["a.example"], None, &[], true, false),
             (&["a.example"], Some(alias), &[], true, true),
         ] {
-            let records = Records::new(&request(names, target));
+            let records = ContainerRecords::new(&request(names, target));
             assert_eq!(records.has_rows(), has_rows);
             assert_eq!(records.rows(&config, host_ips).is_empty(), !is_served);
         }
     }
 
-    fn config() -> Config {
-        let endpoint = Endpoint::Unix("/run/docker.sock".into());
-        Config::new(LayerId(1), Arc::from("m"), endpoint, host_ips())
+    fn config() -> DockerConfig {
+        let endpoint = EngineEndpoint::Unix("/run/docker.sock".into());
+        DockerConfig::new(LayerId(1), Arc::from("m"), endpoint, host_ips())
     }
 
     fn host_ips() -> Vec<IpAddr> {
         vec!["192.0.2.1".parse().unwrap(), "2001:db8::1".parse().unwrap()]
     }
 
-    fn request(names: &[&str], target: Option<Target>) -> Request {
+    fn request(names: &[&str], target: Option<LabelTarget>) -> LabelRequest {
         let names: Vec<Name> = names.iter().map(|name| name.parse().unwrap()).collect();
-        Request {
-            written: names.len(),
+        LabelRequest {
+            explicit_count: names.len(),
             names,
             target,
-            ..Request::default()
+            ..LabelRequest::default()
         }
     }
 
-    fn lines(asked: &Request, config: &Config) -> Vec<String> {
-        let line = |row: &Row| format!("{} {} {:?}", row.owner, row.ttl, row.rdata);
-        let rows = Records::new(asked).rows(config, &host_ips());
+    fn lines(label_request: &LabelRequest, config: &DockerConfig) -> Vec<String> {
+        let line = |row: &RecordRow| format!("{} {} {:?}", row.owner, row.ttl, row.rdata);
+        let rows = ContainerRecords::new(label_request).rows(config, &host_ips());
         rows.iter().map(line).collect()
     }
 }

@@ -5,45 +5,45 @@
 
 use std::net::IpAddr;
 
-use portolan_namespace::Sensitive;
+use portolan_namespace::SensitiveNameKind;
 use portolan_proto::Name;
 
-use crate::config::Config;
-use crate::flagged::{Flagged, Verdict};
-use crate::labels::{self, Request, Target};
-use crate::model::Facts;
+use crate::config::DockerConfig;
+use crate::flagged::{FlaggedName, ScreeningVerdict};
+use crate::labels::{self, LabelRequest, LabelTarget};
+use crate::model::NamingInputs;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Destination {
+enum TargetLocation {
     Host,
     Container,
     Elsewhere,
 }
 
 /// Reads what a container or service asks for, without the names that are not allowed.
-pub(crate) fn read(facts: Facts<'_>, config: &Config) -> Request {
-    let mut request = labels::read(facts, config.wanted());
+pub(crate) fn read(facts: NamingInputs<'_>, config: &DockerConfig) -> LabelRequest {
+    let mut request = labels::read(facts, config.label_options());
     let zones = &config.allowed_zones;
     let destination = destination(request.target.as_ref(), config);
     let mut flagged = Vec::new();
-    let mut keeps = |name: &Name, verdict: Option<Verdict>| {
-        flagged.extend(verdict.map(|verdict| Flagged {
+    let mut keeps = |name: &Name, verdict: Option<ScreeningVerdict>| {
+        flagged.extend(verdict.map(|verdict| FlaggedName {
             verdict,
             name: name.clone(),
         }));
-        verdict.and_then(Verdict::refusal).is_none()
+        verdict.and_then(ScreeningVerdict::refusal).is_none()
     };
-    let written = std::mem::take(&mut request.written);
+    let written = std::mem::take(&mut request.explicit_count);
     for (index, name) in std::mem::take(&mut request.names).into_iter().enumerate() {
-        if keeps(&name, judge(&name, destination, zones)) {
-            request.written += usize::from(index < written);
+        if keeps(&name, screen_name(&name, destination, zones)) {
+            request.explicit_count += usize::from(index < written);
             request.names.push(name);
         }
     }
     // These names are not served here, and a publisher changes only its own zones.
     if let Some(published) = &mut request.published {
         published.records.retain(|record| {
-            let verdict = is_outside(&record.name, zones).then_some(Verdict::OutsideZones);
+            let verdict = is_outside(&record.name, zones).then_some(ScreeningVerdict::OutsideZones);
             keeps(&record.name, verdict)
         });
     }
@@ -53,19 +53,27 @@ pub(crate) fn read(facts: Facts<'_>, config: &Config) -> Request {
     request
 }
 
-fn judge(name: &Name, destination: Destination, zones: &[Name]) -> Option<Verdict> {
+fn screen_name(
+    name: &Name,
+    destination: TargetLocation,
+    zones: &[Name],
+) -> Option<ScreeningVerdict> {
     if is_outside(name, zones) {
-        return Some(Verdict::OutsideZones);
+        return Some(ScreeningVerdict::OutsideZones);
     }
-    let sensitive = Sensitive::of(name)?;
+    let sensitive = SensitiveNameKind::classify(name)?;
     match (sensitive, destination) {
         // Allowing the zone of the LAN is not a decision about proxy settings.
-        (Sensitive::Wpad, _) => (!zones.contains(name)).then_some(Verdict::Served(sensitive)),
+        (SensitiveNameKind::Wpad, _) => {
+            (!zones.contains(name)).then_some(ScreeningVerdict::Served(sensitive))
+        }
         _ if !zones.is_empty() => None,
         // Names such as `app.localhost` are common on development machines.
-        (Sensitive::BelowLocalhost, Destination::Host | Destination::Container) => None,
-        (_, Destination::Host) => Some(Verdict::Served(sensitive)),
-        _ => Some(Verdict::Redirected(sensitive)),
+        (SensitiveNameKind::BelowLocalhost, TargetLocation::Host | TargetLocation::Container) => {
+            None
+        }
+        (_, TargetLocation::Host) => Some(ScreeningVerdict::Served(sensitive)),
+        _ => Some(ScreeningVerdict::Redirected(sensitive)),
     }
 }
 
@@ -73,24 +81,26 @@ fn is_outside(name: &Name, zones: &[Name]) -> bool {
     !zones.is_empty() && !zones.iter().any(|zone| name.is_within(zone))
 }
 
-fn destination(target: Option<&Target>, config: &Config) -> Destination {
+fn destination(target: Option<&LabelTarget>, config: &DockerConfig) -> TargetLocation {
     let is_host = |address: &IpAddr| {
         let address = address.to_canonical();
         address.is_loopback() || config.host_ips.borrow().contains(&address)
     };
     // An image cannot choose what `wan` stands for.
-    let is_host_or_wan = |target: &portolan_target::Target| match target {
-        portolan_target::Target::Fixed(address) => is_host(address),
+    let is_host_or_wan = |target: &portolan_target::AddressTarget| match target {
+        portolan_target::AddressTarget::Fixed(address) => is_host(address),
         _ => true,
     };
     match target {
-        Some(Target::Own(_)) => Destination::Container,
-        None if config.own_networks.is_some() => Destination::Container,
-        None | Some(Target::Host) => Destination::Host,
-        Some(Target::Addresses(all)) if all.iter().all(is_host) => Destination::Host,
-        Some(Target::Public(all)) if all.iter().all(is_host_or_wan) => Destination::Host,
+        Some(LabelTarget::Own(_)) => TargetLocation::Container,
+        None if config.own_networks.is_some() => TargetLocation::Container,
+        None | Some(LabelTarget::Host) => TargetLocation::Host,
+        Some(LabelTarget::Addresses(all)) if all.iter().all(is_host) => TargetLocation::Host,
+        Some(LabelTarget::Public(all)) if all.iter().all(is_host_or_wan) => TargetLocation::Host,
         // The owner of an alias target can change its addresses at any time.
-        Some(Target::Addresses(_) | Target::Public(_) | Target::Alias(_)) => Destination::Elsewhere,
+        Some(LabelTarget::Addresses(_) | LabelTarget::Public(_) | LabelTarget::Alias(_)) => {
+            TargetLocation::Elsewhere
+        }
     }
 }
 
@@ -99,8 +109,8 @@ mod tests {
     use portolan_table::LayerId;
 
     use super::*;
-    use crate::Endpoint;
-    use crate::model::{Health, Labels, Observed, Process};
+    use crate::EngineEndpoint;
+    use crate::model::{HealthStatus, Labels, ObservedContainer, ProcessState};
 
     const NAMES: &str = "*.org localhost a.localhost wpad.lan *.lan";
 
@@ -125,7 +135,10 @@ mod tests {
         let mut config = config("");
         config.own_networks = Some(Vec::new());
         let request = request(&[("coredns.host.name", NAMES)], &config);
-        assert_eq!((served(&request).as_str(), request.written), (own, 3));
+        assert_eq!(
+            (served(&request).as_str(), request.explicit_count),
+            (own, 3)
+        );
     }
 
     #[test]
@@ -146,7 +159,7 @@ mod tests {
     #[test]
     fn allowed_zones_limit_the_labels_of_external_dns() {
         let mut config = config("example.org");
-        config.wishes = Some(portolan_feed::Wishes::default());
+        config.desired = Some(portolan_feed::DesiredState::default());
         let labels = [
             ("external-dns.io/hostname-0", "a.example.org"),
             ("external-dns.io/hostname-1", "a.example.net"),
@@ -156,18 +169,18 @@ mod tests {
         assert_eq!(request.flagged[0].text(), "a.example.net");
     }
 
-    fn config(zones: &str) -> Config {
-        let (endpoint, host) = (Endpoint::Unix("unused".into()), [192, 0, 2, 1].into());
+    fn config(zones: &str) -> DockerConfig {
+        let (endpoint, host) = (EngineEndpoint::Unix("unused".into()), [192, 0, 2, 1].into());
         let zones = zones.split_whitespace();
-        Config {
+        DockerConfig {
             allowed_zones: zones.map(|zone| zone.parse().unwrap()).collect(),
-            ..Config::new(LayerId(1), "m".into(), endpoint, vec![host])
+            ..DockerConfig::new(LayerId(1), "m".into(), endpoint, vec![host])
         }
     }
 
-    fn request(labels: &[(&str, &str)], config: &Config) -> Request {
+    fn request(labels: &[(&str, &str)], config: &DockerConfig) -> LabelRequest {
         let labels = labels.iter().map(|&(key, text)| (key.into(), text.into()));
-        let observed = Observed {
+        let observed = ObservedContainer {
             id: "c1".into(),
             name: "web".to_owned(),
             labels: labels.collect::<Labels>(),
@@ -175,13 +188,13 @@ mod tests {
             details: None,
             checked_at: None,
             networks: None,
-            process: Process::Running,
-            health: Health::Unknown,
+            process: ProcessState::Running,
+            health: HealthStatus::Unknown,
         };
         read(observed.facts(), config)
     }
 
-    fn served(request: &Request) -> String {
+    fn served(request: &LabelRequest) -> String {
         let names = request.names.iter().map(ToString::to_string);
         let names = names.map(|name| name.trim_end_matches('.').to_owned());
         names.collect::<Vec<_>>().join(" ")

@@ -19,61 +19,61 @@ use futures_util::Stream;
 use futures_util::StreamExt as _;
 use tokio::time::timeout;
 
-use self::inspections::Inspection;
-use self::inspections::Inspections;
-use self::lists::LIST_SOON;
-use self::lists::Lists;
-use self::service_lists::ServiceLists;
-use crate::client::Client;
+use self::inspections::CompletedInspection;
+use self::inspections::InspectionQueue;
+use self::lists::ListScheduler;
+use self::lists::RELIST_DELAY;
+use self::service_lists::ServiceListScheduler;
+use crate::client::EngineClient;
 use crate::clock::now;
 use crate::clock::sleep_until;
 use crate::clock::unix_time;
-use crate::endpoint::Endpoint;
-use crate::error::Error;
-use crate::inventory::Actions;
-use crate::list::List;
-use crate::model::Event;
+use crate::endpoint::EngineEndpoint;
+use crate::error::EngineError;
+use crate::inventory::InventoryActions;
+use crate::list::ContainerList;
+use crate::model::ContainerEvent;
 use crate::problems::{self, INSPECTION_FAILS, PLUGIN};
 use crate::socket_watch::SocketWatch;
-use crate::watcher::End;
-use crate::watcher::Watcher;
-use crate::watcher::changed;
+use crate::watcher::EngineWatcher;
+use crate::watcher::SessionEnd;
+use crate::watcher::host_ips_changed;
 
 /// How long an engine may keep silent before that is reported. It is waited
 /// for on: one that is starting accepts connections before it answers.
-const PATIENCE: Duration = Duration::from_secs(5);
+const UNRESPONSIVE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long the answer to `/events` may take to begin before the list is asked
 /// for anyway: a proxy may hold it back until there is an event.
-const SUBSCRIBE_PATIENCE: Duration = Duration::from_secs(2);
+const SUBSCRIBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How many lists in a row may fail before the connection is given up.
 const MAX_LIST_FAILURES: u32 = 3;
 
 /// Delay before a failed or unusable list is fetched again.
-const LIST_RETRY: Duration = Duration::from_secs(1);
+const LIST_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 // === impl Watcher ===
 
-impl Watcher {
+impl EngineWatcher {
     /// Follows the engine over one connection, until that is lost. The watch
     /// on the engine's socket ends when the connection is in step.
     pub(crate) async fn session(
         &mut self,
         watch: &mut Option<SocketWatch>,
-    ) -> Result<Infallible, End> {
-        let client = Client::new(&self.config.endpoint, &self.tracker, &self.cancel)?;
+    ) -> Result<Infallible, SessionEnd> {
+        let client = EngineClient::new(&self.config.endpoint, &self.tracker, &self.cancel)?;
         self.await_answer(&client).await?;
         self.version = self.drive(client.version()).await?;
-        let since = since(&self.config.endpoint);
+        let since = events_since(&self.config.endpoint);
         let mut events = pin!(client.events(since.as_deref(), &self.config));
         let first = self.subscribe(&client, &mut events).await?;
 
         self.inventory.forget_requests();
-        self.is_held = false;
-        let mut lists = Lists::new(self.config.keeps_stopped);
-        let mut inspections = Inspections::new(client.clone());
-        let mut services = ServiceLists::new(now());
+        self.awaits_inspections = false;
+        let mut lists = ListScheduler::new(self.config.keeps_stopped);
+        let mut inspections = InspectionQueue::new(client.clone());
+        let mut services = ServiceListScheduler::new(now());
         lists.begin(&client);
         self.inventory.begin_list(now());
         if let Some(event) = first {
@@ -86,21 +86,21 @@ impl Watcher {
                 .min();
             tokio::select! {
                 biased;
-                () = self.cancel.cancelled() => return Err(End::Stopped),
+                () = self.cancel.cancelled() => return Err(SessionEnd::Stopped),
                 () = sleep_until(wake) => {
                     if lists.due().is_some_and(|due| due <= now()) {
                         lists.begin(&client);
                         self.inventory.begin_list(now());
                     }
                     let actions = self.inventory.handle_timeout(now());
-                    self.obey(actions, &mut lists, &mut inspections).await?;
+                    self.apply_actions(actions, &mut lists, &mut inspections).await?;
                 }
                 changes = self.checks.changed() => self.send_checked(changes).await?,
-                host_ips = changed(&mut self.host_ips, &mut self.public) => {
+                host_ips = host_ips_changed(&mut self.host_ips, &mut self.public) => {
                     let actions = self.inventory.handle_host_ips(host_ips);
-                    self.obey(actions, &mut lists, &mut inspections).await?;
+                    self.apply_actions(actions, &mut lists, &mut inspections).await?;
                 }
-                question = self.questions.next() => question.answer(&self.inventory),
+                request = self.explain_requests.next() => request.answer(&self.inventory),
                 done = inspections.next() => self.on_inspected(done, &mut lists, &mut inspections).await?,
                 list = lists.next() => {
                     self.on_list(list, &mut lists, &mut inspections).await?;
@@ -108,10 +108,10 @@ impl Watcher {
                 }
                 list = services.next(&client), if self.config.swarm && self.was_synced => {
                     let actions = self.on_services(list, &mut services).await?;
-                    self.obey(actions, &mut lists, &mut inspections).await?;
+                    self.apply_actions(actions, &mut lists, &mut inspections).await?;
                 }
                 event = events.next() => {
-                    let event = event.ok_or(Error::EndOfEvents)??;
+                    let event = event.ok_or(EngineError::EndOfEvents)??;
                     services.handle_event(&event, now());
                     self.on_event(event, &mut lists, &mut inspections).await?;
                 }
@@ -120,21 +120,21 @@ impl Watcher {
     }
 
     /// Waits until the engine answers.
-    async fn await_answer(&mut self, client: &Client) -> Result<(), End> {
+    async fn await_answer(&mut self, client: &EngineClient) -> Result<(), SessionEnd> {
         let mut ping = Box::pin(client.ping());
-        if let Ok(answer) = self.drive(timeout(PATIENCE, &mut ping)).await? {
+        if let Ok(answer) = self.drive(timeout(UNRESPONSIVE_TIMEOUT, &mut ping)).await? {
             return Ok(answer?);
         }
-        self.failed(&Error::Timeout);
+        self.report_failure(&EngineError::Timeout);
         Ok(self.drive(ping).await??)
     }
 
     /// Waits until the subscription stands. An event may come first.
     async fn subscribe(
         &mut self,
-        client: &Client,
-        events: &mut (impl Stream<Item = Result<Event, Error>> + Unpin),
-    ) -> Result<Option<Event>, End> {
+        client: &EngineClient,
+        events: &mut (impl Stream<Item = Result<ContainerEvent, EngineError>> + Unpin),
+    ) -> Result<Option<ContainerEvent>, SessionEnd> {
         let subscribed = client.subscribed();
         let first = async {
             tokio::select! {
@@ -142,38 +142,38 @@ impl Watcher {
                 // Asking for an event is what sends the request.
                 event = events.next() => Some(event),
                 () = subscribed.notified() => None,
-                () = tokio::time::sleep(SUBSCRIBE_PATIENCE) => None,
+                () = tokio::time::sleep(SUBSCRIBE_TIMEOUT) => None,
             }
         };
         match self.drive(first).await? {
             None => Ok(None),
-            Some(event) => Ok(Some(event.ok_or(Error::EndOfEvents)??)),
+            Some(event) => Ok(Some(event.ok_or(EngineError::EndOfEvents)??)),
         }
     }
 
     /// Takes an event.
     async fn on_event(
         &mut self,
-        event: Event,
-        lists: &mut Lists,
-        inspections: &mut Inspections,
-    ) -> Result<(), End> {
+        event: ContainerEvent,
+        lists: &mut ListScheduler,
+        inspections: &mut InspectionQueue,
+    ) -> Result<(), SessionEnd> {
         let action = event.action;
         let actions = self.inventory.handle_event(event, now());
-        self.obey(actions, lists, inspections).await?;
-        self.outlet.count_event(action);
+        self.apply_actions(actions, lists, inspections).await?;
+        self.sink.count_event(action);
         Ok(())
     }
 
     /// Takes an inspection.
     async fn on_inspected(
         &mut self,
-        (ticket, outcome, error): Inspection,
-        lists: &mut Lists,
-        inspections: &mut Inspections,
-    ) -> Result<(), End> {
+        (ticket, outcome, error): CompletedInspection,
+        lists: &mut ListScheduler,
+        inspections: &mut InspectionQueue,
+    ) -> Result<(), SessionEnd> {
         if let Some(error) = error {
-            self.outlet.count_error();
+            self.sink.count_error();
             let config = &self.config;
             // A list has everything else that an inspection would tell.
             if error.status() == Some(403) && (config.needs_details() || config.healthy_only) {
@@ -194,76 +194,76 @@ impl Watcher {
             );
         }
         let actions = self.inventory.handle_inspect(&ticket, outcome, now());
-        if self.is_held && actions.inspect.is_empty() && inspections.is_idle() {
-            self.is_held = false;
-            return self.complete(actions, lists, inspections).await;
+        if self.awaits_inspections && actions.inspect.is_empty() && inspections.is_idle() {
+            self.awaits_inspections = false;
+            return self.complete_sync(actions, lists, inspections).await;
         }
-        self.obey(actions, lists, inspections).await
+        self.apply_actions(actions, lists, inspections).await
     }
 
     /// Takes a list.
     async fn on_list(
         &mut self,
-        list: Result<List, Error>,
-        lists: &mut Lists,
-        inspections: &mut Inspections,
-    ) -> Result<(), End> {
+        list: Result<ContainerList, EngineError>,
+        lists: &mut ListScheduler,
+        inspections: &mut InspectionQueue,
+    ) -> Result<(), SessionEnd> {
         let list = match list {
             Ok(list) => list,
             Err(error) => {
                 lists.failures += 1;
                 if self.synced_at.is_none() || lists.failures >= MAX_LIST_FAILURES {
-                    return Err(End::Lost(error));
+                    return Err(SessionEnd::Lost(error));
                 }
-                self.outlet.count_error();
-                lists.due = now() + LIST_RETRY;
+                self.sink.count_error();
+                lists.due = now() + LIST_RETRY_DELAY;
                 return Ok(());
             }
         };
         lists.failures = 0;
         lists.due = now()
-            + if lists.again {
-                LIST_SOON
+            + if lists.needs_another {
+                RELIST_DELAY
             } else {
                 self.config.reconcile
             };
-        lists.again = false;
+        lists.needs_another = false;
         let actions = self.inventory.handle_list(list, now());
         if actions.relist {
-            return self.obey(actions, lists, inspections).await;
+            return self.apply_actions(actions, lists, inspections).await;
         }
         // The very first sync is complete when it is known who is healthy.
-        self.is_held = !self.was_synced && !actions.inspect.is_empty();
-        if self.is_held {
-            return self.obey(actions, lists, inspections).await;
+        self.awaits_inspections = !self.was_synced && !actions.inspect.is_empty();
+        if self.awaits_inspections {
+            return self.apply_actions(actions, lists, inspections).await;
         }
-        self.complete(actions, lists, inspections).await
+        self.complete_sync(actions, lists, inspections).await
     }
 
     /// Does what completes a sync.
-    async fn complete(
+    async fn complete_sync(
         &mut self,
-        mut actions: Actions,
-        lists: &mut Lists,
-        inspections: &mut Inspections,
-    ) -> Result<(), End> {
+        mut actions: InventoryActions,
+        lists: &mut ListScheduler,
+        inspections: &mut InspectionQueue,
+    ) -> Result<(), SessionEnd> {
         if !self.was_synced && !self.awaits_services {
             self.send_first(&mut actions).await?;
         }
         let is_first = self.synced_at.is_none();
         self.synced_at.get_or_insert_with(now);
-        self.obey(actions, lists, inspections).await?;
-        self.outlet.set_last_sync(unix_time().as_secs_f64());
+        self.apply_actions(actions, lists, inspections).await?;
+        self.sink.set_last_sync(unix_time().as_secs_f64());
         if is_first {
-            self.in_step();
+            self.on_synced();
         }
         Ok(())
     }
 
     /// The connection is in step with the engine.
-    fn in_step(&mut self) {
+    fn on_synced(&mut self) {
         if std::mem::replace(&mut self.was_synced, true) {
-            self.outlet.count_reconnect();
+            self.sink.count_reconnect();
         }
         self.outage.ended();
         let plugin = "docker-cluster";
@@ -275,32 +275,33 @@ impl Watcher {
     }
 
     /// Does what the inventory decided: the table first, words later.
-    async fn obey(
+    async fn apply_actions(
         &mut self,
-        mut actions: Actions,
-        lists: &mut Lists,
-        inspections: &mut Inspections,
-    ) -> Result<(), End> {
-        self.outlet.wish(&mut actions.wishes);
+        mut actions: InventoryActions,
+        lists: &mut ListScheduler,
+        inspections: &mut InspectionQueue,
+    ) -> Result<(), SessionEnd> {
+        self.sink.send_desired(&mut actions.desired);
         self.send(actions.changes).await?;
         inspections.add(actions.inspect);
         if actions.relist {
-            lists.soon(now());
+            lists.schedule_soon(now());
         }
         if !self.inventory.has_refusals() {
             self.reporter.retain(INSPECTION_FAILS, |_| false);
         }
         // What is there from the start is summed up.
-        let news = self.inventory.news(actions.notices);
-        self.outlet.tell(news, !self.was_synced);
-        self.outlet.gauge(self.synced_at.is_some(), &self.inventory);
+        let notices = self.inventory.filter_notices(actions.notices);
+        self.sink.log_notices(notices, !self.was_synced);
+        self.sink
+            .update_gauges(self.synced_at.is_some(), &self.inventory);
         Ok(())
     }
 }
 
 /// From when on events are asked for: an engine begins its answer an instant
 /// before the subscription stands. Only where its clock is ours.
-fn since(endpoint: &Endpoint) -> Option<String> {
+fn events_since(endpoint: &EngineEndpoint) -> Option<String> {
     let time = unix_time();
     let is_local = endpoint.socket_path().is_some();
     is_local.then(|| format!("{}.{:09}", time.as_secs(), time.subsec_nanos()))

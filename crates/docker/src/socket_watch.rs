@@ -17,7 +17,7 @@ use notify::Watcher as _;
 use tokio::sync::Notify;
 
 /// How often the file is looked at, whatever the directory watch says.
-const POLL: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Watches one socket. Exists only while the engine is away.
 #[derive(Debug)]
@@ -25,7 +25,7 @@ pub(crate) struct SocketWatch {
     /// The socket.
     path: PathBuf,
     /// What the last attempt to connect found.
-    seen: Option<Identity>,
+    seen: Option<FileIdentity>,
     /// Rung when the directory changes.
     changed: Arc<Notify>,
     /// Keeps the directory watch alive; there may be none.
@@ -34,7 +34,7 @@ pub(crate) struct SocketWatch {
 
 /// What tells one socket file from its successor under the same path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Identity {
+struct FileIdentity {
     /// Device.
     device: u64,
     /// Inode; a file system may use one again at once.
@@ -56,12 +56,12 @@ impl SocketWatch {
             changed,
             _watcher: watcher,
         };
-        watch.mark();
+        watch.mark_seen();
         watch
     }
 
     /// Takes what is there now as seen, before an attempt to connect to it.
-    pub(crate) fn mark(&mut self) {
+    pub(crate) fn mark_seen(&mut self) {
         self.seen = identity(&self.path);
     }
 
@@ -84,7 +84,7 @@ impl SocketWatch {
             }
             tokio::select! {
                 () = self.changed.notified() => {}
-                () = tokio::time::sleep(POLL) => {}
+                () = tokio::time::sleep(POLL_INTERVAL) => {}
             }
         }
     }
@@ -92,9 +92,9 @@ impl SocketWatch {
 
 /// Rings `changed` when something happens in the directory of `path`.
 fn watch_directory(path: &Path, changed: &Arc<Notify>) -> Option<RecommendedWatcher> {
-    let bell = Arc::clone(changed);
-    let ring = move |_: notify::Result<notify::Event>| bell.notify_one();
-    let mut watcher = notify::recommended_watcher(ring).ok()?;
+    let signal = Arc::clone(changed);
+    let on_event = move |_: notify::Result<notify::Event>| signal.notify_one();
+    let mut watcher = notify::recommended_watcher(on_event).ok()?;
     watcher
         .watch(path.parent()?, RecursiveMode::NonRecursive)
         .ok()?;
@@ -102,15 +102,15 @@ fn watch_directory(path: &Path, changed: &Arc<Notify>) -> Option<RecommendedWatc
 }
 
 /// What is at `path` now.
-fn identity(path: &Path) -> Option<Identity> {
+fn identity(path: &Path) -> Option<FileIdentity> {
     std::fs::metadata(path)
         .ok()
-        .map(|metadata| Identity::new(&metadata))
+        .map(|metadata| FileIdentity::new(&metadata))
 }
 
 // === impl Identity ===
 
-impl Identity {
+impl FileIdentity {
     /// Of a file.
     fn new(metadata: &Metadata) -> Self {
         Self {

@@ -8,52 +8,52 @@ use std::net::SocketAddr;
 
 use serde::Deserialize;
 
-use crate::model::Health;
+use crate::model::HealthStatus;
 use crate::model::Labels;
-use crate::model::Observed;
-use crate::model::Process;
-use crate::network::Networks;
+use crate::model::ObservedContainer;
+use crate::model::ProcessState;
+use crate::network::ContainerNetworks;
 use crate::pattern::project;
 
 /// A service, and where its tasks run.
 #[derive(Debug)]
-pub(crate) struct Service {
+pub(crate) struct SwarmService {
     /// Its id, name and labels. It has a process while one of its tasks runs.
-    pub(crate) observed: Observed,
+    pub(crate) observed: ObservedContainer,
     /// Whether only the nodes of its tasks reach it: it publishes a port with `mode=host`,
     /// or is in the network of the host.
     pub(crate) is_bound_to_nodes: bool,
     /// The tasks that run.
-    pub(crate) tasks: Vec<Task>,
+    pub(crate) tasks: Vec<SwarmTask>,
 }
 
 /// A task that runs.
 #[derive(Debug)]
-pub(crate) struct Task {
+pub(crate) struct SwarmTask {
     /// The address of its node, if the manager knows one.
     pub(crate) node: Option<IpAddr>,
     /// Its networks, without that of the routing mesh.
-    pub(crate) networks: Networks,
+    pub(crate) networks: ContainerNetworks,
 }
 
 /// A service, a task, a node or a network, as far as it matters. The four have one shape,
 /// and each leaves out the fields of the others.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct Object {
+struct SwarmObjectJson {
     /// Its id.
     #[serde(rename = "ID")]
     id: String,
     /// What was asked for.
     #[serde(default)]
-    spec: Spec,
+    spec: SwarmSpecJson,
     /// How a task or a node is.
     #[serde(default)]
-    status: Status,
+    status: SwarmStatusJson,
     /// How a node is as a manager.
-    manager_status: Option<Status>,
+    manager_status: Option<SwarmStatusJson>,
     /// How a service is reached.
-    endpoint: Option<Endpoint>,
+    endpoint: Option<ServiceEndpointJson>,
     /// The service of a task.
     #[serde(default, rename = "ServiceID")]
     service: String,
@@ -61,13 +61,13 @@ struct Object {
     #[serde(default, rename = "NodeID")]
     node: String,
     /// The networks of a task.
-    networks_attachments: Option<Vec<Attachment>>,
+    networks_attachments: Option<Vec<TaskAttachmentJson>>,
 }
 
 /// What was asked for.
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
-struct Spec {
+struct SwarmSpecJson {
     /// The name; in a stack, `STACK_NAME`.
     name: String,
     /// The labels.
@@ -79,7 +79,7 @@ struct Spec {
 /// How a task or a node is.
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
-struct Status {
+struct SwarmStatusJson {
     /// Its state, in one word.
     state: String,
     /// The address of a node; of a manager, with its port.
@@ -89,15 +89,15 @@ struct Status {
 /// How a service is reached.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct Endpoint {
+struct ServiceEndpointJson {
     /// The ports that it publishes.
-    ports: Option<Vec<Port>>,
+    ports: Option<Vec<PublishedPortJson>>,
 }
 
 /// A published port.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct Port {
+struct PublishedPortJson {
     /// `ingress` if every node has it, `host` if those with a task have.
     publish_mode: Option<String>,
 }
@@ -105,9 +105,9 @@ struct Port {
 /// A task in a network.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct Attachment {
+struct TaskAttachmentJson {
     /// The network.
-    network: Object,
+    network: SwarmObjectJson,
     /// The addresses of the task, each with the length of its prefix.
     addresses: Option<Vec<String>>,
 }
@@ -118,17 +118,18 @@ struct Attachment {
 /// # Errors
 ///
 /// If one is not the list that was asked for.
-pub(crate) fn read(
+pub(crate) fn parse_services(
     services: &[u8],
     tasks: &[u8],
     nodes: &[u8],
-) -> Result<Vec<Service>, serde_json::Error> {
+) -> Result<Vec<SwarmService>, serde_json::Error> {
     let objects = |answer| {
-        serde_json::from_slice::<Option<Vec<Object>>>(answer).map(Option::unwrap_or_default)
+        serde_json::from_slice::<Option<Vec<SwarmObjectJson>>>(answer)
+            .map(Option::unwrap_or_default)
     };
     let mut found = BTreeMap::new();
     for service in objects(services)? {
-        found.insert(service.id.clone(), Service::new(service));
+        found.insert(service.id.clone(), SwarmService::new(service));
     }
     let mut addresses = BTreeMap::new();
     // The tasks of a node that is down are listed as running until they are replaced.
@@ -151,12 +152,12 @@ pub(crate) fn read(
 
 // === impl Service ===
 
-impl Service {
+impl SwarmService {
     /// A service without tasks.
-    fn new(object: Object) -> Self {
+    fn new(object: SwarmObjectJson) -> Self {
         let ports = object.endpoint.and_then(|it| it.ports).unwrap_or_default();
         Self {
-            observed: Observed {
+            observed: ObservedContainer {
                 id: object.id.into(),
                 name: object.spec.name,
                 labels: object.spec.labels.unwrap_or_default(),
@@ -164,9 +165,9 @@ impl Service {
                 details: None,
                 checked_at: None,
                 networks: None,
-                process: Process::Stopped,
+                process: ProcessState::Stopped,
                 // Swarm calls a task running only once it is healthy.
-                health: Health::Unchecked,
+                health: HealthStatus::Unchecked,
             },
             is_bound_to_nodes: ports
                 .iter()
@@ -176,22 +177,25 @@ impl Service {
     }
 
     /// Adds a task that runs on the node with that address.
-    fn add_task(&mut self, task: Object, node: Option<IpAddr>) {
-        let mut networks = Networks::default().of_project(project(&self.observed.labels));
-        for Attachment { network, addresses } in task.networks_attachments.unwrap_or_default() {
+    fn add_task(&mut self, task: SwarmObjectJson, node: Option<IpAddr>) {
+        let mut networks =
+            ContainerNetworks::default().with_project(project(&self.observed.labels));
+        for TaskAttachmentJson { network, addresses } in
+            task.networks_attachments.unwrap_or_default()
+        {
             self.is_bound_to_nodes |= network.spec.name == "host";
             if !network.spec.ingress {
                 networks.attach(network.spec.name, &addresses.unwrap_or_default());
             }
         }
-        self.observed.process = Process::Running;
-        self.tasks.push(Task { node, networks });
+        self.observed.process = ProcessState::Running;
+        self.tasks.push(SwarmTask { node, networks });
     }
 }
 
 /// The address of a node. A manager may say `0.0.0.0` or a loopback address of itself: then
 /// the one counts at which other managers reach it.
-fn node_address(node: &Object) -> Option<IpAddr> {
+fn node_address(node: &SwarmObjectJson) -> Option<IpAddr> {
     let as_manager = node
         .manager_status
         .as_ref()
@@ -223,7 +227,8 @@ mod tests {
             {"ID":"4","ServiceID":"s","NodeID":"c","Status":{"State":"running"}},
             {"ID":"5","ServiceID":"s","Status":{"State":"pending"}},
             {"ID":"6","ServiceID":"gone","NodeID":"a","Status":{"State":"running"}}]"#;
-        let services = read(br#"[{"ID":"s","Spec":{"Labels":null}}]"#, tasks, nodes).unwrap();
+        let services =
+            parse_services(br#"[{"ID":"s","Spec":{"Labels":null}}]"#, tasks, nodes).unwrap();
         let nodes: Vec<_> = services[0]
             .tasks
             .iter()
@@ -233,9 +238,12 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_that_is_no_list_is_not_an_empty_swarm() {
+    fn invalid_response_is_not_treated_as_an_empty_swarm() {
         for answer in ["", "{}", "[{}]", "<html>", r#"[{"ID":"s"}"#] {
-            assert!(read(b"[]", answer.as_bytes(), b"[]").is_err(), "{answer}");
+            assert!(
+                parse_services(b"[]", answer.as_bytes(), b"[]").is_err(),
+                "{answer}"
+            );
         }
     }
 }

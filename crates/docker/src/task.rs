@@ -2,18 +2,18 @@
 
 use std::sync::Arc;
 
-use portolan_table::Batch;
+use portolan_table::ChangeBatch;
 use tokio::sync::mpsc;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::config::Config;
-use crate::metrics::Families;
-use crate::outlet::Outlet;
-use crate::outlet::SyncState;
-use crate::reasons::Reasons;
-use crate::watcher::Watcher;
+use crate::config::DockerConfig;
+use crate::explain::DockerExplainer;
+use crate::metrics::DockerMetrics;
+use crate::sink::InitialSyncState;
+use crate::sink::OutputSink;
+use crate::watcher::EngineWatcher;
 
 /// The task that follows one engine.
 #[derive(Debug)]
@@ -23,11 +23,11 @@ pub struct DockerTask;
 #[derive(Clone, Debug)]
 pub struct DockerHandle {
     /// How far the first sync has come.
-    pub ready: watch::Receiver<SyncState>,
+    pub ready: watch::Receiver<InitialSyncState>,
     /// Whether the engine is in reach, and what is served is what it has.
     pub connected: watch::Receiver<bool>,
     /// Tells people about the containers of the engine.
-    pub reasons: Reasons,
+    pub explainer: DockerExplainer,
 }
 
 // === impl DockerTask ===
@@ -39,23 +39,23 @@ impl DockerTask {
     /// [`SyncState::Synced`] waits for the `published` call of the batch with
     /// the first list.
     pub fn spawn(
-        config: Config,
-        changes: mpsc::Sender<Batch>,
-        metrics: Families,
+        config: DockerConfig,
+        changes: mpsc::Sender<ChangeBatch>,
+        metrics: DockerMetrics,
         tracker: &TaskTracker,
         cancel: CancellationToken,
     ) -> DockerHandle {
-        let (state, ready) = watch::channel(SyncState::Starting);
+        let (state, ready) = watch::channel(InitialSyncState::Starting);
         let (is_connected, connected) = watch::channel(false);
         let config = Arc::new(config);
-        let outlet = Outlet::new(&config, changes, metrics, state, is_connected);
-        let (reasons, questions) = Reasons::new(&config, tracker, &cancel);
-        let watcher = Watcher::new(config, outlet, questions, tracker.clone(), cancel);
+        let sink = OutputSink::new(&config, changes, metrics, state, is_connected);
+        let (explainer, requests) = DockerExplainer::new(&config, tracker, &cancel);
+        let watcher = EngineWatcher::new(config, sink, requests, tracker.clone(), cancel);
         tracker.spawn(watcher.run());
         DockerHandle {
             ready,
             connected,
-            reasons,
+            explainer,
         }
     }
 }

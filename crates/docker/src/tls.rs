@@ -5,7 +5,7 @@
 use std::path::Path;
 
 use portolan_transport::CertificateError;
-use portolan_transport::Identity;
+use portolan_transport::IdentityPaths;
 use tokio_rustls::rustls::ClientConfig;
 
 /// Reads the certificates in `directory`.
@@ -17,7 +17,7 @@ pub(crate) fn client_config(directory: &Path) -> Result<ClientConfig, Certificat
     let authorities = portolan_transport::authorities(&directory.join("ca.pem"))?;
     let (certificate, key) = (directory.join("cert.pem"), directory.join("key.pem"));
     // An engine may not ask who we are. Half an identity is a mistake, and is told.
-    let identity = (certificate.exists() || key.exists()).then_some(Identity {
+    let identity = (certificate.exists() || key.exists()).then_some(IdentityPaths {
         certificate: &certificate,
         key: &key,
     });
@@ -28,15 +28,17 @@ pub(crate) fn client_config(directory: &Path) -> Result<ClientConfig, Certificat
 mod tests {
     use std::fs;
 
-    use portolan_testkit::tls::Authority;
-    use portolan_testkit::tls::Validity;
+    use portolan_testkit::tls::CertificateValidity;
+    use portolan_testkit::tls::TestAuthority;
 
     use super::*;
 
     #[test]
-    fn an_engine_needs_an_authority_and_we_all_of_an_identity_or_none() {
-        let authority = Authority::new().unwrap();
-        let ours = authority.issue(&["a.example"], Validity::Current).unwrap();
+    fn ca_is_required_and_client_identity_must_be_complete() {
+        let authority = TestAuthority::new().unwrap();
+        let ours = authority
+            .issue(&["a.example"], CertificateValidity::Current)
+            .unwrap();
         for (files, missing) in [
             (&[][..], Some("ca.pem")),
             (&["cert.pem", "key.pem"], Some("ca.pem")),

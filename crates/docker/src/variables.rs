@@ -13,7 +13,7 @@ use serde::de::Visitor;
 
 /// The variables that name a container.
 #[derive(Clone, Default, PartialEq, Eq)]
-pub(crate) struct Variables {
+pub(crate) struct NginxProxyVariables {
     /// `VIRTUAL_HOST`.
     virtual_host: Option<String>,
     /// `VIRTUAL_HOST_MULTIPORTS`.
@@ -22,17 +22,17 @@ pub(crate) struct Variables {
 
 /// The map with routes of several ports cannot be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct BadMap;
+pub(crate) struct InvalidHostMap;
 
 /// Reads a list of variables.
-struct Each;
+struct EnvironmentVisitor;
 
 /// One variable of a list.
-struct Variable(Option<(Known, String)>);
+struct EnvironmentEntry(Option<(NginxVariableName, String)>);
 
 /// The names of the variables that matter.
 #[derive(Clone, Copy)]
-enum Known {
+enum NginxVariableName {
     /// `VIRTUAL_HOST`.
     VirtualHost,
     /// `VIRTUAL_HOST_MULTIPORTS`.
@@ -41,7 +41,7 @@ enum Known {
 
 // === impl Variables ===
 
-impl Variables {
+impl NginxProxyVariables {
     /// The variable that the hosts are taken from.
     pub(crate) fn key(&self) -> &'static str {
         match self.multiports {
@@ -55,7 +55,7 @@ impl Variables {
     /// # Errors
     ///
     /// If they stand in a map that cannot be read. The proxy has no route then either.
-    pub(crate) fn hosts(&self) -> Result<Vec<String>, BadMap> {
+    pub(crate) fn hosts(&self) -> Result<Vec<String>, InvalidHostMap> {
         match (&self.multiports, &self.virtual_host) {
             (Some(map), _) => keys(map),
             (None, Some(list)) => Ok(list.split(',').map(str::to_owned).collect()),
@@ -64,37 +64,39 @@ impl Variables {
     }
 }
 
-impl fmt::Debug for Variables {
+impl fmt::Debug for NginxProxyVariables {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Variables(...)")
     }
 }
 
-impl<'de> Deserialize<'de> for Variables {
+impl<'de> Deserialize<'de> for NginxProxyVariables {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(Each)
+        deserializer.deserialize_any(EnvironmentVisitor)
     }
 }
 
 // === impl Each ===
 
-impl<'de> Visitor<'de> for Each {
-    type Value = Variables;
+impl<'de> Visitor<'de> for EnvironmentVisitor {
+    type Value = NginxProxyVariables;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("a list of variables")
     }
 
-    fn visit_unit<E>(self) -> Result<Variables, E> {
-        Ok(Variables::default())
+    fn visit_unit<E>(self) -> Result<NginxProxyVariables, E> {
+        Ok(NginxProxyVariables::default())
     }
 
-    fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Variables, A::Error> {
-        let mut variables = Variables::default();
-        while let Some(Variable(variable)) = list.next_element()? {
+    fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<NginxProxyVariables, A::Error> {
+        let mut variables = NginxProxyVariables::default();
+        while let Some(EnvironmentEntry(variable)) = list.next_element()? {
             match variable {
-                Some((Known::VirtualHost, value)) => variables.virtual_host = Some(value),
-                Some((Known::Multiports, value)) => variables.multiports = Some(value),
+                Some((NginxVariableName::VirtualHost, value)) => {
+                    variables.virtual_host = Some(value)
+                }
+                Some((NginxVariableName::Multiports, value)) => variables.multiports = Some(value),
                 None => {}
             }
         }
@@ -104,42 +106,42 @@ impl<'de> Visitor<'de> for Each {
 
 // === impl Variable ===
 
-impl<'de> Deserialize<'de> for Variable {
+impl<'de> Deserialize<'de> for EnvironmentEntry {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         /// Reads a variable without keeping others.
-        struct One;
+        struct EnvironmentEntryVisitor;
 
-        impl Visitor<'_> for One {
-            type Value = Variable;
+        impl Visitor<'_> for EnvironmentEntryVisitor {
+            type Value = EnvironmentEntry;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 f.write_str("a variable")
             }
 
-            fn visit_str<E>(self, text: &str) -> Result<Variable, E> {
+            fn visit_str<E>(self, text: &str) -> Result<EnvironmentEntry, E> {
                 let (name, value) = text.split_once('=').unwrap_or((text, ""));
                 let known = match name {
-                    "VIRTUAL_HOST" => Known::VirtualHost,
-                    "VIRTUAL_HOST_MULTIPORTS" => Known::Multiports,
-                    _ => return Ok(Variable(None)),
+                    "VIRTUAL_HOST" => NginxVariableName::VirtualHost,
+                    "VIRTUAL_HOST_MULTIPORTS" => NginxVariableName::Multiports,
+                    _ => return Ok(EnvironmentEntry(None)),
                 };
-                Ok(Variable(Some((known, value.to_owned()))))
+                Ok(EnvironmentEntry(Some((known, value.to_owned()))))
             }
         }
 
-        deserializer.deserialize_str(One)
+        deserializer.deserialize_str(EnvironmentEntryVisitor)
     }
 }
 
 /// The keys of a map in YAML, of which JSON is a part.
-fn keys(text: &str) -> Result<Vec<String>, BadMap> {
+fn keys(text: &str) -> Result<Vec<String>, InvalidHostMap> {
     let (mut keys, mut depth, mut is_key) = (Vec::new(), 0_usize, true);
     for event in Parser::new_from_str(text) {
-        let (event, _) = event.map_err(|_| BadMap)?;
+        let (event, _) = event.map_err(|_| InvalidHostMap)?;
         match event {
             Event::MappingStart(..) | Event::SequenceStart(..) => {
                 if depth == 0 && !matches!(event, Event::MappingStart(..)) || depth == 1 && is_key {
-                    return Err(BadMap);
+                    return Err(InvalidHostMap);
                 }
                 depth += 1;
             }
@@ -148,7 +150,7 @@ fn keys(text: &str) -> Result<Vec<String>, BadMap> {
                 is_key |= depth == 1;
             }
             Event::Scalar(key, ..) => match depth {
-                0 => return Err(BadMap),
+                0 => return Err(InvalidHostMap),
                 1 => {
                     if is_key {
                         keys.push(key.into_owned());
@@ -162,7 +164,7 @@ fn keys(text: &str) -> Result<Vec<String>, BadMap> {
         }
     }
     match keys.is_empty() && !text.contains('{') {
-        true => Err(BadMap),
+        true => Err(InvalidHostMap),
         false => Ok(keys),
     }
 }
@@ -172,19 +174,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_variables_that_matter_are_taken() {
-        let read = |json: &str| serde_json::from_str::<Variables>(json).unwrap();
+    fn only_nginx_proxy_variables_are_kept() {
+        let read = |json: &str| serde_json::from_str::<NginxProxyVariables>(json).unwrap();
         let variables = read(r#"["PASSWORD=x=y", "VIRTUAL_HOST=a.lan=b", "VIRTUAL_HOSTS=c", "Z"]"#);
         assert_eq!(variables.virtual_host.as_deref(), Some("a.lan=b"));
         assert_eq!(variables.multiports, None);
-        assert_eq!(read("null"), Variables::default());
+        assert_eq!(read("null"), NginxProxyVariables::default());
         assert_eq!(format!("{variables:?}"), "Variables(...)");
         let certificate = read(r#"["LETSENCRYPT_HOST=a.lan", "ACME_HOST=b.lan"]"#);
         assert_eq!(certificate.hosts(), Ok(Vec::new()));
     }
 
     #[test]
-    fn a_map_with_ports_takes_the_place_of_the_list() {
+    fn multiports_map_overrides_virtual_host() {
         for (map, expected) in [
             (
                 "a.lan:\nb.lan:\n  /x: {port: 80}\n  /y:\n    dest: /\n'*.c.lan': {}",
@@ -192,13 +194,13 @@ mod tests {
             ),
             (r#"{"a.lan": {"/": {"port": 90}}, "b.lan": null}"#, Ok(2)),
             ("{}", Ok(0)),
-            ("", Err(BadMap)),
-            ("a.lan", Err(BadMap)),
-            ("- a.lan", Err(BadMap)),
-            ("a.lan: {", Err(BadMap)),
-            ("a.lan: b: c", Err(BadMap)),
+            ("", Err(InvalidHostMap)),
+            ("a.lan", Err(InvalidHostMap)),
+            ("- a.lan", Err(InvalidHostMap)),
+            ("a.lan: {", Err(InvalidHostMap)),
+            ("a.lan: b: c", Err(InvalidHostMap)),
         ] {
-            let variables = Variables {
+            let variables = NginxProxyVariables {
                 virtual_host: Some("d.lan".to_owned()),
                 multiports: Some(map.to_owned()),
             };

@@ -6,7 +6,7 @@
 
 use std::fmt;
 
-use crate::error::Error;
+use crate::error::EngineError;
 
 /// A version of the Docker Engine API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -19,7 +19,7 @@ pub(crate) struct ApiVersion {
 
 /// What stands before the paths of an engine, as far as it is known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Prefix {
+pub(crate) struct VersionPrefix {
     /// The version; none where only paths without one are let pass.
     version: Option<ApiVersion>,
     /// Whether a path with this beginning has been answered.
@@ -27,7 +27,7 @@ pub(crate) struct Prefix {
 }
 
 /// The newest version whose answers this crate knows.
-const NEWEST: ApiVersion = ApiVersion {
+const MAX_API_VERSION: ApiVersion = ApiVersion {
     major: 1,
     minor: 53,
 };
@@ -49,12 +49,12 @@ impl ApiVersion {
 
 // === impl Prefix ===
 
-impl Prefix {
+impl VersionPrefix {
     /// Of an engine that says it speaks up to `theirs`, or does not say.
-    pub(crate) fn of(theirs: Option<&str>) -> Self {
+    pub(crate) fn for_engine(theirs: Option<&str>) -> Self {
         let theirs = theirs.and_then(ApiVersion::parse);
         Self {
-            version: Some(theirs.map_or(NEWEST, |theirs| theirs.min(NEWEST))),
+            version: Some(theirs.map_or(MAX_API_VERSION, |theirs| theirs.min(MAX_API_VERSION))),
             is_proven: false,
         }
     }
@@ -69,8 +69,8 @@ impl Prefix {
 
     /// What to try instead, if the refusal may be about the beginning of the
     /// path.
-    pub(crate) fn instead(self, refusal: &Error) -> Option<Self> {
-        let Error::Refused { status, message } = refusal else {
+    pub(crate) fn fallback(self, refusal: &EngineError) -> Option<Self> {
+        let EngineError::Refused { status, message } = refusal else {
             return None;
         };
         let version = self.version.filter(|_| !self.is_proven)?;
@@ -91,7 +91,7 @@ impl Prefix {
     }
 }
 
-impl fmt::Display for Prefix {
+impl fmt::Display for VersionPrefix {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.version {
             Some(ApiVersion { major, minor }) => write!(f, "/v{major}.{minor}"),
@@ -105,7 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_lesser_version_is_spoken() {
+    fn lower_of_both_versions_is_used() {
         for (theirs, expected) in [
             (Some("1.41"), "/v1.41"),
             (Some("1.9"), "/v1.9"),
@@ -114,12 +114,16 @@ mod tests {
             (Some("x"), "/v1.53"),
             (None, "/v1.53"),
         ] {
-            assert_eq!(Prefix::of(theirs).to_string(), expected, "{theirs:?}");
+            assert_eq!(
+                VersionPrefix::for_engine(theirs).to_string(),
+                expected,
+                "{theirs:?}"
+            );
         }
     }
 
     #[test]
-    fn a_refusal_leads_to_another_beginning() {
+    fn version_error_leads_to_a_fallback_prefix() {
         let new = "client version 1.53 is too new. Maximum supported API version is 1.43";
         let old = "client version 1.24 is too old. Minimum supported API version is 1.44, please \
                    upgrade your client to a newer version";
@@ -133,22 +137,25 @@ mod tests {
             (500, "out of order", None),
         ] {
             let refusal = refusal(status, message);
-            let instead = Prefix::of(None).instead(&refusal);
-            let instead = instead.map(|prefix| prefix.to_string());
-            assert_eq!(instead.as_deref(), expected, "{status} {message}");
+            let fallback = VersionPrefix::for_engine(None).fallback(&refusal);
+            let fallback = fallback.map(|prefix| prefix.to_string());
+            assert_eq!(fallback.as_deref(), expected, "{status} {message}");
         }
     }
 
     #[test]
-    fn a_beginning_that_was_answered_is_kept() {
+    fn prefix_that_has_worked_is_kept() {
         let refusal = refusal(404, "no such container");
-        assert_eq!(Prefix::of(None).proven().instead(&refusal), None);
-        let bare = Prefix::of(None).instead(&refusal).unwrap();
-        assert_eq!(bare.instead(&refusal), None);
+        assert_eq!(
+            VersionPrefix::for_engine(None).proven().fallback(&refusal),
+            None
+        );
+        let bare = VersionPrefix::for_engine(None).fallback(&refusal).unwrap();
+        assert_eq!(bare.fallback(&refusal), None);
     }
 
-    fn refusal(status: u16, message: &str) -> Error {
-        Error::Refused {
+    fn refusal(status: u16, message: &str) -> EngineError {
+        EngineError::Refused {
             status,
             message: message.to_owned(),
         }

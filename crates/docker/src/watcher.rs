@@ -12,64 +12,64 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::time::Instant;
 
-use portolan_problems::Reporter;
-use portolan_table::Change;
-use portolan_target::Public;
+use portolan_problems::ProblemReporter;
+use portolan_table::SourceChange;
+use portolan_target::PublicAddresses;
 use portolan_transport::Backoff;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::checks::Checks;
+use crate::checks::ContainerChecks;
 use crate::clock::now;
 use crate::clock::sleep_until;
-use crate::config::Config;
-use crate::error::Error;
-use crate::inventory::Actions;
-use crate::inventory::Inventory;
-use crate::outage::Outage;
-use crate::outlet::Outlet;
-use crate::outlet::TableGone;
+use crate::config::DockerConfig;
+use crate::error::EngineError;
+use crate::explain::ExplainReceiver;
+use crate::inventory::ContainerInventory;
+use crate::inventory::InventoryActions;
+use crate::outage::OutageReporter;
 use crate::problems::{INSPECTION_FAILS, SWARM_FAILS};
-use crate::reasons::Questions;
+use crate::sink::OutputSink;
+use crate::sink::TableClosed;
 use crate::socket_watch::SocketWatch;
 
 /// Shortest delay before a connection is tried again.
-const SHORTEST_DELAY: Duration = Duration::from_secs(1);
+const MIN_RECONNECT_DELAY: Duration = Duration::from_secs(1);
 
 /// Longest delay before a connection is tried again.
-const LONGEST_DELAY: Duration = Duration::from_secs(10);
+const MAX_RECONNECT_DELAY: Duration = Duration::from_secs(10);
 
 /// Delay while the engine is likely just starting.
-const QUICK_DELAY: Duration = Duration::from_millis(100);
+const QUICK_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// How long it is likely just starting: after a new socket has appeared, and
 /// after a connection has been lost.
-const QUICK_TIME: Duration = Duration::from_secs(2);
+const QUICK_RETRY_WINDOW: Duration = Duration::from_secs(2);
 
 /// A connection that did not last this long says nothing of a restart.
-const STEADY_TIME: Duration = Duration::from_secs(10);
+const MIN_STABLE_DURATION: Duration = Duration::from_secs(10);
 
 /// Follows one engine.
-pub(crate) struct Watcher {
+pub(crate) struct EngineWatcher {
     /// What is wanted.
-    pub(crate) config: Arc<Config>,
+    pub(crate) config: Arc<DockerConfig>,
     /// The addresses of this host.
     pub(crate) host_ips: watch::Receiver<Vec<IpAddr>>,
     /// The public address.
-    pub(crate) public: watch::Receiver<Public>,
+    pub(crate) public: watch::Receiver<PublicAddresses>,
     /// The health checks of containers.
-    pub(crate) checks: Checks,
+    pub(crate) checks: ContainerChecks,
     /// Decides.
-    pub(crate) inventory: Inventory,
+    pub(crate) inventory: ContainerInventory,
     /// Where decisions leave.
-    pub(crate) outlet: Outlet,
+    pub(crate) sink: OutputSink,
     /// Whether the engine is away.
-    pub(crate) outage: Outage,
+    pub(crate) outage: OutageReporter,
     /// Reports the requests that fail on a connection that otherwise works.
-    pub(crate) reporter: Reporter,
+    pub(crate) reporter: ProblemReporter,
     /// Who wants to know how long the rows of which container stay.
-    pub(crate) questions: Questions,
+    pub(crate) explain_requests: ExplainReceiver,
     /// Shutdown waits for connections here.
     pub(crate) tracker: TaskTracker,
     /// Shutdown.
@@ -79,7 +79,7 @@ pub(crate) struct Watcher {
     /// Whether any connection was in step.
     pub(crate) was_synced: bool,
     /// Whether the first sync waits for inspections.
-    pub(crate) is_held: bool,
+    pub(crate) awaits_inspections: bool,
     /// Whether the first sync waits for the services of the swarm.
     pub(crate) awaits_services: bool,
     /// The engine's version, if it tells.
@@ -92,42 +92,42 @@ pub(crate) struct Watcher {
 
 /// Why a connection ended.
 #[derive(Debug)]
-pub(crate) enum End {
+pub(crate) enum SessionEnd {
     /// Shutdown, or nobody takes changes any more.
     Stopped,
     /// The engine.
-    Lost(Error),
+    Lost(EngineError),
 }
 
 // === impl Watcher ===
 
-impl Watcher {
+impl EngineWatcher {
     /// Follows the engine of `config`.
     pub(crate) fn new(
-        config: Arc<Config>,
-        outlet: Outlet,
-        questions: Questions,
+        config: Arc<DockerConfig>,
+        sink: OutputSink,
+        explain_requests: ExplainReceiver,
         tracker: TaskTracker,
         cancel: CancellationToken,
     ) -> Self {
         Self {
-            questions,
+            explain_requests,
             awaits_services: config.swarm,
             host_ips: config.host_ips.clone(),
             public: config.public.clone(),
-            checks: Checks::new(&config),
-            inventory: Inventory::new(Arc::clone(&config)),
+            checks: ContainerChecks::new(&config),
+            inventory: ContainerInventory::new(Arc::clone(&config)),
             config,
-            outlet,
-            outage: Outage::default(),
-            reporter: Reporter::new(),
+            sink,
+            outage: OutageReporter::default(),
+            reporter: ProblemReporter::new(),
             tracker,
             cancel,
             synced_at: None,
             was_synced: false,
-            is_held: false,
+            awaits_inspections: false,
             version: None,
-            backoff: Backoff::new(SHORTEST_DELAY, LONGEST_DELAY),
+            backoff: Backoff::new(MIN_RECONNECT_DELAY, MAX_RECONNECT_DELAY),
             quick_until: None,
         }
     }
@@ -137,15 +137,15 @@ impl Watcher {
         let mut watch = None;
         loop {
             if let Some(watch) = &mut watch {
-                SocketWatch::mark(watch);
+                SocketWatch::mark_seen(watch);
             }
-            let result: Result<Infallible, End> = Box::pin(self.session(&mut watch)).await;
+            let result: Result<Infallible, SessionEnd> = Box::pin(self.session(&mut watch)).await;
             let error = match result {
-                Err(End::Lost(error)) => error,
-                Err(End::Stopped) => return,
+                Err(SessionEnd::Lost(error)) => error,
+                Err(SessionEnd::Stopped) => return,
                 Ok(never) => match never {},
             };
-            self.lost(&error);
+            self.on_connection_lost(&error);
             if watch.is_none() {
                 watch = self.config.endpoint.socket_path().map(SocketWatch::new);
             }
@@ -156,35 +156,35 @@ impl Watcher {
     }
 
     /// A connection is lost, or there was none.
-    fn lost(&mut self, error: &Error) {
+    fn on_connection_lost(&mut self, error: &EngineError) {
         if let Some(since) = self.synced_at.take() {
             self.backoff.reset();
-            if now().saturating_duration_since(since) >= STEADY_TIME {
-                self.quick_until = Some(now() + QUICK_TIME);
+            if now().saturating_duration_since(since) >= MIN_STABLE_DURATION {
+                self.quick_until = Some(now() + QUICK_RETRY_WINDOW);
             }
         }
-        self.outlet.gauge(false, &self.inventory);
-        self.failed(error);
+        self.sink.update_gauges(false, &self.inventory);
+        self.report_failure(error);
         for kind in [INSPECTION_FAILS, SWARM_FAILS] {
             self.reporter.retain(kind, |_| false);
         }
     }
 
     /// Counts a failure, and reports it unless that has been done.
-    pub(crate) fn failed(&mut self, error: &Error) {
-        self.outlet.count_error();
+    pub(crate) fn report_failure(&mut self, error: &EngineError) {
+        self.sink.count_error();
         self.outage
             .failed(error, &self.config.endpoint, self.was_synced, now());
-        self.outlet.first_attempt_failed();
+        self.sink.first_attempt_failed();
     }
 
     /// Waits until another attempt is due.
-    async fn wait_to_retry(&mut self, watch: Option<&mut SocketWatch>) -> Result<(), End> {
+    async fn wait_to_retry(&mut self, watch: Option<&mut SocketWatch>) -> Result<(), SessionEnd> {
         // Nothing to wait for quickly where no socket file is.
-        let is_there = watch.as_ref().is_some_and(|watch| watch.exists());
-        let is_quick = is_there && self.quick_until.is_some_and(|until| now() < until);
+        let socket_exists = watch.as_ref().is_some_and(|watch| watch.exists());
+        let is_quick = socket_exists && self.quick_until.is_some_and(|until| now() < until);
         let delay = if is_quick {
-            QUICK_DELAY
+            QUICK_RETRY_DELAY
         } else {
             self.backoff.next(rand::random::<f64>())
         };
@@ -199,86 +199,89 @@ impl Watcher {
             .await?
             .is_ok();
         if appeared {
-            self.quick_until = Some(now() + QUICK_TIME);
+            self.quick_until = Some(now() + QUICK_RETRY_WINDOW);
             self.backoff.reset();
         }
         Ok(())
     }
 
     /// Waits for a future while linger times run on and names follow this host.
-    pub(crate) async fn drive<F: Future>(&mut self, future: F) -> Result<F::Output, End> {
+    pub(crate) async fn drive<F: Future>(&mut self, future: F) -> Result<F::Output, SessionEnd> {
         let mut future = pin!(future);
         loop {
             tokio::select! {
                 biased;
-                () = self.cancel.cancelled() => return Err(End::Stopped),
+                () = self.cancel.cancelled() => return Err(SessionEnd::Stopped),
                 () = sleep_until(self.inventory.poll_timeout()) => {
                     let mut actions = self.inventory.handle_timeout(now());
-                    self.outlet.wish(&mut actions.wishes);
+                    self.sink.send_desired(&mut actions.desired);
                     // What is asked for without a connection is asked for
                     // again as soon as there is one.
                     self.send(actions.changes).await?;
-                    self.outlet.tell(self.inventory.news(actions.notices), false);
-                    self.outlet.gauge(false, &self.inventory);
+                    self.sink.log_notices(self.inventory.filter_notices(actions.notices), false);
+                    self.sink.update_gauges(false, &self.inventory);
                 }
                 changes = self.checks.changed() => self.send_checked(changes).await?,
-                host_ips = changed(&mut self.host_ips, &mut self.public) => {
+                host_ips = host_ips_changed(&mut self.host_ips, &mut self.public) => {
                     let mut actions = self.inventory.handle_host_ips(host_ips);
-                    self.outlet.wish(&mut actions.wishes);
+                    self.sink.send_desired(&mut actions.desired);
                     self.send(actions.changes).await?;
                 }
-                question = self.questions.next() => question.answer(&self.inventory),
+                request = self.explain_requests.next() => request.answer(&self.inventory),
                 output = &mut future => return Ok(output),
             }
         }
     }
 
     /// Hands changes to the table.
-    pub(crate) async fn send(&mut self, mut changes: Vec<Change>) -> Result<(), End> {
-        self.checks.pass(&mut changes, &self.inventory);
+    pub(crate) async fn send(&mut self, mut changes: Vec<SourceChange>) -> Result<(), SessionEnd> {
+        self.checks.apply(&mut changes, &self.inventory);
         self.send_checked(changes).await
     }
 
     /// Hands over the wishes and changes that complete the first sync.
-    pub(crate) async fn send_first(&mut self, actions: &mut Actions) -> Result<(), End> {
-        self.outlet.wish(&mut actions.wishes);
+    pub(crate) async fn send_first(
+        &mut self,
+        actions: &mut InventoryActions,
+    ) -> Result<(), SessionEnd> {
+        self.sink.send_desired(&mut actions.desired);
         let mut changes = std::mem::take(&mut actions.changes);
-        self.checks.pass(&mut changes, &self.inventory);
+        self.checks.apply(&mut changes, &self.inventory);
         tokio::select! {
             biased;
-            () = self.cancel.cancelled() => Err(End::Stopped),
-            sent = self.outlet.send_first(changes) => Ok(sent?),
+            () = self.cancel.cancelled() => Err(SessionEnd::Stopped),
+            sent = self.sink.send_first(changes) => Ok(sent?),
         }
     }
 
     /// Hands changes to the table in which what is down is marked.
-    pub(crate) async fn send_checked(&self, changes: Vec<Change>) -> Result<(), End> {
+    pub(crate) async fn send_checked(&self, changes: Vec<SourceChange>) -> Result<(), SessionEnd> {
         tokio::select! {
             biased;
-            () = self.cancel.cancelled() => Err(End::Stopped),
-            sent = self.outlet.send(changes) => Ok(sent?),
+            () = self.cancel.cancelled() => Err(SessionEnd::Stopped),
+            sent = self.sink.send(changes) => Ok(sent?),
         }
     }
 }
 
 // === impl End ===
 
-impl From<TableGone> for End {
-    fn from(_: TableGone) -> Self {
+impl From<TableClosed> for SessionEnd {
+    fn from(_: TableClosed) -> Self {
         Self::Stopped
     }
 }
 
-impl From<Error> for End {
-    fn from(error: Error) -> Self {
+impl From<EngineError> for SessionEnd {
+    fn from(error: EngineError) -> Self {
         Self::Lost(error)
     }
 }
 
 /// Waits for other addresses; for ever if there will be none. Cancel safe.
-pub(crate) async fn changed(
+pub(crate) async fn host_ips_changed(
     host_ips: &mut watch::Receiver<Vec<IpAddr>>,
-    public: &mut watch::Receiver<Public>,
+    public: &mut watch::Receiver<PublicAddresses>,
 ) -> Vec<IpAddr> {
     tokio::select! {
         Ok(()) = host_ips.changed() => {}

@@ -9,23 +9,23 @@ use std::sync::Mutex;
 use std::sync::Once;
 use std::time::Duration;
 
-use portolan_docker::Config;
-use portolan_docker::Derived;
+use portolan_docker::DerivedNames;
+use portolan_docker::DockerConfig;
 use portolan_docker::DockerHandle;
+use portolan_docker::DockerMetrics;
 use portolan_docker::DockerTask;
-use portolan_docker::Endpoint;
-use portolan_docker::Families;
-use portolan_docker::SyncState;
-use portolan_table::Batch;
+use portolan_docker::EngineEndpoint;
+use portolan_docker::InitialSyncState;
+use portolan_table::ChangeBatch;
 use portolan_table::LayerId;
-use portolan_table::Row;
-use portolan_table::Source;
+use portolan_table::RecordRow;
+use portolan_table::RecordSource;
 use portolan_testkit::docker::EngineControl;
+use portolan_testkit::docker::EngineRequest;
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::docker::FakeDocker;
-use portolan_testkit::docker::Request;
-use portolan_text::Part;
-use portolan_text::Pattern;
+use portolan_text::NamePattern;
+use portolan_text::PatternSegment;
 use portolan_text::Placeholder;
 use prometheus::Registry;
 use tokio::sync::mpsc;
@@ -37,7 +37,7 @@ use tokio_util::task::TaskTracker;
 
 #[tokio::test]
 async fn containers_that_run_already_are_served_once_synced() {
-    let fixture = Fixture::start(
+    let fixture = DockerFixture::start(
         |_| {},
         |control| {
             control.put(container("c1", "a.example, b.example"));
@@ -71,7 +71,8 @@ async fn containers_that_run_already_are_served_once_synced() {
 
 #[tokio::test]
 async fn a_name_lives_until_its_last_container_stops() {
-    let fixture = Fixture::start(|config| config.linger = Duration::from_millis(50), |_| {}).await;
+    let fixture =
+        DockerFixture::start(|config| config.linger = Duration::from_millis(50), |_| {}).await;
     fixture.synced().await;
     fixture.control.run(container("c1", "web.example"));
     fixture.control.run(container("c2", "web.example"));
@@ -84,7 +85,8 @@ async fn a_name_lives_until_its_last_container_stops() {
 
 #[tokio::test]
 async fn a_restart_withdraws_nothing() {
-    let fixture = Fixture::start(|config| config.linger = Duration::from_millis(500), |_| {}).await;
+    let fixture =
+        DockerFixture::start(|config| config.linger = Duration::from_millis(500), |_| {}).await;
     fixture.synced().await;
     fixture.control.run(container("c1", "web.example"));
     fixture.until(&["web.example. c1"]).await;
@@ -99,9 +101,9 @@ async fn a_restart_withdraws_nothing() {
 }
 
 #[tokio::test]
-async fn a_container_started_behind_the_list_is_not_missed() {
+async fn container_started_after_the_list_is_not_missed() {
     for delay in [0, 100] {
-        let fixture = Fixture::start(
+        let fixture = DockerFixture::start(
             |config| config.linger = Duration::ZERO,
             |control| {
                 control.put(container("gone", "gone.example"));
@@ -123,8 +125,8 @@ async fn a_container_started_behind_the_list_is_not_missed() {
 }
 
 #[tokio::test]
-async fn the_subscription_stands_before_the_list_is_asked_for() {
-    let fixture = Fixture::start(|_| {}, |_| {}).await;
+async fn subscription_precedes_the_list_request() {
+    let fixture = DockerFixture::start(|_| {}, |_| {}).await;
     fixture.synced().await;
     let targets: Vec<String> = fixture
         .docker
@@ -146,7 +148,7 @@ async fn the_subscription_stands_before_the_list_is_asked_for() {
 
 #[tokio::test]
 async fn a_container_paused_over_a_lost_stream_stays() {
-    let fixture = Fixture::start(
+    let fixture = DockerFixture::start(
         |config| config.linger = Duration::from_millis(50),
         |control| {
             control.put(container("c1", "web.example"));
@@ -169,7 +171,7 @@ async fn a_container_paused_over_a_lost_stream_stays() {
 
 #[tokio::test]
 async fn a_stream_cut_in_the_middle_of_a_line_is_replaced() {
-    let fixture = Fixture::start(|_| {}, |_| {}).await;
+    let fixture = DockerFixture::start(|_| {}, |_| {}).await;
     fixture.synced().await;
     fixture.docker.subscribed(1).await;
     fixture
@@ -182,7 +184,7 @@ async fn a_stream_cut_in_the_middle_of_a_line_is_replaced() {
 
 #[tokio::test]
 async fn failed_inspections_are_tried_again() {
-    let fixture = Fixture::start(|_| {}, |control| control.omit_labels()).await;
+    let fixture = DockerFixture::start(|_| {}, |control| control.omit_labels()).await;
     fixture.synced().await;
     fixture.control.fail_inspections(3);
     fixture.control.run(container("c1", "web.example"));
@@ -192,7 +194,7 @@ async fn failed_inspections_are_tried_again() {
 
 #[tokio::test]
 async fn a_failed_first_list_is_reported_and_tried_again() {
-    let mut fixture = Fixture::start(
+    let mut fixture = DockerFixture::start(
         |_| {},
         |control| {
             control.put(container("c1", "web.example"));
@@ -200,14 +202,14 @@ async fn a_failed_first_list_is_reported_and_tried_again() {
         },
     )
     .await;
-    fixture.reached(SyncState::Failed).await;
-    fixture.reached(SyncState::Synced).await;
+    fixture.reached(InitialSyncState::Failed).await;
+    fixture.reached(InitialSyncState::Synced).await;
     assert_eq!(fixture.names(), ["web.example. c1"]);
 }
 
 #[tokio::test]
-async fn what_is_known_stays_during_an_outage_and_changes_show_at_once_after_it() {
-    let mut fixture = Fixture::start(
+async fn records_survive_an_outage_and_update_immediately_after_it() {
+    let mut fixture = DockerFixture::start(
         |config| config.linger = Duration::from_millis(100),
         |control| {
             control.put(container("c1", "one.example"));
@@ -237,7 +239,7 @@ async fn what_is_known_stays_during_an_outage_and_changes_show_at_once_after_it(
 
 #[tokio::test]
 async fn an_engine_that_left_its_socket_behind_is_found_again_at_once() {
-    let mut fixture = Fixture::start(|_| {}, |_| {}).await;
+    let mut fixture = DockerFixture::start(|_| {}, |_| {}).await;
     fixture.synced().await;
     fixture.docker.kill();
     tokio::time::sleep(Duration::from_millis(3_500)).await;
@@ -254,8 +256,8 @@ async fn an_engine_that_left_its_socket_behind_is_found_again_at_once() {
 
 #[tokio::test]
 async fn an_engine_that_is_not_there_yet_is_awaited() {
-    let mut fixture = Fixture::absent().await;
-    fixture.reached(SyncState::Failed).await;
+    let mut fixture = DockerFixture::absent().await;
+    fixture.reached(InitialSyncState::Failed).await;
     fixture.control.put(container("c1", "web.example"));
     tokio::time::sleep(Duration::from_millis(1_500)).await;
     let start = Instant::now();
@@ -270,8 +272,8 @@ async fn an_engine_that_is_not_there_yet_is_awaited() {
 }
 
 #[tokio::test]
-async fn a_list_now_and_then_mends_what_events_did_not_tell() {
-    let fixture = Fixture::start(
+async fn periodic_list_corrects_missed_events() {
+    let fixture = DockerFixture::start(
         |config| {
             config.reconcile = Duration::from_millis(100);
             config.linger = Duration::from_millis(50);
@@ -286,8 +288,8 @@ async fn a_list_now_and_then_mends_what_events_did_not_tell() {
 }
 
 #[tokio::test]
-async fn events_are_obeyed_while_a_list_is_slow() {
-    let fixture = Fixture::start(
+async fn events_are_applied_while_a_list_is_slow() {
+    let fixture = DockerFixture::start(
         |_| {},
         |control| {
             control.delay_lists(Duration::from_secs(3));
@@ -303,12 +305,12 @@ async fn events_are_obeyed_while_a_list_is_slow() {
         "{:?}",
         start.elapsed()
     );
-    assert_eq!(*fixture.handle.ready.borrow(), SyncState::Starting);
+    assert_eq!(*fixture.handle.ready.borrow(), InitialSyncState::Starting);
 }
 
 #[tokio::test]
 async fn healthy_only_waits_for_the_health_check() {
-    let fixture = Fixture::start(
+    let fixture = DockerFixture::start(
         |config| {
             config.healthy_only = true;
             config.linger = Duration::from_millis(50);
@@ -332,7 +334,7 @@ async fn healthy_only_waits_for_the_health_check() {
 
 #[tokio::test]
 async fn with_healthy_only_the_first_sync_waits_for_inspections() {
-    let fixture = Fixture::start(
+    let fixture = DockerFixture::start(
         |config| config.healthy_only = true,
         |control| {
             for n in 0..20 {
@@ -347,7 +349,7 @@ async fn with_healthy_only_the_first_sync_waits_for_inspections() {
 
 #[tokio::test]
 async fn a_renamed_container_is_known_by_its_new_name() {
-    let fixture = Fixture::with_one_container().await;
+    let fixture = DockerFixture::with_one_container().await;
     fixture.docker.subscribed(1).await;
     fixture.control.rename("c1", "other");
     fixture
@@ -364,7 +366,7 @@ async fn a_renamed_container_is_known_by_its_new_name() {
 
 #[tokio::test]
 async fn labels_are_normalized_and_give_target_ttl_and_reverse_records() {
-    let fixture = Fixture::start(
+    let fixture = DockerFixture::start(
         |config| config.reverse = true,
         |control| {
             control.put(
@@ -378,7 +380,7 @@ async fn labels_are_normalized_and_give_target_ttl_and_reverse_records() {
     .await;
     fixture.synced().await;
     let lines = |owner| -> Vec<String> {
-        let line = |row: Row| format!("{} {:?}", row.ttl, row.rdata);
+        let line = |row: RecordRow| format!("{} {:?}", row.ttl, row.rdata);
         fixture.rows(owner).into_iter().map(line).collect()
     };
     for owner in ["dot.example.", "*.apps.example.", "my_app.example."] {
@@ -394,10 +396,10 @@ async fn labels_are_normalized_and_give_target_ttl_and_reverse_records() {
 
 #[tokio::test]
 async fn hostile_labels_are_bounded_counted_and_reported_once() {
-    let logs = Logs::capture();
+    let logs = CapturedLogs::capture();
     let many: Vec<String> = (0..10_000).map(|n| format!("n{n}.example")).collect();
     let long = format!("{0}.{0}.{0}.{1}", "a".repeat(63), "b".repeat(62));
-    let fixture = Fixture::start(
+    let fixture = DockerFixture::start(
         |config| {
             config.max_names = 100;
             config.reconcile = Duration::from_millis(100);
@@ -432,8 +434,8 @@ async fn hostile_labels_are_bounded_counted_and_reported_once() {
 
 #[tokio::test]
 async fn an_outage_is_logged_once_and_its_end_once() {
-    let logs = Logs::capture();
-    let mut fixture = Fixture::start(|_| {}, |_| {}).await;
+    let logs = CapturedLogs::capture();
+    let mut fixture = DockerFixture::start(|_| {}, |_| {}).await;
     fixture.synced().await;
     fixture.docker.stop();
     tokio::time::sleep(Duration::from_millis(3_500)).await;
@@ -465,7 +467,7 @@ async fn an_outage_is_logged_once_and_its_end_once() {
 
 #[tokio::test]
 async fn only_harmless_requests_are_made() {
-    let fixture = Fixture::start(
+    let fixture = DockerFixture::start(
         |config| config.healthy_only = true,
         |control| {
             control.put(container("c1", "web.example"));
@@ -498,7 +500,7 @@ async fn names_that_come_with_the_list_cost_no_request() {
         Some(Placeholder::Container),
     ] {
         let has_patterns = patterns.is_some();
-        let fixture = Fixture::start(
+        let fixture = DockerFixture::start(
             |config| config.derived = patterns.map(derived),
             |control| control.put(service("c1").with("coredns.host.name", "a.example")),
         )
@@ -507,34 +509,34 @@ async fn names_that_come_with_the_list_cost_no_request() {
         fixture.docker.subscribed(1).await;
         fixture.control.run(service("c2"));
         fixture.control.run(container("c3", "c.example"));
-        let is_named = |table: &Table| names(table).contains(&"c.example. c3".to_owned());
+        let is_named = |table: &RowsBySource| names(table).contains(&"c.example. c3".to_owned());
         fixture.wait(is_named).await;
         fixture.control.rename("c3", "other");
         fixture.control.pause("c3");
         fixture.control.unpause("c3");
         fixture.control.run(container("c4", "d.example"));
-        let is_last = |table: &Table| names(table).contains(&"d.example. c4".to_owned());
+        let is_last = |table: &RowsBySource| names(table).contains(&"d.example. c4".to_owned());
         fixture.wait(is_last).await;
         let names = fixture.names().join(" ");
         assert_eq!(names.contains(".lan. c2"), has_patterns, "{names}");
         // One without names of ours may be one whose labels the event left out.
         let unnamed = (!has_patterns).then_some("/containers/c2/json");
-        let expected = ["/_ping", "/version", ASKED_EVENTS, ASKED_LIST].into_iter();
+        let expected = ["/_ping", "/version", EVENTS_TARGET, LIST_TARGET].into_iter();
         let expected: Vec<&str> = expected.chain(unnamed).collect();
-        assert_eq!(fixture.questions(), expected, "{names}");
+        assert_eq!(fixture.request_targets(), expected, "{names}");
     }
 }
 
 #[tokio::test]
-async fn an_engine_that_refuses_inspections_costs_no_name_that_needs_none() {
-    let logs = Logs::capture();
-    let fixture = Fixture::start(
+async fn refused_inspections_do_not_affect_names_that_need_none() {
+    let logs = CapturedLogs::capture();
+    let fixture = DockerFixture::start(
         |config| {
             config.nginx_proxy = true;
             config.derived = Some(derived(Placeholder::Service));
         },
         |control| {
-            control.let_pass(|path| !path.contains("/containers/c"));
+            control.restrict_paths(|path| !path.contains("/containers/c"));
             control.put(service("c1").with_variable("VIRTUAL_HOST=no.lan"));
         },
     )
@@ -559,11 +561,11 @@ async fn an_engine_that_refuses_inspections_costs_no_name_that_needs_none() {
 }
 
 #[tokio::test]
-async fn where_inspections_are_refused_one_container_is_asked_for_again() {
-    let fixture = Fixture::start(
+async fn only_one_refused_inspection_is_retried_at_a_time() {
+    let fixture = DockerFixture::start(
         |config| config.healthy_only = true,
         |control| {
-            control.let_pass(|path| !path.contains("/containers/c"));
+            control.restrict_paths(|path| !path.contains("/containers/c"));
             for n in 0..30 {
                 control.put(container(&format!("c{n}"), &format!("n{n}.example")));
             }
@@ -572,26 +574,26 @@ async fn where_inspections_are_refused_one_container_is_asked_for_again() {
     .await;
     fixture.synced().await;
     tokio::time::sleep(Duration::from_millis(1_500)).await;
-    let questions = fixture.questions().into_iter();
-    let inspections = questions.filter(|question| question.contains("/containers/c"));
+    let targets = fixture.request_targets().into_iter();
+    let inspections = targets.filter(|path_and_query| path_and_query.contains("/containers/c"));
     let inspections = inspections.count();
     assert!((31..40).contains(&inspections), "{inspections}");
-    fixture.control.let_pass(|_| true);
+    fixture.control.restrict_paths(|_| true);
     fixture.wait(|table| table.len() == 30).await;
 }
 
 #[tokio::test]
-async fn names_of_stopped_containers_are_there_after_a_start_if_they_are_to_stay() {
+async fn kept_names_of_stopped_containers_are_served_at_startup() {
     let prepare = |control: &EngineControl| {
         let mut stopped = container("c1", "a.example");
         stopped.state = "exited".to_owned();
         control.put(stopped);
     };
-    let adjust = |config: &mut Config| {
+    let adjust = |config: &mut DockerConfig| {
         config.keeps_stopped = true;
         config.linger = Duration::from_millis(50);
     };
-    let fixture = Fixture::start(adjust, prepare).await;
+    let fixture = DockerFixture::start(adjust, prepare).await;
     fixture.synced().await;
     assert_eq!(fixture.names(), ["a.example. c1"]);
     fixture.control.destroy("c1");
@@ -599,14 +601,14 @@ async fn names_of_stopped_containers_are_there_after_a_start_if_they_are_to_stay
 }
 
 #[tokio::test]
-async fn proxies_let_pass_what_they_know() {
+async fn works_through_proxies_that_allow_only_some_paths() {
     /// Says which paths are let pass.
-    type Paths = fn(&str) -> bool;
+    type PathFilter = fn(&str) -> bool;
     /// Whether a path has the version of the API before it.
     fn has_version(path: &str) -> bool {
         path.starts_with("/v1.")
     }
-    let proxies: [(&str, Paths); 4] = [
+    let proxies: [(&str, PathFilter); 4] = [
         ("with a version", |path| {
             has_version(path) || path == "/_ping"
         }),
@@ -617,11 +619,11 @@ async fn proxies_let_pass_what_they_know() {
         }),
     ];
     for (name, lets_pass) in proxies {
-        let fixture = Fixture::start(
+        let fixture = DockerFixture::start(
             |config| config.healthy_only = true,
             |control| {
                 control.put(container("c1", "one.example"));
-                control.let_pass(lets_pass);
+                control.restrict_paths(lets_pass);
             },
         )
         .await;
@@ -635,7 +637,8 @@ async fn proxies_let_pass_what_they_know() {
 
 #[tokio::test]
 async fn a_container_that_keeps_failing_keeps_its_name() {
-    let fixture = Fixture::start(|config| config.linger = Duration::from_millis(50), |_| {}).await;
+    let fixture =
+        DockerFixture::start(|config| config.linger = Duration::from_millis(50), |_| {}).await;
     fixture.synced().await;
     fixture.docker.subscribed(1).await;
     fixture.control.run(container("c1", "web.example"));
@@ -648,7 +651,7 @@ async fn a_container_that_keeps_failing_keeps_its_name() {
 
 #[tokio::test]
 async fn a_start_event_becomes_a_batch_without_delay() {
-    let fixture = Fixture::start(|_| {}, |_| {}).await;
+    let fixture = DockerFixture::start(|_| {}, |_| {}).await;
     fixture.synced().await;
     fixture.docker.subscribed(1).await;
     let mut delays = Vec::new();
@@ -670,7 +673,7 @@ async fn a_start_event_becomes_a_batch_without_delay() {
 
 #[tokio::test]
 async fn shutdown_ends_all_tasks_and_gauges() {
-    let fixture = Fixture::with_one_container().await;
+    let fixture = DockerFixture::with_one_container().await;
     assert_eq!(fixture.metric("portolan_docker_containers"), 1.0);
     fixture.cancel.cancel();
     fixture.tracker.close();
@@ -684,7 +687,7 @@ async fn shutdown_ends_all_tasks_and_gauges() {
 #[tokio::test]
 async fn names_follow_the_container_whose_network_is_shared() {
     for at_once in [true, false] {
-        let fixture = Fixture::start(
+        let fixture = DockerFixture::start(
             |config| {
                 config.own_networks = at_once.then(Vec::new);
                 config.reconcile = Duration::from_millis(200);
@@ -701,7 +704,7 @@ async fn names_follow_the_container_whose_network_is_shared() {
         )
         .await;
         let points_to = async |expected: &str| {
-            let is_right = |table: &Table| {
+            let is_right = |table: &RowsBySource| {
                 let rows = table.values().flatten();
                 let data: Vec<String> = rows.map(|row| format!("{:?}", row.rdata)).collect();
                 data == [format!("A({expected})")]
@@ -716,23 +719,26 @@ async fn names_follow_the_container_whose_network_is_shared() {
 }
 
 /// Rows by layer and source, as the table would have them.
-type Table = BTreeMap<(LayerId, Source), Vec<Row>>;
+type RowsBySource = BTreeMap<(LayerId, RecordSource), Vec<RecordRow>>;
 
 /// A Docker source, its engine, and a table.
-struct Fixture {
+struct DockerFixture {
     docker: FakeDocker,
     control: EngineControl,
     handle: DockerHandle,
-    table: watch::Receiver<(usize, Table)>,
+    table: watch::Receiver<(usize, RowsBySource)>,
     registry: Registry,
     tracker: TaskTracker,
     cancel: CancellationToken,
     _directory: tempfile::TempDir,
 }
 
-impl Fixture {
+impl DockerFixture {
     /// Starts an engine, prepared by `prepare`, and a source.
-    async fn start(adjust: impl FnOnce(&mut Config), prepare: impl FnOnce(&EngineControl)) -> Self {
+    async fn start(
+        adjust: impl FnOnce(&mut DockerConfig),
+        prepare: impl FnOnce(&EngineControl),
+    ) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let docker = FakeDocker::start(directory.path().join("docker.sock")).unwrap();
         prepare(&docker.control());
@@ -758,19 +764,19 @@ impl Fixture {
     async fn spawn(
         directory: tempfile::TempDir,
         docker: FakeDocker,
-        adjust: impl FnOnce(&mut Config),
+        adjust: impl FnOnce(&mut DockerConfig),
     ) -> Self {
         enable_logs();
-        let endpoint = Endpoint::Unix(docker.path().to_owned());
+        let endpoint = EngineEndpoint::Unix(docker.path().to_owned());
         let addresses = vec!["192.0.2.1".parse().unwrap()];
-        let mut config = Config::new(LayerId(1), Arc::from("m"), endpoint, addresses);
+        let mut config = DockerConfig::new(LayerId(1), Arc::from("m"), endpoint, addresses);
         adjust(&mut config);
         let registry = Registry::new();
-        let families = Families::register(&registry).unwrap();
+        let families = DockerMetrics::register(&registry).unwrap();
         let (tracker, cancel) = (TaskTracker::new(), CancellationToken::new());
         let (changes, batches) = mpsc::channel(16);
         let handle = DockerTask::spawn(config, changes, families, &tracker, cancel.clone());
-        let (sender, table) = watch::channel((0, Table::new()));
+        let (sender, table) = watch::channel((0, RowsBySource::new()));
         tracker.spawn(collect(batches, sender));
         tokio::task::yield_now().await;
         let control = docker.control();
@@ -787,20 +793,20 @@ impl Fixture {
     }
 
     /// What the engine was asked: without versions of its API, and times.
-    fn questions(&self) -> Vec<String> {
+    fn request_targets(&self) -> Vec<String> {
         let requests = self.docker.requests().into_iter();
-        let question = |request: Request| {
+        let path_and_query = |request: EngineRequest| {
             let target = request.target.replace("/v1.53", "");
-            let (question, _) = target.split_once("&since=").unwrap_or((&target, ""));
-            question.to_owned()
+            let (path_and_query, _) = target.split_once("&since=").unwrap_or((&target, ""));
+            path_and_query.to_owned()
         };
-        requests.map(question).collect()
+        requests.map(path_and_query).collect()
     }
 
     /// Waits for the first sync.
     async fn synced(&self) {
         let mut ready = self.handle.ready.clone();
-        let synced = ready.wait_for(|state| *state == SyncState::Synced);
+        let synced = ready.wait_for(|state| *state == InitialSyncState::Synced);
         timeout(Duration::from_secs(5), synced)
             .await
             .unwrap()
@@ -818,7 +824,7 @@ impl Fixture {
     }
 
     /// Waits for a state.
-    async fn reached(&mut self, wanted: SyncState) {
+    async fn reached(&mut self, wanted: InitialSyncState) {
         let reached = self.handle.ready.wait_for(|state| *state == wanted);
         timeout(Duration::from_secs(5), reached)
             .await
@@ -827,7 +833,7 @@ impl Fixture {
     }
 
     /// Waits until the table is as it should be.
-    async fn wait(&self, mut is_right: impl FnMut(&Table) -> bool) {
+    async fn wait(&self, mut is_right: impl FnMut(&RowsBySource) -> bool) {
         let mut table = self.table.clone();
         let right = table.wait_for(|(_, table)| is_right(table));
         if timeout(Duration::from_secs(5), right).await.is_err() {
@@ -846,7 +852,7 @@ impl Fixture {
     }
 
     /// The rows of an owner.
-    fn rows(&self, owner: &str) -> Vec<Row> {
+    fn rows(&self, owner: &str) -> Vec<RecordRow> {
         let table = self.table.borrow();
         let rows = table
             .1
@@ -873,14 +879,17 @@ impl Fixture {
     }
 }
 
-impl Drop for Fixture {
+impl Drop for DockerFixture {
     fn drop(&mut self) {
         self.cancel.cancel();
     }
 }
 
 /// Applies batches as the table does.
-async fn collect(mut batches: mpsc::Receiver<Batch>, table: watch::Sender<(usize, Table)>) {
+async fn collect(
+    mut batches: mpsc::Receiver<ChangeBatch>,
+    table: watch::Sender<(usize, RowsBySource)>,
+) {
     while let Some(batch) = batches.recv().await {
         table.send_modify(|(count, table)| {
             *count += 1;
@@ -899,10 +908,10 @@ async fn collect(mut batches: mpsc::Receiver<Batch>, table: watch::Sender<(usize
     }
 }
 
-fn names(table: &Table) -> Vec<String> {
+fn names(table: &RowsBySource) -> Vec<String> {
     let mut lines = BTreeSet::new();
     for ((_, source), rows) in table {
-        let Source::Container { id, .. } = source else {
+        let RecordSource::Container { id, .. } = source else {
             panic!("{source:?}");
         };
         lines.extend(rows.iter().map(|row| format!("{} {id}", row.owner)));
@@ -910,9 +919,9 @@ fn names(table: &Table) -> Vec<String> {
     lines.into_iter().collect()
 }
 
-fn container_name(source: &Source) -> String {
+fn container_name(source: &RecordSource) -> String {
     match source {
-        Source::Container { name, .. } => name.to_string(),
+        RecordSource::Container { name, .. } => name.to_string(),
         other => other.to_string(),
     }
 }
@@ -923,23 +932,26 @@ fn service(id: &str) -> FakeContainer {
 }
 
 /// One pattern, a value below `lan`.
-fn derived(placeholder: Placeholder) -> Derived {
-    let parts = vec![Part::Value(placeholder), Part::Text(".lan".to_owned())];
-    Derived {
+fn derived(placeholder: Placeholder) -> DerivedNames {
+    let parts = vec![
+        PatternSegment::Value(placeholder),
+        PatternSegment::Text(".lan".to_owned()),
+    ];
+    DerivedNames {
         layer: LayerId(2),
-        patterns: vec![Pattern(parts)],
+        patterns: vec![NamePattern(parts)],
         node: "host-a".into(),
     }
 }
 
 /// The question for events, where names are made of labels: of containers alone.
-const ASKED_EVENTS: &str = "/events?filters=%7B%22type%22%3A%5B%22container%22%5D%2C%22event%22\
+const EVENTS_TARGET: &str = "/events?filters=%7B%22type%22%3A%5B%22container%22%5D%2C%22event%22\
                             %3A%5B%22start%22%2C%22restart%22%2C%22die%22%2C%22died%22%2C%22stop\
                             %22%2C%22destroy%22%2C%22remove%22%2C%22pause%22%2C%22unpause%22%2C\
                             %22rename%22%2C%22health_status%22%5D%7D";
 
 /// The question for containers, where the names of stopped ones do not stay.
-const ASKED_LIST: &str = "/containers/json?filters=%7B%22status%22%3A%5B%22running%22%2C%22paused\
+const LIST_TARGET: &str = "/containers/json?filters=%7B%22status%22%3A%5B%22running%22%2C%22paused\
                           %22%2C%22restarting%22%5D%7D";
 
 fn container(id: &str, names: &str) -> FakeContainer {
@@ -959,7 +971,7 @@ fn enable_logs() {
 }
 
 /// What was logged on this thread.
-struct Logs {
+struct CapturedLogs {
     text: Arc<Mutex<Vec<u8>>>,
     _guard: tracing::subscriber::DefaultGuard,
 }
@@ -968,7 +980,7 @@ struct Logs {
 #[derive(Clone)]
 struct LogWriter(Arc<Mutex<Vec<u8>>>);
 
-impl Logs {
+impl CapturedLogs {
     /// Captures from now on, until it is dropped.
     fn capture() -> Self {
         enable_logs();

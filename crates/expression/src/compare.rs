@@ -2,32 +2,32 @@
 
 use std::net::IpAddr;
 
-use crate::condition::{Condition, Number, Relation, Text};
-use crate::fact::{End, TextFact};
+use crate::condition::{ComparisonOp, NumberOperand, QueryCondition, TextOperand};
+use crate::property::{ConnectionSide, TextProperty};
 use crate::{ExpressionWarning, parse_range, record_type};
 
 /// Builds comparisons, and warns about texts that a fact can never equal.
 ///
 /// The `relation` of each method is `==` or `!=`, and `at` is the place of the text.
 #[derive(Default)]
-pub(crate) struct Comparer {
+pub(crate) struct ComparisonBuilder {
     /// The warnings so far.
     pub(crate) warnings: Vec<ExpressionWarning>,
 }
 
-impl Comparer {
+impl ComparisonBuilder {
     /// Compares a fact with a text, after rewriting the text to the form that the fact has.
     pub(crate) fn text(
         &mut self,
-        fact: TextFact,
-        relation: Relation,
+        fact: TextProperty,
+        relation: ComparisonOp,
         text: &str,
         at: usize,
-    ) -> Condition {
+    ) -> QueryCondition {
         let text = match fact {
-            TextFact::Name if text.ends_with('.') => text.to_ascii_lowercase(),
-            TextFact::Name => text.to_ascii_lowercase() + ".",
-            TextFact::Type => match record_type(text) {
+            TextProperty::Name if text.ends_with('.') => text.to_ascii_lowercase(),
+            TextProperty::Name => text.to_ascii_lowercase() + ".",
+            TextProperty::Type => match record_type(text) {
                 Some(rtype) => rtype.to_string(),
                 None => {
                     let what = format!(
@@ -36,8 +36,8 @@ impl Comparer {
                     return self.never_equal(relation, at, what);
                 }
             },
-            TextFact::Class => text.to_ascii_uppercase(),
-            TextFact::Protocol => {
+            TextProperty::Class => text.to_ascii_uppercase(),
+            TextProperty::Protocol => {
                 let text = text.to_ascii_lowercase();
                 if !matches!(text.as_str(), "udp" | "tcp") {
                     let remedy = "it is 'udp' or 'tcp', and 'tcp' for encrypted clients";
@@ -46,24 +46,28 @@ impl Comparer {
                 }
                 text
             }
-            TextFact::Address(end) => match address(text) {
+            TextProperty::Address(end) => match address(text) {
                 Some(address) => address.to_canonical().to_string(),
                 None => return self.range(end, relation, text, at),
             },
         };
-        Condition::Texts(Text::Fact(fact), relation, Text::Fixed(text))
+        QueryCondition::Texts(
+            TextOperand::Property(fact),
+            relation,
+            TextOperand::Literal(text),
+        )
     }
 
     /// Compares a number with a text.
     pub(crate) fn number(
         &mut self,
-        number: Number,
-        relation: Relation,
+        number: NumberOperand,
+        relation: ComparisonOp,
         text: &str,
         at: usize,
-    ) -> Condition {
+    ) -> QueryCondition {
         match text.parse() {
-            Ok(other) => Condition::Numbers(number, relation, Number::Fixed(other)),
+            Ok(other) => QueryCondition::Numbers(number, relation, NumberOperand::Literal(other)),
             Err(_) => {
                 let what = format!("'{text}' is not a number, so the two are never equal");
                 self.never_equal(relation, at, what)
@@ -72,10 +76,16 @@ impl Comparer {
     }
 
     /// Compares an address with a text that is not an address, but may be a range.
-    fn range(&mut self, end: End, relation: Relation, text: &str, at: usize) -> Condition {
+    fn range(
+        &mut self,
+        end: ConnectionSide,
+        relation: ComparisonOp,
+        text: &str,
+        at: usize,
+    ) -> QueryCondition {
         let fact = match end {
-            End::Client => "client_ip()",
-            End::Server => "server_ip()",
+            ConnectionSide::Client => "client_ip()",
+            ConnectionSide::Server => "server_ip()",
         };
         let Some(network) = parse_range(text) else {
             let what = format!(
@@ -89,16 +99,16 @@ impl Comparer {
              incidr({fact}, '{text}')"
         );
         self.warnings.push(ExpressionWarning { at, what });
-        let within = Condition::InNetwork(end, network);
+        let within = QueryCondition::InNetwork(end, network);
         match relation {
-            Relation::Unequal => Condition::Not(Box::new(within)),
+            ComparisonOp::Unequal => QueryCondition::Not(Box::new(within)),
             _ => within,
         }
     }
 
-    fn never_equal(&mut self, relation: Relation, at: usize, what: String) -> Condition {
+    fn never_equal(&mut self, relation: ComparisonOp, at: usize, what: String) -> QueryCondition {
         self.warnings.push(ExpressionWarning { at, what });
-        Condition::Always(relation == Relation::Unequal)
+        QueryCondition::Always(relation == ComparisonOp::Unequal)
     }
 }
 

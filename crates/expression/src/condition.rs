@@ -6,14 +6,14 @@ use std::cmp::Ordering;
 use ipnet::IpNet;
 use regex::Regex;
 
-use crate::Facts;
-use crate::fact::End;
-use crate::fact::NumberFact;
-use crate::fact::TextFact;
+use crate::ExpressionInput;
+use crate::property::ConnectionSide;
+use crate::property::NumberProperty;
+use crate::property::TextProperty;
 
 /// What is true or false of a query.
 #[derive(Clone, Debug)]
-pub(crate) enum Condition {
+pub(crate) enum QueryCondition {
     /// Always true, or never.
     Always(bool),
     /// `do()`: the client wants signatures.
@@ -27,38 +27,38 @@ pub(crate) enum Condition {
     /// Whether two are both true, or neither is.
     Same(Box<Self>, Box<Self>),
     /// `incidr()`
-    InNetwork(End, IpNet),
+    InNetwork(ConnectionSide, IpNet),
     /// Compares texts.
-    Texts(Text, Relation, Text),
+    Texts(TextOperand, ComparisonOp, TextOperand),
     /// Compares numbers.
-    Numbers(Number, Relation, Number),
+    Numbers(NumberOperand, ComparisonOp, NumberOperand),
     /// Looks for a pattern in a text.
-    Matches(Text, Regex),
+    Matches(TextOperand, Regex),
     /// Looks for a text in another one.
-    Has(Text, Place, Text),
+    Substring(TextOperand, MatchPosition, TextOperand),
 }
 
 /// A text.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Text {
+pub(crate) enum TextOperand {
     /// One that is written in the condition.
-    Fixed(String),
+    Literal(String),
     /// One that the query has.
-    Fact(TextFact),
+    Property(TextProperty),
 }
 
 /// A number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Number {
+pub(crate) enum NumberOperand {
     /// One that is written in the condition.
-    Fixed(i64),
+    Literal(i64),
     /// One that the query has.
-    Fact(NumberFact),
+    Property(NumberProperty),
 }
 
 /// How two values are compared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Relation {
+pub(crate) enum ComparisonOp {
     /// `==`
     Equal,
     /// `!=`
@@ -75,7 +75,7 @@ pub(crate) enum Relation {
 
 /// Where in a text another one stands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Place {
+pub(crate) enum MatchPosition {
     /// `startsWith`
     Start,
     /// `endsWith`
@@ -86,30 +86,30 @@ pub(crate) enum Place {
 
 // === impl Condition ===
 
-impl Condition {
+impl QueryCondition {
     /// Whether it is true of a query.
-    pub(crate) fn holds(&self, facts: &Facts<'_>) -> bool {
+    pub(crate) fn holds(&self, input: &ExpressionInput<'_>) -> bool {
         match self {
             Self::Always(outcome) => *outcome,
-            Self::DnssecOk => facts.query.dnssec_ok(),
-            Self::Not(one) => !one.holds(facts),
-            Self::All(conditions) => conditions.iter().all(|one| one.holds(facts)),
-            Self::Any(conditions) => conditions.iter().any(|one| one.holds(facts)),
-            Self::Same(one, other) => one.holds(facts) == other.holds(facts),
-            Self::InNetwork(end, network) => network.contains(&facts.address(*end)),
+            Self::DnssecOk => input.query.dnssec_ok(),
+            Self::Not(one) => !one.holds(input),
+            Self::All(conditions) => conditions.iter().all(|one| one.holds(input)),
+            Self::Any(conditions) => conditions.iter().any(|one| one.holds(input)),
+            Self::Same(one, other) => one.holds(input) == other.holds(input),
+            Self::InNetwork(end, network) => network.contains(&input.address(*end)),
             Self::Texts(one, relation, other) => {
-                relation.holds(one.of(facts).cmp(&other.of(facts)))
+                relation.holds(one.evaluate(input).cmp(&other.evaluate(input)))
             }
             Self::Numbers(one, relation, other) => {
-                relation.holds(one.of(facts).cmp(&other.of(facts)))
+                relation.holds(one.evaluate(input).cmp(&other.evaluate(input)))
             }
-            Self::Matches(text, pattern) => pattern.is_match(&text.of(facts)),
-            Self::Has(text, place, part) => {
-                let (text, part) = (text.of(facts), part.of(facts));
-                match place {
-                    Place::Start => text.starts_with(&*part),
-                    Place::End => text.ends_with(&*part),
-                    Place::Anywhere => text.contains(&*part),
+            Self::Matches(text, pattern) => pattern.is_match(&text.evaluate(input)),
+            Self::Substring(text, position, part) => {
+                let (text, part) = (text.evaluate(input), part.evaluate(input));
+                match position {
+                    MatchPosition::Start => text.starts_with(&*part),
+                    MatchPosition::End => text.ends_with(&*part),
+                    MatchPosition::Anywhere => text.contains(&*part),
                 }
             }
         }
@@ -118,31 +118,31 @@ impl Condition {
 
 // === impl Text ===
 
-impl Text {
+impl TextOperand {
     /// What it is for a query.
-    fn of(&self, facts: &Facts<'_>) -> Cow<'_, str> {
+    fn evaluate(&self, input: &ExpressionInput<'_>) -> Cow<'_, str> {
         match self {
-            Self::Fixed(text) => text.into(),
-            Self::Fact(fact) => facts.text(*fact),
+            Self::Literal(text) => text.into(),
+            Self::Property(fact) => input.text(*fact),
         }
     }
 }
 
 // === impl Number ===
 
-impl Number {
+impl NumberOperand {
     /// What it is for a query.
-    fn of(self, facts: &Facts<'_>) -> i64 {
+    fn evaluate(self, input: &ExpressionInput<'_>) -> i64 {
         match self {
-            Self::Fixed(number) => number,
-            Self::Fact(fact) => facts.number(fact),
+            Self::Literal(number) => number,
+            Self::Property(fact) => input.number(fact),
         }
     }
 }
 
 // === impl Relation ===
 
-impl Relation {
+impl ComparisonOp {
     /// Whether two values that compare so are in this relation.
     fn holds(self, ordering: Ordering) -> bool {
         match self {

@@ -33,7 +33,7 @@ pub fn compile_regex(pattern: &str) -> Result<Regex, String> {
 }
 
 /// An escape sequence or a member of a class, translated.
-enum Item {
+enum RegexAtom {
     /// One character, which may begin a range.
     Character(String),
     /// Anything else.
@@ -46,7 +46,7 @@ fn translate(pattern: &str) -> String {
     while let Some(next) = rest.next() {
         match next {
             '\\' => {
-                let (Item::Character(text) | Item::Other(text)) = escaped(&mut rest);
+                let (RegexAtom::Character(text) | RegexAtom::Other(text)) = escaped(&mut rest);
                 out.push_str(&text);
             }
             '[' => class(&mut rest, &mut out),
@@ -62,29 +62,29 @@ fn is_repetition(text: &str) -> bool {
     let is_digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
     let after_digits = text.trim_start_matches(|c: char| c.is_ascii_digit() || c == ',');
     let counts = text.strip_suffix(after_digits).unwrap_or_default();
-    let (least, most) = counts.split_once(',').unwrap_or((counts, ""));
-    after_digits.starts_with('}') && !least.is_empty() && is_digits(most)
+    let (min, max) = counts.split_once(',').unwrap_or((counts, ""));
+    after_digits.starts_with('}') && !min.is_empty() && is_digits(max)
 }
 
 /// Translates what follows a backslash.
-fn escaped(rest: &mut Chars<'_>) -> Item {
+fn escaped(rest: &mut Chars<'_>) -> RegexAtom {
     let Some(next) = rest.next() else {
-        return Item::Other("\\".to_owned());
+        return RegexAtom::Other("\\".to_owned());
     };
     let is_octal = |rest: &Chars<'_>| rest.as_str().starts_with(|c: char| c.is_digit(8));
     match next {
-        'd' => Item::Other("[0-9]".to_owned()),
-        'D' => Item::Other("[^0-9]".to_owned()),
-        's' => Item::Other(r"[\t\n\f\r ]".to_owned()),
-        'S' => Item::Other(r"[^\t\n\f\r ]".to_owned()),
-        'w' => Item::Other("[0-9A-Za-z_]".to_owned()),
-        'W' => Item::Other("[^0-9A-Za-z_]".to_owned()),
-        'b' | 'B' => Item::Other(format!("(?-u:\\{next})")),
+        'd' => RegexAtom::Other("[0-9]".to_owned()),
+        'D' => RegexAtom::Other("[^0-9]".to_owned()),
+        's' => RegexAtom::Other(r"[\t\n\f\r ]".to_owned()),
+        'S' => RegexAtom::Other(r"[^\t\n\f\r ]".to_owned()),
+        'w' => RegexAtom::Other("[0-9A-Za-z_]".to_owned()),
+        'W' => RegexAtom::Other("[^0-9A-Za-z_]".to_owned()),
+        'b' | 'B' => RegexAtom::Other(format!("(?-u:\\{next})")),
         'Q' => {
             let text = rest.as_str();
             let (quoted, after) = text.split_once("\\E").unwrap_or((text, ""));
             *rest = after.chars();
-            Item::Other(escape(quoted))
+            RegexAtom::Other(escape(quoted))
         }
         // A single digit other than 0 would be a backreference.
         '0'..='7' if next == '0' || is_octal(rest) => {
@@ -94,7 +94,7 @@ fn escaped(rest: &mut Chars<'_>) -> Item {
                     code = code * 8 + rest.next().and_then(|c| c.to_digit(8)).unwrap_or_default();
                 }
             }
-            Item::Character(format!("\\x{{{code:x}}}"))
+            RegexAtom::Character(format!("\\x{{{code:x}}}"))
         }
         'p' | 'P' | 'x' => {
             let text = rest.as_str();
@@ -104,13 +104,13 @@ fn escaped(rest: &mut Chars<'_>) -> Item {
             };
             let sequence = ['\\', next].into_iter().chain(rest.take(length)).collect();
             match next {
-                'x' => Item::Character(sequence),
-                _ => Item::Other(sequence),
+                'x' => RegexAtom::Character(sequence),
+                _ => RegexAtom::Other(sequence),
             }
         }
         // The `regex` crate would read these as word boundaries.
-        '<' | '>' => Item::Character(next.to_string()),
-        other => Item::Character(format!("\\{other}")),
+        '<' | '>' => RegexAtom::Character(next.to_string()),
+        other => RegexAtom::Character(format!("\\{other}")),
     }
 }
 
@@ -126,12 +126,12 @@ fn class(rest: &mut Chars<'_>, out: &mut String) {
         is_first = false;
         match member(rest) {
             None => return,
-            Some(Item::Other(text)) => out.push_str(&text),
-            Some(Item::Character(text)) => {
+            Some(RegexAtom::Other(text)) => out.push_str(&text),
+            Some(RegexAtom::Character(text)) => {
                 out.push_str(&text);
                 if rest.as_str().starts_with('-') && !rest.as_str().starts_with("-]") {
                     out.extend(rest.next());
-                    if let Some(Item::Character(end) | Item::Other(end)) = member(rest) {
+                    if let Some(RegexAtom::Character(end) | RegexAtom::Other(end)) = member(rest) {
                         out.push_str(&end);
                     }
                 }
@@ -141,19 +141,19 @@ fn class(rest: &mut Chars<'_>, out: &mut String) {
     out.extend(rest.next());
 }
 
-fn member(rest: &mut Chars<'_>) -> Option<Item> {
+fn member(rest: &mut Chars<'_>) -> Option<RegexAtom> {
     if let Some(inner) = rest.as_str().strip_prefix("[:") {
         let after = inner.trim_start_matches(|c: char| c == '^' || c.is_ascii_lowercase());
         if let Some((name, after)) = inner.strip_suffix(after).zip(after.strip_prefix(":]")) {
             *rest = after.chars();
-            return Some(Item::Other(format!("[:{name}:]")));
+            return Some(RegexAtom::Other(format!("[:{name}:]")));
         }
     }
     Some(match rest.next()? {
         // A word boundary is invalid in a class, and has to stay so.
-        '\\' if rest.as_str().starts_with(['b', 'B']) => Item::Other("\\".to_owned()),
+        '\\' if rest.as_str().starts_with(['b', 'B']) => RegexAtom::Other("\\".to_owned()),
         '\\' => escaped(rest),
-        other => Item::Character(escape(&other.to_string())),
+        other => RegexAtom::Character(escape(&other.to_string())),
     })
 }
 
@@ -164,7 +164,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_only_go_accepts_matches_as_in_go() {
+    fn go_only_syntax_matches_as_in_go() {
         for (pattern, matching, other) in [
             (r"^[\w-.]+$", "a-b.c_", "a,b"),
             (r"^[\d-z]+$", "1-z", "a"),
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn what_go_refuses_is_refused() {
+    fn patterns_invalid_in_go_are_rejected() {
         for pattern in [
             "(", "[a", "[", "*a", r"(a)\1", "(?=a)", "a\\", "[z-a]", r"\y", r"[\b]",
         ] {

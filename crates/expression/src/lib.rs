@@ -17,25 +17,25 @@
 
 mod compare;
 mod condition;
-mod fact;
 mod go_regex;
+mod lexer;
 mod parser;
+mod property;
 mod range;
 mod record_type;
 mod regex_budget;
-mod word;
 
-use condition::Condition;
+use condition::QueryCondition;
 
-pub use fact::Facts;
 pub use go_regex::compile_regex;
+pub use property::ExpressionInput;
 pub use range::parse_range;
 pub use record_type::record_type;
 pub use regex_budget::with_regex_budget;
 
 /// A condition on queries.
 #[derive(Clone, Debug)]
-pub struct Expression(Condition);
+pub struct Expression(QueryCondition);
 
 /// Why a text is no condition.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -80,7 +80,7 @@ impl Expression {
     }
 
     /// Whether it is true of a query.
-    pub fn holds(&self, facts: &Facts<'_>) -> bool {
+    pub fn holds(&self, facts: &ExpressionInput<'_>) -> bool {
         self.0.holds(facts)
     }
 }

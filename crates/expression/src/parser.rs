@@ -3,61 +3,61 @@
 use crate::ExpressionError;
 use crate::ExpressionWarning;
 use crate::MAX_DEPTH;
-use crate::compare::Comparer;
+use crate::compare::ComparisonBuilder;
 use crate::compile_regex;
-use crate::condition::Condition;
-use crate::condition::Number;
-use crate::condition::Place;
-use crate::condition::Relation;
-use crate::condition::Text;
-use crate::fact::End;
-use crate::fact::NumberFact;
-use crate::fact::TextFact;
+use crate::condition::ComparisonOp;
+use crate::condition::MatchPosition;
+use crate::condition::NumberOperand;
+use crate::condition::QueryCondition;
+use crate::condition::TextOperand;
+use crate::lexer::Token;
+use crate::lexer::TokenKind;
+use crate::lexer::error;
+use crate::lexer::tokens;
 use crate::parse_range;
-use crate::word::Kind;
-use crate::word::Word;
-use crate::word::error;
-use crate::word::words;
+use crate::property::ConnectionSide;
+use crate::property::NumberProperty;
+use crate::property::TextProperty;
 
 /// `in` copies its left side for each item of the list, so nested lists grow exponentially.
 const MAX_GROWTH: usize = 32;
 
 /// A part of a condition.
-struct Term {
+struct Subexpression {
     /// Where it begins.
     at: usize,
     /// What it is.
-    value: Value,
+    value: TypedValue,
 }
 
 /// What a part of a condition is.
-enum Value {
+enum TypedValue {
     /// True or false.
-    Condition(Condition),
+    Condition(QueryCondition),
     /// A text.
-    Text(Text),
+    Text(TextOperand),
     /// A number.
-    Number(Number),
+    Number(NumberOperand),
     /// A list.
-    List(Vec<Term>),
+    List(Vec<Subexpression>),
 }
 
 /// What stands between two terms that are compared.
-enum Operator {
+enum BinaryOperator {
     /// `==` and the like.
-    Relation(Relation),
+    Relation(ComparisonOp),
     /// `in`
     In,
     /// `matches`
     Matches,
     /// `contains` and the like.
-    Has(Place),
+    Substring(MatchPosition),
 }
 
 /// Reads words.
-struct Parser {
+struct ExpressionParser {
     /// The words.
-    words: Vec<Word>,
+    tokens: Vec<Token>,
     /// How many have been read.
     next: usize,
     /// How many characters the text has.
@@ -67,76 +67,78 @@ struct Parser {
     /// The characters that `in` has copied so far.
     copied: usize,
     /// Builds comparisons, and collects the warnings about them.
-    comparer: Comparer,
+    comparer: ComparisonBuilder,
 }
 
 /// Reads a condition.
-pub(crate) fn parse(text: &str) -> Result<(Condition, Vec<ExpressionWarning>), ExpressionError> {
-    let mut parser = Parser {
-        words: words(text)?,
+pub(crate) fn parse(
+    text: &str,
+) -> Result<(QueryCondition, Vec<ExpressionWarning>), ExpressionError> {
+    let mut parser = ExpressionParser {
+        tokens: tokens(text)?,
         next: 0,
         end: text.chars().count(),
         depth: 0,
         copied: 0,
-        comparer: Comparer::default(),
+        comparer: ComparisonBuilder::default(),
     };
     let term = parser.term()?;
-    if let Some(word) = parser.words.get(parser.next) {
-        let shown = word.kind.shown();
-        return Err(error(word.at, format!("'{shown}' is unexpected here")));
+    if let Some(token) = parser.tokens.get(parser.next) {
+        let display = token.kind.to_display();
+        return Err(error(token.at, format!("'{display}' is unexpected here")));
     }
     Ok((term.condition()?, parser.comparer.warnings))
 }
 
 // === impl Parser ===
 
-impl Parser {
+impl ExpressionParser {
     /// Reads conditions of which one has to be true, or anything else.
-    fn term(&mut self) -> Result<Term, ExpressionError> {
-        let (join, words) = (Condition::Any as fn(_) -> _, ["||", "or"]);
-        self.joined(join, words, |parser| {
-            let (join, words) = (Condition::All as fn(_) -> _, ["&&", "and"]);
-            parser.joined(join, words, Self::comparison)
+    fn term(&mut self) -> Result<Subexpression, ExpressionError> {
+        let (join, operators) = (QueryCondition::Any as fn(_) -> _, ["||", "or"]);
+        self.joined(join, operators, |parser| {
+            let (join, operators) = (QueryCondition::All as fn(_) -> _, ["&&", "and"]);
+            parser.joined(join, operators, Self::comparison)
         })
     }
 
     /// Reads conditions with one of two words between them.
     fn joined(
         &mut self,
-        join: fn(Vec<Condition>) -> Condition,
-        words: [&str; 2],
-        mut read: impl FnMut(&mut Self) -> Result<Term, ExpressionError>,
-    ) -> Result<Term, ExpressionError> {
+        join: fn(Vec<QueryCondition>) -> QueryCondition,
+        operators: [&str; 2],
+        mut read: impl FnMut(&mut Self) -> Result<Subexpression, ExpressionError>,
+    ) -> Result<Subexpression, ExpressionError> {
         let first = read(self)?;
-        if !words.iter().any(|word| self.sees(word)) {
+        if !operators.iter().any(|token| self.next_is(token)) {
             return Ok(first);
         }
         let at = first.at;
         let mut conditions = vec![first.condition()?];
-        while words.iter().any(|word| self.takes(word)) {
+        while operators.iter().any(|token| self.consume(token)) {
             conditions.push(read(self)?.condition()?);
         }
-        Ok(Term::condition_at(at, join(conditions)))
+        Ok(Subexpression::condition_at(at, join(conditions)))
     }
 
     /// Reads a value, and what it is compared with.
-    fn comparison(&mut self) -> Result<Term, ExpressionError> {
-        let (start, copied) = (self.place(), self.copied);
+    fn comparison(&mut self) -> Result<Subexpression, ExpressionError> {
+        let (start, copied) = (self.position(), self.copied);
         let left = self.value()?;
-        let left_length = self.place() - start + (self.copied - copied);
+        let left_length = self.position() - start + (self.copied - copied);
         let at = left.at;
-        let is_denied = self.takes("not");
-        let place = self.place();
+        let is_negated = self.consume("not");
+        let position = self.position();
         let Some(operator) = self.operator() else {
-            return if is_denied {
+            return if is_negated {
                 let message = "'in', 'matches', 'contains', 'startsWith' or 'endsWith' is expected";
-                Err(error(self.place(), message))
+                Err(error(self.position(), message))
             } else {
                 Ok(left)
             };
         };
         let right = self.value()?;
-        if let (Operator::In, Value::List(items)) = (&operator, &right.value) {
+        if let (BinaryOperator::In, TypedValue::List(items)) = (&operator, &right.value) {
             let copies = left_length.saturating_mul(items.len().saturating_sub(1));
             self.copied = self.copied.saturating_add(copies);
             if self.copied > MAX_GROWTH * self.end {
@@ -144,14 +146,14 @@ impl Parser {
                     "the lists after 'in' make the condition more than {MAX_GROWTH} times as \
                      long: shorten the expression before 'in'"
                 );
-                return Err(error(place, message));
+                return Err(error(position, message));
             }
         }
-        let compared = operator.apply(left, right, place, &mut self.comparer)?;
-        Ok(Term::condition_at(
+        let compared = operator.apply(left, right, position, &mut self.comparer)?;
+        Ok(Subexpression::condition_at(
             at,
-            if is_denied {
-                Condition::Not(Box::new(compared))
+            if is_negated {
+                QueryCondition::Not(Box::new(compared))
             } else {
                 compared
             },
@@ -159,19 +161,19 @@ impl Parser {
     }
 
     /// Reads what compares two values.
-    fn operator(&mut self) -> Option<Operator> {
-        let operator = match self.words.get(self.next)?.kind.plain()? {
-            "==" => Operator::Relation(Relation::Equal),
-            "!=" => Operator::Relation(Relation::Unequal),
-            "<" => Operator::Relation(Relation::Less),
-            "<=" => Operator::Relation(Relation::AtMost),
-            ">" => Operator::Relation(Relation::More),
-            ">=" => Operator::Relation(Relation::AtLeast),
-            "in" => Operator::In,
-            "matches" => Operator::Matches,
-            "startsWith" => Operator::Has(Place::Start),
-            "endsWith" => Operator::Has(Place::End),
-            "contains" => Operator::Has(Place::Anywhere),
+    fn operator(&mut self) -> Option<BinaryOperator> {
+        let operator = match self.tokens.get(self.next)?.kind.plain()? {
+            "==" => BinaryOperator::Relation(ComparisonOp::Equal),
+            "!=" => BinaryOperator::Relation(ComparisonOp::Unequal),
+            "<" => BinaryOperator::Relation(ComparisonOp::Less),
+            "<=" => BinaryOperator::Relation(ComparisonOp::AtMost),
+            ">" => BinaryOperator::Relation(ComparisonOp::More),
+            ">=" => BinaryOperator::Relation(ComparisonOp::AtLeast),
+            "in" => BinaryOperator::In,
+            "matches" => BinaryOperator::Matches,
+            "startsWith" => BinaryOperator::Substring(MatchPosition::Start),
+            "endsWith" => BinaryOperator::Substring(MatchPosition::End),
+            "contains" => BinaryOperator::Substring(MatchPosition::Anywhere),
             _ => return None,
         };
         self.next += 1;
@@ -179,62 +181,64 @@ impl Parser {
     }
 
     /// Reads a value: a text, a number, a fact, a list, or a condition in parentheses.
-    fn value(&mut self) -> Result<Term, ExpressionError> {
-        let at = self.place();
-        let Some(word) = self.words.get(self.next).cloned() else {
+    fn value(&mut self) -> Result<Subexpression, ExpressionError> {
+        let at = self.position();
+        let Some(token) = self.tokens.get(self.next).cloned() else {
             return Err(error(at, "a condition is expected here"));
         };
         self.next += 1;
-        let value = match word.kind {
-            Kind::Text(text) => Value::Text(Text::Fixed(text)),
-            Kind::Number(number) => Value::Number(Number::Fixed(number)),
-            Kind::Sign("(") => {
-                let inner = self.deeper(at, Self::term)?;
+        let value = match token.kind {
+            TokenKind::Text(text) => TypedValue::Text(TextOperand::Literal(text)),
+            TokenKind::Number(number) => TypedValue::Number(NumberOperand::Literal(number)),
+            TokenKind::Symbol("(") => {
+                let inner = self.nested(at, Self::term)?;
                 self.expect(")")?;
                 return Ok(inner);
             }
-            Kind::Sign("[") => Value::List(self.list("]")?),
-            Kind::Sign("!") => self.denied(at)?,
-            Kind::Name(name) => match name.as_str() {
-                "not" => self.denied(at)?,
-                "true" => Value::Condition(Condition::Always(true)),
-                "false" => Value::Condition(Condition::Always(false)),
+            TokenKind::Symbol("[") => TypedValue::List(self.list("]")?),
+            TokenKind::Symbol("!") => self.negated(at)?,
+            TokenKind::Name(name) => match name.as_str() {
+                "not" => self.negated(at)?,
+                "true" => TypedValue::Condition(QueryCondition::Always(true)),
+                "false" => TypedValue::Condition(QueryCondition::Always(false)),
                 _ => self.fact(&name, at)?,
             },
-            Kind::Sign(sign) => return Err(error(at, format!("'{sign}' is unexpected here"))),
+            TokenKind::Symbol(sign) => {
+                return Err(error(at, format!("'{sign}' is unexpected here")));
+            }
         };
-        Ok(Term { at, value })
+        Ok(Subexpression { at, value })
     }
 
     /// Reads what is not to be true.
-    fn denied(&mut self, at: usize) -> Result<Value, ExpressionError> {
-        let denied = self.deeper(at, Self::value)?;
-        if !matches!(denied.value, Value::Condition(_)) {
+    fn negated(&mut self, at: usize) -> Result<TypedValue, ExpressionError> {
+        let denied = self.nested(at, Self::value)?;
+        if !matches!(denied.value, TypedValue::Condition(_)) {
             let message =
                 "'!' and 'not' apply only to a condition: write !(...) around the comparison";
             return Err(error(at, message));
         }
         let condition = Box::new(denied.condition()?);
-        Ok(Value::Condition(Condition::Not(condition)))
+        Ok(TypedValue::Condition(QueryCondition::Not(condition)))
     }
 
     /// Reads the terms of a list, and what closes it.
-    fn list(&mut self, close: &str) -> Result<Vec<Term>, ExpressionError> {
+    fn list(&mut self, close: &str) -> Result<Vec<Subexpression>, ExpressionError> {
         let mut terms = Vec::new();
-        while !self.takes(close) {
+        while !self.consume(close) {
             if !terms.is_empty() {
                 self.expect(",")?;
-                if self.takes(close) {
+                if self.consume(close) {
                     break;
                 }
             }
-            terms.push(self.deeper(self.place(), Self::term)?);
+            terms.push(self.nested(self.position(), Self::term)?);
         }
         Ok(terms)
     }
 
     /// Reads the arguments of a function, and gives what it says of a query.
-    fn fact(&mut self, name: &str, at: usize) -> Result<Value, ExpressionError> {
+    fn fact(&mut self, name: &str, at: usize) -> Result<TypedValue, ExpressionError> {
         if !FUNCTIONS.contains(&name) {
             let message = format!(
                 "'{name}' is not supported in conditions on queries, which can use {}. If it is \
@@ -243,38 +247,38 @@ impl Parser {
             );
             return Err(error(at, message));
         }
-        if !self.takes("(") {
+        if !self.consume("(") {
             return Err(error(at, format!("write {name}()")));
         }
         let arguments = self.list(")")?;
         if name == "incidr" {
-            return in_network(arguments, at).map(Value::Condition);
+            return in_network(arguments, at).map(TypedValue::Condition);
         }
         if let Some(argument) = arguments.first() {
             return Err(error(argument.at, format!("{name}() takes no arguments")));
         }
-        let text = |fact| Value::Text(Text::Fact(fact));
-        let number = |fact| Value::Number(Number::Fact(fact));
+        let text = |fact| TypedValue::Text(TextOperand::Property(fact));
+        let number = |fact| TypedValue::Number(NumberOperand::Property(fact));
         Ok(match name {
-            "bufsize" => number(NumberFact::ResponseSize),
-            "class" => text(TextFact::Class),
-            "client_ip" => text(TextFact::Address(End::Client)),
-            "id" => number(NumberFact::Id),
-            "name" => text(TextFact::Name),
-            "opcode" => number(NumberFact::Opcode),
-            "port" => number(NumberFact::Port(End::Client)),
-            "proto" => text(TextFact::Protocol),
-            "server_ip" => text(TextFact::Address(End::Server)),
-            "server_port" => number(NumberFact::Port(End::Server)),
-            "size" => number(NumberFact::Size),
-            "type" => text(TextFact::Type),
+            "bufsize" => number(NumberProperty::ResponseSize),
+            "class" => text(TextProperty::Class),
+            "client_ip" => text(TextProperty::Address(ConnectionSide::Client)),
+            "id" => number(NumberProperty::Id),
+            "name" => text(TextProperty::Name),
+            "opcode" => number(NumberProperty::Opcode),
+            "port" => number(NumberProperty::Port(ConnectionSide::Client)),
+            "proto" => text(TextProperty::Protocol),
+            "server_ip" => text(TextProperty::Address(ConnectionSide::Server)),
+            "server_port" => number(NumberProperty::Port(ConnectionSide::Server)),
+            "size" => number(NumberProperty::Size),
+            "type" => text(TextProperty::Type),
             // `do` is left.
-            _ => Value::Condition(Condition::DnssecOk),
+            _ => TypedValue::Condition(QueryCondition::DnssecOk),
         })
     }
 
     /// Reads something that is within something else.
-    fn deeper<T>(
+    fn nested<T>(
         &mut self,
         at: usize,
         read: impl FnOnce(&mut Self) -> Result<T, ExpressionError>,
@@ -290,84 +294,91 @@ impl Parser {
     }
 
     /// Whether the next word is this one.
-    fn sees(&self, wanted: &str) -> bool {
-        let next = self.words.get(self.next);
-        next.is_some_and(|word| word.kind.plain() == Some(wanted))
+    fn next_is(&self, wanted: &str) -> bool {
+        let next = self.tokens.get(self.next);
+        next.is_some_and(|token| token.kind.plain() == Some(wanted))
     }
 
     /// Reads the next word if it is this one.
-    fn takes(&mut self, wanted: &str) -> bool {
-        let is_there = self.sees(wanted);
-        self.next += usize::from(is_there);
-        is_there
+    fn consume(&mut self, wanted: &str) -> bool {
+        let found = self.next_is(wanted);
+        self.next += usize::from(found);
+        found
     }
 
     /// Reads a word that has to be this one.
     fn expect(&mut self, wanted: &str) -> Result<(), ExpressionError> {
-        if self.takes(wanted) {
+        if self.consume(wanted) {
             return Ok(());
         }
-        Err(error(self.place(), format!("'{wanted}' is expected here")))
+        Err(error(
+            self.position(),
+            format!("'{wanted}' is expected here"),
+        ))
     }
 
     /// Where the next word begins.
-    fn place(&self) -> usize {
-        let next = self.words.get(self.next);
-        next.map_or(self.end, |word| word.at)
+    fn position(&self) -> usize {
+        let next = self.tokens.get(self.next);
+        next.map_or(self.end, |token| token.at)
     }
 }
 
 // === impl Operator ===
 
-impl Operator {
+impl BinaryOperator {
     /// Compares two values.
     fn apply(
         self,
-        left: Term,
-        right: Term,
+        left: Subexpression,
+        right: Subexpression,
         at: usize,
-        comparer: &mut Comparer,
-    ) -> Result<Condition, ExpressionError> {
+        comparer: &mut ComparisonBuilder,
+    ) -> Result<QueryCondition, ExpressionError> {
         match self {
-            Self::Relation(relation) => relate(left, relation, right, at, comparer),
+            Self::Relation(relation) => build_comparison(left, relation, right, at, comparer),
             Self::In => {
-                let Value::List(list) = right.value else {
+                let TypedValue::List(list) = right.value else {
                     return Err(error(right.at, "a list is expected here: ['A', 'AAAA']"));
                 };
                 let found = list.into_iter().map(|item| {
-                    let left = Term {
+                    let left = Subexpression {
                         at: left.at,
                         value: left.value.copied(),
                     };
                     let item_at = item.at;
-                    relate(left, Relation::Equal, item, item_at, comparer)
+                    build_comparison(left, ComparisonOp::Equal, item, item_at, comparer)
                 });
-                found.collect::<Result<_, _>>().map(Condition::Any)
+                found.collect::<Result<_, _>>().map(QueryCondition::Any)
             }
             Self::Matches => {
-                let (place, pattern) = (right.at, right.fixed()?);
+                let (position, pattern) = (right.at, right.fixed()?);
                 let pattern = compile_regex(&pattern)
-                    .map_err(|reason| error(place, format!("error parsing regexp: {reason}")))?;
-                Ok(Condition::Matches(left.text()?, pattern))
+                    .map_err(|reason| error(position, format!("error parsing regexp: {reason}")))?;
+                Ok(QueryCondition::Matches(left.text()?, pattern))
             }
-            Self::Has(place) => Ok(Condition::Has(left.text()?, place, right.text()?)),
+            Self::Substring(position) => Ok(QueryCondition::Substring(
+                left.text()?,
+                position,
+                right.text()?,
+            )),
         }
     }
 }
 
 // === impl Term ===
 
-impl Term {
+impl Subexpression {
     /// A condition.
-    fn condition_at(at: usize, condition: Condition) -> Self {
-        let value = Value::Condition(condition);
+    fn condition_at(at: usize, condition: QueryCondition) -> Self {
+        let value = TypedValue::Condition(condition);
         Self { at, value }
     }
 
     /// What has to be true or false.
-    fn condition(self) -> Result<Condition, ExpressionError> {
+    fn condition(self) -> Result<QueryCondition, ExpressionError> {
         match self.value {
-            Value::Condition(condition) => Ok(condition),
+            TypedValue::Condition(condition) => Ok(condition),
             _ => Err(error(
                 self.at,
                 "this value is not a condition: compare it with something",
@@ -376,9 +387,9 @@ impl Term {
     }
 
     /// What has to be a text.
-    fn text(self) -> Result<Text, ExpressionError> {
+    fn text(self) -> Result<TextOperand, ExpressionError> {
         match self.value {
-            Value::Text(text) => Ok(text),
+            TypedValue::Text(text) => Ok(text),
             _ => Err(error(self.at, "a string is expected here")),
         }
     }
@@ -386,7 +397,7 @@ impl Term {
     /// What has to be a text that is the same for every query.
     fn fixed(self) -> Result<String, ExpressionError> {
         match self.value {
-            Value::Text(Text::Fixed(text)) => Ok(text),
+            TypedValue::Text(TextOperand::Literal(text)) => Ok(text),
             _ => Err(error(self.at, "a quoted string is expected here")),
         }
     }
@@ -394,7 +405,7 @@ impl Term {
 
 // === impl Value ===
 
-impl Value {
+impl TypedValue {
     /// The same once more; a list or a condition has no equal.
     fn copied(&self) -> Self {
         match self {
@@ -407,44 +418,58 @@ impl Value {
 }
 
 /// Compares two values of the same type.
-fn relate(
-    left: Term,
-    relation: Relation,
-    right: Term,
+fn build_comparison(
+    left: Subexpression,
+    relation: ComparisonOp,
+    right: Subexpression,
     at: usize,
-    comparer: &mut Comparer,
-) -> Result<Condition, ExpressionError> {
-    let is_equality = matches!(relation, Relation::Equal | Relation::Unequal);
+    comparer: &mut ComparisonBuilder,
+) -> Result<QueryCondition, ExpressionError> {
+    let is_equality = matches!(relation, ComparisonOp::Equal | ComparisonOp::Unequal);
     match (left.value, right.value) {
-        (Value::Text(Text::Fact(fact)), Value::Text(Text::Fixed(text))) if is_equality => {
-            Ok(comparer.text(fact, relation, &text, right.at))
+        (
+            TypedValue::Text(TextOperand::Property(fact)),
+            TypedValue::Text(TextOperand::Literal(text)),
+        ) if is_equality => Ok(comparer.text(fact, relation, &text, right.at)),
+        (
+            TypedValue::Text(TextOperand::Literal(text)),
+            TypedValue::Text(TextOperand::Property(fact)),
+        ) if is_equality => Ok(comparer.text(fact, relation, &text, left.at)),
+        (TypedValue::Text(one), TypedValue::Text(other)) => {
+            Ok(QueryCondition::Texts(one, relation, other))
         }
-        (Value::Text(Text::Fixed(text)), Value::Text(Text::Fact(fact))) if is_equality => {
-            Ok(comparer.text(fact, relation, &text, left.at))
+        (TypedValue::Number(one), TypedValue::Number(other)) => {
+            Ok(QueryCondition::Numbers(one, relation, other))
         }
-        (Value::Text(one), Value::Text(other)) => Ok(Condition::Texts(one, relation, other)),
-        (Value::Number(one), Value::Number(other)) => Ok(Condition::Numbers(one, relation, other)),
         // CoreDNS has ports as texts.
-        (Value::Number(number), Value::Text(Text::Fixed(text))) if is_equality => {
+        (TypedValue::Number(number), TypedValue::Text(TextOperand::Literal(text)))
+            if is_equality =>
+        {
             Ok(comparer.number(number, relation, &text, right.at))
         }
-        (Value::Text(Text::Fixed(text)), Value::Number(number)) if is_equality => {
+        (TypedValue::Text(TextOperand::Literal(text)), TypedValue::Number(number))
+            if is_equality =>
+        {
             Ok(comparer.number(number, relation, &text, left.at))
         }
-        (Value::Number(one), Value::Text(Text::Fixed(other))) => {
-            let other = whole(&other, right.at)?;
-            Ok(Condition::Numbers(one, relation, other))
+        (TypedValue::Number(one), TypedValue::Text(TextOperand::Literal(other))) => {
+            let other = parse_number(&other, right.at)?;
+            Ok(QueryCondition::Numbers(one, relation, other))
         }
-        (Value::Text(Text::Fixed(one)), Value::Number(other)) => {
-            let one = whole(&one, left.at)?;
-            Ok(Condition::Numbers(one, relation, other))
+        (TypedValue::Text(TextOperand::Literal(one)), TypedValue::Number(other)) => {
+            let one = parse_number(&one, left.at)?;
+            Ok(QueryCondition::Numbers(one, relation, other))
         }
-        (Value::Condition(one), Value::Condition(other)) if relation == Relation::Equal => {
-            Ok(Condition::Same(Box::new(one), Box::new(other)))
+        (TypedValue::Condition(one), TypedValue::Condition(other))
+            if relation == ComparisonOp::Equal =>
+        {
+            Ok(QueryCondition::Same(Box::new(one), Box::new(other)))
         }
-        (Value::Condition(one), Value::Condition(other)) if relation == Relation::Unequal => {
-            let same = Condition::Same(Box::new(one), Box::new(other));
-            Ok(Condition::Not(Box::new(same)))
+        (TypedValue::Condition(one), TypedValue::Condition(other))
+            if relation == ComparisonOp::Unequal =>
+        {
+            let same = QueryCondition::Same(Box::new(one), Box::new(other));
+            Ok(QueryCondition::Not(Box::new(same)))
         }
         _ => Err(error(
             at,
@@ -454,29 +479,29 @@ fn relate(
 }
 
 /// The number that a text says.
-fn whole(text: &str, at: usize) -> Result<Number, ExpressionError> {
-    let number = text.parse().map(Number::Fixed);
+fn parse_number(text: &str, at: usize) -> Result<NumberOperand, ExpressionError> {
+    let number = text.parse().map(NumberOperand::Literal);
     number.map_err(|_| error(at, format!("'{text}' is not a valid number")))
 }
 
 /// What `incidr` says with these arguments.
-fn in_network(arguments: Vec<Term>, at: usize) -> Result<Condition, ExpressionError> {
+fn in_network(arguments: Vec<Subexpression>, at: usize) -> Result<QueryCondition, ExpressionError> {
     let mut arguments = arguments.into_iter();
     let (Some(address), Some(range), None) = (arguments.next(), arguments.next(), arguments.next())
     else {
         return Err(error(at, "write incidr(client_ip(), '192.0.2.0/24')"));
     };
-    let Value::Text(Text::Fact(TextFact::Address(end))) = address.value else {
+    let TypedValue::Text(TextOperand::Property(TextProperty::Address(end))) = address.value else {
         let message = "client_ip() or server_ip() is expected here";
         return Err(error(address.at, message));
     };
-    let place = range.at;
+    let position = range.at;
     let range = range.fixed()?;
     let network = parse_range(&range).ok_or_else(|| {
         let message = format!("'{range}' is not an address range such as '192.0.2.0/24'");
-        error(place, message)
+        error(position, message)
     })?;
-    Ok(Condition::InNetwork(end, network))
+    Ok(QueryCondition::InNetwork(end, network))
 }
 
 /// What a condition may ask about a query.

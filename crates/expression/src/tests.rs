@@ -7,7 +7,7 @@ use proptest::proptest;
 use super::*;
 
 #[test]
-fn a_text_that_a_fact_never_equals_gives_a_warning() {
+fn a_literal_that_can_never_match_gives_a_warning() {
     for (condition, expected, at, what) in [
         ("client_ip() == '10.0.0.0/8'", true, 15, "read as a range"),
         ("client_ip() != '10.0.0.0/8'", false, 15, "read as a range"),
@@ -41,7 +41,7 @@ fn a_text_that_a_fact_never_equals_gives_a_warning() {
 }
 
 #[test]
-fn conditions_are_about_the_query() {
+fn conditions_evaluate_query_properties() {
     for (condition, expected) in [
         ("true", true),
         ("false", false),
@@ -97,7 +97,7 @@ fn conditions_are_about_the_query() {
 }
 
 #[test]
-fn a_mistake_has_its_place_and_a_remedy() {
+fn errors_have_a_position_and_a_remedy() {
     for (condition, at, what) in [
         ("", 0, "a condition is expected here"),
         ("true &&", 7, "a condition is expected here"),
@@ -168,7 +168,7 @@ proptest! {
     }
 
     #[test]
-    fn no_words_panic(words in proptest::collection::vec(0..WORDS.len(), 0..12)) {
+    fn no_token_sequence_panics(words in proptest::collection::vec(0..WORDS.len(), 0..12)) {
         let words: Vec<&str> = words.into_iter().map(|word| WORDS[word]).collect();
         if let Ok(condition) = Expression::parse(&words.join(" ")) {
             holds(&condition);
@@ -190,7 +190,7 @@ fn holds(condition: &Expression) -> bool {
     message.extend(b"\0\0\x29\x04\xd0\0\0\x80\0\0\0");
     let address = |text: &str| text.parse::<SocketAddr>().unwrap();
     let query = Query::read(&message).unwrap();
-    condition.holds(&Facts {
+    condition.holds(&ExpressionInput {
         query: &query,
         client: address("10.1.2.3:5000"),
         server: address("[::ffff:10.0.0.1]:53"),

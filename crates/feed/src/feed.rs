@@ -6,9 +6,9 @@ use std::sync::Mutex;
 use std::sync::MutexGuard;
 use std::sync::PoisonError;
 
-use portolan_table::Change;
-use portolan_table::Row;
-use portolan_table::Source;
+use portolan_table::RecordRow;
+use portolan_table::RecordSource;
+use portolan_table::SourceChange;
 use tokio::sync::Notify;
 
 /// What the sources of one layer say now. Clones are the same feed.
@@ -16,89 +16,91 @@ use tokio::sync::Notify;
 /// What other members of a cluster say is not noted: it comes from one who listens, and
 /// does not go back.
 #[derive(Clone, Debug, Default)]
-pub struct Feed(Arc<Mutex<Notes>>);
+pub struct SourceFeed(Arc<Mutex<FeedState>>);
 
 /// Gives what changed in a feed since it was asked last. Dropping it ends that.
 #[derive(Debug)]
-pub struct Listener {
+pub struct FeedSubscription {
     /// The feed.
-    feed: Feed,
+    feed: SourceFeed,
     /// Its number there.
     number: u64,
 }
 
 /// What a feed has noted.
 #[derive(Debug, Default)]
-struct Notes {
+struct FeedState {
     /// The sources that assert something, and their rows.
-    rows: BTreeMap<Source, Arc<[Row]>>,
+    rows: BTreeMap<RecordSource, Arc<[RecordRow]>>,
     /// What each listener has not been told, by its number.
-    untold: BTreeMap<u64, Untold>,
+    pending: BTreeMap<u64, PendingChanges>,
     /// The number of the next listener.
     next: u64,
 }
 
 /// What a listener has not been told.
 #[derive(Debug)]
-struct Untold {
+struct PendingChanges {
     /// The sources that changed, and whether the listener knows rows of them. One that it
     /// does not know is of no interest once it is withdrawn.
-    sources: BTreeMap<Source, bool>,
+    sources: BTreeMap<RecordSource, bool>,
     /// Tells the listener that there is something.
     changed: Arc<Notify>,
 }
 
 // === impl Feed ===
 
-impl Feed {
+impl SourceFeed {
     /// Notes changes. Listeners see all of them or none.
-    pub fn note(&self, changes: &[Change]) {
-        let is_own = |change: &&Change| !matches!(change.source, Source::Remote { .. });
+    pub fn apply(&self, changes: &[SourceChange]) {
+        let is_own = |change: &&SourceChange| !matches!(change.source, RecordSource::Remote { .. });
         let mut own = changes.iter().filter(is_own).peekable();
         if own.peek().is_none() {
             return;
         }
-        let mut notes = self.lock();
+        let mut state = self.lock();
         for change in own {
-            notes.change(change);
+            state.change(change);
         }
-        for untold in notes.untold.values() {
-            untold.changed.notify_one();
+        for pending in state.pending.values() {
+            pending.changed.notify_one();
         }
     }
 
     /// A new listener, which has not been told anything yet. From now on `changed` is
     /// notified of each change.
-    pub fn listen(&self, changed: Arc<Notify>) -> Listener {
-        let mut notes = self.lock();
-        let sources = notes.rows.keys().map(|source| (source.clone(), false));
+    pub fn subscribe(&self, changed: Arc<Notify>) -> FeedSubscription {
+        let mut state = self.lock();
+        let sources = state.rows.keys().map(|source| (source.clone(), false));
         let sources = sources.collect();
-        let number = notes.next;
-        notes.next += 1;
-        notes.untold.insert(number, Untold { sources, changed });
-        Listener {
+        let number = state.next;
+        state.next += 1;
+        state
+            .pending
+            .insert(number, PendingChanges { sources, changed });
+        FeedSubscription {
             feed: self.clone(),
             number,
         }
     }
 
     /// What is noted, locked.
-    fn lock(&self) -> MutexGuard<'_, Notes> {
+    fn lock(&self) -> MutexGuard<'_, FeedState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 // === impl Listener ===
 
-impl Listener {
+impl FeedSubscription {
     /// The sources that changed since the last time, and all rows of each: none if it was
     /// withdrawn. The first time, these are all sources that there are.
-    pub fn take(&self) -> Vec<(Source, Arc<[Row]>)> {
-        let mut notes = self.feed.lock();
-        let Notes { rows, untold, .. } = &mut *notes;
-        let untold = untold.get_mut(&self.number);
-        let sources = untold.map(|untold| std::mem::take(&mut untold.sources));
-        let with_rows = |source: Source| {
+    pub fn take(&self) -> Vec<(RecordSource, Arc<[RecordRow]>)> {
+        let mut state = self.feed.lock();
+        let FeedState { rows, pending, .. } = &mut *state;
+        let pending = pending.get_mut(&self.number);
+        let sources = pending.map(|pending| std::mem::take(&mut pending.sources));
+        let with_rows = |source: RecordSource| {
             let rows = rows.get(&source).cloned().unwrap_or_default();
             (source, rows)
         };
@@ -107,17 +109,17 @@ impl Listener {
     }
 }
 
-impl Drop for Listener {
+impl Drop for FeedSubscription {
     fn drop(&mut self) {
-        self.feed.lock().untold.remove(&self.number);
+        self.feed.lock().pending.remove(&self.number);
     }
 }
 
 // === impl Notes ===
 
-impl Notes {
+impl FeedState {
     /// Notes what one source says from now on.
-    fn change(&mut self, change: &Change) {
+    fn change(&mut self, change: &SourceChange) {
         let source = &change.source;
         let is_withdrawn = change.rows.is_empty();
         let had_rows = if is_withdrawn {
@@ -126,7 +128,7 @@ impl Notes {
             let rows = change.rows.as_slice().into();
             self.rows.insert(source.clone(), rows).is_some()
         };
-        for Untold { sources, .. } in self.untold.values_mut() {
+        for PendingChanges { sources, .. } in self.pending.values_mut() {
             // What had not changed, it has been told.
             let is_known = *sources.entry(source.clone()).or_insert(had_rows);
             if is_withdrawn && !is_known {

@@ -15,20 +15,20 @@
 
 #![forbid(unsafe_code)]
 
-mod board;
+mod desired;
+mod election;
 mod feed;
-mod wishes;
 
-pub use board::Board;
-pub use board::Offers;
-pub use board::Others;
-pub use board::Turn;
-pub use feed::Feed;
-pub use feed::Listener;
-pub use wishes::Ground;
-pub use wishes::MAX_PROPERTIES;
-pub use wishes::MAX_PROPERTY_LENGTH;
-pub use wishes::ProviderSpecific;
-pub use wishes::Wanted;
-pub use wishes::Wish;
-pub use wishes::Wishes;
+pub use desired::DesiredBySource;
+pub use desired::DesiredRecord;
+pub use desired::DesiredState;
+pub use desired::MAX_PROPERTIES;
+pub use desired::MAX_PROPERTY_LENGTH;
+pub use desired::Precedence;
+pub use desired::ProviderSpecific;
+pub use election::JobLeader;
+pub use election::JobOffers;
+pub use election::PeerPublishState;
+pub use election::PublisherElection;
+pub use feed::FeedSubscription;
+pub use feed::SourceFeed;

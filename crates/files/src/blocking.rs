@@ -6,7 +6,7 @@ use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
-use crate::stopped::Stopped;
+use crate::stopped::FileTaskError;
 
 /// The most quick jobs at a time. The timers of a thousand directives expire together, and the
 /// pool would start a thread for each.
@@ -21,7 +21,7 @@ static JOBS: Semaphore = Semaphore::const_new(MAX_JOBS);
 /// Runs work that blocks.
 pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
-) -> Result<T, Stopped> {
+) -> Result<T, FileTaskError> {
     let permit = JOBS.acquire().await;
     let mut job = spawn_blocking(work);
     let quick = timeout(SLOW_JOB, &mut job).await;
@@ -30,5 +30,5 @@ pub(crate) async fn blocking<T: Send + 'static>(
         Ok(done) => done,
         Err(_) => job.await,
     };
-    done.map_err(Stopped::BrokenOff)
+    done.map_err(FileTaskError::Interrupted)
 }

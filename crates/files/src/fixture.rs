@@ -5,28 +5,28 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use portolan_table::Batch;
+use portolan_table::ChangeBatch;
 use portolan_table::LayerId;
-use portolan_table::Source;
+use portolan_table::RecordSource;
 use prometheus::Registry;
 use tempfile::TempDir;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::outlet::Handle;
+use crate::sink::FileTaskHandle;
 
 /// A scratch directory and what the tasks count.
-pub(crate) struct World<F> {
+pub(crate) struct FilesFixture<F> {
     dir: TempDir,
     pub(crate) registry: Registry,
     pub(crate) families: F,
 }
 
 /// A running task.
-pub(crate) struct Running {
-    pub(crate) handle: Handle,
-    pub(crate) batches: mpsc::Receiver<Batch>,
+pub(crate) struct RunningTask {
+    pub(crate) handle: FileTaskHandle,
+    pub(crate) batches: mpsc::Receiver<ChangeBatch>,
     pub(crate) tracker: TaskTracker,
     pub(crate) cancel: CancellationToken,
     root: String,
@@ -34,12 +34,12 @@ pub(crate) struct Running {
 
 /// File and owners of each change of a batch, without those of reverse zones.
 #[derive(Debug)]
-pub(crate) struct Shown(Vec<(String, String)>);
+pub(crate) struct BatchSummary(Vec<(String, String)>);
 
 /// How soon a change has to be seen.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(1);
+pub(crate) const BATCH_TIMEOUT: Duration = Duration::from_secs(1);
 
-impl<F> World<F> {
+impl<F> FilesFixture<F> {
     pub(crate) fn with(register: impl FnOnce(&Registry) -> prometheus::Result<F>) -> Self {
         let registry = Registry::new();
         Self {
@@ -68,12 +68,12 @@ impl<F> World<F> {
     pub(crate) fn spawn(
         &self,
         below: &str,
-        start: impl FnOnce(mpsc::Sender<Batch>, &TaskTracker, CancellationToken) -> Handle,
-    ) -> Running {
+        start: impl FnOnce(mpsc::Sender<ChangeBatch>, &TaskTracker, CancellationToken) -> FileTaskHandle,
+    ) -> RunningTask {
         let (changes, batches) = mpsc::channel(4);
         let tracker = TaskTracker::new();
         let cancel = CancellationToken::new();
-        Running {
+        RunningTask {
             handle: start(changes, &tracker, cancel.clone()),
             batches,
             tracker,
@@ -83,44 +83,45 @@ impl<F> World<F> {
     }
 }
 
-impl Running {
-    pub(crate) async fn batch(&mut self) -> Option<Batch> {
-        let batch = tokio::time::timeout(PATIENCE, self.batches.recv());
+impl RunningTask {
+    pub(crate) async fn batch(&mut self) -> Option<ChangeBatch> {
+        let batch = tokio::time::timeout(BATCH_TIMEOUT, self.batches.recv());
         batch.await.ok().flatten()
     }
 
     /// The first batch, after which the task is at rest.
-    pub(crate) async fn first(&mut self) -> Shown {
+    pub(crate) async fn first(&mut self) -> BatchSummary {
         let mut batch = self.batch().await.expect("the first batch");
         batch.published.take().expect("wants to know")();
         // The subscription to changes begins after the first batch.
         tokio::time::sleep(Duration::from_millis(300)).await;
-        self.show(batch)
+        self.summarize(batch)
     }
 
     /// The next batch.
-    pub(crate) async fn next(&mut self) -> Shown {
+    pub(crate) async fn next(&mut self) -> BatchSummary {
         let mut batch = self.batch().await.expect("a batch in time");
         // Only the one that makes the files whole wants to know.
         if let Some(published) = batch.published.take() {
-            assert!(!*self.handle.whole.borrow());
+            assert!(!*self.handle.complete.borrow());
             published();
-            assert!(*self.handle.whole.borrow());
+            assert!(*self.handle.complete.borrow());
         }
-        self.show(batch)
+        self.summarize(batch)
     }
 
     /// Makes sure that no batch comes for a while.
-    pub(crate) async fn silent(&mut self, span: Duration) {
+    pub(crate) async fn assert_no_batch(&mut self, span: Duration) {
         if let Ok(batch) = tokio::time::timeout(span, self.batches.recv()).await {
             panic!("{batch:?}");
         }
     }
 
-    fn show(&self, batch: Batch) -> Shown {
+    fn summarize(&self, batch: ChangeBatch) -> BatchSummary {
         let changes = batch.changes.into_iter().map(|change| {
             assert_eq!(change.layer, LayerId(1));
-            let (Source::HostsFile(path) | Source::TraefikFile(path)) = change.source else {
+            let (RecordSource::HostsFile(path) | RecordSource::TraefikFile(path)) = change.source
+            else {
                 return (String::new(), String::new());
             };
             let owners = change.rows.iter().map(|row| row.owner.to_string());
@@ -130,22 +131,22 @@ impl Running {
             let tail = path.strip_prefix(&self.root).unwrap();
             (tail.trim_start_matches('/').to_owned(), owners.join(" "))
         });
-        Shown(changes.collect())
+        BatchSummary(changes.collect())
     }
 }
 
-impl Drop for Running {
+impl Drop for RunningTask {
     fn drop(&mut self) {
         self.cancel.cancel();
     }
 }
 
-impl<const N: usize> PartialEq<[(&str, &str); N]> for Shown {
+impl<const N: usize> PartialEq<[(&str, &str); N]> for BatchSummary {
     fn eq(&self, other: &[(&str, &str); N]) -> bool {
-        let shown = self
+        let entries = self
             .0
             .iter()
             .map(|(path, owners)| (path.as_str(), owners.as_str()));
-        shown.eq(other.iter().copied())
+        entries.eq(other.iter().copied())
     }
 }

@@ -12,7 +12,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_problems::Reporter;
+use portolan_problems::ProblemReporter;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -20,48 +20,48 @@ use tokio_util::task::TaskTracker;
 use crate::blocking::blocking;
 use crate::mounts::is_stale_mount;
 use crate::paths;
-use crate::paths::Listing;
-use crate::points::Points;
+use crate::paths::PathListing;
 use crate::problems;
-use crate::read::ReadError;
-use crate::read::ReadOrder;
-use crate::read::Reading;
-use crate::read::Seen;
+use crate::read::FileReadError;
+use crate::read::FileVersion;
+use crate::read::ReadRequest;
+use crate::read::ReadResult;
 use crate::read::read;
-use crate::state::Fault;
-use crate::state::Files;
-use crate::state::Outcome;
-use crate::state::PathFault;
-use crate::stopped::Stopped;
-use crate::target::Target;
-use crate::watch::Watcher;
-use crate::watch::Writers;
+use crate::state::FileTracker;
+use crate::state::PathError;
+use crate::state::PathErrorKind;
+use crate::state::ReadOutcome;
+use crate::stopped::FileTaskError;
+use crate::target::MonitorConfig;
+use crate::watch::PathWatcher;
+use crate::watch::WriterProbe;
+use crate::watch_paths::WatchPaths;
 
 /// Keeps looking at files.
 #[derive(Debug)]
-pub(crate) struct Follower {
+pub(crate) struct FileMonitor {
     /// What is followed.
-    target: Arc<Target>,
+    target: Arc<MonitorConfig>,
     /// What is known of the files.
-    files: Files,
+    files: FileTracker,
     /// Wakes when they change.
-    watcher: Watcher,
+    watcher: PathWatcher,
     /// What to watch, as of the last look.
-    points: Points,
+    watch_paths: WatchPaths,
     /// Whether an optional file is missing from a directory that contains other, unread files.
     has_unread_siblings: bool,
     /// The subdirectories that the last look found.
     directories: BTreeSet<PathBuf>,
     /// The files that the last look found to be mounts of a replaced file.
     stale_mounts: Vec<Arc<str>>,
-    reporter: Reporter,
+    reporter: ProblemReporter,
 }
 
 /// What a look came to.
 #[derive(Debug)]
-pub(crate) struct Look<P> {
+pub(crate) struct ScanResult<P> {
     /// Files that were read, in the order of their paths.
-    pub(crate) loads: Vec<Load<P>>,
+    pub(crate) loads: Vec<LoadedFile<P>>,
     /// Files that are gone for good.
     pub(crate) withdrawn: Vec<Arc<str>>,
     /// How many files have turned out not to be readable.
@@ -70,48 +70,48 @@ pub(crate) struct Look<P> {
 
 /// A file that was read.
 #[derive(Debug)]
-pub(crate) struct Load<P> {
+pub(crate) struct LoadedFile<P> {
     /// Its path.
     pub(crate) path: Arc<str>,
     /// What was read.
-    pub(crate) seen: Seen,
+    pub(crate) seen: FileVersion,
     /// What it says, if that is not what it said before.
     pub(crate) parsed: Option<P>,
 }
 
 // === impl Follower ===
 
-impl Follower {
+impl FileMonitor {
     /// Has not looked yet.
-    pub(crate) fn new(target: Target) -> Self {
+    pub(crate) fn new(target: MonitorConfig) -> Self {
         Self {
-            files: Files::new(&target.paths),
-            watcher: Watcher::new(target.notify && target.reload.is_some()),
-            points: Points::default(),
+            files: FileTracker::new(&target.paths),
+            watcher: PathWatcher::new(target.notify && target.reload.is_some()),
+            watch_paths: WatchPaths::default(),
             target: Arc::new(target),
             has_unread_siblings: false,
             directories: BTreeSet::new(),
             stale_mounts: Vec::new(),
-            reporter: Reporter::new(),
+            reporter: ProblemReporter::new(),
         }
     }
 
     /// Looks at the files and reads what changed.
-    pub(crate) async fn look<P: Send + 'static>(
+    pub(crate) async fn scan<P: Send + 'static>(
         &mut self,
         parse: impl Fn(&str, &[u8]) -> P + Send + 'static,
-    ) -> Result<Look<P>, Stopped> {
+    ) -> Result<ScanResult<P>, FileTaskError> {
         let before = self.unreadable_paths();
-        let listings = self.survey().await?;
+        let listings = self.list_paths().await?;
         self.directories.clear();
         for listing in &listings {
-            if let Listing::Files { below, .. } = listing {
+            if let PathListing::Files { below, .. } = listing {
                 self.directories.extend(below.iter().cloned());
             }
         }
         let plan = self.files.observe(listings, clock());
         let loads = self.load(plan.reads, parse).await?;
-        Ok(Look {
+        Ok(ScanResult {
             loads,
             withdrawn: plan.withdrawn,
             failures: self.unreadable_paths().difference(&before).count() as u64,
@@ -119,8 +119,8 @@ impl Follower {
     }
 
     /// Returns what the last look found wrong.
-    pub(crate) fn faults(&self) -> Vec<PathFault> {
-        self.files.faults()
+    pub(crate) fn errors(&self) -> Vec<PathError> {
+        self.files.errors()
     }
 
     /// Returns whether the last look left a file unread because a program is writing it.
@@ -134,13 +134,13 @@ impl Follower {
     }
 
     /// Raises a problem for each fault that `is_relevant` accepts, and clears all others.
-    pub(crate) fn report(&self, is_relevant: impl Fn(&PathFault) -> bool) {
-        let mut faults = self.faults();
-        faults.retain(is_relevant);
+    pub(crate) fn report(&self, is_relevant: impl Fn(&PathError) -> bool) {
+        let mut errors = self.errors();
+        errors.retain(is_relevant);
         problems::report_paths(
             &self.reporter,
             &self.target,
-            &faults,
+            &errors,
             self.has_unread_siblings,
         );
         let stale = self.stale_mounts.iter();
@@ -150,8 +150,8 @@ impl Follower {
 
     /// Watches what the last look depended on.
     pub(crate) async fn watch(&mut self) {
-        let points = std::mem::take(&mut self.points);
-        if let Err(error) = self.watcher.follow(points).await {
+        let watch_paths = std::mem::take(&mut self.watch_paths);
+        if let Err(error) = self.watcher.set_paths(watch_paths).await {
             problems::raise_watch_fails(&self.reporter, &self.target, &error);
         } else if !self.watcher.is_failing() {
             self.reporter.retain(problems::FILE_WATCH_FAILS, |_| false);
@@ -161,19 +161,19 @@ impl Follower {
     /// Waits until there is a reason to look.
     ///
     /// Cancel safe in so far as whoever drops it looks anyway.
-    pub(crate) async fn rest(&self) {
+    pub(crate) async fn wait_for_change(&self) {
         let Some(reload) = self.target.reload else {
             return std::future::pending().await;
         };
         let now = Instant::now();
-        let regular = now + reload.max(SHORTEST_REST);
+        let regular = now + reload.max(MIN_SCAN_INTERVAL);
         let next = self
             .files
             .deadline()
             .map_or(regular, |deadline| regular.min(deadline.into()));
         tokio::select! {
             () = self.watcher.changed() => {}
-            () = tokio::time::sleep_until(next.max(now + SHORTEST_REST)) => {}
+            () = tokio::time::sleep_until(next.max(now + MIN_SCAN_INTERVAL)) => {}
         }
     }
 
@@ -191,7 +191,7 @@ impl Follower {
     }
 
     /// Returns what is followed.
-    pub(crate) fn target(&self) -> Arc<Target> {
+    pub(crate) fn target(&self) -> Arc<MonitorConfig> {
         Arc::clone(&self.target)
     }
 
@@ -212,25 +212,25 @@ impl Follower {
 
     /// Whether each path is there, and each file has been read.
     pub(crate) fn has_read_all(&self) -> bool {
-        !self.files.has_trouble()
+        !self.files.is_incomplete()
     }
 
     /// Lists what the paths stand for, and what to watch for that.
-    async fn survey(&mut self) -> Result<Vec<Listing>, Stopped> {
+    async fn list_paths(&mut self) -> Result<Vec<PathListing>, FileTaskError> {
         let target = Arc::clone(&self.target);
-        let (listings, points, has_unread_siblings, stale) = blocking(move || {
-            let mut points = Points::default();
+        let (listings, watch_paths, has_unread_siblings, stale) = blocking(move || {
+            let mut watch_paths = WatchPaths::default();
             let listings = target.paths.iter().map(|path| {
                 let listing = paths::list(path, &target.selection);
-                points.follow(path, &listing);
+                watch_paths.add_configured(path, &listing);
                 listing
             });
             let listings: Vec<_> = listings.collect();
             let stale = stale_mounts(&listings);
-            (listings, points, has_unread_siblings(&target), stale)
+            (listings, watch_paths, has_unread_siblings(&target), stale)
         })
         .await?;
-        (self.points, self.has_unread_siblings) = (points, has_unread_siblings);
+        (self.watch_paths, self.has_unread_siblings) = (watch_paths, has_unread_siblings);
         self.stale_mounts = stale;
         Ok(listings)
     }
@@ -238,51 +238,56 @@ impl Follower {
     /// Reads the files ordered.
     async fn load<P: Send + 'static>(
         &mut self,
-        orders: Vec<ReadOrder>,
+        requests: Vec<ReadRequest>,
         parse: impl Fn(&str, &[u8]) -> P + Send + 'static,
-    ) -> Result<Vec<Load<P>>, Stopped> {
-        if orders.is_empty() {
+    ) -> Result<Vec<LoadedFile<P>>, FileTaskError> {
+        if requests.is_empty() {
             return Ok(Vec::new());
         }
-        let (max_size, takes_parts) = (self.target.max_size, self.target.takes_parts);
+        let (max_size, accepts_partial) = (self.target.max_size, self.target.accepts_partial);
         let writers = self.watcher.writers();
         let attempts: Vec<_> = blocking(move || {
-            let attempt = |order: ReadOrder| {
-                let (outcome, parsed) = attempt(&order, max_size, takes_parts, &writers, &parse);
-                (order, outcome, parsed)
+            let attempt = |request: ReadRequest| {
+                let (outcome, parsed) =
+                    read_and_parse(&request, max_size, accepts_partial, &writers, &parse);
+                (request, outcome, parsed)
             };
-            orders.into_iter().map(attempt).collect()
+            requests.into_iter().map(attempt).collect()
         })
         .await?;
         let now = clock();
         let mut loads = Vec::new();
-        for (order, outcome, parsed) in attempts {
-            if let Outcome::Read(seen) = outcome {
-                let path = Arc::clone(&order.path);
-                loads.push(Load { path, seen, parsed });
+        for (request, outcome, parsed) in attempts {
+            if let ReadOutcome::Read(seen) = outcome {
+                let path = Arc::clone(&request.path);
+                loads.push(LoadedFile { path, seen, parsed });
             }
-            self.files.complete(&order, outcome, now);
+            self.files.complete(&request, outcome, now);
         }
         Ok(loads)
     }
 
     fn unreadable_paths(&self) -> BTreeSet<Arc<str>> {
-        let faults = self.faults().into_iter();
-        let unreadable =
-            faults.filter(|it| matches!(it.fault, Fault::TooLarge | Fault::Unreadable(..)));
+        let errors = self.errors().into_iter();
+        let unreadable = errors.filter(|it| {
+            matches!(
+                it.kind,
+                PathErrorKind::TooLarge | PathErrorKind::Unreadable(..)
+            )
+        });
         unreadable.map(|it| it.path).collect()
     }
 }
 
 /// Returns whether an optional file is missing from an optional directory that contains files
 /// which are not configured. Blocks.
-fn has_unread_siblings(target: &Target) -> bool {
+fn has_unread_siblings(target: &MonitorConfig) -> bool {
     let is_optional = |path: &&str| target.optional.contains(path);
     let optional = target.paths.iter().map(String::as_str).filter(is_optional);
     let missing = optional.map(Path::new).filter(|path| !path.exists());
     let directories = missing.filter_map(|path| path.parent()?.to_str());
     directories.filter(is_optional).any(|directory| {
-        let Listing::Files { found, .. } = paths::list(directory, &target.selection) else {
+        let PathListing::Files { found, .. } = paths::list(directory, &target.selection) else {
             return false;
         };
         let is_configured = |path: &str| target.paths.iter().any(|it| it == path);
@@ -291,10 +296,10 @@ fn has_unread_siblings(target: &Target) -> bool {
 }
 
 /// Returns the listed files that are mounts of a replaced file. Blocks.
-fn stale_mounts(listings: &[Listing]) -> Vec<Arc<str>> {
+fn stale_mounts(listings: &[PathListing]) -> Vec<Arc<str>> {
     let files = listings.iter().flat_map(|listing| match listing {
-        Listing::Files { found, .. } => found.as_slice(),
-        Listing::Missing | Listing::Unreadable(_) => &[],
+        PathListing::Files { found, .. } => found.as_slice(),
+        PathListing::Missing | PathListing::Unreadable(_) => &[],
     });
     let stale = files.filter(|file| is_stale_mount(Path::new(&*file.path)));
     stale.map(|file| Arc::clone(&file.path)).collect()
@@ -313,30 +318,30 @@ pub(crate) fn spawn(
 }
 
 /// Reads a file, and parses it if its content is new. Blocks.
-fn attempt<P>(
-    order: &ReadOrder,
+fn read_and_parse<P>(
+    request: &ReadRequest,
     max_size: u64,
-    takes_parts: bool,
-    writers: &Writers,
+    accepts_partial: bool,
+    writers: &WriterProbe,
     parse: &impl Fn(&str, &[u8]) -> P,
-) -> (Outcome, Option<P>) {
-    let is_writing = || writers.is_writing(Path::new(&*order.path), clock());
+) -> (ReadOutcome, Option<P>) {
+    let is_writing = || writers.is_writing(Path::new(&*request.path), clock());
     if is_writing() {
-        return (Outcome::OpenForWriting, None);
+        return (ReadOutcome::OpenForWriting, None);
     }
-    match read(order, max_size, takes_parts) {
-        Ok(_) if is_writing() => (Outcome::OpenForWriting, None),
-        Ok(Reading::Unsettled) => (Outcome::Unsettled, None),
-        Ok(Reading::Unchanged(seen)) => (Outcome::Read(seen), None),
-        Ok(Reading::Changed { seen, text }) => {
-            (Outcome::Read(seen), Some(parse(&order.path, &text)))
+    match read(request, max_size, accepts_partial) {
+        Ok(_) if is_writing() => (ReadOutcome::OpenForWriting, None),
+        Ok(ReadResult::Unsettled) => (ReadOutcome::Unsettled, None),
+        Ok(ReadResult::Unchanged(seen)) => (ReadOutcome::Read(seen), None),
+        Ok(ReadResult::Changed { seen, text }) => {
+            (ReadOutcome::Read(seen), Some(parse(&request.path, &text)))
         }
         // It was there a moment ago: the next look tells what became of it.
-        Err(ReadError::Io(error)) if error.kind() == ErrorKind::NotFound => {
-            (Outcome::Unsettled, None)
+        Err(FileReadError::Io(error)) if error.kind() == ErrorKind::NotFound => {
+            (ReadOutcome::Unsettled, None)
         }
-        Err(ReadError::Io(error)) => (Outcome::Failed(error.into()), None),
-        Err(ReadError::TooLarge(_)) => (Outcome::Failed(Fault::TooLarge), None),
+        Err(FileReadError::Io(error)) => (ReadOutcome::Failed(error.into()), None),
+        Err(FileReadError::TooLarge(_)) => (ReadOutcome::Failed(PathErrorKind::TooLarge), None),
     }
 }
 
@@ -349,4 +354,4 @@ fn clock() -> std::time::Instant {
 const MAX_PATHS: usize = 10_000;
 
 /// Shortest time between two looks that no report called for.
-const SHORTEST_REST: Duration = Duration::from_millis(20);
+const MIN_SCAN_INTERVAL: Duration = Duration::from_millis(20);

@@ -8,13 +8,13 @@ mod parse;
 mod report;
 mod task;
 
-pub use config::Config;
 pub use config::DEFAULT_RELOAD;
 pub use config::DEFAULT_TTL;
+pub use config::HostsConfig;
 pub use config::InlineLine;
-pub use lines::Line;
+pub use lines::HostsLineMatch;
 pub use lines::lines_with;
-pub use metrics::Families;
+pub use metrics::HostsMetrics;
 pub use parse::MAX_NAMES_PER_LINE;
 pub use parse::MAX_NAMES_PER_POINTER;
 pub use task::HostsTask;

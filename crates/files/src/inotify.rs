@@ -20,8 +20,8 @@ use rustix::fs::inotify::{self, CreateFlags, Reader, WatchFlags};
 use rustix::io::Errno;
 use tokio::sync::Notify;
 
-use self::table::{Key, Table};
-use crate::points::Points;
+use self::table::{SubscriberTable, WatchKey};
+use crate::watch_paths::WatchPaths;
 
 /// The events that mean a change. Reading a file causes none of them.
 const CHANGES: WatchFlags = WatchFlags::ATTRIB
@@ -38,40 +38,47 @@ const CHANGES: WatchFlags = WatchFlags::ATTRIB
 const MAX_EVENTS: usize = 16_384;
 
 /// The instance, from its first use to the end of the process.
-static INSTANCE: Mutex<Option<Arc<Instance>>> = Mutex::new(None);
+static INSTANCE: Mutex<Option<Arc<InotifyInstance>>> = Mutex::new(None);
 
 /// The watches of one subscriber. They end when it is dropped.
 #[derive(Debug)]
-pub(crate) struct Subscription {
-    instance: Arc<Instance>,
+pub(crate) struct InotifySubscription {
+    instance: Arc<InotifyInstance>,
     id: u64,
-    keys: Vec<Key>,
+    keys: Vec<WatchKey>,
     /// The watch descriptor of each place.
     watches: BTreeMap<PathBuf, i32>,
 }
 
 #[derive(Debug)]
-struct Instance {
+struct InotifyInstance {
     descriptor: OwnedFd,
-    table: Mutex<Table>,
+    table: Mutex<SubscriberTable>,
 }
 
 // === impl Subscription ===
 
-impl Subscription {
+impl InotifySubscription {
     /// Notifies `wake` of changes to `points`. Also returns an error for each place that cannot be
     /// watched. Blocks.
-    pub(crate) fn new(points: &Points, wake: &Arc<Notify>) -> io::Result<(Self, Vec<io::Error>)> {
-        let instance = Instance::get()?;
+    pub(crate) fn new(
+        watch_paths: &WatchPaths,
+        wake: &Arc<Notify>,
+    ) -> io::Result<(Self, Vec<io::Error>)> {
+        let instance = InotifyInstance::get()?;
         let id = instance.lock().begin_subscription();
         let (mut keys, mut watches, mut errors) = (Vec::new(), BTreeMap::new(), Vec::new());
         // The lock is not held here, because resolving a path can hang on a network file system.
-        for place in points.paths() {
-            match inotify::add_watch(&instance.descriptor, place, CHANGES) {
+        for path in watch_paths.paths() {
+            match inotify::add_watch(&instance.descriptor, path, CHANGES) {
                 Ok(watch) => {
-                    watches.insert(place.to_owned(), watch);
+                    watches.insert(path.to_owned(), watch);
                     keys.push((watch, None));
-                    keys.extend(points.names(place).map(|it| (watch, Some(it.to_owned()))));
+                    keys.extend(
+                        watch_paths
+                            .names(path)
+                            .map(|it| (watch, Some(it.to_owned()))),
+                    );
                 }
                 // A place that has just gone is not among the next ones.
                 Err(Errno::NOENT) => {}
@@ -106,7 +113,7 @@ impl Subscription {
     }
 }
 
-impl Drop for Subscription {
+impl Drop for InotifySubscription {
     fn drop(&mut self) {
         let mut table = self.instance.lock();
         table.unsubscribe(self.id, &self.keys);
@@ -116,7 +123,7 @@ impl Drop for Subscription {
 
 // === impl Instance ===
 
-impl Instance {
+impl InotifyInstance {
     fn get() -> io::Result<Arc<Self>> {
         let mut shared = INSTANCE.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(instance) = &*shared {
@@ -146,7 +153,7 @@ impl Instance {
     }
 
     #[expect(clippy::disallowed_methods, reason = "the shell reads the clock")]
-    fn read_events(&self, table: &mut Table) {
+    fn read_events(&self, table: &mut SubscriberTable) {
         let mut buffer = [MaybeUninit::uninit(); 4096];
         let mut reader = Reader::new(&self.descriptor, &mut buffer);
         let (now, mut count) = (Instant::now(), 0);
@@ -160,14 +167,14 @@ impl Instance {
         }
     }
 
-    fn remove_unused(&self, table: &mut Table) {
+    fn remove_unused(&self, table: &mut SubscriberTable) {
         for watch in table.take_unused() {
             // This fails if the kernel has removed the watch together with its file.
             let _ = inotify::remove_watch(&self.descriptor, watch);
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Table> {
+    fn lock(&self) -> MutexGuard<'_, SubscriberTable> {
         self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

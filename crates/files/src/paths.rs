@@ -18,11 +18,11 @@ use std::time::SystemTime;
 
 /// What a path stands for.
 #[derive(Debug)]
-pub(crate) enum Listing {
+pub(crate) enum PathListing {
     /// These files.
     Files {
         /// The files in the order of their names.
-        found: Vec<Found>,
+        found: Vec<ListedFile>,
         /// Directories below the one that was looked into, which may gain files.
         below: Vec<PathBuf>,
         /// Whether this is all, but for what is in directories that could not be
@@ -42,7 +42,7 @@ pub(crate) enum Listing {
 /// Which members of a directory, or matches of a pattern, count as files of
 /// it. A path that is a file counts whatever its name.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Selection {
+pub(crate) struct FileSelection {
     /// Names have to have one of these extensions; none at all admits any.
     pub(crate) extensions: &'static [&'static str],
     /// Names that do not count.
@@ -50,12 +50,12 @@ pub(crate) struct Selection {
     /// How many count at most; the first by name.
     pub(crate) max_files: usize,
     /// What a directory stands for.
-    pub(crate) directories: Directories,
+    pub(crate) directories: DirectoryMode,
 }
 
 /// What a directory stands for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Directories {
+pub(crate) enum DirectoryMode {
     /// The files in it.
     Files,
     /// The files in it and in the directories below.
@@ -66,13 +66,13 @@ pub(crate) enum Directories {
 
 /// The members of a directory, or the matches of a pattern.
 #[derive(Debug)]
-struct Members {
+struct ListingBuilder {
     /// Files that may count.
     candidates: Vec<PathBuf>,
     /// Directories that were looked into on the way.
     below: Vec<PathBuf>,
     /// Directories that could not be looked into.
-    failed: Vec<Found>,
+    failed: Vec<ListedFile>,
     /// Whether this is all.
     complete: bool,
     /// Whether there are more than a selection takes.
@@ -81,17 +81,17 @@ struct Members {
 
 /// A file that was found.
 #[derive(Debug)]
-pub(crate) struct Found {
+pub(crate) struct ListedFile {
     /// Its path: as configured, or below the configured directory.
     pub(crate) path: Arc<str>,
     /// What `stat` says of it.
-    pub(crate) stamp: io::Result<Stamp>,
+    pub(crate) stamp: io::Result<FileStamp>,
 }
 
 /// Identity and age of a file's content as far as `stat` can tell: if none of
 /// it differs, the file is taken not to have changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Stamp {
+pub(crate) struct FileStamp {
     /// File system that holds it.
     pub(crate) device: u64,
     /// Number within the file system: another after a replacement by rename.
@@ -103,25 +103,25 @@ pub(crate) struct Stamp {
 }
 
 /// Lists what a path stands for.
-pub(crate) fn list(path: &str, selection: &Selection) -> Listing {
+pub(crate) fn list(path: &str, selection: &FileSelection) -> PathListing {
     match fs::metadata(path) {
         Ok(metadata) if metadata.is_dir() => list_directory(path, selection),
         // `hosts /dev/null { ... }` is the usual way to serve only inline lines.
-        Ok(_) if path == NULL_DEVICE && selection.directories == Directories::Files => {
-            Members::new().listing(selection)
+        Ok(_) if path == NULL_DEVICE && selection.directories == DirectoryMode::Files => {
+            ListingBuilder::new().listing(selection)
         }
-        Ok(metadata) => Listing::Files {
-            found: vec![Found {
+        Ok(metadata) => PathListing::Files {
+            found: vec![ListedFile {
                 path: path.into(),
-                stamp: Stamp::of(&metadata),
+                stamp: FileStamp::from_metadata(&metadata),
             }],
             below: Vec::new(),
             complete: true,
             truncated: false,
         },
         Err(error) if is_absent(&error) && is_pattern(path) => list_matches(path, selection),
-        Err(error) if is_absent(&error) => Listing::Missing,
-        Err(error) => Listing::Unreadable(error),
+        Err(error) if is_absent(&error) => PathListing::Missing,
+        Err(error) => PathListing::Unreadable(error),
     }
 }
 
@@ -177,7 +177,7 @@ fn hidden(path: &Path) -> impl Iterator<Item = bool> {
 
 // === impl Selection ===
 
-impl Selection {
+impl FileSelection {
     /// Whether a name is that of a file that counts.
     fn admits(&self, name: &OsStr) -> bool {
         let Some(name) = name.to_str().filter(|name| !is_left_over(name)) else {
@@ -195,7 +195,7 @@ impl Selection {
 
 // === impl Members ===
 
-impl Members {
+impl ListingBuilder {
     /// None yet.
     fn new() -> Self {
         Self {
@@ -210,7 +210,7 @@ impl Members {
     /// Adds the visible members of a directory; of those within, too, if the
     /// selection has them. Links to directories are not followed, so that none
     /// is seen twice.
-    fn add(&mut self, directory: &Path, selection: &Selection) -> io::Result<()> {
+    fn add(&mut self, directory: &Path, selection: &FileSelection) -> io::Result<()> {
         for entry in fs::read_dir(directory)? {
             let Ok(entry) = entry else {
                 self.complete = false;
@@ -220,7 +220,7 @@ impl Members {
                 continue;
             }
             let path = entry.path();
-            if selection.directories != Directories::Tree
+            if selection.directories != DirectoryMode::Tree
                 || !entry.file_type().is_ok_and(|kind| kind.is_dir())
             {
                 self.candidates.push(path);
@@ -234,7 +234,7 @@ impl Members {
     }
 
     /// Keeps the files that count.
-    fn listing(mut self, selection: &Selection) -> Listing {
+    fn listing(mut self, selection: &FileSelection) -> PathListing {
         let candidates = &mut self.candidates;
         candidates.retain(|path| path.file_name().is_some_and(|name| selection.admits(name)));
         candidates.sort_unstable();
@@ -248,7 +248,7 @@ impl Members {
             };
             let stamp = match fs::metadata(path) {
                 Ok(metadata) if !metadata.is_file() => continue,
-                Ok(metadata) => Stamp::of(&metadata),
+                Ok(metadata) => FileStamp::from_metadata(&metadata),
                 Err(error) if is_absent(&error) => continue,
                 Err(error) => Err(error),
             };
@@ -256,12 +256,12 @@ impl Members {
                 self.truncated = true;
                 break;
             }
-            found.push(Found {
+            found.push(ListedFile {
                 path: path.into(),
                 stamp,
             });
         }
-        Listing::Files {
+        PathListing::Files {
             found,
             below: self.below,
             complete: self.complete && !self.truncated,
@@ -272,9 +272,9 @@ impl Members {
 
 // === impl Stamp ===
 
-impl Stamp {
+impl FileStamp {
     /// Takes the stamp of a regular file.
-    pub(crate) fn of(metadata: &Metadata) -> io::Result<Self> {
+    pub(crate) fn from_metadata(metadata: &Metadata) -> io::Result<Self> {
         if !metadata.is_file() {
             return Err(io::Error::other("not a regular file"));
         }
@@ -288,15 +288,15 @@ impl Stamp {
 }
 
 /// Lists the files of a directory.
-fn list_directory(path: &str, selection: &Selection) -> Listing {
-    if selection.directories == Directories::Refused {
-        return Listing::Unreadable(io::Error::new(ErrorKind::IsADirectory, NOT_A_FILE));
+fn list_directory(path: &str, selection: &FileSelection) -> PathListing {
+    if selection.directories == DirectoryMode::Refused {
+        return PathListing::Unreadable(io::Error::new(ErrorKind::IsADirectory, NOT_A_FILE));
     }
-    let mut members = Members::new();
+    let mut members = ListingBuilder::new();
     match members.add(Path::new(path), selection) {
         Ok(()) => {}
-        Err(error) if is_absent(&error) => return Listing::Missing,
-        Err(error) => return Listing::Unreadable(error),
+        Err(error) if is_absent(&error) => return PathListing::Missing,
+        Err(error) => return PathListing::Unreadable(error),
     }
     let mut looked_into = 0;
     while let Some(directory) = members.below.get(looked_into).cloned() {
@@ -304,7 +304,7 @@ fn list_directory(path: &str, selection: &Selection) -> Listing {
         match members.add(&directory, selection) {
             Ok(()) => {}
             Err(error) if is_absent(&error) => {}
-            Err(error) => members.failed.push(Found {
+            Err(error) => members.failed.push(ListedFile {
                 path: directory.to_string_lossy().into(),
                 stamp: Err(error),
             }),
@@ -315,27 +315,27 @@ fn list_directory(path: &str, selection: &Selection) -> Listing {
 
 /// Lists the files that match a pattern. It says itself whether it means hidden
 /// ones.
-fn list_matches(path: &str, selection: &Selection) -> Listing {
+fn list_matches(path: &str, selection: &FileSelection) -> PathListing {
     if let Err(error) = fs::metadata(pattern_base(path)) {
         return if is_absent(&error) {
-            Listing::Missing
+            PathListing::Missing
         } else {
-            Listing::Unreadable(error)
+            PathListing::Unreadable(error)
         };
     }
     let matches = match matches(path) {
         Ok(matches) => matches,
         Err(error) => {
-            return Listing::Unreadable(io::Error::new(ErrorKind::InvalidInput, error));
+            return PathListing::Unreadable(io::Error::new(ErrorKind::InvalidInput, error));
         }
     };
-    let mut members = Members::new();
+    let mut members = ListingBuilder::new();
     for found in matches {
         match found {
             Ok(path) => members.candidates.push(path),
             Err(error) => {
                 members.complete = false;
-                members.failed.push(Found {
+                members.failed.push(ListedFile {
                     path: error.path().to_string_lossy().into(),
                     stamp: Err(error.into()),
                 });
@@ -370,13 +370,13 @@ const NOT_A_FILE: &str = "the path is a directory, not a file: Docker creates a 
                           directory when the file to mount does not exist";
 
 #[cfg(test)]
-impl Selection {
+impl FileSelection {
     /// Any name.
     pub(crate) const ANY: Self = Self {
         extensions: &[],
         excluded: &[],
         max_files: 16,
-        directories: Directories::Files,
+        directories: DirectoryMode::Files,
     };
 }
 
@@ -390,7 +390,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_directory_stands_for_its_visible_files() {
+    fn a_directory_lists_its_visible_files() {
         let dir = TempDir::new().unwrap();
         for name in [
             "b",
@@ -418,7 +418,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pattern_stands_for_its_matches() {
+    fn a_pattern_lists_its_matches() {
         let dir = TempDir::new().unwrap();
         for name in ["b.hosts", "a.hosts", "a.hosts~", ".c.hosts", "a.txt"] {
             fs::write(dir.path().join(name), "").unwrap();
@@ -435,7 +435,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tree_stands_for_all_visible_files_below() {
+    fn a_tree_lists_visible_files_recursively() {
         let dir = TempDir::new().unwrap();
         for directory in ["a/b", ".hidden"] {
             fs::create_dir_all(dir.path().join(directory)).unwrap();
@@ -445,22 +445,22 @@ mod tests {
         }
         symlink(dir.path(), dir.path().join("a/round")).unwrap();
         let path = dir.path().to_str().unwrap();
-        let tree = Selection {
-            directories: Directories::Tree,
-            ..Selection::ANY
+        let tree = FileSelection {
+            directories: DirectoryMode::Tree,
+            ..FileSelection::ANY
         };
         assert_eq!(selected(path, tree), ["1", "2", "3"]);
         assert_eq!(names(path), ["1"]);
     }
 
     #[test]
-    fn a_directory_in_place_of_a_file_is_refused() {
+    fn a_directory_instead_of_a_file_is_refused() {
         let dir = TempDir::new().unwrap();
-        let selection = Selection {
-            directories: Directories::Refused,
-            ..Selection::ANY
+        let selection = FileSelection {
+            directories: DirectoryMode::Refused,
+            ..FileSelection::ANY
         };
-        let Listing::Unreadable(error) = list(dir.path().to_str().unwrap(), &selection) else {
+        let PathListing::Unreadable(error) = list(dir.path().to_str().unwrap(), &selection) else {
             panic!("it is a directory");
         };
         assert!(error.to_string().starts_with("the path is a directory"));
@@ -480,15 +480,15 @@ mod tests {
         ] {
             fs::write(dir.path().join(name), "").unwrap();
         }
-        let selection = Selection {
+        let selection = FileSelection {
             extensions: &["yml", "toml"],
             excluded: &["b.yml"],
             max_files: 9,
-            directories: Directories::Files,
+            directories: DirectoryMode::Files,
         };
         let path = dir.path().to_str().unwrap();
         assert_eq!(selected(path, selection), ["D.YML", "a.toml", "c.yml"]);
-        let few = Selection {
+        let few = FileSelection {
             max_files: 2,
             ..selection
         };
@@ -505,21 +505,21 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_there_is_missing() {
+    fn nonexistent_paths_are_listed_as_missing() {
         let dir = TempDir::new().unwrap();
         fs::write(dir.path().join("file"), "").unwrap();
         for tail in ["none", "none/hosts", "file/hosts", "none/*.hosts"] {
             let path = format!("{}/{tail}", dir.path().display());
             assert!(
-                matches!(list(&path, &Selection::ANY), Listing::Missing),
+                matches!(list(&path, &FileSelection::ANY), PathListing::Missing),
                 "{tail}"
             );
         }
     }
 
     #[test]
-    fn a_path_that_is_no_regular_file_says_so() {
-        let Listing::Files { found, .. } = list("/dev/zero", &Selection::ANY) else {
+    fn a_special_file_is_listed_with_an_error() {
+        let PathListing::Files { found, .. } = list("/dev/zero", &FileSelection::ANY) else {
             panic!("a device is there");
         };
         assert!(found.first().unwrap().stamp.is_err());
@@ -539,11 +539,11 @@ mod tests {
     }
 
     fn names(path: &str) -> Vec<String> {
-        selected(path, Selection::ANY)
+        selected(path, FileSelection::ANY)
     }
 
-    fn selected(path: &str, selection: Selection) -> Vec<String> {
-        let Listing::Files {
+    fn selected(path: &str, selection: FileSelection) -> Vec<String> {
+        let PathListing::Files {
             found,
             complete,
             truncated,

@@ -7,11 +7,11 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::time::SystemTime;
 
-use crate::paths::Stamp;
+use crate::paths::FileStamp;
 
 /// A file to read, and what is known of it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ReadOrder {
+pub(crate) struct ReadRequest {
     /// Its path.
     pub(crate) path: Arc<str>,
     /// Digest of the content in effect.
@@ -25,15 +25,15 @@ pub(crate) struct ReadOrder {
 
 /// What reading a file gave.
 #[derive(Debug)]
-pub(crate) enum Reading {
+pub(crate) enum ReadResult {
     /// Somebody is writing it: look again soon.
     Unsettled,
     /// The content in effect.
-    Unchanged(Seen),
+    Unchanged(FileVersion),
     /// Another content.
     Changed {
         /// What was read.
-        seen: Seen,
+        seen: FileVersion,
         /// The content.
         text: Vec<u8>,
     },
@@ -41,9 +41,9 @@ pub(crate) enum Reading {
 
 /// A content that was read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Seen {
+pub(crate) struct FileVersion {
     /// Stamp of the file when it was opened.
-    pub(crate) stamp: Stamp,
+    pub(crate) stamp: FileStamp,
     /// Digest of the content.
     pub(crate) digest: u64,
     /// Whether there is any content.
@@ -55,7 +55,7 @@ pub(crate) struct Seen {
 
 /// Why a file was not read.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum ReadError {
+pub(crate) enum FileReadError {
     /// It cannot be opened or read.
     #[error("{0}")]
     Io(#[from] io::Error),
@@ -67,45 +67,46 @@ pub(crate) enum ReadError {
 /// Reads a file of at most `max_size` octets. `takes_parts` says whether one that ends
 /// with a line is taken while more may follow. Blocks.
 pub(crate) fn read(
-    order: &ReadOrder,
+    request: &ReadRequest,
     max_size: u64,
-    takes_parts: bool,
-) -> Result<Reading, ReadError> {
-    let file = portolan_text::file::open(&*order.path)?;
-    let stamp = Stamp::of(&file.metadata()?)?;
+    accepts_partial: bool,
+) -> Result<ReadResult, FileReadError> {
+    let file = portolan_text::file::open(&*request.path)?;
+    let stamp = FileStamp::from_metadata(&file.metadata()?)?;
     if stamp.size > max_size {
-        return Err(ReadError::TooLarge(max_size));
+        return Err(FileReadError::TooLarge(max_size));
     }
     let text = match portolan_text::file::read_to_limit(&file, max_size) {
         Err(error) if error.kind() == io::ErrorKind::FileTooLarge => {
-            return Err(ReadError::TooLarge(max_size));
+            return Err(FileReadError::TooLarge(max_size));
         }
         text => text?,
     };
     // A writer may have come and gone during the read.
-    let is_short = (text.len() as u64) < stamp.size || Stamp::of(&file.metadata()?)? != stamp;
+    let is_short =
+        (text.len() as u64) < stamp.size || FileStamp::from_metadata(&file.metadata()?)? != stamp;
     let text = portolan_text::decode(text);
-    if is_half_written(&text, is_short || !takes_parts, order) {
-        return Ok(Reading::Unsettled);
+    if is_half_written(&text, is_short || !accepts_partial, request) {
+        return Ok(ReadResult::Unsettled);
     }
-    let seen = Seen {
+    let seen = FileVersion {
         stamp,
         digest: digest(&text),
         has_content: !text.is_empty(),
         recent: is_recent(stamp.modified),
     };
-    if order.digest == Some(seen.digest) {
-        return Ok(Reading::Unchanged(seen));
+    if request.digest == Some(seen.digest) {
+        return Ok(ReadResult::Unchanged(seen));
     }
-    Ok(Reading::Changed { seen, text })
+    Ok(ReadResult::Changed { seen, text })
 }
 
 /// Whether a file looks as though its writer is not done. Writers fill a
 /// buffer and write it out, so that what is there ends within a line.
-fn is_half_written(text: &[u8], has_more: bool, order: &ReadOrder) -> bool {
+fn is_half_written(text: &[u8], has_more: bool, request: &ReadRequest) -> bool {
     match text.last() {
-        Some(&last) => !order.settled && (last != b'\n' || has_more),
-        None => !order.may_be_empty,
+        Some(&last) => !request.settled && (last != b'\n' || has_more),
+        None => !request.may_be_empty,
     }
 }
 
@@ -124,11 +125,11 @@ fn is_recent(modified: SystemTime) -> bool {
     let distance = now
         .duration_since(modified)
         .unwrap_or_else(|error| error.duration());
-    distance < COARSE_CLOCK
+    distance < TIMESTAMP_GRANULARITY
 }
 
 /// File systems stamp with the kernel's tick, 10 ms at worst; some round.
-const COARSE_CLOCK: Duration = Duration::from_millis(50);
+const TIMESTAMP_GRANULARITY: Duration = Duration::from_millis(50);
 
 #[cfg(test)]
 mod tests {
@@ -139,28 +140,28 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_that_ends_within_a_line_is_taken_once_it_has_settled() {
+    fn a_file_that_ends_within_a_line_is_accepted_once_it_has_settled() {
         let dir = TempDir::new().unwrap();
-        let order = order(&dir, b"192.0.2.1 a.exam");
+        let request = request(&dir, b"192.0.2.1 a.exam");
         assert!(matches!(
-            read(&order, MAX_SIZE, true).unwrap(),
-            Reading::Unsettled
+            read(&request, MAX_SIZE, true).unwrap(),
+            ReadResult::Unsettled
         ));
-        let settled = ReadOrder {
+        let settled = ReadRequest {
             settled: true,
-            ..order
+            ..request
         };
         assert!(matches!(
             read(&settled, MAX_SIZE, true).unwrap(),
-            Reading::Changed { .. }
+            ReadResult::Changed { .. }
         ));
     }
 
     #[test]
-    fn a_file_that_ends_with_a_line_is_taken_at_once() {
+    fn a_file_that_ends_with_a_line_is_accepted_at_once() {
         let dir = TempDir::new().unwrap();
-        let order = order(&dir, b"192.0.2.1 a.example.org\n");
-        let Reading::Changed { seen, text } = read(&order, MAX_SIZE, true).unwrap() else {
+        let request = request(&dir, b"192.0.2.1 a.example.org\n");
+        let ReadResult::Changed { seen, text } = read(&request, MAX_SIZE, true).unwrap() else {
             panic!("there is new content");
         };
         assert_eq!(text, b"192.0.2.1 a.example.org\n");
@@ -180,7 +181,8 @@ mod tests {
             (b"\xef\xbb\xbf192.0.2.1 a\n", b"192.0.2.1 a\n"),
             (b"192.0.2.1 a\r192.0.2.2 b\r", b"192.0.2.1 a\n192.0.2.2 b\n"),
         ] {
-            let Reading::Changed { text, .. } = read(&order(&dir, saved), MAX_SIZE, true).unwrap()
+            let ReadResult::Changed { text, .. } =
+                read(&request(&dir, saved), MAX_SIZE, true).unwrap()
             else {
                 panic!("it is whole");
             };
@@ -191,69 +193,69 @@ mod tests {
     #[test]
     fn the_same_content_is_no_change() {
         let dir = TempDir::new().unwrap();
-        let order = order(&dir, b"192.0.2.1 a.example.org\n");
-        let Reading::Changed { seen, .. } = read(&order, MAX_SIZE, true).unwrap() else {
+        let request = request(&dir, b"192.0.2.1 a.example.org\n");
+        let ReadResult::Changed { seen, .. } = read(&request, MAX_SIZE, true).unwrap() else {
             panic!("there is new content");
         };
-        let again = ReadOrder {
+        let again = ReadRequest {
             digest: Some(seen.digest),
-            ..order
+            ..request
         };
         assert!(matches!(
             read(&again, MAX_SIZE, true).unwrap(),
-            Reading::Unchanged(_)
+            ReadResult::Unchanged(_)
         ));
     }
 
     #[test]
-    fn no_content_is_taken_only_if_it_is_to_be_believed() {
+    fn an_empty_file_is_accepted_only_if_it_may_be_empty() {
         let dir = TempDir::new().unwrap();
-        let mut order = order(&dir, b"");
-        order.settled = true;
+        let mut request = request(&dir, b"");
+        request.settled = true;
         assert!(matches!(
-            read(&order, MAX_SIZE, true).unwrap(),
-            Reading::Unsettled
+            read(&request, MAX_SIZE, true).unwrap(),
+            ReadResult::Unsettled
         ));
-        order.may_be_empty = true;
+        request.may_be_empty = true;
         assert!(matches!(
-            read(&order, MAX_SIZE, true).unwrap(),
-            Reading::Changed { .. }
+            read(&request, MAX_SIZE, true).unwrap(),
+            ReadResult::Changed { .. }
         ));
     }
 
     #[test]
     fn a_file_beyond_the_bound_is_refused() {
         let dir = TempDir::new().unwrap();
-        let order = order(&dir, b"");
+        let request = request(&dir, b"");
         let file = fs::OpenOptions::new()
             .write(true)
-            .open(&*order.path)
+            .open(&*request.path)
             .unwrap();
         file.set_len(MAX_SIZE + 1).unwrap();
-        let error = read(&order, MAX_SIZE, true).unwrap_err();
+        let error = read(&request, MAX_SIZE, true).unwrap_err();
         assert_eq!(error.to_string(), "larger than 1 MiB");
     }
 
     #[test]
     fn an_old_file_is_not_recent() {
         let dir = TempDir::new().unwrap();
-        let order = order(&dir, b"\n");
+        let request = request(&dir, b"\n");
         let file = fs::OpenOptions::new()
             .write(true)
-            .open(&*order.path)
+            .open(&*request.path)
             .unwrap();
         file.set_modified(SystemTime::UNIX_EPOCH).unwrap();
-        let Reading::Changed { seen, .. } = read(&order, MAX_SIZE, true).unwrap() else {
+        let ReadResult::Changed { seen, .. } = read(&request, MAX_SIZE, true).unwrap() else {
             panic!("there is new content");
         };
         assert!(!seen.recent);
     }
 
     /// Writes a file and orders it read, as one that has just changed.
-    fn order(dir: &TempDir, text: &[u8]) -> ReadOrder {
+    fn request(dir: &TempDir, text: &[u8]) -> ReadRequest {
         let path = dir.path().join("hosts");
         fs::write(&path, text).unwrap();
-        ReadOrder {
+        ReadRequest {
             path: path.to_str().unwrap().into(),
             digest: None,
             settled: false,

@@ -34,18 +34,18 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::time::Instant;
 
-use crate::paths::Listing;
-use crate::paths::Stamp;
-use crate::read::ReadOrder;
-use crate::read::Seen;
+use crate::paths::FileStamp;
+use crate::paths::PathListing;
+use crate::read::FileVersion;
+use crate::read::ReadRequest;
 
 /// What is known of the files of one directive.
 #[derive(Debug)]
-pub(crate) struct Files {
+pub(crate) struct FileTracker {
     /// Configured paths, in their order.
-    roots: Vec<Root>,
+    roots: Vec<ConfiguredPath>,
     /// Files by path.
-    entries: BTreeMap<Arc<str>, Entry>,
+    entries: BTreeMap<Arc<str>, TrackedFile>,
     /// Whether there was a look already: what the first one finds has no past
     /// and is taken as it is, so that the start waits for nobody.
     started: bool,
@@ -53,27 +53,27 @@ pub(crate) struct Files {
 
 /// What follows from a look at the configured paths.
 #[derive(Debug, Default)]
-pub(crate) struct Plan {
+pub(crate) struct ScanPlan {
     /// Files to read.
-    pub(crate) reads: Vec<ReadOrder>,
+    pub(crate) reads: Vec<ReadRequest>,
     /// Files whose rows are to be withdrawn.
     pub(crate) withdrawn: Vec<Arc<str>>,
 }
 
 /// A path that does not supply what it should.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct PathFault {
+pub(crate) struct PathError {
     /// A configured path, or a file or directory below one.
     pub(crate) path: Arc<str>,
     /// What is wrong with it.
-    pub(crate) fault: Fault,
+    pub(crate) kind: PathErrorKind,
     /// Whether content that was read from the path earlier is still in effect.
     pub(crate) has_old_content: bool,
 }
 
 /// What is wrong with a path.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Fault {
+pub(crate) enum PathErrorKind {
     /// A configured path does not exist.
     Missing,
     /// A directory or a pattern has no files, which may be intended.
@@ -88,32 +88,32 @@ pub(crate) enum Fault {
 
 /// What reading a file came to.
 #[derive(Debug)]
-pub(crate) enum Outcome {
+pub(crate) enum ReadOutcome {
     /// It is being written.
     Unsettled,
     /// A program has written to it and has not closed it yet.
     OpenForWriting,
     /// It was read, and is in effect from now on.
-    Read(Seen),
+    Read(FileVersion),
     /// It cannot be read.
-    Failed(Fault),
+    Failed(PathErrorKind),
 }
 
 /// A configured path.
 #[derive(Debug)]
-struct Root {
+struct ConfiguredPath {
     /// The path.
     path: Arc<str>,
-    fault: Option<Fault>,
+    error: Option<PathErrorKind>,
 }
 
 /// One file.
 #[derive(Debug, Default)]
-struct Entry {
+struct TrackedFile {
     /// Index of the configured path that lists it.
     root: usize,
     /// Its stamp when last looked at.
-    stamp: Option<Stamp>,
+    stamp: Option<FileStamp>,
     /// When its size was first seen to differ.
     size_changed: Option<Instant>,
     /// Since when it is empty although the content in effect is not.
@@ -123,22 +123,22 @@ struct Entry {
     /// When to read it although its stamp is the same.
     due: Option<Instant>,
     /// Content in effect.
-    loaded: Option<Seen>,
+    loaded: Option<FileVersion>,
     /// Whether the content in effect is to be read anew.
     forgotten: bool,
     /// Whether the last attempt to read it found it open for writing.
     is_open: bool,
-    fault: Option<Fault>,
+    error: Option<PathErrorKind>,
 }
 
 // === impl Files ===
 
-impl Files {
+impl FileTracker {
     /// Knows the configured paths and has not looked yet.
     pub(crate) fn new(paths: &[String]) -> Self {
-        let roots = paths.iter().map(|path| Root {
+        let roots = paths.iter().map(|path| ConfiguredPath {
             path: path.as_str().into(),
-            fault: None,
+            error: None,
         });
         Self {
             roots: roots.collect(),
@@ -149,31 +149,31 @@ impl Files {
 
     /// Knows a further path, behind the others.
     pub(crate) fn add(&mut self, path: &str) {
-        self.roots.push(Root {
+        self.roots.push(ConfiguredPath {
             path: path.into(),
-            fault: None,
+            error: None,
         });
     }
 
     /// Takes what the configured paths stand for, in their order.
-    pub(crate) fn observe(&mut self, listings: Vec<Listing>, now: Instant) -> Plan {
-        let mut plan = Plan::default();
+    pub(crate) fn observe(&mut self, listings: Vec<PathListing>, now: Instant) -> ScanPlan {
+        let mut plan = ScanPlan::default();
         let mut listed = BTreeSet::new();
         let mut unreadable = BTreeSet::new();
         let mut lossless = vec![false; self.roots.len()];
         for (index, listing) in listings.into_iter().enumerate() {
             match listing {
-                Listing::Files {
+                PathListing::Files {
                     found,
                     below: _,
                     complete,
                     truncated,
                 } => {
-                    let fault = match truncated {
-                        true => Some(Fault::TooMany),
-                        false => found.is_empty().then_some(Fault::Empty),
+                    let root_error = match truncated {
+                        true => Some(PathErrorKind::TooMany),
+                        false => found.is_empty().then_some(PathErrorKind::Empty),
                     };
-                    self.set_fault(index, fault);
+                    self.set_error(index, root_error);
                     if let Some(lossless) = lossless.get_mut(index) {
                         *lossless = complete;
                     }
@@ -186,8 +186,10 @@ impl Files {
                         }
                     }
                 }
-                Listing::Missing => self.set_fault(index, Some(Fault::Missing)),
-                Listing::Unreadable(error) => self.set_fault(index, Some(Fault::from(error))),
+                PathListing::Missing => self.set_error(index, Some(PathErrorKind::Missing)),
+                PathListing::Unreadable(error) => {
+                    self.set_error(index, Some(PathErrorKind::from(error)))
+                }
             }
         }
         let may_exist = |root: usize, path: &str| {
@@ -200,25 +202,27 @@ impl Files {
     }
 
     /// Whether a path is missing, or a file cannot be read or has yet to be.
-    pub(crate) fn has_trouble(&self) -> bool {
-        let is_unread = |it: &Entry| it.fault.is_some() || it.loaded.is_none() || it.forgotten;
-        let is_faulty = |it: &Root| !matches!(it.fault, None | Some(Fault::Empty));
-        self.roots.iter().any(is_faulty) || self.entries.values().any(is_unread)
+    pub(crate) fn is_incomplete(&self) -> bool {
+        let is_unread =
+            |it: &TrackedFile| it.error.is_some() || it.loaded.is_none() || it.forgotten;
+        let has_error =
+            |it: &ConfiguredPath| !matches!(it.error, None | Some(PathErrorKind::Empty));
+        self.roots.iter().any(has_error) || self.entries.values().any(is_unread)
     }
 
     /// Returns the current faults: those of configured paths first, then those of files.
-    pub(crate) fn faults(&self) -> Vec<PathFault> {
+    pub(crate) fn errors(&self) -> Vec<PathError> {
         let roots = self.roots.iter().enumerate().filter_map(|(index, root)| {
             let mut entries = self.entries.values();
-            Some(PathFault {
-                fault: root.fault.clone()?,
+            Some(PathError {
+                kind: root.error.clone()?,
                 path: Arc::clone(&root.path),
                 has_old_content: entries.any(|it| it.root == index && it.loaded.is_some()),
             })
         });
         let files = self.entries.iter().filter_map(|(path, entry)| {
-            Some(PathFault {
-                fault: entry.fault.clone()?,
+            Some(PathError {
+                kind: entry.error.clone()?,
                 path: Arc::clone(path),
                 has_old_content: entry.loaded.is_some(),
             })
@@ -233,20 +237,22 @@ impl Files {
     }
 
     /// Takes what an order came to.
-    pub(crate) fn complete(&mut self, order: &ReadOrder, outcome: Outcome, now: Instant) {
-        let Some(entry) = self.entries.get_mut(&order.path) else {
+    pub(crate) fn complete(&mut self, request: &ReadRequest, outcome: ReadOutcome, now: Instant) {
+        let Some(entry) = self.entries.get_mut(&request.path) else {
             return;
         };
-        entry.is_open = matches!(outcome, Outcome::OpenForWriting);
+        entry.is_open = matches!(outcome, ReadOutcome::OpenForWriting);
         match outcome {
-            Outcome::Unsettled | Outcome::OpenForWriting => entry.due = Some(now + RETRY_AFTER),
-            Outcome::Read(seen) => {
+            ReadOutcome::Unsettled | ReadOutcome::OpenForWriting => {
+                entry.due = Some(now + RETRY_AFTER)
+            }
+            ReadOutcome::Read(seen) => {
                 entry.due = seen.recent.then(|| now + VERIFY_AFTER);
                 entry.loaded = Some(seen);
                 entry.forgotten = false;
-                entry.fault = None;
+                entry.error = None;
             }
-            Outcome::Failed(fault) => entry.fault = Some(fault),
+            ReadOutcome::Failed(error) => entry.error = Some(error),
         }
     }
 
@@ -298,9 +304,9 @@ impl Files {
         &mut self,
         root: usize,
         path: Arc<str>,
-        stamp: io::Result<Stamp>,
+        stamp: io::Result<FileStamp>,
         now: Instant,
-        plan: &mut Plan,
+        plan: &mut ScanPlan,
     ) {
         let started = self.started;
         let entry = self.entries.entry(Arc::clone(&path)).or_default();
@@ -309,20 +315,20 @@ impl Files {
         match stamp {
             Ok(stamp) => {
                 if entry.observe(stamp, started, now) {
-                    plan.reads.push(entry.order(path, now));
+                    plan.reads.push(entry.read_request(path, now));
                 }
             }
             Err(error) => {
                 entry.due = None;
                 entry.emptied = None;
-                entry.fault = Some(Fault::from(error));
+                entry.error = Some(PathErrorKind::from(error));
             }
         }
     }
 
-    fn set_fault(&mut self, index: usize, fault: Option<Fault>) {
+    fn set_error(&mut self, index: usize, error: Option<PathErrorKind>) {
         if let Some(root) = self.roots.get_mut(index) {
-            root.fault = fault;
+            root.error = error;
         }
     }
 
@@ -333,7 +339,7 @@ impl Files {
         listed: &BTreeSet<Arc<str>>,
         may_exist: impl Fn(usize, &str) -> bool,
         now: Instant,
-        plan: &mut Plan,
+        plan: &mut ScanPlan,
     ) {
         self.entries.retain(|path, entry| {
             if listed.contains(path) {
@@ -341,7 +347,7 @@ impl Files {
             }
             entry.due = None;
             entry.emptied = None;
-            entry.fault = None;
+            entry.error = None;
             if may_exist(entry.root, path) {
                 entry.gone = None;
                 return true;
@@ -360,7 +366,7 @@ impl Files {
 
 // === impl Fault ===
 
-impl From<io::Error> for Fault {
+impl From<io::Error> for PathErrorKind {
     fn from(error: io::Error) -> Self {
         Self::Unreadable(error.kind(), error.to_string())
     }
@@ -368,9 +374,9 @@ impl From<io::Error> for Fault {
 
 // === impl Entry ===
 
-impl Entry {
+impl TrackedFile {
     /// Takes a stamp; whether the file is to be read.
-    fn observe(&mut self, stamp: Stamp, started: bool, now: Instant) -> bool {
+    fn observe(&mut self, stamp: FileStamp, started: bool, now: Instant) -> bool {
         let known = self.stamp.replace(stamp);
         if started && known.is_none_or(|known| known.size != stamp.size) {
             self.size_changed = Some(now);
@@ -387,7 +393,7 @@ impl Entry {
         }
         let due = self.due.is_some_and(|due| due <= now);
         // Only a successful read ends a fault, and a change of permissions keeps the stamp.
-        let differs = self.fault.is_some() || self.loaded.is_none_or(|seen| seen.stamp != stamp);
+        let differs = self.error.is_some() || self.loaded.is_none_or(|seen| seen.stamp != stamp);
         // A file that is waited for is left alone until then, unless it
         // changes meanwhile.
         let waited_for = self.due.is_some() && !due && known == Some(stamp);
@@ -395,13 +401,13 @@ impl Entry {
     }
 
     /// The order to read the file.
-    fn order(&mut self, path: Arc<str>, now: Instant) -> ReadOrder {
+    fn read_request(&mut self, path: Arc<str>, now: Instant) -> ReadRequest {
         self.due = None;
         let settled = self
             .size_changed
             .is_none_or(|since| now.saturating_duration_since(since) >= SETTLED_AFTER);
         let had_content = self.loaded.is_some_and(|seen| seen.has_content);
-        ReadOrder {
+        ReadRequest {
             path,
             digest: self
                 .loaded

@@ -4,11 +4,11 @@ use tokio::task;
 
 /// Why a task cannot go on.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Stopped {
+pub(crate) enum FileTaskError {
     /// Nobody takes the rows any more.
     #[error("the record table has shut down")]
     NoTable,
     /// The blocking pool did not finish a piece of work.
     #[error("reading the files was interrupted")]
-    BrokenOff(#[source] task::JoinError),
+    Interrupted(#[source] task::JoinError),
 }

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use crate::paths::Selection;
+use crate::paths::FileSelection;
 
 /// What to follow, and how.
 #[derive(Clone, Debug)]
-pub(crate) struct Target {
+pub(crate) struct MonitorConfig {
     /// Name of the directive in logs.
     pub(crate) plugin: &'static str,
     /// What the files are, in logs.
@@ -18,7 +18,7 @@ pub(crate) struct Target {
     /// Paths that stock configurations name whether or not the user has files there.
     pub(crate) optional: &'static [&'static str],
     /// Which members of directories and matches of patterns count.
-    pub(crate) selection: Selection,
+    pub(crate) selection: FileSelection,
     /// Longest file that is read, in octets.
     pub(crate) max_size: u64,
     /// The remedy for a file that is longer.
@@ -29,5 +29,5 @@ pub(crate) struct Target {
     pub(crate) notify: bool,
     /// Whether a file counts that ends with a line, though more may follow: what it
     /// says so far is right.
-    pub(crate) takes_parts: bool,
+    pub(crate) accepts_partial: bool,
 }

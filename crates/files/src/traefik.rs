@@ -9,18 +9,18 @@
 mod config;
 mod env_file;
 mod environment;
-mod ledger;
 mod metrics;
+mod name_index;
 mod report;
 mod router;
 mod routers;
 mod task;
 
-pub use config::Config;
 pub use config::DEFAULT_RELOAD;
 pub use config::DEFAULT_TTL;
-pub use config::Variables;
-pub use metrics::Families;
+pub use config::EnvVariables;
+pub use config::TraefikConfig;
+pub use metrics::TraefikMetrics;
 pub use router::router_with;
 pub use task::TraefikTask;
 

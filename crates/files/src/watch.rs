@@ -14,27 +14,27 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use crate::blocking::blocking;
-use crate::inotify::Subscription;
-use crate::points::Points;
+use crate::inotify::InotifySubscription;
+use crate::watch_paths::WatchPaths;
 
 /// Follows a changing set of places.
 #[derive(Debug)]
-pub(crate) struct Watcher {
+pub(crate) struct PathWatcher {
     /// Stored whenever a change is reported.
     wake: Arc<Notify>,
     /// Whether to ask for reports at all.
     enabled: bool,
     /// Places that are watched.
-    points: Points,
+    watch_paths: WatchPaths,
     /// The subscription to their changes.
-    subscription: Option<Arc<Subscription>>,
+    subscription: Option<Arc<InotifySubscription>>,
     /// Whether the operator was told of the present trouble.
     reported: bool,
 }
 
 /// Tells whether a program is in the middle of writing a watched file.
 #[derive(Clone, Debug)]
-pub(crate) struct Writers(Option<Arc<Subscription>>);
+pub(crate) struct WriterProbe(Option<Arc<InotifySubscription>>);
 
 /// Why a change may go unreported.
 #[derive(Debug, thiserror::Error)]
@@ -63,13 +63,13 @@ pub(crate) enum WatchError {
 
 // === impl Watcher ===
 
-impl Watcher {
+impl PathWatcher {
     /// Watches nothing yet, and never will unless enabled.
     pub(crate) fn new(enabled: bool) -> Self {
         Self {
             wake: Arc::new(Notify::new()),
             enabled,
-            points: Points::default(),
+            watch_paths: WatchPaths::default(),
             subscription: None,
             reported: false,
         }
@@ -81,10 +81,10 @@ impl Watcher {
     /// Cancel safe in so far as whoever drops it looks at the places anyway.
     pub(crate) async fn changed(&self) {
         self.wake.notified().await;
-        let limit = Instant::now() + QUIET_LIMIT;
+        let limit = Instant::now() + MAX_DEBOUNCE;
         loop {
             tokio::select! {
-                () = tokio::time::sleep_until(limit.min(Instant::now() + QUIET)) => return,
+                () = tokio::time::sleep_until(limit.min(Instant::now() + DEBOUNCE)) => return,
                 () = self.wake.notified() => {}
             }
         }
@@ -95,24 +95,24 @@ impl Watcher {
     /// returned once until the trouble ends.
     ///
     /// The old subscription ends after the new one has begun.
-    pub(crate) async fn follow(&mut self, points: Points) -> Result<(), WatchError> {
-        if !self.enabled || (self.subscription.is_some() && points == self.points) {
+    pub(crate) async fn set_paths(&mut self, watch_paths: WatchPaths) -> Result<(), WatchError> {
+        if !self.enabled || (self.subscription.is_some() && watch_paths == self.watch_paths) {
             return Ok(());
         }
         let wake = Arc::clone(&self.wake);
-        let attempt = blocking(move || subscribe(&wake, points)).await;
+        let attempt = blocking(move || subscribe(&wake, watch_paths)).await;
         let outcome = match attempt {
-            Ok(Ok((subscription, points, shortfall))) => {
+            Ok(Ok((subscription, watch_paths, shortfall))) => {
                 self.subscription = Some(Arc::new(subscription));
-                self.points = points;
+                self.watch_paths = watch_paths;
                 self.wake.notify_one();
                 shortfall.map_or(Ok(()), Err)
             }
             Ok(Err(error)) => Err(WatchError::Unavailable(error)),
             Err(_) => Err(WatchError::Ended),
         };
-        let told = std::mem::replace(&mut self.reported, outcome.is_err());
-        if told { Ok(()) } else { outcome }
+        let was_reported = std::mem::replace(&mut self.reported, outcome.is_err());
+        if was_reported { Ok(()) } else { outcome }
     }
 
     /// Returns whether the last attempt to subscribe failed, wholly or in part.
@@ -121,19 +121,19 @@ impl Watcher {
     }
 
     /// Returns a view of the writers of the places that are watched now.
-    pub(crate) fn writers(&self) -> Writers {
-        Writers(self.subscription.clone())
+    pub(crate) fn writers(&self) -> WriterProbe {
+        WriterProbe(self.subscription.clone())
     }
 }
 
 // === impl Writers ===
 
-impl Writers {
+impl WriterProbe {
     /// Returns whether a program has begun to write a file less than [`WRITER_PATIENCE`] before
     /// `now`, and has not closed it. Blocks.
     pub(crate) fn is_writing(&self, path: &Path, now: std::time::Instant) -> bool {
         let since = self.0.as_ref().and_then(|it| it.written_since(path));
-        since.is_some_and(|since| now.saturating_duration_since(since) < WRITER_PATIENCE)
+        since.is_some_and(|since| now.saturating_duration_since(since) < WRITER_TIMEOUT)
     }
 }
 
@@ -152,13 +152,13 @@ impl WatchError {
 /// Subscribes to the changes of places. Blocks for a moment.
 fn subscribe(
     wake: &Arc<Notify>,
-    points: Points,
-) -> io::Result<(Subscription, Points, Option<WatchError>)> {
-    let (subscription, mut errors) = Subscription::new(&points, wake)?;
-    let (failed, all) = (errors.len(), points.paths().count());
+    watch_paths: WatchPaths,
+) -> io::Result<(InotifySubscription, WatchPaths, Option<WatchError>)> {
+    let (subscription, mut errors) = InotifySubscription::new(&watch_paths, wake)?;
+    let (failed, all) = (errors.len(), watch_paths.paths().count());
     let last = errors.pop();
     let shortfall = last.map(|cause| WatchError::Partial { failed, all, cause });
-    Ok((subscription, points, shortfall))
+    Ok((subscription, watch_paths, shortfall))
 }
 
 /// What to do about a refusal for lack of room. Linux has a limit for
@@ -166,28 +166,29 @@ fn subscribe(
 /// trouble (inotify(7)).
 fn remedy(error: &io::Error) -> &'static str {
     match Errno::from_io_error(error) {
-        Some(Errno::NOSPC) => WATCHES,
-        Some(Errno::MFILE) => INSTANCES,
+        Some(Errno::NOSPC) => WATCH_LIMIT_REMEDY,
+        Some(Errno::MFILE) => INSTANCE_LIMIT_REMEDY,
         _ => "",
     }
 }
 
 /// How long a writer has to close a file. One that takes longer is assumed to keep the file open
 /// permanently, and is not waited for again until it has closed it.
-const WRITER_PATIENCE: Duration = Duration::from_secs(10);
+const WRITER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long changes have to cease before a look: a writer writes in several
 /// steps.
-const QUIET: Duration = Duration::from_millis(50);
+const DEBOUNCE: Duration = Duration::from_millis(50);
 
 /// When to look even though changes go on.
-const QUIET_LIMIT: Duration = Duration::from_millis(250);
+const MAX_DEBOUNCE: Duration = Duration::from_millis(250);
 
 /// Remedy where no more places can be watched.
-const WATCHES: &str = ": raise fs.inotify.max_user_watches, which all processes of a user id share";
+const WATCH_LIMIT_REMEDY: &str =
+    ": raise fs.inotify.max_user_watches, which all processes of a user id share";
 
 /// Remedy where no more subscriptions can be made.
-const INSTANCES: &str =
+const INSTANCE_LIMIT_REMEDY: &str =
     ": raise fs.inotify.max_user_instances, which all processes of a user id share";
 
 #[cfg(test)]
@@ -199,15 +200,15 @@ mod tests {
 
     use super::*;
     use crate::paths;
-    use crate::paths::Selection;
+    use crate::paths::FileSelection;
 
     #[tokio::test]
     async fn a_change_wakes_and_reading_does_not() {
         let dir = TempDir::new().unwrap();
         let file = dir.path().join("hosts");
         fs::write(&file, "").unwrap();
-        let mut watcher = Watcher::new(true);
-        watcher.follow(points(&file)).await.unwrap();
+        let mut watcher = PathWatcher::new(true);
+        watcher.set_paths(watch_paths(&file)).await.unwrap();
         woken(&watcher).await.expect("the new subscription wakes");
         fs::read(&file).unwrap();
         woken(&watcher).await.expect_err("reading is no change");
@@ -216,14 +217,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_same_places_are_not_subscribed_to_twice() {
+    async fn the_same_paths_are_not_subscribed_to_twice() {
         let dir = TempDir::new().unwrap();
         let file = dir.path().join("hosts");
         fs::write(&file, "").unwrap();
-        let mut watcher = Watcher::new(true);
-        watcher.follow(points(&file)).await.unwrap();
+        let mut watcher = PathWatcher::new(true);
+        watcher.set_paths(watch_paths(&file)).await.unwrap();
         woken(&watcher).await.unwrap();
-        watcher.follow(points(&file)).await.unwrap();
+        watcher.set_paths(watch_paths(&file)).await.unwrap();
         woken(&watcher).await.expect_err("nothing is new");
     }
 
@@ -231,9 +232,9 @@ mod tests {
     async fn watchers_of_one_directory_are_independent() {
         let dir = TempDir::new().unwrap();
         let [one, other] = ["one", "other"].map(|name| dir.path().join(name));
-        let (mut first, mut second) = (Watcher::new(true), Watcher::new(true));
-        first.follow(points(&one)).await.unwrap();
-        second.follow(points(&other)).await.unwrap();
+        let (mut first, mut second) = (PathWatcher::new(true), PathWatcher::new(true));
+        first.set_paths(watch_paths(&one)).await.unwrap();
+        second.set_paths(watch_paths(&other)).await.unwrap();
         woken(&first).await.unwrap();
         woken(&second).await.unwrap();
         fs::write(&one, "x").unwrap();
@@ -248,13 +249,13 @@ mod tests {
     async fn a_writer_is_waited_for_until_it_closes_the_file_or_takes_too_long() {
         let dir = TempDir::new().unwrap();
         let path = dir.path().join("hosts");
-        let mut watcher = Watcher::new(true);
-        watcher.follow(points(&path)).await.unwrap();
+        let mut watcher = PathWatcher::new(true);
+        watcher.set_paths(watch_paths(&path)).await.unwrap();
         let (writers, now) = (watcher.writers(), Instant::now().into_std());
         let mut file = fs::File::create(&path).unwrap();
         file.write_all(b"first\n").unwrap();
         assert!(writers.is_writing(&path, now));
-        assert!(!writers.is_writing(&path, now + 2 * WRITER_PATIENCE));
+        assert!(!writers.is_writing(&path, now + 2 * WRITER_TIMEOUT));
         drop(file);
         assert!(!writers.is_writing(&path, now));
     }
@@ -276,21 +277,21 @@ mod tests {
     #[tokio::test]
     async fn a_disabled_watcher_never_wakes() {
         let dir = TempDir::new().unwrap();
-        let mut watcher = Watcher::new(false);
-        watcher.follow(points(dir.path())).await.unwrap();
+        let mut watcher = PathWatcher::new(false);
+        watcher.set_paths(watch_paths(dir.path())).await.unwrap();
         fs::write(dir.path().join("hosts"), "x").unwrap();
         woken(&watcher).await.expect_err("nobody watches");
     }
 
     /// Waits for a while for a report.
-    async fn woken(watcher: &Watcher) -> Result<(), tokio::time::error::Elapsed> {
+    async fn woken(watcher: &PathWatcher) -> Result<(), tokio::time::error::Elapsed> {
         tokio::time::timeout(Duration::from_millis(400), watcher.changed()).await
     }
 
-    fn points(path: &Path) -> Points {
+    fn watch_paths(path: &Path) -> WatchPaths {
         let path = path.to_str().unwrap();
-        let mut points = Points::default();
-        points.follow(path, &paths::list(path, &Selection::ANY));
-        points
+        let mut watch_paths = WatchPaths::default();
+        watch_paths.add_configured(path, &paths::list(path, &FileSelection::ANY));
+        watch_paths
     }
 }

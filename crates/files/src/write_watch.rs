@@ -6,14 +6,14 @@ use std::sync::Arc;
 use tokio::time::Instant;
 
 use crate::blocking::blocking;
-use crate::points::Points;
-use crate::watch::Watcher;
+use crate::watch::PathWatcher;
+use crate::watch_paths::WatchPaths;
 
 /// A watch for programs that write one file in place.
 #[derive(Debug)]
 pub struct WriteWatch {
     path: Arc<Path>,
-    watcher: Watcher,
+    watcher: PathWatcher,
 }
 
 // === impl WriteWatch ===
@@ -23,7 +23,7 @@ impl WriteWatch {
     pub async fn new(path: &Path) -> Self {
         let mut watch = Self {
             path: path.into(),
-            watcher: Watcher::new(true),
+            watcher: PathWatcher::new(true),
         };
         watch.follow().await;
         watch
@@ -42,14 +42,14 @@ impl WriteWatch {
     /// Watches what the path leads to now.
     async fn follow(&mut self) {
         let path = Arc::clone(&self.path);
-        let points = blocking(move || {
-            let mut points = Points::default();
-            points.follow_path(&path);
-            points
+        let watch_paths = blocking(move || {
+            let mut watch_paths = WatchPaths::default();
+            watch_paths.add_resolved(&path);
+            watch_paths
         });
-        if let Ok(points) = points.await {
+        if let Ok(watch_paths) = watch_paths.await {
             // Changes are found at the usual interval with or without a watch.
-            drop(self.watcher.follow(points).await);
+            drop(self.watcher.set_paths(watch_paths).await);
         }
     }
 

@@ -11,12 +11,12 @@ mod report;
 mod task;
 mod version;
 
-pub use config::Config;
-pub use config::Naming;
-pub use config::ZoneOf;
-pub use examine::Finding;
+pub use config::ZoneFileConfig;
+pub use config::ZoneForFileName;
+pub use config::ZoneNaming;
+pub use examine::ZoneFileFinding;
 pub use examine::examine;
-pub use task::ZoneTask;
+pub use task::ZoneFileTask;
 
 /// Zone files that one directory stands for at most; the first by name.
 pub const MAX_FILES: usize = 10_000;

@@ -8,7 +8,7 @@ use portolan_proto::Rcode;
 
 /// A response to pass on.
 #[derive(Clone, Debug)]
-pub struct Answer {
+pub struct ForwardAnswer {
     /// The upstream's message, its TTLs as they are to be sent.
     pub message: Message,
     /// Extended error to add: ours if the answer is stale or a cached
@@ -22,7 +22,7 @@ pub struct Answer {
 /// Why there is no response to pass on.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
-pub struct Failure {
+pub struct ForwardError {
     /// What the client is told: SERVFAIL or REFUSED.
     pub rcode: Rcode,
     /// Why, for a client that speaks EDNS.
@@ -33,7 +33,7 @@ pub struct Failure {
 
 // === impl Answer ===
 
-impl Answer {
+impl ForwardAnswer {
     /// The answer that an upstream gave.
     pub(crate) fn from_upstream(message: Message, upstream: Arc<str>) -> Self {
         Self {
@@ -46,7 +46,7 @@ impl Answer {
 
 // === impl Failure ===
 
-impl Failure {
+impl ForwardError {
     /// No upstream gave an answer.
     pub(crate) fn unreachable(message: String) -> Self {
         Self {
@@ -71,7 +71,7 @@ impl Failure {
     }
 
     /// Whether the fault is that of upstreams.
-    pub(crate) fn is_upstreams(&self) -> bool {
+    pub(crate) fn is_upstream_error(&self) -> bool {
         matches!(
             self.ede,
             Some(Ede::NO_REACHABLE_AUTHORITY | Ede::NETWORK_ERROR)
@@ -97,7 +97,7 @@ impl Failure {
     }
 
     /// No stanza is there for the name.
-    pub(crate) fn unclaimed() -> Self {
+    pub(crate) fn no_stanza() -> Self {
         Self {
             rcode: Rcode::SERVFAIL,
             ede: None,

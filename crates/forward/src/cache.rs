@@ -31,22 +31,22 @@ use portolan_proto::Qname;
 use portolan_proto::Rcode;
 use portolan_proto::Section;
 
-use crate::Answer;
-use crate::Context;
+use crate::ForwardAnswer;
+use crate::ForwardContext;
 use crate::Question;
 use crate::metrics::CacheMetrics;
 pub use config::CacheConfig;
 pub use config::CacheLabels;
-pub use config::Prefetch;
-pub use config::ServeStale;
+pub use config::CacheStoreConfig;
+pub use config::PrefetchConfig;
+pub use config::ServeStaleConfig;
 pub use config::StaleMode;
-pub use config::StoreConfig;
-pub(crate) use entry::Entry;
-pub(crate) use key::Key;
-pub(crate) use lifetime::Kind;
-pub use names::Names;
-pub use peek::Peeked;
-use store::Store;
+pub(crate) use entry::CacheEntry;
+pub(crate) use key::CacheKey;
+pub(crate) use lifetime::ResponseKind;
+pub use names::FlushSelector;
+pub use peek::PeekedAnswer;
+use store::CacheStore;
 
 /// How long a failure of our own is kept: the least that RFC 9520 §3.2
 /// allows, for upstreams come back sooner than zones are repaired.
@@ -54,13 +54,13 @@ const FAILURE_TTL: Duration = Duration::from_secs(1);
 
 /// Answers of upstreams, kept until their TTL is over.
 #[derive(Debug)]
-pub struct Cache {
+pub struct ResponseCache {
     /// Settings.
     config: CacheConfig,
     /// Positive answers.
-    success: Store,
+    success: CacheStore,
     /// Negative answers and failures.
-    denial: Store,
+    denial: CacheStore,
     /// How often names were to be forgotten.
     generation: AtomicU64,
     /// Metrics.
@@ -69,15 +69,15 @@ pub struct Cache {
 
 /// The result of a look-up.
 #[derive(Debug)]
-pub(crate) enum Lookup {
+pub(crate) enum CacheLookup {
     /// Nothing of use.
     Miss,
     /// An answer.
     Hit {
         /// The answer.
-        kept: Kept,
+        hit: CacheHit,
         /// An entry to be refreshed meanwhile.
-        refresh: Option<Arc<Entry>>,
+        refresh: Option<Arc<CacheEntry>>,
     },
     /// An expired entry, of use if upstreams have nothing better
     /// ([`Cache::stale`]).
@@ -86,18 +86,18 @@ pub(crate) enum Lookup {
 
 /// An answer that is still in the cache: what it takes to send it without a copy.
 #[derive(Debug)]
-pub struct Kept {
+pub struct CacheHit {
     /// The entry.
-    entry: Arc<Entry>,
+    entry: Arc<CacheEntry>,
     /// The TTLs.
-    ttls: Ttls,
+    ttls: TtlAdjustment,
     /// Extended error to add.
     ede: Option<Ede>,
 }
 
 /// The TTLs of records that were kept, in seconds.
 #[derive(Clone, Copy, Debug)]
-enum Ttls {
+enum TtlAdjustment {
     /// Those of the response, less so many seconds.
     Aged(u32),
     /// One TTL for all records.
@@ -105,9 +105,9 @@ enum Ttls {
 }
 
 /// An entry that may be of use, and whether it has expired.
-struct Found {
+struct UsableEntry {
     /// The entry.
-    entry: Arc<Entry>,
+    entry: Arc<CacheEntry>,
     /// Seconds left; `None` if expired.
     remaining: Option<u32>,
     /// Whether a newer answer to the question is known that has not expired:
@@ -118,16 +118,16 @@ struct Found {
 // === impl Cache ===
 
 /// # Creation
-impl Cache {
+impl ResponseCache {
     /// An empty cache.
-    pub fn new(config: CacheConfig, labels: &CacheLabels, context: &Context) -> Arc<Self> {
+    pub fn new(config: CacheConfig, labels: &CacheLabels, context: &ForwardContext) -> Arc<Self> {
         let metrics = context
             .families
             .cache(&labels.server, &labels.zones, &labels.view);
         let (success, denial) = config.bounds();
         Arc::new(Self {
-            success: Store::new(success, metrics.success.clone()),
-            denial: Store::new(denial, metrics.denial.clone()),
+            success: CacheStore::new(success, metrics.success.clone()),
+            denial: CacheStore::new(denial, metrics.denial.clone()),
             generation: AtomicU64::new(0),
             config,
             metrics,
@@ -140,9 +140,9 @@ impl Cache {
     }
 
     /// Drops the entries of some names. Says how many those were.
-    pub fn forget(&self, names: &Names) -> usize {
+    pub fn flush(&self, names: &FlushSelector) -> usize {
         self.generation.fetch_add(1, Ordering::SeqCst);
-        self.success.forget(names) + self.denial.forget(names)
+        self.success.flush(names) + self.denial.flush(names)
     }
 
     /// A number that changes before names are forgotten. The answer to a
@@ -153,33 +153,33 @@ impl Cache {
 
     /// Drops the entries of one question.
     pub(crate) fn remove(&self, question: &Question) {
-        let key = Key::new(question);
+        let key = CacheKey::new(question);
         self.success.remove(&key);
         self.denial.remove(&key);
     }
 }
 
 /// # Looking up
-impl Cache {
+impl ResponseCache {
     /// Looks up the answer to a question.
-    pub(crate) fn lookup(&self, question: &Question, now: Instant) -> Lookup {
+    pub(crate) fn lookup(&self, question: &Question, now: Instant) -> CacheLookup {
         if !self.covers(&question.qname) {
-            return Lookup::Miss;
+            return CacheLookup::Miss;
         }
         let Some(found) = self.find(question, now) else {
-            return Lookup::Miss;
+            return CacheLookup::Miss;
         };
         match (found.remaining, &self.config.serve_stale) {
             (Some(remaining), _) => self.fresh(found.entry, remaining, now),
             (None, Some(stale)) => self.expired(found, stale, now),
-            (None, None) => Lookup::Miss,
+            (None, None) => CacheLookup::Miss,
         }
     }
 
     /// Counts a question that goes to upstreams. Questions with an answer are
     /// counted as they get it, so that it does not matter how often one is
     /// looked up.
-    pub(crate) fn missed(&self, question: &Question) {
+    pub(crate) fn count_miss(&self, question: &Question) {
         if self.covers(&question.qname) {
             self.metrics.requests.inc();
             self.metrics.misses.inc();
@@ -188,7 +188,7 @@ impl Cache {
 
     /// The expired entry that a question may be answered from should
     /// upstreams fail.
-    pub(crate) fn stale(&self, question: &Question, now: Instant) -> Option<Arc<Entry>> {
+    pub(crate) fn stale(&self, question: &Question, now: Instant) -> Option<Arc<CacheEntry>> {
         if !self.covers(&question.qname) {
             return None;
         }
@@ -198,8 +198,13 @@ impl Cache {
     }
 
     /// Whether a response to a question takes the place of an entry.
-    pub(crate) fn refreshes(&self, entry: &Entry, question: &Question, message: &Message) -> bool {
-        let keeps_positive = || self.prefers_positive() && entry.kind() == Kind::Success;
+    pub(crate) fn refreshes(
+        &self,
+        entry: &CacheEntry,
+        question: &Question,
+        message: &Message,
+    ) -> bool {
+        let keeps_positive = || self.prefers_positive() && entry.kind() == ResponseKind::Success;
         // A truncated answer is asked for again, over TCP, and judged then.
         let is_truncated = message.flags().has(Flags::TRUNCATED);
         lifetime::is_refresh(message)
@@ -207,29 +212,29 @@ impl Cache {
     }
 
     /// The answer that an expired entry gives.
-    pub(crate) fn stale_answer(&self, entry: &Arc<Entry>) -> Answer {
-        self.stale_kept(entry).to_answer()
+    pub(crate) fn stale_answer(&self, entry: &Arc<CacheEntry>) -> ForwardAnswer {
+        self.stale_hit(entry).to_answer()
     }
 
     /// The answer that an expired entry gives, not copied.
-    fn stale_kept(&self, entry: &Arc<Entry>) -> Kept {
+    fn stale_hit(&self, entry: &Arc<CacheEntry>) -> CacheHit {
         self.metrics.stale.inc();
-        self.half(entry.kind()).metrics().hits.inc();
-        self.expired_kept(entry)
+        self.store_for(entry.kind()).metrics().hits.inc();
+        self.expired_hit(entry)
     }
 
     /// The same, not counted.
-    fn expired_kept(&self, entry: &Arc<Entry>) -> Kept {
+    fn expired_hit(&self, entry: &Arc<CacheEntry>) -> CacheHit {
         let stale = self.config.serve_stale.as_ref();
         let ttl = stale.and_then(|stale| stale.reply_ttl);
-        let ttls = Ttls::Fixed(ttl.unwrap_or_else(|| entry.stale_ttl()));
+        let ttls = TtlAdjustment::Fixed(ttl.unwrap_or_else(|| entry.stale_ttl()));
         // RFC 8914 §4.4, §4.20: stale, and stale that it does not exist.
         let ede = if entry.message().rcode() == Rcode::NXDOMAIN {
             STALE_NXDOMAIN
         } else {
             Ede::STALE_ANSWER
         };
-        Kept {
+        CacheHit {
             entry: Arc::clone(entry),
             ttls,
             ede: Some(ede),
@@ -244,23 +249,23 @@ impl Cache {
     /// The better of the two entries that there may be. What does not exist
     /// comes first, for it is newer than what did exist, unless the settings
     /// prefer that; a failure comes last, for it says nothing about the name.
-    fn find(&self, question: &Question, now: Instant) -> Option<Found> {
-        self.find_by(Store::get, question, now)
+    fn find(&self, question: &Question, now: Instant) -> Option<UsableEntry> {
+        self.find_by(CacheStore::get, question, now)
     }
 
     /// The same, the entries being found by `get`.
     fn find_by(
         &self,
-        get: impl Fn(&Store, &Key) -> Option<Arc<Entry>>,
+        get: impl Fn(&CacheStore, &CacheKey) -> Option<Arc<CacheEntry>>,
         question: &Question,
         now: Instant,
-    ) -> Option<Found> {
-        let key = Key::new(question);
-        let usable = |store: &Store| {
+    ) -> Option<UsableEntry> {
+        let key = CacheKey::new(question);
+        let usable = |store: &CacheStore| {
             let entry = get(store, &key)?;
             let remaining = entry.remaining(now);
             let usable = remaining.is_some() || self.may_serve_stale(&entry, now);
-            usable.then_some(Found {
+            usable.then_some(UsableEntry {
                 entry,
                 remaining,
                 is_outdated: false,
@@ -274,10 +279,10 @@ impl Cache {
         let denial = usable(&self.denial);
         let is_denied = denial
             .as_ref()
-            .is_some_and(|it| it.entry.kind() == Kind::Denial);
+            .is_some_and(|it| it.entry.kind() == ResponseKind::Denial);
         match success {
             Some(success) if !is_denied => Some(success),
-            Some(success) if self.prefers_positive() => Some(Found {
+            Some(success) if self.prefers_positive() => Some(UsableEntry {
                 is_outdated: denial.is_some_and(|it| it.remaining.is_some()),
                 ..success
             }),
@@ -287,11 +292,10 @@ impl Cache {
 
     /// Whether an entry is expired, but not for too long. A failure is not
     /// served a second longer than it has to be.
-    fn may_serve_stale(&self, entry: &Entry, now: Instant) -> bool {
-        self.config
-            .serve_stale
-            .as_ref()
-            .is_some_and(|stale| entry.kind() != Kind::Failure && entry.age(now) < stale.duration)
+    fn may_serve_stale(&self, entry: &CacheEntry, now: Instant) -> bool {
+        self.config.serve_stale.as_ref().is_some_and(|stale| {
+            entry.kind() != ResponseKind::Failure && entry.time_since_expiry(now) < stale.duration
+        })
     }
 
     /// Whether a positive entry goes before a negative one as long as it may be
@@ -305,75 +309,75 @@ impl Cache {
 
     /// Answers from an entry that has not expired, and has it refreshed if it is
     /// popular and about to.
-    fn fresh(&self, entry: Arc<Entry>, remaining: u32, now: Instant) -> Lookup {
+    fn fresh(&self, entry: Arc<CacheEntry>, remaining: u32, now: Instant) -> CacheLookup {
         self.metrics.requests.inc();
-        self.half(entry.kind()).metrics().hits.inc();
+        self.store_for(entry.kind()).metrics().hits.inc();
         let refresh = self.config.prefetch.as_ref().is_some_and(|prefetch| {
-            entry.kind() != Kind::Failure && entry.wants_prefetch(prefetch, remaining, now)
+            entry.kind() != ResponseKind::Failure && entry.wants_prefetch(prefetch, remaining, now)
         }) && entry.begin_refresh(now);
         if refresh {
             self.metrics.prefetches.inc();
         }
-        Lookup::Hit {
+        CacheLookup::Hit {
             refresh: refresh.then(|| Arc::clone(&entry)),
-            kept: self.fresh_kept(entry, remaining),
+            hit: self.fresh_hit(entry, remaining),
         }
     }
 
     /// The answer that an entry gives which has not expired.
-    fn fresh_kept(&self, entry: Arc<Entry>, remaining: u32) -> Kept {
+    fn fresh_hit(&self, entry: Arc<CacheEntry>, remaining: u32) -> CacheHit {
         let ttls = if self.config.keepttl {
-            Ttls::Aged(0)
+            TtlAdjustment::Aged(0)
         } else {
-            Ttls::Aged(entry.ttl().saturating_sub(remaining))
+            TtlAdjustment::Aged(entry.ttl().saturating_sub(remaining))
         };
         // The reason that the upstream gave says more than that the failure is
         // cached.
         let ede = entry
             .message()
             .ede()
-            .or_else(|| (entry.kind() == Kind::Failure).then_some(Ede::CACHED_ERROR));
-        Kept { entry, ttls, ede }
+            .or_else(|| (entry.kind() == ResponseKind::Failure).then_some(Ede::CACHED_ERROR));
+        CacheHit { entry, ttls, ede }
     }
 
     /// Answers from an expired entry, or leaves it to be verified.
-    fn expired(&self, found: Found, stale: &ServeStale, now: Instant) -> Lookup {
-        if found.is_verified_first(stale, now) {
-            return Lookup::Verify;
+    fn expired(&self, found: UsableEntry, stale: &ServeStaleConfig, now: Instant) -> CacheLookup {
+        if found.must_verify_now(stale, now) {
+            return CacheLookup::Verify;
         }
-        let verify = found.is_verified(stale);
-        let Found {
+        let verify = found.needs_verification(stale);
+        let UsableEntry {
             entry, is_outdated, ..
         } = found;
         self.metrics.requests.inc();
         let refresh = !verify && !is_outdated && entry.begin_refresh(now);
-        Lookup::Hit {
-            kept: self.stale_kept(&entry),
+        CacheLookup::Hit {
+            hit: self.stale_hit(&entry),
             refresh: refresh.then_some(entry),
         }
     }
 
     /// The half that a kind of entry is kept in.
-    fn half(&self, kind: Kind) -> &Store {
+    fn store_for(&self, kind: ResponseKind) -> &CacheStore {
         match kind {
-            Kind::Success => &self.success,
-            Kind::Denial | Kind::Failure => &self.denial,
+            ResponseKind::Success => &self.success,
+            ResponseKind::Denial | ResponseKind::Failure => &self.denial,
         }
     }
 }
 
 /// # Keeping
-impl Cache {
+impl ResponseCache {
     /// Keeps a response, if it may be kept, and gives it the TTL that it will
     /// have from the cache. One that may not be kept ends what was known before.
     /// `epoch` is the time in seconds since 1970. Says what was kept.
-    pub(crate) fn keep(
+    pub(crate) fn store_response(
         &self,
         question: &Question,
         message: &mut Message,
         now: Instant,
         epoch: u32,
-    ) -> Option<Kind> {
+    ) -> Option<ResponseKind> {
         // An answer to RD=0 is what the upstream happens to know.
         if !self.covers(&question.qname) || !question.recursion_desired {
             return None;
@@ -382,7 +386,7 @@ impl Cache {
             self.metrics.drops.inc();
             return None;
         }
-        let Some((kind, ttl)) = self.time_to_keep(question, message, epoch) else {
+        let Some((kind, ttl)) = self.cache_lifetime(question, message, epoch) else {
             self.supersede(question, message);
             return None;
         };
@@ -390,7 +394,11 @@ impl Cache {
         if !ttl.is_zero() {
             self.bound_ttls(kind, message);
         }
-        self.insert(question, Entry::new(message.clone(), kind, ttl, now), now);
+        self.insert(
+            question,
+            CacheEntry::new(message.clone(), kind, ttl, now),
+            now,
+        );
         Some(kind)
     }
 
@@ -401,7 +409,7 @@ impl Cache {
         if !lifetime::is_refresh(message) || message.flags().has(Flags::TRUNCATED) {
             return;
         }
-        let key = Key::new(question);
+        let key = CacheKey::new(question);
         self.denial.remove(&key);
         if !self.prefers_positive() || lifetime::answers(message, question) {
             self.success.remove(&key);
@@ -410,56 +418,60 @@ impl Cache {
 
     /// Keeps that no upstream answered, so that the question is not asked
     /// over and over (RFC 9520 §3.2).
-    pub(crate) fn keep_failure(&self, question: &Question, now: Instant) {
+    pub(crate) fn store_failure(&self, question: &Question, now: Instant) {
         let ttl = FAILURE_TTL.min(self.config.servfail);
         let qname = &question.qname;
-        if ttl.is_zero() || !self.covers(qname) || self.is_disabled(Kind::Failure, qname) {
+        if ttl.is_zero() || !self.covers(qname) || self.is_disabled(ResponseKind::Failure, qname) {
             return;
         }
         if let Some(message) = failure_message(question) {
-            self.insert(question, Entry::new(message, Kind::Failure, ttl, now), now);
+            self.insert(
+                question,
+                CacheEntry::new(message, ResponseKind::Failure, ttl, now),
+                now,
+            );
         }
     }
 
     /// Adds an entry to its half, in place of older ones.
-    fn insert(&self, question: &Question, entry: Entry, now: Instant) {
-        let key = Key::new(question);
+    fn insert(&self, question: &Question, entry: CacheEntry, now: Instant) {
+        let key = CacheKey::new(question);
         match entry.kind() {
-            Kind::Success => self.denial.remove(&key),
-            Kind::Denial if !self.prefers_positive() => self.success.remove(&key),
+            ResponseKind::Success => self.denial.remove(&key),
+            ResponseKind::Denial if !self.prefers_positive() => self.success.remove(&key),
             // A denial stays while it cannot be refreshed.
-            Kind::Failure if self.is_denied(&key, now) => return,
-            Kind::Denial | Kind::Failure => {}
+            ResponseKind::Failure if self.is_denied(&key, now) => return,
+            ResponseKind::Denial | ResponseKind::Failure => {}
         }
-        self.half(entry.kind()).insert(&key, entry);
+        self.store_for(entry.kind()).insert(&key, entry);
     }
 
     /// Whether there is a denial that is still good, or that may be served
     /// stale.
-    fn is_denied(&self, key: &Key, now: Instant) -> bool {
+    fn is_denied(&self, key: &CacheKey, now: Instant) -> bool {
         self.denial.get(key).is_some_and(|known| {
-            known.kind() == Kind::Denial
+            known.kind() == ResponseKind::Denial
                 && (known.remaining(now).is_some() || self.may_serve_stale(&known, now))
         })
     }
 
     /// Whether a kind of entry is not kept for a name.
-    fn is_disabled(&self, kind: Kind, qname: &Qname) -> bool {
+    fn is_disabled(&self, kind: ResponseKind, qname: &Qname) -> bool {
         let zones: &[Name] = match kind {
-            Kind::Success => &self.config.disable_success,
-            Kind::Denial | Kind::Failure => &self.config.disable_denial,
+            ResponseKind::Success => &self.config.disable_success,
+            ResponseKind::Denial | ResponseKind::Failure => &self.config.disable_denial,
         };
         zones.iter().any(|zone| qname.is_within(zone))
     }
 
     /// The kind of a response, and for how long it is kept; zero is for an outage
     /// only, `None` not at all. `epoch` is the time in seconds since 1970.
-    fn time_to_keep(
+    fn cache_lifetime(
         &self,
         question: &Question,
         message: &Message,
         epoch: u32,
-    ) -> Option<(Kind, Duration)> {
+    ) -> Option<(ResponseKind, Duration)> {
         let kind = lifetime::kind(message, question, epoch)?;
         if self.is_disabled(kind, &question.qname) {
             return None;
@@ -484,12 +496,12 @@ impl Cache {
     }
 
     /// Puts the TTLs of a response that is kept within bounds.
-    fn bound_ttls(&self, kind: Kind, message: &mut Message) {
+    fn bound_ttls(&self, kind: ResponseKind, message: &mut Message) {
         let Some(limits) = self.limits(kind) else {
             return;
         };
         // RFC 2308 §5: a denial does not outlive the last field of its SOA.
-        if kind == Kind::Denial
+        if kind == ResponseKind::Denial
             && let Some(minimum) = lifetime::negative_ttl(message)
         {
             message.cap_ttls(Section::Authority, minimum);
@@ -498,34 +510,34 @@ impl Cache {
     }
 
     /// What bounds the TTLs of a kind of response; failures have none.
-    fn limits(&self, kind: Kind) -> Option<&StoreConfig> {
+    fn limits(&self, kind: ResponseKind) -> Option<&CacheStoreConfig> {
         match kind {
-            Kind::Success => Some(&self.config.success),
-            Kind::Denial => Some(&self.config.denial),
-            Kind::Failure => None,
+            ResponseKind::Success => Some(&self.config.success),
+            ResponseKind::Denial => Some(&self.config.denial),
+            ResponseKind::Failure => None,
         }
     }
 }
 
 // === impl Found ===
 
-impl Found {
+impl UsableEntry {
     /// Whether upstreams are asked as long as somebody waits for an expired answer.
-    fn is_verified(&self, stale: &ServeStale) -> bool {
+    fn needs_verification(&self, stale: &ServeStaleConfig) -> bool {
         // An entry without a lifetime is for an outage only.
         matches!(stale.mode, StaleMode::Verify { .. }) || self.entry.lifetime().is_zero()
     }
 
     /// Whether upstreams are asked before an expired answer is given.
-    fn is_verified_first(&self, stale: &ServeStale, now: Instant) -> bool {
+    fn must_verify_now(&self, stale: &ServeStaleConfig, now: Instant) -> bool {
         // RFC 8767 §5: after a failure, no other attempt for a while.
-        self.is_verified(stale) && !self.is_outdated && self.entry.may_refresh(now)
+        self.needs_verification(stale) && !self.is_outdated && self.entry.may_refresh(now)
     }
 }
 
 // === impl Kept ===
 
-impl Kept {
+impl CacheHit {
     /// The response of the upstream. Its TTLs are not those to be sent.
     pub fn message(&self) -> &Message {
         self.entry.message()
@@ -533,7 +545,7 @@ impl Kept {
 
     /// The TTL to be sent with a record that has `ttl`, in seconds.
     pub fn ttl(&self, ttl: u32) -> u32 {
-        self.ttls.of(ttl)
+        self.ttls.apply(ttl)
     }
 
     /// Extended error to add.
@@ -542,10 +554,10 @@ impl Kept {
     }
 
     /// The answer, copied.
-    pub fn to_answer(&self) -> Answer {
+    pub fn to_answer(&self) -> ForwardAnswer {
         let mut message = self.message().clone();
         message.map_ttls(|ttl| self.ttl(ttl));
-        Answer {
+        ForwardAnswer {
             message,
             ede: self.ede,
             upstream: None,
@@ -555,9 +567,9 @@ impl Kept {
 
 // === impl Ttls ===
 
-impl Ttls {
+impl TtlAdjustment {
     /// The TTL to be sent with a record that has `ttl`.
-    fn of(self, ttl: u32) -> u32 {
+    fn apply(self, ttl: u32) -> u32 {
         match self {
             Self::Aged(seconds) => ttl.saturating_sub(seconds),
             Self::Fixed(seconds) => seconds,

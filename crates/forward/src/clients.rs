@@ -10,22 +10,22 @@ use ipnet::IpNet;
 
 /// Address ranges of clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Clients {
+pub struct AllowedClients {
     /// The ranges.
     ranges: Vec<IpNet>,
     /// The networks of this host, whose hosts are clients too; `None` if these
     /// are not followed.
-    neighbors: Option<Neighbors>,
+    neighbors: Option<NeighborNetworks>,
 }
 
 /// The networks that this host shares with others it trusts, as they change.
 /// Clones are the same.
 #[derive(Clone, Debug, Default)]
-pub struct Neighbors(Arc<ArcSwap<Vec<IpNet>>>);
+pub struct NeighborNetworks(Arc<ArcSwap<Vec<IpNet>>>);
 
 /// An address of this host.
 #[derive(Clone, Debug)]
-pub struct OwnAddress {
+pub struct HostInterfaceAddress {
     /// Name of its interface.
     pub interface: String,
     /// The address.
@@ -36,21 +36,21 @@ pub struct OwnAddress {
 
 // === impl Clients ===
 
-impl Clients {
+impl AllowedClients {
     /// Whether a client is one of them. An IPv4-mapped IPv6 address counts as
     /// the IPv4 address.
-    pub fn contain(&self, client: IpAddr) -> bool {
+    pub fn contains(&self, client: IpAddr) -> bool {
         let client = client.to_canonical();
         let mut ranges = self.ranges.iter();
         ranges.any(|range| range.contains(&client))
             || self
                 .neighbors
                 .as_ref()
-                .is_some_and(|neighbors| neighbors.contain(client))
+                .is_some_and(|neighbors| neighbors.contains(client))
     }
 
     /// The default clients, with whoever is in a network of this host.
-    pub fn local(neighbors: Neighbors) -> Self {
+    pub fn local(neighbors: NeighborNetworks) -> Self {
         Self {
             neighbors: Some(neighbors),
             ..Self::default()
@@ -69,7 +69,7 @@ impl Clients {
     }
 }
 
-impl Default for Clients {
+impl Default for AllowedClients {
     /// The clients a forwarder serves unless told otherwise: those of this
     /// host and of private networks. Port 54 is open on every address, and an
     /// open resolver is a weapon (RFC 5358).
@@ -96,7 +96,7 @@ impl Default for Clients {
     }
 }
 
-impl FromIterator<IpNet> for Clients {
+impl FromIterator<IpNet> for AllowedClients {
     fn from_iter<T: IntoIterator<Item = IpNet>>(ranges: T) -> Self {
         Self {
             ranges: ranges.into_iter().collect(),
@@ -105,7 +105,7 @@ impl FromIterator<IpNet> for Clients {
     }
 }
 
-impl Extend<IpNet> for Clients {
+impl Extend<IpNet> for AllowedClients {
     fn extend<T: IntoIterator<Item = IpNet>>(&mut self, ranges: T) {
         self.ranges.extend(ranges);
     }
@@ -113,36 +113,36 @@ impl Extend<IpNet> for Clients {
 
 // === impl Neighbors ===
 
-impl Neighbors {
+impl NeighborNetworks {
     /// The addresses of this host are these from now on.
-    pub fn set(&self, addresses: &[OwnAddress]) {
-        let networks = neighborhoods(addresses);
+    pub fn set(&self, addresses: &[HostInterfaceAddress]) {
+        let networks = trusted_networks(addresses);
         if **self.0.load() != networks {
             self.0.store(Arc::new(networks));
         }
     }
 
     /// Whether an address is in one of them.
-    fn contain(&self, address: IpAddr) -> bool {
+    fn contains(&self, address: IpAddr) -> bool {
         let networks = self.0.load();
         networks.iter().any(|network| network.contains(&address))
     }
 }
 
-impl PartialEq for Neighbors {
+impl PartialEq for NeighborNetworks {
     fn eq(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.0, &other.0)
     }
 }
 
-impl Eq for Neighbors {}
+impl Eq for NeighborNetworks {}
 
 /// The networks of this host in which there are neighbors, and no strangers.
 ///
 /// At home and in an office, an interface has private IPv4 addresses beside the
 /// global IPv6 ones. Where it has a public or shared one, or none, its network
 /// may be a provider's: whoever rents the next server is in it as well.
-fn neighborhoods(addresses: &[OwnAddress]) -> Vec<IpNet> {
+fn trusted_networks(addresses: &[HostInterfaceAddress]) -> Vec<IpNet> {
     // Whether all IPv4 addresses of an interface that has any are private.
     let mut is_private: BTreeMap<&str, bool> = BTreeMap::new();
     for own in addresses {
@@ -164,23 +164,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn neighbors_are_clients_for_as_long_as_they_are_neighbors() {
-        let neighbors = Neighbors::default();
-        let clients = Clients::local(neighbors.clone());
-        let written: Clients = ["10.0.0.0/8".parse().unwrap()].into_iter().collect();
+    fn neighbors_are_allowed_only_while_their_network_is_attached() {
+        let neighbors = NeighborNetworks::default();
+        let clients = AllowedClients::local(neighbors.clone());
+        let written: AllowedClients = ["10.0.0.0/8".parse().unwrap()].into_iter().collect();
         let neighbor = "2001:db8:1::20".parse().unwrap();
         for (network, expected) in [("2001:db8:1::/64", true), ("2001:db8:2::/64", false)] {
             neighbors.set(&own(&["192.168.1.10/24", network]));
-            assert_eq!(clients.contain(neighbor), expected, "{network}");
-            assert!(!written.contain(neighbor), "what is written is all");
+            assert_eq!(clients.contains(neighbor), expected, "{network}");
+            assert!(!written.contains(neighbor), "what is written is all");
         }
-        assert!(clients.contain("::ffff:192.168.1.2".parse().unwrap()));
+        assert!(clients.contains("::ffff:192.168.1.2".parse().unwrap()));
     }
 
     #[test]
-    fn the_remedy_lets_one_more_in_and_keeps_nobody_out() {
-        let local = Clients::local(Neighbors::default());
-        let written: Clients = ["10.0.0.0/8".parse().unwrap()].into_iter().collect();
+    fn the_remedy_adds_the_client_and_keeps_local() {
+        let local = AllowedClients::local(NeighborNetworks::default());
+        let written: AllowedClients = ["10.0.0.0/8".parse().unwrap()].into_iter().collect();
         for (clients, client, expected) in [
             (&local, "2001:db8::1:2", "allow_from local 2001:db8::/64"),
             (
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn a_network_of_strangers_is_no_neighborhood() {
+    fn a_shared_provider_network_is_not_trusted() {
         for (what, addresses, expected) in [
             (
                 "at home",
@@ -219,17 +219,17 @@ mod tests {
             ),
             ("without IPv4", &["2001:db8:2::7/64"], &[]),
         ] {
-            let found = neighborhoods(&own(addresses));
+            let found = trusted_networks(&own(addresses));
             let found: Vec<String> = found.iter().map(ToString::to_string).collect();
             assert_eq!(found, expected, "{what}");
         }
     }
 
     /// Addresses of one interface.
-    fn own(addresses: &[&str]) -> Vec<OwnAddress> {
+    fn own(addresses: &[&str]) -> Vec<HostInterfaceAddress> {
         let own = |text: &&str| {
             let network: IpNet = text.parse().unwrap();
-            OwnAddress {
+            HostInterfaceAddress {
                 interface: "eth0".to_owned(),
                 address: network.addr(),
                 prefix: network.prefix_len(),

@@ -8,14 +8,14 @@ use std::time::Duration;
 use portolan_proto::Name;
 use portolan_proto::Rcode;
 
-use crate::Clients;
+use crate::AllowedClients;
 
 /// Most upstreams of one stanza.
 pub const MAX_UPSTREAMS: usize = 15;
 
 /// Order in which upstreams are asked.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Policy {
+pub enum SelectionPolicy {
     /// Drawn anew for each query.
     #[default]
     Random,
@@ -32,7 +32,7 @@ pub enum Policy {
 
 /// Settings of one stanza.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Config {
+pub struct ForwardConfig {
     /// Names at or below these are forwarded. Default: the root.
     pub from: Vec<Name>,
     /// Names at or below these are not, unless the name is in `from` itself.
@@ -40,7 +40,7 @@ pub struct Config {
     /// Whom to ask; 1 to [`MAX_UPSTREAMS`] addresses in the end.
     pub upstreams: Vec<UpstreamConfig>,
     /// In which order. Default: random.
-    pub policy: Policy,
+    pub policy: SelectionPolicy,
     /// An upstream with more failed probes than this in a row is down; 0
     /// means never, and no probes. Default: 2.
     pub max_fails: u32,
@@ -68,11 +68,11 @@ pub struct Config {
     /// come back so. Default: no.
     pub case_randomization: bool,
     /// Certificates and name of encrypted upstreams.
-    pub tls: TlsConfig,
+    pub tls: UpstreamTlsConfig,
     /// How DNS over HTTPS asks. Default: POST.
     pub doh_method: DohMethod,
     /// How a failed upstream is probed.
-    pub health_check: HealthCheck,
+    pub health_check: HealthCheckConfig,
     /// Most queries of this stanza at once; 0 means no bound but that of the
     /// process. Default: 0.
     pub max_concurrent: usize,
@@ -93,7 +93,7 @@ pub struct Config {
     /// Servers that resolve upstreams given by name. Default: the system's.
     pub resolver: Vec<SocketAddr>,
     /// Clients that may use the stanza. Default: [`Clients::default`].
-    pub allow_from: Clients,
+    pub allow_from: AllowedClients,
 }
 
 /// One upstream as it is configured.
@@ -139,7 +139,7 @@ pub enum EncryptedTransport {
 
 /// Certificates and name of encrypted upstreams.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct TlsConfig {
+pub struct UpstreamTlsConfig {
     /// Certificate and key that are shown to upstreams. Default: none.
     pub identity: Option<(PathBuf, PathBuf)>,
     /// Certificates of the authorities that vouch for upstreams. Default:
@@ -161,7 +161,7 @@ pub enum DohMethod {
 
 /// How an upstream is probed after a failure.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct HealthCheck {
+pub struct HealthCheckConfig {
     /// Time between two probes. Default: 500 ms; less than 50 ms counts as
     /// 50 ms.
     pub interval: Duration,
@@ -175,13 +175,13 @@ pub struct HealthCheck {
 
 // === impl Config ===
 
-impl Default for Config {
+impl Default for ForwardConfig {
     fn default() -> Self {
         Self {
             from: vec![Name::root()],
             except: Vec::new(),
             upstreams: Vec::new(),
-            policy: Policy::Random,
+            policy: SelectionPolicy::Random,
             max_fails: 2,
             expire: Duration::from_secs(10),
             max_age: None,
@@ -191,9 +191,9 @@ impl Default for Config {
             force_tcp: false,
             prefer_udp: false,
             case_randomization: false,
-            tls: TlsConfig::default(),
+            tls: UpstreamTlsConfig::default(),
             doh_method: DohMethod::default(),
-            health_check: HealthCheck::default(),
+            health_check: HealthCheckConfig::default(),
             max_concurrent: 0,
             forward_special_names: false,
             next: Vec::new(),
@@ -202,14 +202,14 @@ impl Default for Config {
             failover: Vec::new(),
             source_address: None,
             resolver: Vec::new(),
-            allow_from: Clients::default(),
+            allow_from: AllowedClients::default(),
         }
     }
 }
 
 // === impl HealthCheck ===
 
-impl Default for HealthCheck {
+impl Default for HealthCheckConfig {
     fn default() -> Self {
         Self {
             interval: Duration::from_millis(500),

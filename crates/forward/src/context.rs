@@ -7,9 +7,9 @@ use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::Families;
-use crate::SocketRoom;
-use crate::sockets::Sockets;
+use crate::ForwardFamilies;
+use crate::SocketBudget;
+use crate::sockets::SocketRegistry;
 
 /// Most queries that may wait for upstreams at once, at some 10 kB each, where
 /// [`Context::with_max_in_flight`] says nothing else.
@@ -22,13 +22,13 @@ const MAX_LOOP_CHECKS: usize = 16;
 ///
 /// Cloning is cheap; the clones share everything.
 #[derive(Clone, Debug)]
-pub struct Context {
+pub struct ForwardContext {
     /// Waits for background work at shutdown.
     pub tracker: TaskTracker,
     /// Ends background work.
     pub token: CancellationToken,
     /// Metrics.
-    pub families: Families,
+    pub families: ForwardFamilies,
     /// Where background work runs, whoever asks for it.
     runtime: Option<Handle>,
     /// One permit for each query that waits for upstreams.
@@ -38,15 +38,15 @@ pub struct Context {
     /// One permit for each question that is checked for a forwarding loop.
     pub(crate) loop_checks: Arc<Semaphore>,
     /// The UDP sockets that are open to upstreams.
-    pub(crate) sockets: Sockets,
+    pub(crate) sockets: SocketRegistry,
 }
 
 // === impl Context ===
 
-impl Context {
+impl ForwardContext {
     /// Surroundings with room for [`MAX_IN_FLIGHT`] queries. Background work
     /// runs on the tokio runtime that this is called in.
-    pub fn new(tracker: TaskTracker, token: CancellationToken, families: Families) -> Self {
+    pub fn new(tracker: TaskTracker, token: CancellationToken, families: ForwardFamilies) -> Self {
         Self {
             tracker,
             token,
@@ -55,7 +55,7 @@ impl Context {
             in_flight: Arc::new(Semaphore::new(MAX_IN_FLIGHT)),
             max_in_flight: MAX_IN_FLIGHT,
             loop_checks: Arc::new(Semaphore::new(MAX_LOOP_CHECKS)),
-            sockets: Sockets::default(),
+            sockets: SocketRegistry::default(),
         }
     }
 
@@ -68,8 +68,8 @@ impl Context {
 
     /// The same, with idle sockets kept for further queries while there is
     /// room.
-    pub fn with_socket_room(mut self, room: SocketRoom) -> Self {
-        self.sockets = Sockets::new(room);
+    pub fn with_socket_budget(mut self, budget: SocketBudget) -> Self {
+        self.sockets = SocketRegistry::new(budget);
         self
     }
 

@@ -23,17 +23,17 @@ use cache::CacheFamilies;
 
 pub(crate) use cache::CacheMetrics;
 pub(crate) use cache::StoreMetrics;
-pub(crate) use tally::UpstreamTally;
+pub(crate) use tally::LocalUpstreamMetrics;
 
 /// All metrics of this crate. Cloning shares them.
 #[derive(Clone)]
-pub struct Families {
+pub struct ForwardFamilies {
     /// The families.
-    inner: Arc<Inner>,
+    inner: Arc<ForwardCollectors>,
 }
 
 /// The families.
-struct Inner {
+struct ForwardCollectors {
     /// Queries that found every upstream down.
     broken: IntCounter,
     /// Queries refused for too many at once.
@@ -53,13 +53,13 @@ struct Inner {
     /// Questions in a forwarding loop.
     loops: IntCounterVec,
     /// The same under the names of older dashboards.
-    old: OldFamilies,
+    legacy: LegacyFamilies,
     /// Families of the cache.
     cache: CacheFamilies,
 }
 
 /// The families under the names that CoreDNS had before 1.11.
-struct OldFamilies {
+struct LegacyFamilies {
     /// Queries sent.
     requests: IntCounterVec,
     /// Answers.
@@ -74,7 +74,7 @@ struct OldFamilies {
 #[derive(Debug)]
 pub(crate) struct UpstreamMetrics {
     /// The families, for the codes met for the first time.
-    families: Families,
+    families: ForwardFamilies,
     /// The upstream as `address:port`.
     to: Arc<str>,
     /// Queries sent.
@@ -117,22 +117,22 @@ struct AnswerMetrics {
 
 // === impl Families ===
 
-impl Families {
+impl ForwardFamilies {
     /// Registers the families, once per registry.
     ///
     /// # Errors
     ///
     /// If a family of the same name is registered already.
     pub fn register(registry: &Registry) -> prometheus::Result<Self> {
-        let inner = Inner {
-            broken: keep(
+        let inner = ForwardCollectors {
+            broken: register_family(
                 registry,
                 IntCounter::new(
                     "coredns_forward_healthcheck_broken_total",
                     "Queries that found all upstreams down.",
                 )?,
             )?,
-            rejects: keep(
+            rejects: register_family(
                 registry,
                 IntCounter::new(
                     "coredns_forward_max_concurrent_rejects_total",
@@ -181,7 +181,7 @@ impl Families {
                 "Queries that an upstream sent back to this server.",
                 &["to"],
             )?,
-            old: OldFamilies::register(registry)?,
+            legacy: LegacyFamilies::register(registry)?,
             cache: CacheFamilies::register(registry)?,
         };
         Ok(Self {
@@ -190,7 +190,7 @@ impl Families {
     }
 
     /// Counts a query that found every upstream down.
-    pub(crate) fn broken(&self) {
+    pub(crate) fn count_all_down(&self) {
         self.inner.broken.inc();
     }
 
@@ -216,19 +216,19 @@ impl Families {
             if is_encrypted {
                 inner.handshakes.with_label_values(&[to.as_str(), kind])
             } else {
-                nothing()
+                unregistered_counter()
             }
         };
         UpstreamMetrics {
-            requests: inner.old.requests.with_label_values(&[&to]),
+            requests: inner.legacy.requests.with_label_values(&[&to]),
             health_failures: [
                 inner.health_failures.with_label_values(&[PROXY, &to]),
-                inner.old.health_failures.with_label_values(&[&to]),
+                inner.legacy.health_failures.with_label_values(&[&to]),
             ],
             connection_hits: connections(&inner.connection_hits, proto),
             connection_misses: connections(&inner.connection_misses, proto),
             datagrams: if is_encrypted {
-                [nothing(), nothing()]
+                [unregistered_counter(), unregistered_counter()]
             } else {
                 [&inner.connection_hits, &inner.connection_misses]
                     .map(|family| connections(family, "udp"))
@@ -265,7 +265,7 @@ impl Families {
     }
 }
 
-impl fmt::Debug for Families {
+impl fmt::Debug for ForwardFamilies {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Families").finish_non_exhaustive()
     }
@@ -273,7 +273,7 @@ impl fmt::Debug for Families {
 
 // === impl OldFamilies ===
 
-impl OldFamilies {
+impl LegacyFamilies {
     /// Registers the families.
     fn register(registry: &Registry) -> prometheus::Result<Self> {
         let counters = |name, help, labels: &[&str]| counters(registry, name, help, labels);
@@ -376,12 +376,18 @@ impl UpstreamMetrics {
             .mnemonic()
             .map_or_else(|| rcode.0.to_string(), str::to_owned);
         AnswerMetrics {
-            responses: inner.old.responses.with_label_values(&[&*self.to, &rcode]),
+            responses: inner
+                .legacy
+                .responses
+                .with_label_values(&[&*self.to, &rcode]),
             durations: [
                 inner
                     .duration
                     .with_label_values(&[PROXY, &*self.to, &rcode]),
-                inner.old.duration.with_label_values(&[&*self.to, &rcode]),
+                inner
+                    .legacy
+                    .duration
+                    .with_label_values(&[&*self.to, &rcode]),
             ],
         }
     }
@@ -391,7 +397,7 @@ impl UpstreamMetrics {
 
 impl HandshakeMetrics {
     /// Counts a handshake.
-    pub(crate) fn made(&self, resumed: bool) {
+    pub(crate) fn count(&self, resumed: bool) {
         if resumed {
             self.resumed.inc();
         } else {
@@ -401,12 +407,15 @@ impl HandshakeMetrics {
 }
 
 /// A counter that nobody sees.
-fn nothing() -> IntCounter {
+fn unregistered_counter() -> IntCounter {
     IntCounter::new("nothing", "Nothing.").expect("a constant name is valid")
 }
 
 /// Registers a family.
-fn keep<C: Collector + Clone + 'static>(registry: &Registry, family: C) -> prometheus::Result<C> {
+fn register_family<C: Collector + Clone + 'static>(
+    registry: &Registry,
+    family: C,
+) -> prometheus::Result<C> {
     registry.register(Box::new(family.clone()))?;
     Ok(family)
 }
@@ -418,7 +427,7 @@ fn counters(
     help: &str,
     labels: &[&str],
 ) -> prometheus::Result<IntCounterVec> {
-    keep(registry, IntCounterVec::new(Opts::new(name, help), labels)?)
+    register_family(registry, IntCounterVec::new(Opts::new(name, help), labels)?)
 }
 
 /// Registers a family of histograms: 250 us, doubled up to 8.192 s.
@@ -430,7 +439,7 @@ fn histogram(
 ) -> prometheus::Result<HistogramVec> {
     let buckets = prometheus::exponential_buckets(0.00025, 2.0, 16)?;
     let options = HistogramOpts::new(name, help).buckets(buckets);
-    keep(registry, HistogramVec::new(options, labels)?)
+    register_family(registry, HistogramVec::new(options, labels)?)
 }
 
 /// Value of the label `proxy_name`.
@@ -441,9 +450,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_names_are_those_of_dashboards() {
+    fn metric_names_match_the_dashboards() {
         let registry = Registry::new();
-        let families = Families::register(&registry).unwrap();
+        let families = ForwardFamilies::register(&registry).unwrap();
         let upstream = families.upstream("192.0.2.53:53".parse().unwrap(), "tcp", false);
         upstream.sent();
         upstream.datagrams(true);
@@ -485,9 +494,9 @@ mod tests {
     }
 
     #[test]
-    fn a_registry_takes_the_families_once() {
+    fn the_families_cannot_be_registered_twice() {
         let registry = Registry::new();
-        Families::register(&registry).unwrap();
-        assert!(Families::register(&registry).is_err());
+        ForwardFamilies::register(&registry).unwrap();
+        assert!(ForwardFamilies::register(&registry).is_err());
     }
 }

@@ -4,26 +4,26 @@ use std::io;
 use std::net::IpAddr;
 use std::path::Path;
 
-use portolan_problems::{Kind, Problem};
+use portolan_problems::{Problem, ProblemKind};
 use portolan_proto::{Name, Rcode};
 use tokio_rustls::rustls::{self, CertificateError};
 
-use crate::upstream::error::Cause;
+use crate::upstream::error::ExchangeErrorKind;
 
-pub(crate) const NO_UPSTREAM: Kind = Kind::critical("no_upstream");
-pub(crate) const UPSTREAM_FAILS: Kind = Kind::warning("upstream_fails");
-pub(crate) const UPSTREAM_TCP_FAILS: Kind = Kind::warning("upstream_tcp_fails");
-pub(crate) const UPSTREAM_UNRESOLVED: Kind = Kind::warning("upstream_unresolved");
-pub(crate) const BAD_UPSTREAM_FILE: Kind = Kind::warning("bad_upstream_file");
-pub(crate) const BAD_UPSTREAM_LINES: Kind = Kind::notice("bad_upstream_lines");
-pub(crate) const LOOP: Kind = Kind::warning("loop");
-pub(crate) const NO_SOCKETS: Kind = Kind::warning("no_sockets");
-pub(crate) const ALL_CLIENTS_REFUSED: Kind = Kind::warning("all_clients_refused");
-pub(crate) const CLIENT_REFUSED: Kind = Kind::info("client_refused");
+pub(crate) const NO_UPSTREAM: ProblemKind = ProblemKind::critical("no_upstream");
+pub(crate) const UPSTREAM_FAILS: ProblemKind = ProblemKind::warning("upstream_fails");
+pub(crate) const UPSTREAM_TCP_FAILS: ProblemKind = ProblemKind::warning("upstream_tcp_fails");
+pub(crate) const UPSTREAM_UNRESOLVED: ProblemKind = ProblemKind::warning("upstream_unresolved");
+pub(crate) const BAD_UPSTREAM_FILE: ProblemKind = ProblemKind::warning("bad_upstream_file");
+pub(crate) const BAD_UPSTREAM_LINES: ProblemKind = ProblemKind::notice("bad_upstream_lines");
+pub(crate) const LOOP: ProblemKind = ProblemKind::warning("loop");
+pub(crate) const NO_SOCKETS: ProblemKind = ProblemKind::warning("no_sockets");
+pub(crate) const ALL_CLIENTS_REFUSED: ProblemKind = ProblemKind::warning("all_clients_refused");
+pub(crate) const CLIENT_REFUSED: ProblemKind = ProblemKind::info("client_refused");
 
 /// An upstream that cannot be used, and why.
 #[derive(Clone, Debug)]
-pub(crate) struct Outage {
+pub(crate) struct UpstreamOutage {
     /// Its address, host name or file.
     pub(crate) upstream: String,
     /// Its transport.
@@ -38,12 +38,12 @@ pub(crate) struct Outage {
 
 // === impl Outage ===
 
-impl Outage {
+impl UpstreamOutage {
     /// Describes an upstream whose queries fail.
-    pub(crate) fn of_address(
+    pub(crate) fn for_address(
         address: &str,
         via: &'static str,
-        cause: &Cause,
+        cause: &ExchangeErrorKind,
         is_looping: bool,
     ) -> Self {
         Self {
@@ -59,7 +59,7 @@ impl Outage {
     }
 
     /// Describes a host name without an address.
-    pub(crate) fn of_host(host: &str, port: u16, via: &'static str, reason: &str) -> Self {
+    pub(crate) fn for_host(host: &str, port: u16, via: &'static str, reason: &str) -> Self {
         Self {
             upstream: format!("{host}:{port}"),
             via,
@@ -74,7 +74,7 @@ impl Outage {
     }
 
     /// Describes a file without a usable `nameserver` line. `error` is why it cannot be read.
-    pub(crate) fn of_file(path: &Path, error: Option<&io::Error>) -> Self {
+    pub(crate) fn for_file(path: &Path, error: Option<&io::Error>) -> Self {
         let file = path.display();
         let remedy = match error.map(io::Error::kind) {
             None => format!(
@@ -104,7 +104,7 @@ impl Outage {
 }
 
 /// All upstreams of a zone fail.
-pub(crate) fn no_upstream(zone: &Name, outages: &[Outage]) -> Problem {
+pub(crate) fn no_upstream(zone: &Name, outages: &[UpstreamOutage]) -> Problem {
     let (title, consequence) = match zone.is_root() {
         true => (
             "No upstream answers.".to_owned(),
@@ -118,7 +118,7 @@ pub(crate) fn no_upstream(zone: &Name, outages: &[Outage]) -> Problem {
             "In this zone, only local and cached names resolve.",
         ),
     };
-    let sentences: Vec<String> = outages.iter().map(Outage::sentence).collect();
+    let sentences: Vec<String> = outages.iter().map(UpstreamOutage::sentence).collect();
     let mut remedies: Vec<&str> = outages.iter().map(|outage| &*outage.remedy).collect();
     remedies.dedup();
     let problem = new(NO_UPSTREAM, &zone.to_string(), title)
@@ -128,7 +128,7 @@ pub(crate) fn no_upstream(zone: &Name, outages: &[Outage]) -> Problem {
 }
 
 /// One of several upstreams fails.
-pub(crate) fn upstream_fails(outage: &Outage) -> Problem {
+pub(crate) fn upstream_fails(outage: &UpstreamOutage) -> Problem {
     let title = format!("{} does not answer.", short(&outage.upstream));
     new(UPSTREAM_FAILS, &outage.upstream, title)
         .with_detail(format!(
@@ -139,7 +139,7 @@ pub(crate) fn upstream_fails(outage: &Outage) -> Problem {
 }
 
 /// An upstream responds over UDP, but TCP connections to it fail.
-pub(crate) fn upstream_tcp_fails(address: &str, cause: &Cause) -> Problem {
+pub(crate) fn upstream_tcp_fails(address: &str, cause: &ExchangeErrorKind) -> Problem {
     let title = format!("Cannot connect to {} over TCP.", short(address));
     new(UPSTREAM_TCP_FAILS, address, title)
         .with_detail(format!(
@@ -153,7 +153,7 @@ pub(crate) fn upstream_tcp_fails(address: &str, cause: &Cause) -> Problem {
 }
 
 /// The host name of an upstream has no address yet.
-pub(crate) fn upstream_unresolved(outage: &Outage) -> Problem {
+pub(crate) fn upstream_unresolved(outage: &UpstreamOutage) -> Problem {
     let title = format!("The upstream {} does not resolve.", short(&outage.upstream));
     new(UPSTREAM_UNRESOLVED, &outage.upstream, title)
         .with_detail(format!(
@@ -164,7 +164,7 @@ pub(crate) fn upstream_unresolved(outage: &Outage) -> Problem {
 }
 
 /// A file of upstreams is missing, unreadable or empty.
-pub(crate) fn bad_upstream_file(outage: &Outage, has_upstreams: bool) -> Problem {
+pub(crate) fn bad_upstream_file(outage: &UpstreamOutage, has_upstreams: bool) -> Problem {
     let title = format!("{} {}.", outage.upstream, outage.symptom);
     let consequence = match has_upstreams {
         true => "The upstreams last read from the file are still used",
@@ -177,11 +177,11 @@ pub(crate) fn bad_upstream_file(outage: &Outage, has_upstreams: bool) -> Problem
 
 /// A `nameserver` line cannot be used.
 pub(crate) fn bad_upstream_line(path: &Path, line: usize, server: &str) -> Problem {
-    let place = format!("{}:{line}", path.display());
+    let location = format!("{}:{line}", path.display());
     new(
         BAD_UPSTREAM_LINES,
-        &place,
-        format!("The nameserver at {place} is ignored."),
+        &location,
+        format!("The nameserver at {location} is ignored."),
     )
     .with_detail(format!(
         "{server:?} is not an IP address, or its interface does not exist."
@@ -201,9 +201,9 @@ pub(crate) fn forwarding_loop(address: &str) -> Problem {
 }
 
 /// This host cannot open a socket to an upstream.
-pub(crate) fn no_sockets(address: &str, cause: &Cause) -> Problem {
+pub(crate) fn no_sockets(address: &str, cause: &ExchangeErrorKind) -> Problem {
     let remedy = match cause {
-        Cause::Io(error) if error.kind() == io::ErrorKind::AddrNotAvailable => {
+        ExchangeErrorKind::Io(error) if error.kind() == io::ErrorKind::AddrNotAvailable => {
             "Check that this host has an address of the upstream's family (IPv4 or IPv6) and the \
              source_address, if one is set, and that local ports are free."
         }
@@ -256,7 +256,7 @@ pub(crate) fn within(problem: Problem, zones: &[Name]) -> Problem {
     }
 }
 
-fn new(kind: Kind, subject: &str, title: String) -> Problem {
+fn new(kind: ProblemKind, subject: &str, title: String) -> Problem {
     Problem::new(kind, subject, title).with_plugin("forward")
 }
 
@@ -271,44 +271,46 @@ fn loop_remedy(address: &str) -> String {
     )
 }
 
-fn remedy(upstream: &str, cause: &Cause) -> String {
+fn remedy(upstream: &str, cause: &ExchangeErrorKind) -> String {
     if let Some(error) = cause.tls() {
         return tls_remedy(upstream, error);
     }
     match cause {
-        Cause::Io(error) if error.kind() == io::ErrorKind::ConnectionRefused => format!(
-            "Check that a DNS server listens at {upstream}, and that no firewall rejects this host."
-        ),
-        Cause::Timeout => format!(
+        ExchangeErrorKind::Io(error) if error.kind() == io::ErrorKind::ConnectionRefused => {
+            format!(
+                "Check that a DNS server listens at {upstream}, and that no firewall rejects this host."
+            )
+        }
+        ExchangeErrorKind::Timeout => format!(
             "Check that this host can reach {upstream}, and that the server there is running and \
              can resolve names."
         ),
-        Cause::Io(_) | Cause::Tls(_) => {
+        ExchangeErrorKind::Io(_) | ExchangeErrorKind::Tls(_) => {
             format!(
                 "Check the network, the routes and the firewall between this host and {upstream}."
             )
         }
-        Cause::Unwell(Rcode::REFUSED) => format!(
+        ExchangeErrorKind::ServerFailure(Rcode::REFUSED) => format!(
             "Allow this host's queries on {upstream} (access-control in Unbound, allow-recursion \
              in BIND) and check that it resolves these names, or use another upstream."
         ),
-        Cause::Unwell(Rcode::SERVFAIL) => format!(
+        ExchangeErrorKind::ServerFailure(Rcode::SERVFAIL) => format!(
             "Check the log of {upstream}: its own network or upstreams may be down, or DNSSEC \
              validation may fail there. Otherwise use another upstream."
         ),
-        Cause::Http(_) => format!(
+        ExchangeErrorKind::Http(_) => format!(
             "Check that {upstream} serves DNS over HTTPS at /dns-query with HTTP/2, and that it \
              admits this host."
         ),
-        Cause::Closed | Cause::Declined => format!(
+        ExchangeErrorKind::Closed | ExchangeErrorKind::Declined => format!(
             "Check that {upstream} admits this host, and that the scheme and the port in the \
              forward directive match what it serves."
         ),
-        Cause::Mismatch
-        | Cause::Spelling
-        | Cause::NoEdns
-        | Cause::HopRcode(_)
-        | Cause::Unwell(_) => {
+        ExchangeErrorKind::Mismatch
+        | ExchangeErrorKind::CaseMismatch
+        | ExchangeErrorKind::NoEdns
+        | ExchangeErrorKind::HopRcode(_)
+        | ExchangeErrorKind::ServerFailure(_) => {
             format!("Check that {upstream} is a DNS resolver, or use another upstream.")
         }
     }

@@ -58,7 +58,7 @@ pub enum Transport {
 
 /// How a query goes to an upstream: what its OPT has for this hop alone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Hop {
+pub(crate) enum UpstreamHop {
     /// In a datagram.
     Udp,
     /// On a connection.
@@ -70,13 +70,13 @@ pub(crate) enum Hop {
 }
 
 /// Octets that padded queries are a multiple of (RFC 8467 §4.1).
-const BLOCK: usize = 128;
+const PADDING_BLOCK: usize = 128;
 
 /// The option that pads (RFC 7830 §3).
 const OPTION_PADDING: u16 = 12;
 
 /// What a datagram is to a question.
-pub(crate) enum Reading {
+pub(crate) enum DatagramMatch {
     /// A response to it.
     Answer(Message),
     /// A header that refuses to read the query.
@@ -105,7 +105,7 @@ impl Question {
         self.checking_disabled = query.flags.has(Flags::CHECKING_DISABLED);
         self.transport = transport;
         self.options = None;
-        self.spell(query.question);
+        self.set_wire(query.question);
     }
 
     /// The options of a client's query that go on to the upstream: those with these
@@ -128,7 +128,7 @@ impl Question {
             recursion_desired: true,
             ..Self::default()
         };
-        question.spell_name(name);
+        question.set_wire_name(name);
         question
     }
 
@@ -136,7 +136,7 @@ impl Question {
     pub fn with_name(&self, name: &Name) -> Self {
         let mut question = self.clone();
         question.qname = Qname::from(name);
-        question.spell_name(name);
+        question.set_wire_name(name);
         question
     }
 
@@ -147,7 +147,13 @@ impl Question {
 
     /// Writes the query to an upstream; `edns` is the UDP payload to offer.
     /// Only a query with EDNS has options for the hop.
-    pub(crate) fn write_query(&self, out: &mut Vec<u8>, id: u16, edns: Option<u16>, hop: Hop) {
+    pub(crate) fn write_query(
+        &self,
+        out: &mut Vec<u8>,
+        id: u16,
+        edns: Option<u16>,
+        hop: UpstreamHop,
+    ) {
         // RFC 6840 §5.7: AD asks for AD, which the cache keeps for those who
         // want it.
         let mut bits = Flags::AUTHENTIC_DATA;
@@ -166,17 +172,17 @@ impl Question {
     }
 
     /// Writes the options of a query that is `out` so far.
-    fn write_options(&self, out: &mut Vec<u8>, hop: Hop) {
+    fn write_options(&self, out: &mut Vec<u8>, hop: UpstreamHop) {
         if let Some(options) = &self.options {
             out.extend_from_slice(options);
         }
-        if hop.asks_for_keepalive() {
+        if hop.requests_keepalive() {
             write_option(out, OPTION_TCP_KEEPALIVE, &[]);
         }
         if hop.pads() {
             let length = out.len() + 4;
-            let padding = length.next_multiple_of(BLOCK) - length;
-            write_option(out, OPTION_PADDING, &[0; BLOCK][..padding]);
+            let padding = length.next_multiple_of(PADDING_BLOCK) - length;
+            write_option(out, OPTION_PADDING, &[0; PADDING_BLOCK][..padding]);
         }
     }
 
@@ -187,7 +193,7 @@ impl Question {
     }
 
     /// What a datagram is to the query under `id`.
-    pub(crate) fn read(&self, datagram: &[u8], id: u16) -> Reading {
+    pub(crate) fn read(&self, datagram: &[u8], id: u16) -> DatagramMatch {
         read(self.octets(), datagram, id)
     }
 
@@ -195,11 +201,11 @@ impl Question {
     /// chance (draft-vixie-dnsext-dns0x20).
     pub(crate) fn in_random_case(&self) -> Self {
         let mut question = self.clone();
-        let mut chance = [0_u8; MAX_NAME.div_ceil(8)];
-        rand::fill(&mut chance);
+        let mut random_bits = [0_u8; MAX_NAME.div_ceil(8)];
+        rand::fill(&mut random_bits);
         let name = question.length.saturating_sub(4);
         for (index, octet) in question.octets.iter_mut().take(name).enumerate() {
-            let upper = chance.get(index / 8).copied().unwrap_or_default() >> (index % 8) & 1;
+            let upper = random_bits.get(index / 8).copied().unwrap_or_default() >> (index % 8) & 1;
             // No length of a label is a letter: those are 63 at most.
             if octet.is_ascii_alphabetic() {
                 *octet = octet.to_ascii_lowercase() ^ upper << 5;
@@ -209,12 +215,12 @@ impl Question {
     }
 
     /// Whether a message that answers this question spells it alike.
-    pub(crate) fn is_spelled_by(&self, message: &[u8]) -> bool {
+    pub(crate) fn is_echoed_exactly(&self, message: &[u8]) -> bool {
         message.get(HEADER_LEN..HEADER_LEN + self.length) == Some(self.octets())
     }
 
     /// Takes over the spelling of a question.
-    fn spell(&mut self, question: &[u8]) {
+    fn set_wire(&mut self, question: &[u8]) {
         if let Some(target) = self.octets.get_mut(..question.len()) {
             target.copy_from_slice(question);
             self.length = question.len();
@@ -222,11 +228,11 @@ impl Question {
     }
 
     /// Spells the question about a name.
-    fn spell_name(&mut self, name: &Name) {
+    fn set_wire_name(&mut self, name: &Name) {
         let mut octets = name.as_wire().to_vec();
         octets.extend_from_slice(&self.qtype.0.to_be_bytes());
         octets.extend_from_slice(&self.qclass.0.to_be_bytes());
-        self.spell(&octets);
+        self.set_wire(&octets);
     }
 }
 
@@ -250,10 +256,10 @@ impl Default for Question {
 
 // === impl Hop ===
 
-impl Hop {
+impl UpstreamHop {
     /// Whether the upstream is asked how long the connection may be idle (RFC
     /// 7828 §3.2.1: never in a datagram; HTTP has means of its own).
-    fn asks_for_keepalive(self) -> bool {
+    fn requests_keepalive(self) -> bool {
         matches!(self, Self::Tcp | Self::Tls)
     }
 
@@ -266,13 +272,13 @@ impl Hop {
 
 /// What a datagram is to the query under `id` with a question: name, type and
 /// class in wire form.
-pub(crate) fn read(question: &[u8], datagram: &[u8], id: u16) -> Reading {
+pub(crate) fn read(question: &[u8], datagram: &[u8], id: u16) -> DatagramMatch {
     if is_answered_by(question, datagram, id) {
-        Message::parse(datagram.to_vec()).map_or(Reading::Stray, Reading::Answer)
+        Message::parse(datagram.to_vec()).map_or(DatagramMatch::Stray, DatagramMatch::Answer)
     } else if is_header_error(datagram, id) {
-        Reading::HeaderError
+        DatagramMatch::HeaderError
     } else {
-        Reading::Stray
+        DatagramMatch::Stray
     }
 }
 
@@ -327,14 +333,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_answer_matches_in_any_spelling() {
+    fn a_response_matches_in_any_letter_case() {
         let question = question("Www.Example.org", Rtype::HTTPS);
         let message = response(7, b"\x03wWW\x07eXAMPLE\x03ORG\0\0\x41\0\x01");
         assert!(question.is_answered_by(&message, 7));
     }
 
     #[test]
-    fn what_differs_is_no_answer() {
+    fn a_response_that_differs_does_not_match() {
         let question = question("www.example.org", Rtype::HTTPS);
         for (message, why) in [
             (
@@ -368,7 +374,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bare_format_error_is_told_from_other_headers() {
+    fn a_bare_format_error_is_distinguished_from_other_headers() {
         let mut bare = b"\0\x07\x80\x01\0\0\0\0\0\0\0\0".to_vec();
         assert!(is_header_error(&bare, 7));
         assert!(!is_header_error(&bare, 8));
@@ -382,7 +388,7 @@ mod tests {
         question.dnssec_ok = true;
         question.checking_disabled = true;
         let mut out = Vec::new();
-        question.write_query(&mut out, 0x1234, Some(1232), Hop::Udp);
+        question.write_query(&mut out, 0x1234, Some(1232), UpstreamHop::Udp);
         let query = Query::read(&out).unwrap();
         assert_eq!(query.id, 0x1234);
         assert!(
@@ -393,7 +399,7 @@ mod tests {
         assert_eq!(query.edns.unwrap().udp_payload, 1232);
         assert!(query.dnssec_ok());
         question.recursion_desired = false;
-        question.write_query(&mut out, 1, None, Hop::Tls);
+        question.write_query(&mut out, 1, None, UpstreamHop::Tls);
         let query = Query::read(&out).unwrap();
         assert!(!query.flags.has(Flags::RECURSION_DESIRED));
         assert!(query.edns.is_none());
@@ -401,7 +407,8 @@ mod tests {
 
     #[test]
     fn padded_queries_have_a_multiple_of_128_octets_and_can_be_read() {
-        for (length, hop) in (1..=63).flat_map(|length| [(length, Hop::Tls), (length, Hop::Https)])
+        for (length, hop) in
+            (1..=63).flat_map(|length| [(length, UpstreamHop::Tls), (length, UpstreamHop::Https)])
         {
             let name = format!("{}.example.org", "a".repeat(length));
             let mut out = Vec::new();
@@ -413,18 +420,18 @@ mod tests {
         }
         let name = [["a"; 31].join("a"), ["b"; 31].join("b")].join(".");
         let mut out = Vec::new();
-        question(&name, Rtype::A).write_query(&mut out, 7, Some(1232), Hop::Tls);
+        question(&name, Rtype::A).write_query(&mut out, 7, Some(1232), UpstreamHop::Tls);
         assert_eq!(out.len(), 256);
     }
 
     #[test]
-    fn only_a_connection_is_asked_how_long_it_may_be_idle() {
+    fn the_keepalive_option_is_sent_only_over_tcp_and_tls() {
         let question = question("example.org", Rtype::A);
         for (hop, asks) in [
-            (Hop::Udp, false),
-            (Hop::Tcp, true),
-            (Hop::Tls, true),
-            (Hop::Https, false),
+            (UpstreamHop::Udp, false),
+            (UpstreamHop::Tcp, true),
+            (UpstreamHop::Tls, true),
+            (UpstreamHop::Https, false),
         ] {
             let mut out = Vec::new();
             question.write_query(&mut out, 7, Some(1232), hop);
@@ -436,7 +443,7 @@ mod tests {
     }
 
     #[test]
-    fn a_random_case_is_another_spelling_of_the_same_name() {
+    fn case_randomization_changes_only_the_letter_case() {
         let plain = question("www.Example-1.org", Rtype::HTTPS);
         let mut spellings = std::collections::BTreeSet::new();
         for _ in 0..50 {
@@ -446,16 +453,16 @@ mod tests {
             let (_, type_and_class) = plain.octets().split_last_chunk::<4>().unwrap();
             assert_eq!(sent, type_and_class);
             let echo = response(7, random.octets());
-            assert!(random.is_answered_by(&echo, 7) && random.is_spelled_by(&echo));
+            assert!(random.is_answered_by(&echo, 7) && random.is_echoed_exactly(&echo));
             let lower = response(7, &random.octets().to_ascii_lowercase());
-            assert!(!random.is_spelled_by(&lower) || random.octets() == &lower[12..]);
+            assert!(!random.is_echoed_exactly(&lower) || random.octets() == &lower[12..]);
             spellings.insert(random.octets().to_vec());
         }
         assert!(spellings.len() > 40, "{}", spellings.len());
     }
 
     #[test]
-    fn another_name_is_asked_in_the_same_way() {
+    fn with_name_keeps_the_type_and_flags() {
         let mut question = question("a.example", Rtype::AAAA);
         question.checking_disabled = true;
         let other = question.with_name(&"b.example.org".parse().unwrap());

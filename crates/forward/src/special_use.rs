@@ -22,12 +22,12 @@ use portolan_proto::Qname;
 use portolan_proto::Rcode;
 use portolan_proto::Rtype;
 
-use crate::Answer;
+use crate::ForwardAnswer;
 use crate::Question;
 
 /// What a special-use zone is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum SpecialUseKind {
     /// This host (RFC 6761 §6.3).
     Localhost,
     /// The reverse zone of this host's own addresses (RFC 6303 §4.2).
@@ -42,18 +42,18 @@ pub(crate) enum Kind {
 
 /// The special-use zone that a name is in.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Zone<'q> {
+pub(crate) struct SpecialUseZone<'q> {
     /// Its apex, in wire form.
     apex: &'q [u8],
     /// What the zone is for.
-    pub(crate) kind: Kind,
+    pub(crate) kind: SpecialUseKind,
 }
 
 /// The special-use zone that a name is in, if there is one.
-pub(crate) fn zone(qname: &Qname) -> Option<Zone<'_>> {
+pub(crate) fn zone(qname: &Qname) -> Option<SpecialUseZone<'_>> {
     let mut rest = qname.as_wire();
     // For nearly all names, the last label shows that there is none.
-    if !TOP.contains(last_label(rest)) {
+    if !TOP_LEVEL_LABELS.contains(last_label(rest)) {
         return None;
     }
     while let Some((&length, tail)) = rest.split_first() {
@@ -61,7 +61,7 @@ pub(crate) fn zone(qname: &Qname) -> Option<Zone<'_>> {
             break;
         }
         if let Some(&kind) = ZONES.get(rest) {
-            return Some(Zone { apex: rest, kind });
+            return Some(SpecialUseZone { apex: rest, kind });
         }
         rest = tail.get(usize::from(length)..).unwrap_or_default();
     }
@@ -88,25 +88,27 @@ pub(crate) fn is_private(address: IpAddr) -> bool {
 
 /// The answer to a question about a name in a special-use zone; `None` for a class
 /// that has no such zones.
-pub(crate) fn answer(question: &Question, zone: Zone<'_>) -> Option<Answer> {
+pub(crate) fn answer(question: &Question, zone: SpecialUseZone<'_>) -> Option<ForwardAnswer> {
     if question.qclass != Class::IN {
         return None;
     }
     let is_apex = question.qname.as_wire() == zone.apex;
     let data: Option<Vec<u8>> = match (zone.kind, question.qtype) {
-        (Kind::Localhost, Rtype::A) => Some(vec![127, 0, 0, 1]),
-        (Kind::Localhost, Rtype::AAAA) => {
+        (SpecialUseKind::Localhost, Rtype::A) => Some(vec![127, 0, 0, 1]),
+        (SpecialUseKind::Localhost, Rtype::AAAA) => {
             Some(vec![0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1])
         }
-        (Kind::Loopback, Rtype::PTR) if is_own_address(&question.qname) => Some(LOCALHOST.to_vec()),
+        (SpecialUseKind::Loopback, Rtype::PTR) if is_own_address(&question.qname) => {
+            Some(LOCALHOST.to_vec())
+        }
         (_, Rtype::SOA) if is_apex => Some(soa(zone.apex)),
         _ => None,
     };
     let exists = is_apex
         || match zone.kind {
-            Kind::Localhost | Kind::Resolver => true,
-            Kind::Loopback => is_own_address(&question.qname),
-            Kind::Never | Kind::Private => false,
+            SpecialUseKind::Localhost | SpecialUseKind::Resolver => true,
+            SpecialUseKind::Loopback => is_own_address(&question.qname),
+            SpecialUseKind::Never | SpecialUseKind::Private => false,
         };
     let rcode = if exists {
         Rcode::NOERROR
@@ -123,7 +125,7 @@ pub(crate) fn answer(question: &Question, zone: Zone<'_>) -> Option<Answer> {
         Some(data) => record(&mut wire, &[0xc0, 12], question.qtype, &data),
         None => record(&mut wire, zone.apex, Rtype::SOA, &soa(zone.apex)),
     }
-    Some(Answer {
+    Some(ForwardAnswer {
         message: Message::parse(wire).ok()?,
         ede: None,
         upstream: None,
@@ -153,7 +155,9 @@ fn soa(apex: &[u8]) -> Vec<u8> {
 
 /// Whether a reverse name is that of 127.0.0.1 or `::1`.
 fn is_own_address(qname: &Qname) -> bool {
-    OWN.iter().any(|name| qname.as_wire() == name.as_wire())
+    LOOPBACK_REVERSE_NAMES
+        .iter()
+        .any(|name| qname.as_wire() == name.as_wire())
 }
 
 /// TTL of these answers, in seconds (RFC 6303 §3).
@@ -163,48 +167,48 @@ const TTL: u32 = 10_800;
 const LOCALHOST: &[u8] = b"\x09localhost\0";
 
 /// The reverse names of 127.0.0.1 and `::1`.
-static OWN: LazyLock<[Name; 2]> = LazyLock::new(|| {
+static LOOPBACK_REVERSE_NAMES: LazyLock<[Name; 2]> = LazyLock::new(|| {
     ["127.0.0.1", "::1"].map(|text| Name::reverse(text.parse().expect("a constant address")))
 });
 
 /// The special-use zones, by their apex in wire form.
-static ZONES: LazyLock<BTreeMap<Box<[u8]>, Kind>> = LazyLock::new(|| {
+static ZONES: LazyLock<BTreeMap<Box<[u8]>, SpecialUseKind>> = LazyLock::new(|| {
     let reverse = |prefix: String| format!("{prefix}.in-addr.arpa");
-    let mut zones: Vec<(String, Kind)> = [
-        ("localhost", Kind::Localhost),
-        ("127.in-addr.arpa", Kind::Loopback),
-        (LOOPBACK_6, Kind::Loopback),
+    let mut zones: Vec<(String, SpecialUseKind)> = [
+        ("localhost", SpecialUseKind::Localhost),
+        ("127.in-addr.arpa", SpecialUseKind::Loopback),
+        (LOOPBACK_6, SpecialUseKind::Loopback),
         // RFC 6761 §6.4, RFC 7686, RFC 9462 §6.4.
-        ("invalid", Kind::Never),
-        ("onion", Kind::Never),
-        ("resolver.arpa", Kind::Resolver),
+        ("invalid", SpecialUseKind::Never),
+        ("onion", SpecialUseKind::Never),
+        ("resolver.arpa", SpecialUseKind::Resolver),
         // RFC 6303 §4.2, §4.3: addresses that no host has.
-        ("0.in-addr.arpa", Kind::Never),
-        ("255.255.255.255.in-addr.arpa", Kind::Never),
-        (UNSPECIFIED_6, Kind::Never),
+        ("0.in-addr.arpa", SpecialUseKind::Never),
+        ("255.255.255.255.in-addr.arpa", SpecialUseKind::Never),
+        (UNSPECIFIED_6, SpecialUseKind::Never),
         // RFC 6762 §22.1, RFC 8375.
-        ("local", Kind::Private),
-        ("home.arpa", Kind::Private),
+        ("local", SpecialUseKind::Private),
+        ("home.arpa", SpecialUseKind::Private),
         // RFC 6303 §4.1, §4.2: private, link-local and documentation.
-        ("10.in-addr.arpa", Kind::Private),
-        ("168.192.in-addr.arpa", Kind::Private),
-        ("254.169.in-addr.arpa", Kind::Private),
-        ("2.0.192.in-addr.arpa", Kind::Private),
-        ("100.51.198.in-addr.arpa", Kind::Private),
-        ("113.0.203.in-addr.arpa", Kind::Private),
+        ("10.in-addr.arpa", SpecialUseKind::Private),
+        ("168.192.in-addr.arpa", SpecialUseKind::Private),
+        ("254.169.in-addr.arpa", SpecialUseKind::Private),
+        ("2.0.192.in-addr.arpa", SpecialUseKind::Private),
+        ("100.51.198.in-addr.arpa", SpecialUseKind::Private),
+        ("113.0.203.in-addr.arpa", SpecialUseKind::Private),
         // RFC 6303 §4.4 to §4.6.
-        ("d.f.ip6.arpa", Kind::Private),
-        ("8.e.f.ip6.arpa", Kind::Private),
-        ("9.e.f.ip6.arpa", Kind::Private),
-        ("a.e.f.ip6.arpa", Kind::Private),
-        ("b.e.f.ip6.arpa", Kind::Private),
-        ("8.b.d.0.1.0.0.2.ip6.arpa", Kind::Private),
+        ("d.f.ip6.arpa", SpecialUseKind::Private),
+        ("8.e.f.ip6.arpa", SpecialUseKind::Private),
+        ("9.e.f.ip6.arpa", SpecialUseKind::Private),
+        ("a.e.f.ip6.arpa", SpecialUseKind::Private),
+        ("b.e.f.ip6.arpa", SpecialUseKind::Private),
+        ("8.b.d.0.1.0.0.2.ip6.arpa", SpecialUseKind::Private),
     ]
     .map(|(zone, kind)| (zone.to_owned(), kind))
     .to_vec();
-    zones.extend((16..32).map(|octet| (reverse(format!("{octet}.172")), Kind::Private)));
+    zones.extend((16..32).map(|octet| (reverse(format!("{octet}.172")), SpecialUseKind::Private)));
     // RFC 7793: shared addresses.
-    zones.extend((64..128).map(|octet| (reverse(format!("{octet}.100")), Kind::Private)));
+    zones.extend((64..128).map(|octet| (reverse(format!("{octet}.100")), SpecialUseKind::Private)));
     zones
         .into_iter()
         .map(|(zone, kind)| {
@@ -215,7 +219,7 @@ static ZONES: LazyLock<BTreeMap<Box<[u8]>, Kind>> = LazyLock::new(|| {
 });
 
 /// The last labels of the special-use zones.
-static TOP: LazyLock<BTreeSet<&'static [u8]>> =
+static TOP_LEVEL_LABELS: LazyLock<BTreeSet<&'static [u8]>> =
     LazyLock::new(|| ZONES.keys().map(|apex| last_label(apex)).collect());
 
 /// The reverse name of `::1`.
@@ -230,19 +234,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn special_names_are_told_from_others() {
+    fn special_use_names_are_recognized() {
         for (name, kind) in [
-            ("localhost", Some(Kind::Localhost)),
-            ("a.b.localhost", Some(Kind::Localhost)),
-            ("x.invalid", Some(Kind::Never)),
-            ("x.onion", Some(Kind::Never)),
-            ("_dns.resolver.arpa", Some(Kind::Resolver)),
-            ("printer.local", Some(Kind::Private)),
-            ("nas.home.arpa", Some(Kind::Private)),
-            ("1.1.168.192.in-addr.arpa", Some(Kind::Private)),
-            ("1.1.31.172.in-addr.arpa", Some(Kind::Private)),
-            ("1.1.100.100.in-addr.arpa", Some(Kind::Private)),
-            ("1.0.0.127.in-addr.arpa", Some(Kind::Loopback)),
+            ("localhost", Some(SpecialUseKind::Localhost)),
+            ("a.b.localhost", Some(SpecialUseKind::Localhost)),
+            ("x.invalid", Some(SpecialUseKind::Never)),
+            ("x.onion", Some(SpecialUseKind::Never)),
+            ("_dns.resolver.arpa", Some(SpecialUseKind::Resolver)),
+            ("printer.local", Some(SpecialUseKind::Private)),
+            ("nas.home.arpa", Some(SpecialUseKind::Private)),
+            ("1.1.168.192.in-addr.arpa", Some(SpecialUseKind::Private)),
+            ("1.1.31.172.in-addr.arpa", Some(SpecialUseKind::Private)),
+            ("1.1.100.100.in-addr.arpa", Some(SpecialUseKind::Private)),
+            ("1.0.0.127.in-addr.arpa", Some(SpecialUseKind::Loopback)),
             ("1.1.32.172.in-addr.arpa", None),
             ("1.1.63.100.in-addr.arpa", None),
             ("8.8.8.8.in-addr.arpa", None),
@@ -304,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn private_upstreams_are_told_from_public_ones() {
+    fn private_upstream_addresses_are_recognized() {
         for (address, expected) in [
             ("192.168.1.1", true),
             ("127.0.0.53", true),

@@ -3,13 +3,13 @@
 pub(crate) mod error;
 mod hedge;
 mod lookup;
+pub(crate) mod maintenance;
 mod monitor;
 mod origin;
 pub(crate) mod policy;
 pub(crate) mod race;
 mod refusals;
 pub(crate) mod resolv_conf;
-pub(crate) mod upkeep;
 mod upstreams;
 
 use std::net::IpAddr;
@@ -31,77 +31,77 @@ use smallvec::SmallVec;
 use tokio::time::Instant;
 use tokio_util::sync::DropGuard;
 
-use crate::Answer;
-use crate::BuildError;
-use crate::Config;
-use crate::Context;
-use crate::Failure;
+use crate::ForwardAnswer;
+use crate::ForwardConfig;
+use crate::ForwardContext;
+use crate::ForwardError;
 use crate::MAX_UPSTREAMS;
 use crate::Question;
+use crate::StanzaBuildError;
 use crate::Transport;
-use crate::UpstreamState;
-use crate::problems::Outage;
-use crate::special_use::Kind;
-use crate::stanza::hedge::Hedging;
-use crate::stanza::origin::Snapshot;
+use crate::UpstreamStatus;
+use crate::problems::UpstreamOutage;
+use crate::special_use::SpecialUseKind;
+use crate::stanza::hedge::HedgeBudget;
+use crate::stanza::maintenance::{PreviousStanzas, UnstartedStanza};
+use crate::stanza::origin::SourceAddresses;
 use crate::stanza::origin::origins;
 use crate::stanza::origin::targets;
-use crate::stanza::policy::Attempt;
-use crate::stanza::policy::Candidate;
-use crate::stanza::policy::Plan;
+use crate::stanza::policy::AttemptPlan;
+use crate::stanza::policy::PlannedAttempt;
+use crate::stanza::policy::UpstreamCandidate;
 use crate::stanza::race::HedgeTimer;
-use crate::stanza::race::KeepLate;
+use crate::stanza::race::LateAnswerHandler;
 use crate::stanza::race::NO_HEALTHY;
-use crate::stanza::race::Race;
 use crate::stanza::race::TOTAL_BUDGET;
-use crate::stanza::race::is_kept_back;
+use crate::stanza::race::UpstreamRace;
 use crate::stanza::race::is_repeat;
-use crate::stanza::refusals::Refusals;
-use crate::stanza::upkeep::{Predecessors, Unstarted};
-use crate::stanza::upstreams::Upstreams;
+use crate::stanza::race::triggers_failover;
+use crate::stanza::refusals::RefusedClients;
+use crate::stanza::upstreams::UpstreamSet;
 use crate::upstream::Upstream;
-use crate::upstream::health::Standing;
-use crate::upstream::settings::Settings;
-use crate::upstream::target::Target;
-use crate::upstream::udp::Begun;
+use crate::upstream::health::HealthState;
+use crate::upstream::settings::UpstreamSettings;
+use crate::upstream::target::UpstreamTarget;
+use crate::upstream::udp::StartedExchange;
 
 /// A set of names and the upstreams that are asked about them.
 #[derive(Debug)]
-pub struct Forward {
+pub struct ForwardStanza {
     /// Settings.
-    config: Config,
+    config: ForwardConfig,
     /// What the upstreams share.
-    settings: Arc<Settings>,
+    settings: Arc<UpstreamSettings>,
     /// Zones of the server block.
     zones: Arc<[Name]>,
     /// The zones that it forwards: its own, narrowed to those of the block.
     scope: Vec<Name>,
     /// The addresses of its host names and files.
-    origins: ArcSwap<Vec<Snapshot>>,
+    origins: ArcSwap<Vec<SourceAddresses>>,
     /// The host names and files that yield no address.
-    unavailable: ArcSwap<Vec<Outage>>,
+    unavailable: ArcSwap<Vec<UpstreamOutage>>,
     /// The clients that it has refused.
-    refusals: Mutex<Refusals>,
+    refusals: Mutex<RefusedClients>,
     /// The upstreams as of now.
-    upstreams: ArcSwap<Upstreams>,
+    upstreams: ArcSwap<UpstreamSet>,
     /// How many queries were planned, for policies that take turns.
     turn: AtomicUsize,
     /// Queries that wait for upstreams.
     concurrent: AtomicUsize,
     /// Limits how many queries are hedged.
-    hedging: Arc<Hedging>,
+    hedging: Arc<HedgeBudget>,
     /// What all stanzas share.
-    context: Context,
+    context: ForwardContext,
     /// Ends probes and upkeep when the stanza is dropped.
-    _ending: DropGuard,
+    _cancel_on_drop: DropGuard,
 }
 
 /// The answer of a stanza, and whether the following stanza is to be asked
 /// instead.
 #[derive(Debug)]
-pub(crate) struct Exchange {
+pub(crate) struct StanzaAnswer {
     /// The answer.
-    pub(crate) answer: Answer,
+    pub(crate) answer: ForwardAnswer,
     /// Whether the setting `next` leaves the question to the following stanza.
     pub(crate) next: bool,
 }
@@ -110,29 +110,32 @@ pub(crate) struct Exchange {
 #[derive(Debug)]
 pub(crate) struct FirstAttempt {
     /// The stanza.
-    stanza: Arc<Forward>,
+    stanza: Arc<ForwardStanza>,
     /// The upstreams when the question was asked.
     upstreams: Arc<Vec<Arc<Upstream>>>,
     /// The attempts that follow.
-    plan: Plan,
+    plan: AttemptPlan,
     /// The attempt.
-    attempt: Attempt,
+    attempt: PlannedAttempt,
     /// Whether the query has an OPT.
     pub(crate) edns: bool,
 }
 
 /// Counts one query until dropped.
-struct Slot<'a>(&'a AtomicUsize);
+struct ConcurrencyGuard<'a>(&'a AtomicUsize);
 
 // === impl Forward ===
 
-impl Forward {
+impl ForwardStanza {
     /// Builds a stanza of no server block, as [`Self::build_in`] does.
     ///
     /// # Errors
     ///
     /// See [`BuildError`].
-    pub async fn build(config: Config, context: &Context) -> Result<Arc<Self>, BuildError> {
+    pub async fn build(
+        config: ForwardConfig,
+        context: &ForwardContext,
+    ) -> Result<Arc<Self>, StanzaBuildError> {
         Self::build_in(Vec::new(), config, context).await
     }
 
@@ -143,12 +146,12 @@ impl Forward {
     /// See [`BuildError`].
     pub async fn build_in(
         zones: impl Into<Arc<[Name]>>,
-        config: Config,
-        context: &Context,
-    ) -> Result<Arc<Self>, BuildError> {
+        config: ForwardConfig,
+        context: &ForwardContext,
+    ) -> Result<Arc<Self>, StanzaBuildError> {
         let unstarted = Self::prepare(zones, config, context).await?;
         let forward = Arc::clone(&unstarted.forward);
-        Unstarted::start(vec![unstarted], &Predecessors::default()).await;
+        UnstartedStanza::start(vec![unstarted], &PreviousStanzas::default()).await;
         Ok(forward)
     }
 
@@ -160,22 +163,27 @@ impl Forward {
     /// See [`BuildError`].
     pub async fn prepare(
         zones: impl Into<Arc<[Name]>>,
-        config: Config,
-        context: &Context,
-    ) -> Result<Unstarted, BuildError> {
+        config: ForwardConfig,
+        context: &ForwardContext,
+    ) -> Result<UnstartedStanza, StanzaBuildError> {
         let origins = origins(&config).await?;
         let targets = targets(&origins);
         if origins.is_empty() {
-            return Err(BuildError::NoUpstreams);
+            return Err(StanzaBuildError::NoUpstreams);
         }
         let count = targets.len() + origins.iter().filter(|it| it.awaits_look_up()).count();
         if count > MAX_UPSTREAMS {
-            return Err(BuildError::TooManyUpstreams(count));
+            return Err(StanzaBuildError::TooManyUpstreams(count));
         }
         let zones = zones.into();
         let scope = scope(&config.from, &zones);
         let token = context.token.child_token();
-        let settings = Arc::new(Settings::new(&config, &scope, context, token.clone()));
+        let settings = Arc::new(UpstreamSettings::new(
+            &config,
+            &scope,
+            context,
+            token.clone(),
+        ));
         let upstreams = upstreams(&targets, &[], &settings, context);
         let forward = Arc::new(Self {
             config,
@@ -185,14 +193,14 @@ impl Forward {
             origins: ArcSwap::default(),
             unavailable: ArcSwap::default(),
             refusals: Mutex::default(),
-            upstreams: ArcSwap::from_pointee(Upstreams::new(upstreams)),
+            upstreams: ArcSwap::from_pointee(UpstreamSet::new(upstreams)),
             turn: AtomicUsize::new(0),
             concurrent: AtomicUsize::new(0),
-            hedging: Arc::new(Hedging::new()),
+            hedging: Arc::new(HedgeBudget::new()),
             context: context.clone(),
-            _ending: token.drop_guard(),
+            _cancel_on_drop: token.drop_guard(),
         });
-        Ok(Unstarted { forward, origins })
+        Ok(UnstartedStanza { forward, origins })
     }
 
     /// Whether queries for a name are for this stanza.
@@ -211,29 +219,30 @@ impl Forward {
 
     /// Whether a special-use name that this stanza claims is for the upstreams all
     /// the same.
-    pub(crate) fn takes_special(&self, qname: &Qname, kind: Kind) -> bool {
-        self.names(qname) || kind == Kind::Private && self.upstreams.load().has_private()
+    pub(crate) fn forwards_special(&self, qname: &Qname, kind: SpecialUseKind) -> bool {
+        self.forwards_explicitly(qname)
+            || kind == SpecialUseKind::Private && self.upstreams.load().has_private()
     }
 
     /// Whether the configuration says that a name is for the upstreams,
     /// special-use or not: the name is in a zone below the root that this stanza
     /// or its server block is for.
-    fn names(&self, qname: &Qname) -> bool {
+    fn forwards_explicitly(&self, qname: &Qname) -> bool {
         let has_it = |zone: &Name| !zone.is_root() && qname.is_within(zone);
         self.config.forward_special_names || self.config.from.iter().chain(&*self.zones).any(has_it)
     }
 
     /// The upstreams that are asked about a name.
-    pub(crate) fn upstreams_about(&self, qname: &Qname) -> Arc<Vec<Arc<Upstream>>> {
+    pub(crate) fn upstreams_for(&self, qname: &Qname) -> Arc<Vec<Arc<Upstream>>> {
         let upstreams = self.upstreams.load();
-        let about = upstreams.about(qname);
-        let is_for_all = !Arc::ptr_eq(about, upstreams.all()) && self.names(qname);
+        let about = upstreams.for_name(qname);
+        let is_for_all = !Arc::ptr_eq(about, upstreams.all()) && self.forwards_explicitly(qname);
         Arc::clone(if is_for_all { upstreams.all() } else { about })
     }
 
     /// Whether a client may use this stanza.
     pub fn allows(&self, client: IpAddr) -> bool {
-        self.config.allow_from.contain(client)
+        self.config.allow_from.contains(client)
     }
 
     /// Records that a client was refused.
@@ -241,22 +250,22 @@ impl Forward {
         // A worker does not wait for another one: the client will query again.
         if let Ok(mut refusals) = self.refusals.try_lock() {
             refusals.refused(client.to_canonical(), Instant::now());
-            self.settings.trouble.notify_one();
+            self.settings.monitor_wakeup.notify_one();
         }
     }
 
-    fn refusals(&self) -> MutexGuard<'_, Refusals> {
+    fn refusals(&self) -> MutexGuard<'_, RefusedClients> {
         self.refusals.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The settings that the stanza was built with.
-    pub fn config(&self) -> &Config {
+    pub fn config(&self) -> &ForwardConfig {
         &self.config
     }
 
     /// Whether an address is that of an upstream.
-    pub(crate) fn asks(&self, address: IpAddr) -> bool {
-        self.upstreams.load().is_at(address)
+    pub(crate) fn has_upstream_at(&self, address: IpAddr) -> bool {
+        self.upstreams.load().contains_address(address)
     }
 
     /// Asks the upstreams until the deadline. `late` keeps an answer that comes
@@ -265,12 +274,12 @@ impl Forward {
         &self,
         question: &Arc<Question>,
         deadline: Instant,
-        late: Option<impl KeepLate>,
-    ) -> Result<Exchange, Failure> {
+        late: Option<impl LateAnswerHandler>,
+    ) -> Result<StanzaAnswer, ForwardError> {
         let _slot = self.slot()?;
-        let upstreams = self.upstreams_about(&question.qname);
+        let upstreams = self.upstreams_for(&question.qname);
         let plan = self.plan(&upstreams, question)?;
-        let late = late.filter(|_| !self.may_leave());
+        let late = late.filter(|_| !self.may_fall_through());
         let race = self.race(question, &upstreams, plan, None, deadline, late);
         race.await
     }
@@ -283,19 +292,20 @@ impl Forward {
         question: &Question,
         now: Instant,
     ) -> Option<FirstAttempt> {
-        if self.config.max_concurrent > 0 || self.may_leave() {
+        if self.config.max_concurrent > 0 || self.may_fall_through() {
             return None;
         }
-        let upstreams = self.upstreams_about(&question.qname);
+        let upstreams = self.upstreams_for(&question.qname);
         let candidates = candidates(&upstreams, question, now);
-        let is_good = |candidate: &Candidate| candidate.standing == Standing::Good;
+        let is_good = |candidate: &UpstreamCandidate| candidate.health_state == HealthState::Good;
         if !candidates.iter().any(is_good) {
             return None;
         }
         // If lanes left out an upstream that is asked in another way, that would
         // lose its turns.
-        let is_ordinary = |upstream: &Arc<Upstream>| upstream.transports.is_ordinary_for(question);
-        if !upstreams.iter().all(is_ordinary) {
+        let supports_inline =
+            |upstream: &Arc<Upstream>| upstream.transports.supports_inline(question);
+        if !upstreams.iter().all(supports_inline) {
             return None;
         }
         // The turn is counted once the question is sent.
@@ -318,9 +328,9 @@ impl Forward {
     pub(crate) async fn resume(
         question: &Arc<Question>,
         first: FirstAttempt,
-        begun: Box<Begun>,
-        late: Option<impl KeepLate>,
-    ) -> Result<Answer, Failure> {
+        resumed: Box<StartedExchange>,
+        late: Option<impl LateAnswerHandler>,
+    ) -> Result<ForwardAnswer, ForwardError> {
         let FirstAttempt {
             stanza,
             upstreams,
@@ -328,9 +338,9 @@ impl Forward {
             attempt,
             edns: _,
         } = first;
-        let deadline = begun.started + TOTAL_BUDGET;
-        let begun = Some((attempt, begun));
-        let race = stanza.race(question, &upstreams, plan, begun, deadline, late);
+        let deadline = resumed.started + TOTAL_BUDGET;
+        let resumed = Some((attempt, resumed));
+        let race = stanza.race(question, &upstreams, plan, resumed, deadline, late);
         // A lane begins nothing that may be left to another stanza.
         race.await.map(|exchange| exchange.answer)
     }
@@ -340,12 +350,12 @@ impl Forward {
         &self,
         question: &Arc<Question>,
         upstreams: &[Arc<Upstream>],
-        plan: Plan,
-        begun: Option<(Attempt, Box<Begun>)>,
+        plan: AttemptPlan,
+        resumed: Option<(PlannedAttempt, Box<StartedExchange>)>,
         deadline: Instant,
-        late: Option<impl KeepLate>,
-    ) -> Result<Exchange, Failure> {
-        let race = Race {
+        late: Option<impl LateAnswerHandler>,
+    ) -> Result<StanzaAnswer, ForwardError> {
+        let race = UpstreamRace {
             upstreams,
             question,
             hedging: &self.hedging,
@@ -355,41 +365,45 @@ impl Forward {
             deadline,
             late,
         };
-        let answer = race.run(plan, begun).await?;
-        let next = self.leaves(&answer.message);
-        Ok(Exchange { answer, next })
+        let answer = race.run(plan, resumed).await?;
+        let next = self.falls_through(&answer.message);
+        Ok(StanzaAnswer { answer, next })
     }
 
     /// Takes one of `max_concurrent` places.
-    fn slot(&self) -> Result<Slot<'_>, Failure> {
-        let slot = Slot::take(&self.concurrent);
+    fn slot(&self) -> Result<ConcurrencyGuard<'_>, ForwardError> {
+        let slot = ConcurrencyGuard::acquire(&self.concurrent);
         let maximum = self.config.max_concurrent;
         if maximum > 0 && self.concurrent.load(Ordering::Relaxed) > maximum {
             self.context.families.rejected();
-            return Err(Failure::overload(maximum));
+            return Err(ForwardError::overload(maximum));
         }
         Ok(slot)
     }
 
     /// Plans the attempts of one query.
-    fn plan(&self, upstreams: &[Arc<Upstream>], question: &Question) -> Result<Plan, Failure> {
+    fn plan(
+        &self,
+        upstreams: &[Arc<Upstream>],
+        question: &Question,
+    ) -> Result<AttemptPlan, ForwardError> {
         let candidates = candidates(upstreams, question, Instant::now());
         let plan = self.plan_for(&candidates, self.turn.fetch_add(1, Ordering::Relaxed));
         if plan.all_down() {
-            self.context.families.broken();
+            self.context.families.count_all_down();
             if self.config.failfast_all_unhealthy_upstreams {
                 for upstream in upstreams {
                     upstream.missed();
                 }
-                return Err(Failure::unreachable(NO_HEALTHY.into()));
+                return Err(ForwardError::unreachable(NO_HEALTHY.into()));
             }
         }
         Ok(plan)
     }
 
     /// Plans the attempts of one query, given what is known of the upstreams.
-    fn plan_for(&self, candidates: &[Candidate], turn: usize) -> Plan {
-        Plan::new(
+    fn plan_for(&self, candidates: &[UpstreamCandidate], turn: usize) -> AttemptPlan {
+        AttemptPlan::new(
             self.config.policy,
             candidates,
             turn,
@@ -400,8 +414,8 @@ impl Forward {
 
     /// The upstreams in the order in which a question would be put to them now. They do not
     /// notice.
-    pub(crate) fn order(&self, question: &Question) -> Vec<UpstreamState> {
-        let upstreams = self.upstreams_about(&question.qname);
+    pub(crate) fn order(&self, question: &Question) -> Vec<UpstreamStatus> {
+        let upstreams = self.upstreams_for(&question.qname);
         let now = Instant::now();
         let candidates = candidates(&upstreams, question, now);
         let mut plan = self.plan_for(&candidates, self.turn.load(Ordering::Relaxed));
@@ -414,18 +428,18 @@ impl Forward {
             self.unavailable
                 .load()
                 .iter()
-                .map(UpstreamState::unavailable),
+                .map(UpstreamStatus::unavailable),
         );
         order
     }
 
     /// How all upstreams stand, in the order of the configuration. Host names and files that yield
     /// no address come last.
-    pub fn states(&self) -> Vec<UpstreamState> {
+    pub fn states(&self) -> Vec<UpstreamStatus> {
         let now = Instant::now();
         let upstreams = Arc::clone(self.upstreams.load().all());
         let unavailable = self.unavailable.load();
-        let unavailable = unavailable.iter().map(UpstreamState::unavailable);
+        let unavailable = unavailable.iter().map(UpstreamStatus::unavailable);
         upstreams
             .iter()
             .map(|it| it.state(now))
@@ -434,12 +448,12 @@ impl Forward {
     }
 
     /// Whether some answers are left to the stanza that follows.
-    fn may_leave(&self) -> bool {
+    fn may_fall_through(&self) -> bool {
         !self.config.next.is_empty() || self.config.next_on_nodata
     }
 
     /// Whether an answer is left to the stanza that follows.
-    fn leaves(&self, message: &Message) -> bool {
+    fn falls_through(&self, message: &Message) -> bool {
         let rcode = message.rcode();
         let nodata = || {
             rcode == Rcode::NOERROR
@@ -471,7 +485,7 @@ impl FirstAttempt {
             is_repeat,
             at,
         );
-        timer.due().min(at + MAX_WAIT)
+        timer.due().min(at + MAX_INLINE_WAIT)
     }
 
     /// Notes that the attempt was sent.
@@ -482,42 +496,42 @@ impl FirstAttempt {
     /// Whether an answer with this code ends the question, so that no other
     /// upstream need be asked.
     pub(crate) fn is_final(&self, rcode: Rcode) -> bool {
-        !is_kept_back(&self.stanza.config.failover, rcode)
+        !triggers_failover(&self.stanza.config.failover, rcode)
     }
 
     /// Notes that an answer has ended the question.
     pub(crate) fn answered(&self) {
-        self.stanza.hedging.query();
+        self.stanza.hedging.count_query();
     }
 }
 
 // === impl Slot ===
 
-impl<'a> Slot<'a> {
+impl<'a> ConcurrencyGuard<'a> {
     /// Counts one more query.
-    fn take(count: &'a AtomicUsize) -> Self {
+    fn acquire(count: &'a AtomicUsize) -> Self {
         count.fetch_add(1, Ordering::Relaxed);
         Self(count)
     }
 }
 
-impl Drop for Slot<'_> {
+impl Drop for ConcurrencyGuard<'_> {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
 /// Longest that a lane waits for an answer before it hands the question over.
-const MAX_WAIT: Duration = Duration::from_millis(250);
+const MAX_INLINE_WAIT: Duration = Duration::from_millis(250);
 
 /// What is known of some upstreams, for a plan.
 fn candidates(
     upstreams: &[Arc<Upstream>],
     question: &Question,
     now: Instant,
-) -> SmallVec<[Candidate; 4]> {
-    let candidate = |upstream: &Arc<Upstream>| Candidate {
-        standing: upstream.standing(now),
+) -> SmallVec<[UpstreamCandidate; 4]> {
+    let candidate = |upstream: &Arc<Upstream>| UpstreamCandidate {
+        health_state: upstream.health_state(now),
         round_trip: upstream
             .transports
             .round_trip(upstream.transports.transport(question))
@@ -528,10 +542,10 @@ fn candidates(
 
 /// The upstreams for some targets. Those that are in `known` are kept.
 fn upstreams(
-    targets: &[Target],
+    targets: &[UpstreamTarget],
     known: &[Arc<Upstream>],
-    settings: &Arc<Settings>,
-    context: &Context,
+    settings: &Arc<UpstreamSettings>,
+    context: &ForwardContext,
 ) -> Vec<Arc<Upstream>> {
     targets
         .iter()
@@ -567,25 +581,25 @@ mod tests {
     use tokio_util::sync::CancellationToken;
 
     use super::*;
-    use crate::Families;
+    use crate::ForwardFamilies;
     use crate::UpstreamConfig;
-    use crate::stanza::resolv_conf::CHECK_EVERY;
+    use crate::stanza::resolv_conf::CHECK_INTERVAL;
 
     #[tokio::test(start_paused = true)]
-    async fn upstreams_come_from_a_file_that_is_followed() {
+    async fn upstreams_follow_changes_to_their_file() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("resolv.conf");
         std::fs::write(&path, "nameserver 192.0.2.1\n").unwrap();
-        let families = Families::register(&Registry::new()).unwrap();
-        let context = Context::new(TaskTracker::new(), CancellationToken::new(), families);
-        let config = Config {
+        let families = ForwardFamilies::register(&Registry::new()).unwrap();
+        let context = ForwardContext::new(TaskTracker::new(), CancellationToken::new(), families);
+        let config = ForwardConfig {
             upstreams: vec![
                 UpstreamConfig::File(path.clone()),
                 UpstreamConfig::Addr("192.0.2.9:54".parse().unwrap()),
             ],
-            ..Config::default()
+            ..ForwardConfig::default()
         };
-        let forward = Forward::build(config, &context).await.unwrap();
+        let forward = ForwardStanza::build(config, &context).await.unwrap();
         let now = || -> Vec<String> {
             let upstreams = forward.upstreams.load();
             let addrs = upstreams.all().iter().map(|it| it.target().addr);
@@ -593,14 +607,14 @@ mod tests {
         };
         assert_eq!(now(), ["192.0.2.1:53", "192.0.2.9:54"]);
         std::fs::write(&path, "nameserver 192.0.2.2\nnameserver 2001:db8::1\n").unwrap();
-        tokio::time::sleep(2 * CHECK_EVERY).await;
+        tokio::time::sleep(2 * CHECK_INTERVAL).await;
         assert_eq!(now(), ["192.0.2.2:53", "[2001:db8::1]:53", "192.0.2.9:54"]);
         // Neither an empty file nor none at all takes the upstreams away.
         std::fs::write(&path, "# nothing\n").unwrap();
-        tokio::time::sleep(2 * CHECK_EVERY).await;
+        tokio::time::sleep(2 * CHECK_INTERVAL).await;
         assert_eq!(now().len(), 3);
         std::fs::remove_file(&path).unwrap();
-        tokio::time::sleep(2 * CHECK_EVERY).await;
+        tokio::time::sleep(2 * CHECK_INTERVAL).await;
         assert_eq!(now().len(), 3);
     }
 }

@@ -6,7 +6,7 @@ mod evidence;
 pub(crate) mod exchange;
 mod expiring_flag;
 pub(crate) mod health;
-pub(crate) mod patience;
+pub(crate) mod hedge_delay;
 pub(crate) mod round_trip;
 pub(crate) mod settings;
 pub(crate) mod state;
@@ -29,24 +29,24 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::Context;
+use crate::ForwardContext;
 use crate::Question;
 use crate::Transport;
-use crate::upstream::error::Cause;
 use crate::upstream::error::ExchangeError;
-use crate::upstream::error::Step;
-use crate::upstream::evidence::SharedEvidence;
+use crate::upstream::error::ExchangeErrorKind;
+use crate::upstream::error::ExchangeStep;
+use crate::upstream::evidence::SharedFailureEvidence;
 use crate::upstream::exchange::UDP_PAYLOAD;
-use crate::upstream::exchange::is_of_use;
-use crate::upstream::health::Health;
+use crate::upstream::exchange::is_usable_rcode;
+use crate::upstream::health::HealthState;
+use crate::upstream::health::HealthTracker;
 use crate::upstream::health::SharedHealth;
-use crate::upstream::health::Standing;
-use crate::upstream::settings::Settings;
+use crate::upstream::settings::UpstreamSettings;
 use crate::upstream::state::LastFailure;
-use crate::upstream::target::Target;
+use crate::upstream::target::UpstreamTarget;
 use crate::upstream::transports::SendOptions;
-use crate::upstream::transports::Transports;
-use crate::upstream::udp::Begun;
+use crate::upstream::transports::UpstreamTransports;
+use crate::upstream::udp::StartedExchange;
 
 /// How long a control query may take.
 const CONTROL_TIMEOUT: Duration = Duration::from_secs(1);
@@ -55,11 +55,11 @@ const CONTROL_TIMEOUT: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(crate) struct Upstream {
     /// Exchanges messages with the upstream.
-    pub(crate) transports: Transports,
+    pub(crate) transports: UpstreamTransports,
     /// Address and port, as text.
     label: Arc<str>,
     /// What all upstreams of the stanza share.
-    settings: Arc<Settings>,
+    settings: Arc<UpstreamSettings>,
     /// Whether it has failed lately, and when it is probed.
     health: SharedHealth,
     /// Notified when a probe may be due sooner than [`watch`] thinks.
@@ -69,7 +69,7 @@ pub(crate) struct Upstream {
     /// How many datagrams it has refused.
     refusals: AtomicU64,
     /// The failures that health checks do not detect, such as error responses and loops.
-    pub(crate) evidence: SharedEvidence,
+    pub(crate) evidence: SharedFailureEvidence,
     /// What went wrong last.
     last_failure: LastFailure,
 }
@@ -78,22 +78,26 @@ pub(crate) struct Upstream {
 
 impl Upstream {
     /// An upstream that has not been asked yet.
-    pub(crate) fn new(target: Target, settings: Arc<Settings>, context: &Context) -> Self {
+    pub(crate) fn new(
+        target: UpstreamTarget,
+        settings: Arc<UpstreamSettings>,
+        context: &ForwardContext,
+    ) -> Self {
         Self {
             label: target.addr.to_string().into(),
-            health: SharedHealth::new(Health::new(settings.max_fails, settings.interval)),
+            health: SharedHealth::new(HealthTracker::new(settings.max_fails, settings.interval)),
             failure: Arc::default(),
             refusal: Notify::new(),
             refusals: AtomicU64::new(0),
-            evidence: SharedEvidence::default(),
+            evidence: SharedFailureEvidence::default(),
             last_failure: LastFailure::default(),
-            transports: Transports::new(target, Arc::clone(&settings), context),
+            transports: UpstreamTransports::new(target, Arc::clone(&settings), context),
             settings,
         }
     }
 
     /// Address and protection.
-    pub(crate) fn target(&self) -> &Target {
+    pub(crate) fn target(&self) -> &UpstreamTarget {
         self.transports.target()
     }
 
@@ -103,8 +107,8 @@ impl Upstream {
     }
 
     /// The standing by which queries choose an upstream.
-    pub(crate) fn standing(&self, now: Instant) -> Standing {
-        self.health.standing(now.into_std())
+    pub(crate) fn health_state(&self, now: Instant) -> HealthState {
+        self.health.health_state(now.into_std())
     }
 
     /// Counts a query that went to another upstream too, because this one is
@@ -116,15 +120,15 @@ impl Upstream {
     /// Asks a question, unless that was `begun`, and waits for its answer until
     /// `deadline`. What comes of it counts for health, but for a failure on a
     /// transport that is not the question's: not everybody has TCP.
-    pub(crate) async fn ask(
+    pub(crate) async fn attempt(
         self: &Arc<Self>,
         question: &Question,
         options: SendOptions,
-        begun: Option<Box<Begun>>,
+        resumed: Option<Box<StartedExchange>>,
         deadline: Instant,
     ) -> Result<Message, ExchangeError> {
-        let started = match &begun {
-            Some(begun) => begun.started,
+        let started = match &resumed {
+            Some(resumed) => resumed.started,
             None => {
                 self.transports.metrics().sent();
                 Instant::now()
@@ -133,28 +137,28 @@ impl Upstream {
         let transport = options.transport;
         let result = self
             .transports
-            .exchange(question, options, begun, deadline)
+            .exchange(question, options, resumed, deadline)
             .await;
-        let taken = started.elapsed();
-        let record = |cause: &Cause| {
+        let elapsed = started.elapsed();
+        let record = |cause: &ExchangeErrorKind| {
             // Only the first attempt of a query may reuse a socket.
             let name = Name::from_wire(question.qname.as_wire()).ok();
             let name = name.filter(|_| !options.new_socket);
             self.evidence
                 .with(|it| it.failed(cause, name, started, Instant::now()));
-            self.settings.trouble.notify_one();
+            self.settings.monitor_wakeup.notify_one();
         };
         match &result {
             Ok(message) => {
-                if !is_of_use(message.rcode()) {
-                    record(&Cause::Unwell(message.rcode()));
+                if !is_usable_rcode(message.rcode()) {
+                    record(&ExchangeErrorKind::ServerFailure(message.rcode()));
                 }
                 // With `prefer_udp`, a large response has come over TCP.
                 if transport == Transport::Tcp || message.wire().len() > usize::from(UDP_PAYLOAD) {
                     self.evidence.tcp_answered();
                 }
-                self.transports.metrics().answered(message.rcode(), taken);
-                self.heard(message, transport, taken);
+                self.transports.metrics().answered(message.rcode(), elapsed);
+                self.on_response(message, transport, elapsed);
             }
             Err(error) if error.is_answer() => {
                 record(&error.cause);
@@ -164,14 +168,14 @@ impl Upstream {
                 tracing::debug!(plugin = "forward", %error, "cannot open a socket for a query");
                 self.evidence
                     .with(|it| it.lacked_socket(&error.cause, Instant::now()));
-                self.settings.trouble.notify_one();
+                self.settings.monitor_wakeup.notify_one();
             }
             Err(error) => {
                 tracing::debug!(plugin = "forward", to = %self.label, %error, "exchange failed");
                 self.last_failure.note(error);
                 if transport == self.transports.transport(question) {
                     if error.network == "tcp"
-                        && error.step == Step::Dial
+                        && error.step == ExchangeStep::Dial
                         && self.is_probed_over_udp()
                     {
                         self.evidence
@@ -179,7 +183,7 @@ impl Upstream {
                     }
                     record(&error.cause);
                     self.failed();
-                    self.tell_refusal(error);
+                    self.notify_refusal(error);
                 }
             }
         }
@@ -192,24 +196,24 @@ impl Upstream {
     }
 
     /// Notes an answer and how long it has taken.
-    fn heard(self: &Arc<Self>, message: &Message, transport: Transport, taken: Duration) {
-        self.transports.measured(transport, taken);
+    fn on_response(self: &Arc<Self>, message: &Message, transport: Transport, elapsed: Duration) {
+        self.transports.record_round_trip(transport, elapsed);
         if self.settings.is_strict && message.rcode() == Rcode::SERVFAIL {
             // The fault may be that of the name: a probe will tell.
             self.failed();
         } else {
             self.answered();
         }
-        if is_of_use(message.rcode()) {
+        if is_usable_rcode(message.rcode()) {
             self.evidence.answered(message);
         }
     }
 
     /// Notes an answer that a lane has had, which counts for itself. Does to it
     /// what `udp::exchange` and [`Transports::exchange`] do to theirs.
-    pub(crate) fn heard_by_lane(self: &Arc<Self>, message: &mut Message, taken: Duration) {
+    pub(crate) fn on_inline_response(self: &Arc<Self>, message: &mut Message, elapsed: Duration) {
         self.transports.receive(message);
-        self.heard(message, Transport::Udp, taken);
+        self.on_response(message, Transport::Udp, elapsed);
     }
 
     /// Sends an internal query, such as a control query, and waits for the response until
@@ -246,7 +250,7 @@ impl Upstream {
         let known_good = self.evidence.with(|it| it.known_good());
         for question in std::iter::once(&self.settings.control).chain(&known_good) {
             match self.query(question, Instant::now() + CONTROL_TIMEOUT).await {
-                Ok(message) if is_of_use(message.rcode()) => {
+                Ok(message) if is_usable_rcode(message.rcode()) => {
                     return self
                         .evidence
                         .with(|it| it.end_control(false, Instant::now()));
@@ -264,22 +268,22 @@ impl Upstream {
     pub(crate) fn looped(&self) {
         self.transports.metrics().looped();
         self.evidence.with(|it| it.looped(Instant::now()));
-        self.settings.trouble.notify_one();
+        self.settings.monitor_wakeup.notify_one();
     }
 
     /// Notes that a query failed or takes too long, and has the upstream probed.
     pub(crate) fn failed(self: &Arc<Self>) {
         let now = Instant::now().into_std();
         let is_unwatched = self.health.change(|health| health.failed(now));
-        self.have_watched(is_unwatched);
+        self.schedule_probe(is_unwatched);
     }
 
     /// Notes that the answer to a query is overdue, and has the upstream probed.
     /// If the upstream is gone, [`Self::refusal`] ends.
-    pub(crate) fn doubted(self: &Arc<Self>) {
+    pub(crate) fn on_overdue(self: &Arc<Self>) {
         let now = Instant::now().into_std();
-        let is_unwatched = self.health.change(|health| health.doubted(now));
-        self.have_watched(is_unwatched);
+        let is_unwatched = self.health.change(|health| health.on_overdue(now));
+        self.schedule_probe(is_unwatched);
     }
 
     /// Waits until the upstream refuses a query or a probe over UDP.
@@ -293,10 +297,10 @@ impl Upstream {
     }
 
     /// Has the probe that is due sent, by a new [`watch`] if there is none.
-    fn have_watched(self: &Arc<Self>, is_unwatched: bool) {
+    fn schedule_probe(self: &Arc<Self>, is_unwatched: bool) {
         if is_unwatched {
             let (failure, token) = (Arc::clone(&self.failure), self.settings.token.clone());
-            let watch = watch(Arc::downgrade(self), failure, token);
+            let watch = probe_loop(Arc::downgrade(self), failure, token);
             self.settings.tracker.spawn(watch);
         } else {
             self.failure.notify_one();
@@ -304,7 +308,7 @@ impl Upstream {
     }
 
     /// Tells those who wait for it that the upstream refused a datagram.
-    fn tell_refusal(&self, error: &ExchangeError) {
+    fn notify_refusal(&self, error: &ExchangeError) {
         if error.is_refusal() {
             self.refusals.fetch_add(1, Ordering::Relaxed);
             self.refusal.notify_waiters();
@@ -330,11 +334,11 @@ impl Upstream {
         let result = self.transports.probe(question).await;
         let result = match result {
             Ok(Rcode::SERVFAIL) if self.settings.is_strict => Err(ExchangeError {
-                step: Step::Read,
+                step: ExchangeStep::Read,
                 network: self.target().network(self.transports.transport(question)),
                 local: None,
                 peer: self.target().addr,
-                cause: Cause::Unwell(Rcode::SERVFAIL),
+                cause: ExchangeErrorKind::ServerFailure(Rcode::SERVFAIL),
             }),
             other => other,
         };
@@ -346,23 +350,23 @@ impl Upstream {
             tracing::debug!(plugin = "forward", to = %self.label, %error, "probe failed");
             self.transports.metrics().probe_failed();
             self.last_failure.note(error);
-            self.tell_refusal(error);
+            self.notify_refusal(error);
         }
         self.health.change(|health| health.probed(result.is_ok()));
         self.evidence
             .with(|it| it.probed(result.is_ok(), Instant::now()));
         if result.is_err() {
-            self.settings.trouble.notify_one();
+            self.settings.monitor_wakeup.notify_one();
         }
     }
 }
 
 /// Probes an upstream until it responds, is no longer in use, or the stanza
 /// ends. A `failure` may call for a probe before the next one in line.
-async fn watch(upstream: Weak<Upstream>, failure: Arc<Notify>, token: CancellationToken) {
+async fn probe_loop(upstream: Weak<Upstream>, failure: Arc<Notify>, token: CancellationToken) {
     loop {
         let due = match upstream.upgrade() {
-            Some(upstream) => upstream.health.change(Health::poll_timeout),
+            Some(upstream) => upstream.health.change(HealthTracker::poll_timeout),
             None => None,
         };
         let Some(due) = due else {
@@ -378,7 +382,7 @@ async fn watch(upstream: Weak<Upstream>, failure: Arc<Notify>, token: Cancellati
         };
         let now = Instant::now().into_std();
         let jitter = rand::random();
-        let is_due = |health: &mut Health| health.handle_timeout(now, jitter);
+        let is_due = |health: &mut HealthTracker| health.handle_timeout(now, jitter);
         if upstream.health.change(is_due) {
             upstream.probe().await;
         }

@@ -1,34 +1,38 @@
 //! Values as Go prints them.
 
-use crate::Fault;
-use crate::budget::Budget;
-use crate::budget::STEP;
-use crate::value::Value;
+use crate::TemplateErrorKind;
+use crate::budget::RenderBudget;
+use crate::budget::STEP_COST;
+use crate::value::TemplateValue;
 
 /// Appends a value, taking the work off the budget as it goes: lists may share
 /// their items, and be longer in print than in memory.
-pub(crate) fn show(value: &Value, out: &mut String, budget: &mut Budget) -> Result<(), Fault> {
+pub(crate) fn write_value(
+    value: &TemplateValue,
+    out: &mut String,
+    budget: &mut RenderBudget,
+) -> Result<(), TemplateErrorKind> {
     match value {
-        Value::List(list) => {
+        TemplateValue::List(list) => {
             out.push('[');
-            for (place, item) in list.items.iter().enumerate() {
-                if place > 0 {
+            for (index, item) in list.items.iter().enumerate() {
+                if index > 0 {
                     out.push(' ');
                 }
-                show(item, out, budget)?;
+                write_value(item, out, budget)?;
             }
             out.push(']');
         }
-        Value::Map(map) => {
+        TemplateValue::Map(map) => {
             out.push_str("map[");
-            for (place, (name, value)) in map.entries.iter().enumerate() {
-                if place > 0 {
+            for (index, (name, value)) in map.entries.iter().enumerate() {
+                if index > 0 {
                     out.push(' ');
                 }
                 budget.spend(name.len())?;
                 out.push_str(name);
                 out.push(':');
-                show(value, out, budget)?;
+                write_value(value, out, budget)?;
             }
             out.push(']');
         }
@@ -38,5 +42,5 @@ pub(crate) fn show(value: &Value, out: &mut String, budget: &mut Budget) -> Resu
             out.push_str(&text);
         }
     }
-    budget.spend(STEP)
+    budget.spend(STEP_COST)
 }

@@ -8,46 +8,50 @@ use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
-use crate::Fault;
-use crate::budget::Budget;
-use crate::budget::STEP;
-use crate::format::show;
-use crate::gaps::plain;
+use crate::TemplateErrorKind;
+use crate::budget::RenderBudget;
+use crate::budget::STEP_COST;
+use crate::format::write_value;
+use crate::gaps::strip_markers;
 use crate::lex::parse_integer;
 use crate::printf::printf;
-use crate::value::Value;
+use crate::value::TemplateValue;
 
 /// What a function comes to; nothing if it is not known.
-type Outcome = Result<Option<Value>, Fault>;
+type CallResult = Result<Option<TemplateValue>, TemplateErrorKind>;
 
 /// Calls a function.
-pub(crate) fn call(name: &str, arguments: &[Value], budget: &mut Budget) -> Outcome {
-    if let Some(value) = decide(name, arguments) {
+pub(crate) fn call(
+    name: &str,
+    arguments: &[TemplateValue],
+    budget: &mut RenderBudget,
+) -> CallResult {
+    if let Some(value) = call_selector(name, arguments) {
         return Ok(Some(value));
     }
-    if let Some(value) = compare(name, arguments) {
+    if let Some(value) = call_predicate(name, arguments) {
         return Ok(Some(value.into()));
     }
-    if let Some(value) = seek(name, arguments, budget)? {
+    if let Some(value) = call_membership(name, arguments, budget)? {
         return Ok(Some(value.into()));
     }
-    if let Some(value) = gather(name, arguments, budget)? {
+    if let Some(value) = call_collection(name, arguments, budget)? {
         return Ok(Some(value));
     }
-    let texts: Option<Vec<Cow<'_, str>>> = arguments.iter().map(Value::text).collect();
+    let texts: Option<Vec<Cow<'_, str>>> = arguments.iter().map(TemplateValue::text).collect();
     if let Some(texts) = texts {
         let texts: Vec<&str> = texts.iter().map(|text| &**text).collect();
-        if let Some(value) = write(name, &texts, budget)? {
+        if let Some(value) = call_string(name, &texts, budget)? {
             return Ok(Some(value));
         }
     }
-    let numbers: Option<Vec<i64>> = arguments.iter().map(Value::number).collect();
-    let number = numbers.and_then(|numbers| calculate(name, &numbers));
-    Ok(number.map(Value::Number))
+    let numbers: Option<Vec<i64>> = arguments.iter().map(TemplateValue::number).collect();
+    let number = numbers.and_then(|numbers| call_arithmetic(name, &numbers));
+    Ok(number.map(TemplateValue::Number))
 }
 
 /// Functions that take one of their arguments.
-fn decide(name: &str, arguments: &[Value]) -> Option<Value> {
+fn call_selector(name: &str, arguments: &[TemplateValue]) -> Option<TemplateValue> {
     Some(match (name, arguments) {
         ("default", [otherwise, value]) if !value.is_true() => otherwise.clone(),
         ("default", [_, value]) => value.clone(),
@@ -63,31 +67,42 @@ fn decide(name: &str, arguments: &[Value]) -> Option<Value> {
             .clone(),
         ("ternary", [yes, _, value]) if value.is_true() => yes.clone(),
         ("ternary", [_, no, _]) => no.clone(),
-        ("first", [Value::List(list)]) => list.items.first().cloned().unwrap_or_default(),
-        ("last", [Value::List(list)]) => list.items.last().cloned().unwrap_or_default(),
-        ("get", [Value::Map(map), Value::Text(name)]) => match map.entries.get(&**name) {
-            Some(value) => value.clone(),
-            None => "".into(),
-        },
+        ("first", [TemplateValue::List(list)]) => list.items.first().cloned().unwrap_or_default(),
+        ("last", [TemplateValue::List(list)]) => list.items.last().cloned().unwrap_or_default(),
+        ("get", [TemplateValue::Map(map), TemplateValue::Text(name)]) => {
+            match map.entries.get(&**name) {
+                Some(value) => value.clone(),
+                None => "".into(),
+            }
+        }
         // CoreDNS's own: the text of a number, its base, its bits.
-        ("parseInt", [text, Value::Number(base), Value::Number(bits)]) => {
+        (
+            "parseInt",
+            [
+                text,
+                TemplateValue::Number(base),
+                TemplateValue::Number(bits),
+            ],
+        ) => {
             let text = text.text()?;
             let number = match u32::try_from(*base).ok()? {
-                0 => parse_integer(&plain(&text))?,
-                base @ 2..=36 => i64::from_str_radix(&plain(&text), base).ok()?,
+                0 => parse_integer(&strip_markers(&text))?,
+                base @ 2..=36 => i64::from_str_radix(&strip_markers(&text), base).ok()?,
                 _ => return None,
             };
             let fits = matches!(bits, 0 | 64) || (1..64).contains(bits) && number >> bits == 0;
-            (number >= 0 && fits).then_some(Value::Number(number))?
+            (number >= 0 && fits).then_some(TemplateValue::Number(number))?
         }
         ("index", [value, keys @ ..]) => {
             let mut value = value;
             for key in keys {
                 value = match (value, key) {
-                    (Value::List(list), &Value::Number(place)) => {
-                        list.items.get(usize::try_from(place).ok()?)?
+                    (TemplateValue::List(list), &TemplateValue::Number(index)) => {
+                        list.items.get(usize::try_from(index).ok()?)?
                     }
-                    (Value::Map(map), Value::Text(name)) => map.entries.get(&**name)?,
+                    (TemplateValue::Map(map), TemplateValue::Text(name)) => {
+                        map.entries.get(&**name)?
+                    }
                     _ => return None,
                 };
             }
@@ -98,32 +113,44 @@ fn decide(name: &str, arguments: &[Value]) -> Option<Value> {
 }
 
 /// Functions that say yes or no.
-fn compare(name: &str, arguments: &[Value]) -> Option<bool> {
+fn call_predicate(name: &str, arguments: &[TemplateValue]) -> Option<bool> {
     Some(match (name, arguments) {
         ("not" | "empty", [value]) => !value.is_true(),
         ("lt", [one, other]) => order(one, other)?.is_lt(),
         ("le", [one, other]) => order(one, other)?.is_le(),
         ("gt", [one, other]) => order(one, other)?.is_gt(),
         ("ge", [one, other]) => order(one, other)?.is_ge(),
-        ("hasKey", [Value::Map(map), Value::Text(name)]) => map.entries.contains_key(&**name),
-        ("contains", [part, text]) => plain(&text.text()?).contains(&*plain(&part.text()?)),
-        ("hasPrefix", [part, text]) => plain(&text.text()?).starts_with(&*plain(&part.text()?)),
-        ("hasSuffix", [part, text]) => plain(&text.text()?).ends_with(&*plain(&part.text()?)),
+        ("hasKey", [TemplateValue::Map(map), TemplateValue::Text(name)]) => {
+            map.entries.contains_key(&**name)
+        }
+        ("contains", [part, text]) => {
+            strip_markers(&text.text()?).contains(&*strip_markers(&part.text()?))
+        }
+        ("hasPrefix", [part, text]) => {
+            strip_markers(&text.text()?).starts_with(&*strip_markers(&part.text()?))
+        }
+        ("hasSuffix", [part, text]) => {
+            strip_markers(&text.text()?).ends_with(&*strip_markers(&part.text()?))
+        }
         _ => return None,
     })
 }
 
 /// Functions that say whether a value is among others.
-fn seek(name: &str, arguments: &[Value], budget: &mut Budget) -> Result<Option<bool>, Fault> {
+fn call_membership(
+    name: &str,
+    arguments: &[TemplateValue],
+    budget: &mut RenderBudget,
+) -> Result<Option<bool>, TemplateErrorKind> {
     let (value, others) = match (name, arguments) {
         ("eq", [value, others @ ..]) if !others.is_empty() => (value, others),
         ("ne", [value, others @ ..]) if others.len() == 1 => (value, others),
-        ("has", [value, Value::List(list)]) => (value, &*list.items),
+        ("has", [value, TemplateValue::List(list)]) => (value, &*list.items),
         _ => return Ok(None),
     };
     let is_wanted = name != "ne";
     for other in others {
-        budget.spend(STEP + value.size() + other.size())?;
+        budget.spend(STEP_COST + value.size() + other.size())?;
         if order(value, other) == Some(Ordering::Equal) {
             return Ok(Some(is_wanted));
         }
@@ -132,85 +159,89 @@ fn seek(name: &str, arguments: &[Value], budget: &mut Budget) -> Result<Option<b
 }
 
 /// The order of two values, of which neither is a list or a map.
-fn order(one: &Value, other: &Value) -> Option<Ordering> {
+fn order(one: &TemplateValue, other: &TemplateValue) -> Option<Ordering> {
     match (one, other) {
-        (Value::Number(one), Value::Number(other)) => Some(one.cmp(other)),
-        (one, other) => Some(plain(&one.text()?).cmp(&plain(&other.text()?))),
+        (TemplateValue::Number(one), TemplateValue::Number(other)) => Some(one.cmp(other)),
+        (one, other) => Some(strip_markers(&one.text()?).cmp(&strip_markers(&other.text()?))),
     }
 }
 
 /// Functions that make lists and maps, or a text of them.
-fn gather(name: &str, arguments: &[Value], budget: &mut Budget) -> Outcome {
+fn call_collection(
+    name: &str,
+    arguments: &[TemplateValue],
+    budget: &mut RenderBudget,
+) -> CallResult {
     Ok(match (name, arguments) {
         ("list" | "tuple", items) => {
-            budget.spend(items.len() * STEP)?;
-            Value::list(items.to_vec())
+            budget.spend(items.len() * STEP_COST)?;
+            TemplateValue::list(items.to_vec())
         }
         ("dict", pairs) if pairs.len() % 2 == 0 => {
-            budget.spend(pairs.len() * STEP)?;
+            budget.spend(pairs.len() * STEP_COST)?;
             let pairs = pairs.chunks_exact(2);
-            let entries: Option<BTreeMap<String, Value>> = pairs
+            let entries: Option<BTreeMap<String, TemplateValue>> = pairs
                 .map(|pair| Some((pair.first()?.text()?.into_owned(), pair.last()?.clone())))
                 .collect();
-            entries.and_then(Value::map)
+            entries.and_then(TemplateValue::map)
         }
         ("until", [end]) => match end.number() {
-            Some(end) => count(0, end, end.signum(), budget)?,
+            Some(end) => number_range(0, end, end.signum(), budget)?,
             None => None,
         },
         (
             "untilStep",
             [
-                Value::Number(begin),
-                Value::Number(end),
-                Value::Number(step),
+                TemplateValue::Number(begin),
+                TemplateValue::Number(end),
+                TemplateValue::Number(step),
             ],
-        ) => count(*begin, *end, *step, budget)?,
+        ) => number_range(*begin, *end, *step, budget)?,
         // Traefik's own `split` has Go's order of arguments, not Sprig's.
         ("split", [text, separator]) | ("splitList", [separator, text]) => {
             let (Some(text), Some(separator)) = (text.text(), separator.text()) else {
                 return Ok(None);
             };
-            budget.spend(text.len() * STEP)?;
-            Value::list(text.split(&*separator).map(Value::from).collect())
+            budget.spend(text.len() * STEP_COST)?;
+            TemplateValue::list(text.split(&*separator).map(TemplateValue::from).collect())
         }
-        ("join", [separator, Value::List(list)]) => {
+        ("join", [separator, TemplateValue::List(list)]) => {
             let separator = separator.text().unwrap_or_default();
             let mut text = String::new();
-            for (place, item) in list.items.iter().enumerate() {
-                if place > 0 {
+            for (index, item) in list.items.iter().enumerate() {
+                if index > 0 {
                     budget.spend(separator.len())?;
                     text.push_str(&separator);
                 }
-                show(item, &mut text, budget)?;
+                write_value(item, &mut text, budget)?;
             }
             Some(text.into())
         }
-        ("len", [Value::List(list)]) => length(list.items.len()),
-        ("len", [Value::Map(map)]) => length(map.entries.len()),
-        ("len", [Value::Text(text)]) => length(plain(text).len()),
+        ("len", [TemplateValue::List(list)]) => length(list.items.len()),
+        ("len", [TemplateValue::Map(map)]) => length(map.entries.len()),
+        ("len", [TemplateValue::Text(text)]) => length(strip_markers(text).len()),
         ("print", values) => {
             let mut text = String::new();
             let mut before = None;
             for value in values {
-                let is_text = matches!(value, Value::Text(_));
+                let is_text = matches!(value, TemplateValue::Text(_));
                 if before == Some(false) && !is_text {
                     text.push(' ');
                 }
-                show(value, &mut text, budget)?;
+                write_value(value, &mut text, budget)?;
                 before = Some(is_text);
             }
             Some(text.into())
         }
-        ("printf", [Value::Text(format), values @ ..]) => {
-            printf(format, values, budget)?.map(Value::from)
+        ("printf", [TemplateValue::Text(format), values @ ..]) => {
+            printf(format, values, budget)?.map(TemplateValue::from)
         }
         _ => None,
     })
 }
 
 /// Functions of texts.
-fn write(name: &str, texts: &[&str], budget: &mut Budget) -> Outcome {
+fn call_string(name: &str, texts: &[&str], budget: &mut RenderBudget) -> CallResult {
     let text = match (name, texts) {
         ("toString", [text]) => (*text).to_owned(),
         ("lower", [text]) => text.to_lowercase(),
@@ -239,7 +270,7 @@ fn write(name: &str, texts: &[&str], budget: &mut Budget) -> Outcome {
         },
         // Traefik's: what is neither letter nor digit becomes one hyphen.
         ("normalize", [text]) => {
-            let words = text.split(|c: char| !c.is_alphanumeric() && !crate::is_mark(c));
+            let words = text.split(|c: char| !c.is_alphanumeric() && !crate::is_marker(c));
             let words: Vec<&str> = words.filter(|word| !word.is_empty()).collect();
             words.join("-")
         }
@@ -249,7 +280,7 @@ fn write(name: &str, texts: &[&str], budget: &mut Budget) -> Outcome {
 }
 
 /// Functions of numbers. What has no result is unknown.
-fn calculate(name: &str, numbers: &[i64]) -> Option<i64> {
+fn call_arithmetic(name: &str, numbers: &[i64]) -> Option<i64> {
     let fold = |step: fn(i64, i64) -> Option<i64>| {
         let (first, others) = numbers.split_first()?;
         others.iter().try_fold(*first, |all, &next| step(all, next))
@@ -269,23 +300,23 @@ fn calculate(name: &str, numbers: &[i64]) -> Option<i64> {
 }
 
 /// Numbers from one up to another, which is not among them.
-fn count(begin: i64, end: i64, step: i64, budget: &mut Budget) -> Outcome {
+fn number_range(begin: i64, end: i64, step: i64, budget: &mut RenderBudget) -> CallResult {
     let mut numbers = Vec::new();
     let mut next = begin;
     while (step > 0 && next < end) || (step < 0 && next > end) {
-        budget.spend(STEP)?;
+        budget.spend(STEP_COST)?;
         numbers.push(next.into());
         match next.checked_add(step) {
             Some(after) => next = after,
             None => break,
         }
     }
-    Ok(Value::list(numbers))
+    Ok(TemplateValue::list(numbers))
 }
 
 /// A length as a value.
-fn length(length: usize) -> Option<Value> {
-    i64::try_from(length).ok().map(Value::Number)
+fn length(length: usize) -> Option<TemplateValue> {
+    i64::try_from(length).ok().map(TemplateValue::Number)
 }
 
 /// A text whose words begin with capitals.

@@ -2,34 +2,34 @@
 
 use std::borrow::Cow;
 
-use crate::Fault;
 use crate::TemplateError;
+use crate::TemplateErrorKind;
 
 /// A part of a template.
 #[derive(Debug)]
-pub(crate) struct Piece<'a> {
+pub(crate) struct TemplateSegment<'a> {
     /// Where it begins; the first line is 1.
     pub(crate) line: usize,
     /// What it is.
-    pub(crate) kind: PieceKind<'a>,
+    pub(crate) kind: SegmentKind<'a>,
 }
 
 /// What a part of a template is.
 #[derive(Debug)]
-pub(crate) enum PieceKind<'a> {
+pub(crate) enum SegmentKind<'a> {
     /// Text.
     Text(&'a str),
     /// An action, by its words.
-    Action(Vec<Word<'a>>),
+    Action(Vec<SpacedToken<'a>>),
 }
 
 /// A word of an action.
 #[derive(Debug)]
-pub(crate) struct Word<'a> {
+pub(crate) struct SpacedToken<'a> {
     /// What it is.
     pub(crate) token: Token<'a>,
     /// Whether it is apart from the word before.
-    pub(crate) is_apart: bool,
+    pub(crate) follows_space: bool,
 }
 
 /// What a word is.
@@ -62,7 +62,7 @@ pub(crate) enum Token<'a> {
 }
 
 /// The end of an action.
-struct Ending<'a> {
+struct ActionEnd<'a> {
     /// What follows.
     rest: &'a str,
     /// Whether the white space after it goes (`-}}`).
@@ -70,7 +70,7 @@ struct Ending<'a> {
 }
 
 /// Takes a template apart.
-pub(crate) fn pieces(text: &str) -> Result<Vec<Piece<'_>>, TemplateError> {
+pub(crate) fn segments(text: &str) -> Result<Vec<TemplateSegment<'_>>, TemplateError> {
     let mut pieces = Vec::new();
     let mut rest = text;
     let mut line = 1;
@@ -84,26 +84,29 @@ pub(crate) fn pieces(text: &str) -> Result<Vec<Piece<'_>>, TemplateError> {
         };
         let before = trim(before, trims, trims_before);
         if !before.is_empty() {
-            let kind = PieceKind::Text(before);
-            pieces.push(Piece { line: begin, kind });
+            let kind = SegmentKind::Text(before);
+            pieces.push(TemplateSegment { line: begin, kind });
         }
         let ending = match skip_comment(body) {
             Some(ending) => ending,
-            None => words(body).map(|(words, ending)| {
-                let kind = PieceKind::Action(words);
-                pieces.push(Piece { line, kind });
+            None => tokens(body).map(|(words, ending)| {
+                let kind = SegmentKind::Action(words);
+                pieces.push(TemplateSegment { line, kind });
                 ending
             }),
         };
-        let ending = ending.map_err(|fault| TemplateError { line, fault })?;
+        let ending = ending.map_err(|error_kind| TemplateError {
+            line,
+            fault: error_kind,
+        })?;
         let action = after.get(..after.len() - ending.rest.len());
         line += count_lines(action.unwrap_or_default());
         rest = ending.rest;
         trims = ending.trims;
     }
     let last = trim(rest, trims, false);
-    let kind = PieceKind::Text(last);
-    pieces.push(Piece { line, kind });
+    let kind = SegmentKind::Text(last);
+    pieces.push(TemplateSegment { line, kind });
     Ok(pieces)
 }
 
@@ -122,60 +125,72 @@ fn trim(text: &str, begin: bool, end: bool) -> &str {
 }
 
 /// The end of an action that is a comment.
-fn skip_comment(body: &str) -> Option<Result<Ending<'_>, Fault>> {
+fn skip_comment(body: &str) -> Option<Result<ActionEnd<'_>, TemplateErrorKind>> {
     let comment = body.trim_start_matches(is_space).strip_prefix("/*")?;
-    let ending = comment.split_once("*/").ok_or(Fault::Open);
-    Some(ending.and_then(|(_, rest)| end(rest).ok_or(Fault::Expected("'}}' after a comment"))))
+    let ending = comment
+        .split_once("*/")
+        .ok_or(TemplateErrorKind::UnclosedAction);
+    Some(ending.and_then(|(_, rest)| {
+        match_action_end(rest).ok_or(TemplateErrorKind::Expected("'}}' after a comment"))
+    }))
 }
 
 /// The end of an action, if it is here.
-fn end(text: &str) -> Option<Ending<'_>> {
+fn match_action_end(text: &str) -> Option<ActionEnd<'_>> {
     let body = text.trim_start_matches(is_space);
     if let Some(rest) = body.strip_prefix(CLOSE) {
-        return Some(Ending { rest, trims: false });
+        return Some(ActionEnd { rest, trims: false });
     }
     let rest = body.strip_prefix('-')?.strip_prefix(CLOSE)?;
-    (body.len() < text.len()).then_some(Ending { rest, trims: true })
+    (body.len() < text.len()).then_some(ActionEnd { rest, trims: true })
 }
 
 /// The words of an action.
-fn words(body: &str) -> Result<(Vec<Word<'_>>, Ending<'_>), Fault> {
+fn tokens(body: &str) -> Result<(Vec<SpacedToken<'_>>, ActionEnd<'_>), TemplateErrorKind> {
     let mut words = Vec::new();
     let mut rest = body;
     loop {
-        if let Some(ending) = end(rest) {
+        if let Some(ending) = match_action_end(rest) {
             return Ok((words, ending));
         }
         let next = rest.trim_start_matches(is_space);
-        let is_apart = next.len() < rest.len();
-        let (token, after) = word(next)?;
-        words.push(Word { token, is_apart });
+        let follows_space = next.len() < rest.len();
+        let (token, after) = next_token(next)?;
+        words.push(SpacedToken {
+            token,
+            follows_space,
+        });
         rest = after;
     }
 }
 
 /// The word that a text begins with; what follows.
-fn word(text: &str) -> Result<(Token<'_>, &str), Fault> {
+fn next_token(text: &str) -> Result<(Token<'_>, &str), TemplateErrorKind> {
     // A text within the double quotes of YAML has its own escaped.
     for (quote, token) in [("\\\"", false), ("`", false), ("\"", true)] {
         if let Some(quoted) = text.strip_prefix(quote) {
             if token {
-                return escaped(quoted);
+                return lex_quoted_string(quoted);
             }
-            let (inner, rest) = quoted.split_once(quote).ok_or(Fault::OpenQuote)?;
+            let (inner, rest) = quoted
+                .split_once(quote)
+                .ok_or(TemplateErrorKind::UnclosedQuote)?;
             return Ok((Token::Text(inner.into()), rest));
         }
     }
-    for (sign, token) in SIGNS {
+    for (sign, token) in PUNCTUATION {
         if let Some(rest) = text.strip_prefix(sign) {
             return Ok((token.clone(), rest));
         }
     }
-    let first = text.chars().next().ok_or(Fault::Open)?;
+    let first = text
+        .chars()
+        .next()
+        .ok_or(TemplateErrorKind::UnclosedAction)?;
     let after = text.get(first.len_utf8()..).unwrap_or_default();
     match first {
         '.' => {
-            let (name, rest) = run(after, is_name);
+            let (name, rest) = split_while(after, is_name);
             let token = if name.is_empty() {
                 Token::Dot
             } else {
@@ -184,23 +199,23 @@ fn word(text: &str) -> Result<(Token<'_>, &str), Fault> {
             Ok((token, rest))
         }
         '$' => {
-            let (name, rest) = run(after, is_name);
+            let (name, rest) = split_while(after, is_name);
             Ok((Token::Variable(name), rest))
         }
-        '\'' => Err(Fault::SingleQuote),
+        '\'' => Err(TemplateErrorKind::SingleQuote),
         '0'..='9' | '-' | '+' => number(text, first),
         c if is_name(c) => {
-            let (name, rest) = run(text, is_name);
+            let (name, rest) = split_while(text, is_name);
             Ok((Token::Name(name), rest))
         }
-        c => Err(Fault::Character(c)),
+        c => Err(TemplateErrorKind::Character(c)),
     }
 }
 
 /// A number. One that is not whole is a text: nobody counts with it.
-fn number(text: &str, first: char) -> Result<(Token<'_>, &str), Fault> {
+fn number(text: &str, first: char) -> Result<(Token<'_>, &str), TemplateErrorKind> {
     let digits = text.strip_prefix(['-', '+']).unwrap_or(text);
-    let (digits, rest) = run(digits, |c| c == '.' || is_name(c));
+    let (digits, rest) = split_while(digits, |c| c == '.' || is_name(c));
     let whole = text.get(..text.len() - rest.len()).unwrap_or_default();
     if let Some(number) = parse_integer(whole) {
         return Ok((Token::Number(number), rest));
@@ -208,7 +223,7 @@ fn number(text: &str, first: char) -> Result<(Token<'_>, &str), Fault> {
     if digits.starts_with(|c: char| c.is_ascii_digit()) && whole.parse::<f64>().is_ok() {
         return Ok((Token::Text(whole.into()), rest));
     }
-    Err(Fault::Character(first))
+    Err(TemplateErrorKind::Character(first))
 }
 
 /// Reads an integer in Go's notation: decimal, or after `0x`, `0b`, `0o` or a leading zero.
@@ -231,8 +246,10 @@ pub fn parse_integer(text: &str) -> Option<i64> {
 }
 
 /// The rest of a text within double quotes; what follows.
-fn escaped(text: &str) -> Result<(Token<'_>, &str), Fault> {
-    let end = text.find(['"', '\\']).ok_or(Fault::OpenQuote)?;
+fn lex_quoted_string(text: &str) -> Result<(Token<'_>, &str), TemplateErrorKind> {
+    let end = text
+        .find(['"', '\\'])
+        .ok_or(TemplateErrorKind::UnclosedQuote)?;
     let (plain, mut rest) = text.split_at_checked(end).unwrap_or_default();
     if let Some(rest) = rest.strip_prefix('"') {
         return Ok((Token::Text(plain.into()), rest));
@@ -240,9 +257,9 @@ fn escaped(text: &str) -> Result<(Token<'_>, &str), Fault> {
     let mut unescaped = plain.to_owned();
     loop {
         let mut chars = rest.chars();
-        match chars.next().ok_or(Fault::OpenQuote)? {
+        match chars.next().ok_or(TemplateErrorKind::UnclosedQuote)? {
             '"' => return Ok((Token::Text(unescaped.into()), chars.as_str())),
-            '\\' => match chars.next().ok_or(Fault::OpenQuote)? {
+            '\\' => match chars.next().ok_or(TemplateErrorKind::UnclosedQuote)? {
                 'n' => unescaped.push('\n'),
                 'r' => unescaped.push('\r'),
                 't' => unescaped.push('\t'),
@@ -257,8 +274,8 @@ fn escaped(text: &str) -> Result<(Token<'_>, &str), Fault> {
 }
 
 /// The longest beginning of such characters; what follows.
-fn run(text: &str, takes: impl Fn(char) -> bool) -> (&str, &str) {
-    let end = text.find(|c| !takes(c)).unwrap_or(text.len());
+fn split_while(text: &str, accepts: impl Fn(char) -> bool) -> (&str, &str) {
+    let end = text.find(|c| !accepts(c)).unwrap_or(text.len());
     text.split_at_checked(end).unwrap_or_default()
 }
 
@@ -278,7 +295,7 @@ fn is_space(c: char) -> bool {
 }
 
 /// Words that are signs; the longer ones first.
-const SIGNS: &[(&str, Token<'static>)] = &[
+const PUNCTUATION: &[(&str, Token<'static>)] = &[
     (":=", Token::Declare),
     ("=", Token::Assign),
     ("(", Token::Open),

@@ -35,15 +35,15 @@ mod render;
 mod tree;
 mod value;
 
-pub use gaps::Gap;
-pub use gaps::Gaps;
-pub use gaps::is_mark;
+pub use gaps::UnresolvedValue;
+pub use gaps::UnresolvedValues;
+pub use gaps::is_marker;
 pub use lex::parse_integer;
 pub use parse::Template;
-pub use render::Rendered;
-pub use value::List;
-pub use value::Map;
-pub use value::Value;
+pub use render::RenderOutput;
+pub use value::TemplateValue;
+pub use value::ValueList;
+pub use value::ValueMap;
 
 /// Why a text is no template, or cannot be rendered.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -52,19 +52,19 @@ pub struct TemplateError {
     /// Where the action begins; the first line is 1.
     pub line: usize,
     /// What is wrong.
-    pub fault: Fault,
+    pub fault: TemplateErrorKind,
 }
 
 /// What is wrong with an action.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
-pub enum Fault {
+pub enum TemplateErrorKind {
     /// It does not end.
     #[error("'{{{{' is not closed")]
-    Open,
+    UnclosedAction,
     /// A text within it does not end.
     #[error("a quote is not closed")]
-    OpenQuote,
+    UnclosedQuote,
     /// Single quotes enclose a number in Go.
     #[error("a string needs double quotes or backticks, not single quotes")]
     SingleQuote,
@@ -76,16 +76,16 @@ pub enum Fault {
     Expected(&'static str),
     /// `if`, `range`, `with`, `define` or `block` does not end.
     #[error("'{{{{ end }}}}' is missing")]
-    NoEnd,
+    MissingEnd,
     /// Nothing is open.
     #[error("'{{{{ {0} }}}}' has no matching opening action")]
-    Stray(&'static str),
+    Unmatched(&'static str),
     /// Blocks, groups or templates are too deep in one another.
     #[error("more than {MAX_DEPTH} nested blocks or parentheses")]
     TooDeep,
     /// It would never end, or fill the memory.
     #[error("the template's output is longer than {} MiB, or takes too long to render", MAX_OUTPUT >> 20)]
-    TooMuch,
+    LimitExceeded,
 }
 
 /// Longest text that comes out of a template, in octets.

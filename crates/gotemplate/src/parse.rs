@@ -12,38 +12,38 @@
 use std::collections::HashMap;
 use std::vec;
 
-use crate::Fault;
 use crate::MAX_DEPTH;
 use crate::TemplateError;
-use crate::lex::Piece;
-use crate::lex::PieceKind;
+use crate::TemplateErrorKind;
+use crate::lex::SegmentKind;
+use crate::lex::SpacedToken;
+use crate::lex::TemplateSegment;
 use crate::lex::Token;
-use crate::lex::Word;
-use crate::lex::pieces;
-use crate::tree::Arm;
+use crate::lex::segments;
 use crate::tree::ArmKind;
-use crate::tree::Block;
-use crate::tree::Node;
+use crate::tree::BranchArm;
+use crate::tree::NodeList;
 use crate::tree::Operand;
+use crate::tree::OperandTerm;
 use crate::tree::Pipeline;
-use crate::tree::Term;
-use crate::value::Value;
+use crate::tree::TemplateNode;
+use crate::value::TemplateValue;
 
 /// A template that was read. It can be rendered any number of times.
 #[derive(Debug)]
 pub struct Template {
     /// What is rendered.
-    pub(crate) block: Block,
+    pub(crate) block: NodeList,
     /// What `define` and `block` have named.
-    pub(crate) definitions: HashMap<Box<str>, Block>,
+    pub(crate) definitions: HashMap<Box<str>, NodeList>,
 }
 
 /// A template that is being read.
-struct Parser<'a> {
+struct TemplateParser<'a> {
     /// What is left of it.
-    pieces: vec::IntoIter<Piece<'a>>,
+    segments: vec::IntoIter<TemplateSegment<'a>>,
     /// What was named.
-    definitions: HashMap<Box<str>, Block>,
+    definitions: HashMap<Box<str>, NodeList>,
     /// Line of the action at hand.
     line: usize,
     /// How many blocks and groups are open.
@@ -51,19 +51,19 @@ struct Parser<'a> {
 }
 
 /// The words of an action that are left.
-struct Words<'a> {
+struct ActionTokens<'a> {
     /// The words in reverse.
-    rest: Vec<Word<'a>>,
+    rest: Vec<SpacedToken<'a>>,
 }
 
 /// What ends a block.
-enum Ending<'a> {
+enum BlockEnd<'a> {
     /// The template does.
-    Text,
+    EndOfInput,
     /// `end`.
     End,
     /// `else`, and what follows it.
-    Else(Words<'a>),
+    Else(ActionTokens<'a>),
 }
 
 // === impl Template ===
@@ -75,216 +75,227 @@ impl Template {
     ///
     /// See [`Fault`].
     pub fn parse(text: &str) -> Result<Self, TemplateError> {
-        let mut parser = Parser {
-            pieces: pieces(text)?.into_iter(),
+        let mut parser = TemplateParser {
+            segments: segments(text)?.into_iter(),
             definitions: HashMap::new(),
             line: 1,
             depth: 0,
         };
-        let outcome = parser.all();
+        let outcome = parser.parse_template();
         let line = parser.line;
         outcome
             .map(|block| Self {
                 block,
                 definitions: parser.definitions,
             })
-            .map_err(|fault| TemplateError { line, fault })
+            .map_err(|error_kind| TemplateError {
+                line,
+                fault: error_kind,
+            })
     }
 }
 
 // === impl Parser ===
 
-impl<'a> Parser<'a> {
+impl<'a> TemplateParser<'a> {
     /// Reads the whole template.
-    fn all(&mut self) -> Result<Block, Fault> {
+    fn parse_template(&mut self) -> Result<NodeList, TemplateErrorKind> {
         match self.block()? {
-            (block, Ending::Text) => Ok(block),
-            (_, Ending::End) => Err(Fault::Stray("end")),
-            (_, Ending::Else(_)) => Err(Fault::Stray("else")),
+            (block, BlockEnd::EndOfInput) => Ok(block),
+            (_, BlockEnd::End) => Err(TemplateErrorKind::Unmatched("end")),
+            (_, BlockEnd::Else(_)) => Err(TemplateErrorKind::Unmatched("else")),
         }
     }
 
     /// Reads up to what ends a block.
-    fn block(&mut self) -> Result<(Block, Ending<'a>), Fault> {
+    fn block(&mut self) -> Result<(NodeList, BlockEnd<'a>), TemplateErrorKind> {
         self.enter()?;
-        let mut block = Block::new();
-        while let Some(piece) = self.pieces.next() {
-            let words = match piece.kind {
-                PieceKind::Text(text) => {
-                    block.push(Node::Text(text.into()));
+        let mut block = NodeList::new();
+        while let Some(piece) = self.segments.next() {
+            let tokens = match piece.kind {
+                SegmentKind::Text(text) => {
+                    block.push(TemplateNode::Text(text.into()));
                     continue;
                 }
-                PieceKind::Action(words) => words,
+                SegmentKind::Action(tokens) => tokens,
             };
             self.line = piece.line;
-            let mut words = Words::new(words);
-            let node = match words.keyword() {
+            let mut tokens = ActionTokens::new(tokens);
+            let node = match tokens.keyword() {
                 Some("end") => {
-                    words.finish()?;
+                    tokens.finish()?;
                     self.depth -= 1;
-                    return Ok((block, Ending::End));
+                    return Ok((block, BlockEnd::End));
                 }
                 Some("else") => {
                     self.depth -= 1;
-                    return Ok((block, Ending::Else(words)));
+                    return Ok((block, BlockEnd::Else(tokens)));
                 }
                 Some("define") => {
-                    self.definition(&mut words)?;
+                    self.definition(&mut tokens)?;
                     continue;
                 }
-                Some(keyword) => self.statement(keyword, words)?,
+                Some(keyword) => self.statement(keyword, tokens)?,
                 None => {
-                    let pipeline = self.pipeline(&mut words)?;
-                    words.finish()?;
-                    Node::Print(pipeline)
+                    let pipeline = self.pipeline(&mut tokens)?;
+                    tokens.finish()?;
+                    TemplateNode::Print(pipeline)
                 }
             };
             block.push(node);
         }
         self.depth -= 1;
-        Ok((block, Ending::Text))
+        Ok((block, BlockEnd::EndOfInput))
     }
 
     /// Reads what a keyword begins.
-    fn statement(&mut self, keyword: &str, mut words: Words<'a>) -> Result<Node, Fault> {
+    fn statement(
+        &mut self,
+        keyword: &str,
+        mut tokens: ActionTokens<'a>,
+    ) -> Result<TemplateNode, TemplateErrorKind> {
         let kind = match keyword {
             "if" => ArmKind::If,
             "with" => ArmKind::With,
             "range" => ArmKind::Range,
             "template" | "block" => {
-                let name = words.text()?;
-                let data = match words.peek() {
+                let name = tokens.text()?;
+                let data = match tokens.peek() {
                     None => None,
-                    Some(_) => Some(self.pipeline(&mut words)?),
+                    Some(_) => Some(self.pipeline(&mut tokens)?),
                 };
-                words.finish()?;
+                tokens.finish()?;
                 if keyword == "block" {
                     let block = self.body()?;
                     self.definitions.insert(name.clone(), block);
                 }
-                return Ok(Node::Template(name, data));
+                return Ok(TemplateNode::Template(name, data));
             }
-            "break" => return words.finish().map(|()| Node::Break),
-            _ => return words.finish().map(|()| Node::Continue),
+            "break" => return tokens.finish().map(|()| TemplateNode::Break),
+            _ => return tokens.finish().map(|()| TemplateNode::Continue),
         };
-        self.branch(kind, words)
+        self.branch(kind, tokens)
     }
 
     /// Reads `define` up to its end.
-    fn definition(&mut self, words: &mut Words<'a>) -> Result<(), Fault> {
-        let name = words.text()?;
-        words.finish()?;
+    fn definition(&mut self, tokens: &mut ActionTokens<'a>) -> Result<(), TemplateErrorKind> {
+        let name = tokens.text()?;
+        tokens.finish()?;
         let block = self.body()?;
         self.definitions.insert(name, block);
         Ok(())
     }
 
     /// Reads a block that `end` has to end.
-    fn body(&mut self) -> Result<Block, Fault> {
+    fn body(&mut self) -> Result<NodeList, TemplateErrorKind> {
         match self.block()? {
-            (block, Ending::End) => Ok(block),
-            (_, Ending::Else(_)) => Err(Fault::Stray("else")),
-            (_, Ending::Text) => Err(Fault::NoEnd),
+            (block, BlockEnd::End) => Ok(block),
+            (_, BlockEnd::Else(_)) => Err(TemplateErrorKind::Unmatched("else")),
+            (_, BlockEnd::EndOfInput) => Err(TemplateErrorKind::MissingEnd),
         }
     }
 
     /// Reads `if`, `with` or `range`, and all that follow by `else`.
-    fn branch(&mut self, mut kind: ArmKind, mut words: Words<'a>) -> Result<Node, Fault> {
+    fn branch(
+        &mut self,
+        mut kind: ArmKind,
+        mut tokens: ActionTokens<'a>,
+    ) -> Result<TemplateNode, TemplateErrorKind> {
         let mut arms = Vec::new();
         loop {
-            let pipeline = self.pipeline(&mut words)?;
-            words.finish()?;
+            let pipeline = self.pipeline(&mut tokens)?;
+            tokens.finish()?;
             let (block, ending) = self.block()?;
-            arms.push(Arm {
+            arms.push(BranchArm {
                 kind,
                 pipeline,
                 block,
             });
-            words = match ending {
-                Ending::End => {
-                    let otherwise = Block::new();
-                    return Ok(Node::Branch { arms, otherwise });
+            tokens = match ending {
+                BlockEnd::End => {
+                    let otherwise = NodeList::new();
+                    return Ok(TemplateNode::Branch { arms, otherwise });
                 }
-                Ending::Text => return Err(Fault::NoEnd),
-                Ending::Else(words) => words,
+                BlockEnd::EndOfInput => return Err(TemplateErrorKind::MissingEnd),
+                BlockEnd::Else(tokens) => tokens,
             };
-            kind = match words.keyword() {
+            kind = match tokens.keyword() {
                 Some("if") => ArmKind::If,
                 Some("with") => ArmKind::With,
                 _ => {
-                    words.finish()?;
+                    tokens.finish()?;
                     let otherwise = self.body()?;
-                    return Ok(Node::Branch { arms, otherwise });
+                    return Ok(TemplateNode::Branch { arms, otherwise });
                 }
             };
         }
     }
 
     /// Reads a pipeline.
-    fn pipeline(&mut self, words: &mut Words<'a>) -> Result<Pipeline, Fault> {
+    fn pipeline(&mut self, tokens: &mut ActionTokens<'a>) -> Result<Pipeline, TemplateErrorKind> {
         let mut pipeline = Pipeline {
             line: self.line,
-            variables: words.variables(),
+            variables: tokens.variables(),
             declares: true,
             commands: Vec::new(),
         };
         if !pipeline.variables.is_empty() {
-            pipeline.declares = words.next() == Some(Token::Declare);
+            pipeline.declares = tokens.next() == Some(Token::Declare);
         }
         loop {
             let mut command = Vec::new();
-            while !matches!(words.peek(), None | Some(Token::Pipe | Token::Close)) {
-                command.push(self.operand(words)?);
+            while !matches!(tokens.peek(), None | Some(Token::Pipe | Token::Close)) {
+                command.push(self.operand(tokens)?);
             }
             if command.is_empty() {
-                return Err(Fault::Expected("a value or a function"));
+                return Err(TemplateErrorKind::Expected("a value or a function"));
             }
             pipeline.commands.push(command);
-            if words.peek() != Some(&Token::Pipe) {
+            if tokens.peek() != Some(&Token::Pipe) {
                 return Ok(pipeline);
             }
-            words.next();
+            tokens.next();
         }
     }
 
     /// Reads an operand.
-    fn operand(&mut self, words: &mut Words<'a>) -> Result<Operand, Fault> {
+    fn operand(&mut self, tokens: &mut ActionTokens<'a>) -> Result<Operand, TemplateErrorKind> {
         let mut fields = Vec::new();
-        let term = match words.next() {
-            Some(Token::Text(text)) => Term::Value(text.into_owned().into()),
-            Some(Token::Number(number)) => Term::Value(number.into()),
-            Some(Token::Name("true")) => Term::Value(true.into()),
-            Some(Token::Name("false")) => Term::Value(false.into()),
-            Some(Token::Name("nil")) => Term::Value(Value::Nil),
-            Some(Token::Name(name)) => Term::Function(name.into()),
-            Some(Token::Dot) => Term::Data,
+        let term = match tokens.next() {
+            Some(Token::Text(text)) => OperandTerm::Value(text.into_owned().into()),
+            Some(Token::Number(number)) => OperandTerm::Value(number.into()),
+            Some(Token::Name("true")) => OperandTerm::Value(true.into()),
+            Some(Token::Name("false")) => OperandTerm::Value(false.into()),
+            Some(Token::Name("nil")) => OperandTerm::Value(TemplateValue::Nil),
+            Some(Token::Name(name)) => OperandTerm::Function(name.into()),
+            Some(Token::Dot) => OperandTerm::Data,
             Some(Token::Field(name)) => {
                 fields.push(name.into());
-                Term::Data
+                OperandTerm::Data
             }
-            Some(Token::Variable(name)) => Term::Variable(name.into()),
+            Some(Token::Variable(name)) => OperandTerm::Variable(name.into()),
             Some(Token::Open) => {
                 self.enter()?;
-                let group = self.pipeline(words)?;
+                let group = self.pipeline(tokens)?;
                 self.depth -= 1;
-                if words.next() != Some(Token::Close) {
-                    return Err(Fault::Expected("')'"));
+                if tokens.next() != Some(Token::Close) {
+                    return Err(TemplateErrorKind::Expected("')'"));
                 }
-                Term::Group(group)
+                OperandTerm::Group(group)
             }
-            _ => return Err(Fault::Expected("a value or a function")),
+            _ => return Err(TemplateErrorKind::Expected("a value or a function")),
         };
-        while let Some(name) = words.field() {
+        while let Some(name) = tokens.field() {
             fields.push(name.into());
         }
         Ok(Operand { term, fields })
     }
 
     /// Opens a block or a group.
-    fn enter(&mut self) -> Result<(), Fault> {
+    fn enter(&mut self) -> Result<(), TemplateErrorKind> {
         self.depth += 1;
         if self.depth > MAX_DEPTH {
-            return Err(Fault::TooDeep);
+            return Err(TemplateErrorKind::TooDeep);
         }
         Ok(())
     }
@@ -292,11 +303,11 @@ impl<'a> Parser<'a> {
 
 // === impl Words ===
 
-impl<'a> Words<'a> {
+impl<'a> ActionTokens<'a> {
     /// All words of an action.
-    fn new(mut words: Vec<Word<'a>>) -> Self {
-        words.reverse();
-        Self { rest: words }
+    fn new(mut tokens: Vec<SpacedToken<'a>>) -> Self {
+        tokens.reverse();
+        Self { rest: tokens }
     }
 
     /// The next word, which stays.
@@ -323,9 +334,9 @@ impl<'a> Words<'a> {
     /// The next word, if it is a field of the operand before.
     fn field(&mut self) -> Option<&'a str> {
         match self.rest.last()? {
-            &Word {
+            &SpacedToken {
                 token: Token::Field(name),
-                is_apart: false,
+                follows_space: false,
             } => {
                 self.next();
                 Some(name)
@@ -335,20 +346,22 @@ impl<'a> Words<'a> {
     }
 
     /// The next word, which has to be a text.
-    fn text(&mut self) -> Result<Box<str>, Fault> {
+    fn text(&mut self) -> Result<Box<str>, TemplateErrorKind> {
         match self.next() {
             Some(Token::Text(text)) => Ok(text.into()),
-            _ => Err(Fault::Expected("the name of a template, within quotes,")),
+            _ => Err(TemplateErrorKind::Expected(
+                "the name of a template, within quotes,",
+            )),
         }
     }
 
     /// The variables that `:=` or `=` follows, which is left.
     fn variables(&mut self) -> Vec<Box<str>> {
-        let mut words = self.rest.iter().rev().map(|word| &word.token);
+        let mut tokens = self.rest.iter().rev().map(|word| &word.token);
         let mut variables = Vec::new();
-        while let Some(Token::Variable(name)) = words.next() {
+        while let Some(Token::Variable(name)) = tokens.next() {
             variables.push((*name).into());
-            match words.next() {
+            match tokens.next() {
                 Some(Token::Comma) if variables.len() == 1 => {}
                 Some(Token::Declare | Token::Assign) => {
                     let taken = 2 * variables.len() - 1;
@@ -362,10 +375,10 @@ impl<'a> Words<'a> {
     }
 
     /// Makes sure that no word is left.
-    fn finish(&self) -> Result<(), Fault> {
+    fn finish(&self) -> Result<(), TemplateErrorKind> {
         match self.peek() {
             None => Ok(()),
-            Some(_) => Err(Fault::Expected("the end of the action")),
+            Some(_) => Err(TemplateErrorKind::Expected("the end of the action")),
         }
     }
 }

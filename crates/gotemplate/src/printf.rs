@@ -3,21 +3,21 @@
 use std::fmt::Write as _;
 use std::iter::repeat_n;
 
-use crate::Fault;
-use crate::budget::{Budget, STEP};
-use crate::format::show;
-use crate::gaps::is_mark;
-use crate::value::Value;
+use crate::TemplateErrorKind;
+use crate::budget::{RenderBudget, STEP_COST};
+use crate::format::write_value;
+use crate::gaps::is_marker;
+use crate::value::TemplateValue;
 
 /// Formats values. Returns `None` if the format does not fit them, where Go would print a
 /// complaint such as `%!d(string=a)`.
 pub(crate) fn printf(
     format: &str,
-    values: &[Value],
-    budget: &mut Budget,
-) -> Result<Option<String>, Fault> {
+    values: &[TemplateValue],
+    budget: &mut RenderBudget,
+) -> Result<Option<String>, TemplateErrorKind> {
     let mut text = String::new();
-    let mut reader = Reader {
+    let mut reader = FormatReader {
         rest: format,
         values,
         next: 0,
@@ -26,7 +26,7 @@ pub(crate) fn printf(
     while let Some((before, after)) = reader.rest.split_once('%') {
         text.push_str(before);
         reader.rest = after;
-        if reader.takes('%') {
+        if reader.consume('%') {
             text.push('%');
             continue;
         }
@@ -42,9 +42,9 @@ pub(crate) fn printf(
 }
 
 /// The unread part of a format, and its arguments.
-struct Reader<'a> {
+struct FormatReader<'a> {
     rest: &'a str,
-    values: &'a [Value],
+    values: &'a [TemplateValue],
     /// The index of the next argument.
     next: usize,
     /// Whether the format chooses arguments by index, and so need not use all of them.
@@ -52,7 +52,7 @@ struct Reader<'a> {
 }
 
 /// How one argument is written.
-struct Spec<'a> {
+struct FormatSpec<'a> {
     /// Any of `-`, `0`, `+`, `#` and space.
     flags: &'a str,
     /// Whether the padding follows the value.
@@ -64,19 +64,19 @@ struct Spec<'a> {
     verb: char,
 }
 
-impl<'a> Reader<'a> {
+impl<'a> FormatReader<'a> {
     /// Reads what follows a `%`, and takes the argument that it formats.
-    fn spec(&mut self) -> Option<(Spec<'a>, &'a Value)> {
+    fn spec(&mut self) -> Option<(FormatSpec<'a>, &'a TemplateValue)> {
         let flags = self.span(|c| "-0+# ".contains(c));
         let width = self.count()?.unwrap_or(0);
         let mut precision = None;
-        if self.takes('.') {
+        if self.consume('.') {
             precision = usize::try_from(self.count()?.unwrap_or(0)).ok();
         }
         self.index()?;
         let verb = self.rest.chars().next()?;
-        self.takes(verb);
-        let spec = Spec {
+        self.consume(verb);
+        let spec = FormatSpec {
             flags,
             is_left: flags.contains('-') || width < 0,
             width: usize::try_from(width.unsigned_abs()).ok()?,
@@ -89,7 +89,7 @@ impl<'a> Reader<'a> {
     /// Reads an optional width or precision: digits, or `*` for the next argument.
     fn count(&mut self) -> Option<Option<i64>> {
         self.index()?;
-        if self.takes('*') {
+        if self.consume('*') {
             return self.value()?.number().map(Some);
         }
         match self.span(|c| c.is_ascii_digit()) {
@@ -100,22 +100,22 @@ impl<'a> Reader<'a> {
 
     /// Reads an optional `[n]`, which chooses the next argument.
     fn index(&mut self) -> Option<()> {
-        if self.takes('[') {
+        if self.consume('[') {
             let index: usize = self.span(|c| c.is_ascii_digit()).parse().ok()?;
             self.next = index.checked_sub(1)?;
             self.is_indexed = true;
-            return self.takes(']').then_some(());
+            return self.consume(']').then_some(());
         }
         Some(())
     }
 
-    fn value(&mut self) -> Option<&'a Value> {
+    fn value(&mut self) -> Option<&'a TemplateValue> {
         let value = self.values.get(self.next)?;
         self.next += 1;
         Some(value)
     }
 
-    fn takes(&mut self, wanted: char) -> bool {
+    fn consume(&mut self, wanted: char) -> bool {
         let after = self.rest.strip_prefix(wanted);
         self.rest = after.unwrap_or(self.rest);
         after.is_some()
@@ -129,17 +129,22 @@ impl<'a> Reader<'a> {
     }
 }
 
-impl Spec<'_> {
+impl FormatSpec<'_> {
     /// Appends a value, and returns whether the verb applies to it.
-    fn write(&self, value: &Value, out: &mut String, budget: &mut Budget) -> Result<bool, Fault> {
-        budget.spend(STEP + value.size())?;
+    fn write(
+        &self,
+        value: &TemplateValue,
+        out: &mut String,
+        budget: &mut RenderBudget,
+    ) -> Result<bool, TemplateErrorKind> {
+        budget.spend(STEP_COST + value.size())?;
         budget.spend(self.width)?;
-        let shown = match (value, self.verb) {
+        let formatted = match (value, self.verb) {
             // The verb and the width apply to each item.
-            (Value::List(list), _) => {
+            (TemplateValue::List(list), _) => {
                 out.push('[');
-                for (place, item) in list.items.iter().enumerate() {
-                    out.extend((place > 0).then_some(' '));
+                for (index, item) in list.items.iter().enumerate() {
+                    out.extend((index > 0).then_some(' '));
                     if !self.write(item, out, budget)? {
                         return Ok(false);
                     }
@@ -147,33 +152,33 @@ impl Spec<'_> {
                 out.push(']');
                 return Ok(true);
             }
-            (Value::Text(text), _) => self.text(text),
-            (Value::Number(number), _) => {
+            (TemplateValue::Text(text), _) => self.text(text),
+            (TemplateValue::Number(number), _) => {
                 budget.spend(self.precision.unwrap_or(0))?;
                 self.number(*number)
             }
-            (_, 'v') | (Value::Bool(_), 't') => {
-                let mut shown = String::new();
-                show(value, &mut shown, budget)?;
-                Some(shown)
+            (_, 'v') | (TemplateValue::Bool(_), 't') => {
+                let mut formatted = String::new();
+                write_value(value, &mut formatted, budget)?;
+                Some(formatted)
             }
             _ => None,
         };
-        let Some(shown) = shown else {
+        let Some(formatted) = formatted else {
             return Ok(false);
         };
-        budget.spend(shown.len())?;
+        budget.spend(formatted.len())?;
         // Go pads texts with zeros as well. The zeros of a number follow its sign.
-        let is_number = matches!(value, Value::Number(_)) && self.verb != 'c';
+        let is_number = matches!(value, TemplateValue::Number(_)) && self.verb != 'c';
         let has_zeros = self.has_zeros() && !is_number;
-        let missing = self.width.saturating_sub(shown.chars().count());
+        let missing = self.width.saturating_sub(formatted.chars().count());
         let (before, after) = if self.is_left {
             (0, missing)
         } else {
             (missing, 0)
         };
         out.extend(repeat_n(if has_zeros { '0' } else { ' ' }, before));
-        out.push_str(&shown);
+        out.push_str(&formatted);
         out.extend(repeat_n(' ', after));
         Ok(true)
     }
@@ -189,13 +194,13 @@ impl Spec<'_> {
             'v' if self.has('#') => Some(quoted(&short)),
             's' | 'v' => Some(short),
             // The bytes of a gap are not known.
-            'x' | 'X' if !text.contains(is_mark) => {
+            'x' | 'X' if !text.contains(is_marker) => {
                 let mut digits = String::new();
-                for (place, byte) in text.bytes().take(limit).enumerate() {
-                    if place > 0 && self.has(' ') {
+                for (index, byte) in text.bytes().take(limit).enumerate() {
+                    if index > 0 && self.has(' ') {
                         digits.push(' ');
                     }
-                    if self.has('#') && (place == 0 || self.has(' ')) {
+                    if self.has('#') && (index == 0 || self.has(' ')) {
                         digits.push_str("0x");
                     }
                     // Writing to a string does not fail.
@@ -223,13 +228,13 @@ impl Spec<'_> {
             _ if self.has(' ') => " ",
             _ => "",
         };
-        let least = match self.precision {
+        let min_digits = match self.precision {
             Some(0) if number == 0 => return Some(String::new()),
             Some(precision) => precision,
             None if self.has_zeros() => self.width.saturating_sub(sign.len()),
             None => 0,
         };
-        let digits = "0".repeat(least.saturating_sub(digits.len())) + &digits;
+        let digits = "0".repeat(min_digits.saturating_sub(digits.len())) + &digits;
         let has_prefix = self.has('#') && !(self.verb == 'o' && digits.starts_with('0'));
         let prefix = if has_prefix { prefix } else { "" };
         Some(self.in_case(format!("{sign}{prefix}{digits}")))
@@ -256,7 +261,7 @@ fn quoted(text: &str) -> String {
     let mut out = String::from('"');
     for c in text.chars() {
         match c {
-            _ if c == '\'' || is_mark(c) => out.push(c),
+            _ if c == '\'' || is_marker(c) => out.push(c),
             _ => out.extend(c.escape_debug()),
         }
     }

@@ -2,46 +2,46 @@
 
 use std::iter;
 
-use crate::Fault;
 use crate::MAX_DEPTH;
 use crate::MAX_OUTPUT;
 use crate::TemplateError;
-use crate::budget::Budget;
-use crate::budget::STEP;
-use crate::format::show;
+use crate::TemplateErrorKind;
+use crate::budget::RenderBudget;
+use crate::budget::STEP_COST;
+use crate::format::write_value;
 use crate::functions;
-use crate::gaps::Gap;
-use crate::gaps::Gaps;
+use crate::gaps::UnresolvedValue;
+use crate::gaps::UnresolvedValues;
 use crate::parse::Template;
-use crate::tree::Arm;
 use crate::tree::ArmKind;
-use crate::tree::Node;
+use crate::tree::BranchArm;
 use crate::tree::Operand;
+use crate::tree::OperandTerm;
 use crate::tree::Pipeline;
-use crate::tree::Term;
-use crate::value::Value;
+use crate::tree::TemplateNode;
+use crate::value::TemplateValue;
 
 /// What came out of a template.
 #[derive(Debug)]
-pub struct Rendered {
+pub struct RenderOutput {
     /// The text.
     pub text: String,
     /// What it lacks.
-    pub gaps: Gaps,
+    pub gaps: UnresolvedValues,
 }
 
 /// A template that is being rendered.
-struct Renderer<'t> {
+struct TemplateRenderer<'t> {
     /// The template.
     template: &'t Template,
     /// Looks an environment variable up.
     env: &'t dyn Fn(&str) -> Option<String>,
     /// Result so far.
-    rendered: Rendered,
+    rendered: RenderOutput,
     /// Variables, those of inner blocks last.
-    variables: Vec<(&'t str, Value)>,
+    variables: Vec<(&'t str, TemplateValue)>,
     /// Work that is left.
-    budget: Budget,
+    budget: RenderBudget,
     /// Line of the action at hand.
     line: usize,
     /// How many blocks, groups and templates are open.
@@ -50,7 +50,7 @@ struct Renderer<'t> {
 
 /// How a block ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Flow {
+enum BlockFlow {
     /// At its end.
     Next,
     /// `break`.
@@ -70,26 +70,26 @@ impl Template {
     /// [`Fault::TooDeep`] and [`Fault::TooMuch`].
     pub fn render(
         &self,
-        data: &Value,
+        data: &TemplateValue,
         env: &dyn Fn(&str) -> Option<String>,
-    ) -> Result<Rendered, TemplateError> {
-        let mut renderer = Renderer {
+    ) -> Result<RenderOutput, TemplateError> {
+        let mut renderer = TemplateRenderer {
             template: self,
             env,
-            rendered: Rendered {
+            rendered: RenderOutput {
                 text: String::new(),
-                gaps: Gaps::default(),
+                gaps: UnresolvedValues::default(),
             },
             variables: vec![("", data.clone())],
-            budget: Budget::default(),
+            budget: RenderBudget::default(),
             line: 1,
             depth: 0,
         };
         match renderer.block(&self.block, data) {
             Ok(_) => Ok(renderer.rendered),
-            Err(fault) => Err(TemplateError {
+            Err(error_kind) => Err(TemplateError {
                 line: renderer.line,
-                fault,
+                fault: error_kind,
             }),
         }
     }
@@ -97,15 +97,19 @@ impl Template {
 
 // === impl Renderer ===
 
-impl<'t> Renderer<'t> {
+impl<'t> TemplateRenderer<'t> {
     /// Renders a block. Its variables end with it.
-    fn block(&mut self, block: &'t [Node], data: &Value) -> Result<Flow, Fault> {
+    fn block(
+        &mut self,
+        block: &'t [TemplateNode],
+        data: &TemplateValue,
+    ) -> Result<BlockFlow, TemplateErrorKind> {
         self.enter()?;
         let outer = self.variables.len();
-        let mut flow = Flow::Next;
+        let mut flow = BlockFlow::Next;
         for node in block {
             flow = self.node(node, data)?;
-            if flow != Flow::Next {
+            if flow != BlockFlow::Next {
                 break;
             }
         }
@@ -115,19 +119,23 @@ impl<'t> Renderer<'t> {
     }
 
     /// Renders a part of a block.
-    fn node(&mut self, node: &'t Node, data: &Value) -> Result<Flow, Fault> {
+    fn node(
+        &mut self,
+        node: &'t TemplateNode,
+        data: &TemplateValue,
+    ) -> Result<BlockFlow, TemplateErrorKind> {
         match node {
-            Node::Text(text) => self.print(text)?,
-            Node::Print(pipeline) => {
+            TemplateNode::Text(text) => self.print(text)?,
+            TemplateNode::Print(pipeline) => {
                 let value = self.pipeline(pipeline, data)?;
                 if pipeline.variables.is_empty() {
-                    show(&value, &mut self.rendered.text, &mut self.budget)?;
+                    write_value(&value, &mut self.rendered.text, &mut self.budget)?;
                     self.check_length()?;
                 } else {
-                    self.keep(pipeline, iter::once(value))?;
+                    self.bind_variables(pipeline, iter::once(value))?;
                 }
             }
-            Node::Branch { arms, otherwise } => {
+            TemplateNode::Branch { arms, otherwise } => {
                 let outer = self.variables.len();
                 let mut flow = None;
                 for arm in arms {
@@ -143,10 +151,10 @@ impl<'t> Renderer<'t> {
                 self.variables.truncate(outer);
                 return Ok(flow);
             }
-            Node::Template(name, argument) => {
+            TemplateNode::Template(name, argument) => {
                 let data = match argument {
                     Some(argument) => self.pipeline(argument, data)?,
-                    None => Value::Nil,
+                    None => TemplateValue::Nil,
                 };
                 match self.template.definitions.get(name) {
                     // It sees its data and no variables.
@@ -158,29 +166,33 @@ impl<'t> Renderer<'t> {
                     }
                     None => {
                         let unknown = self.unknown(format!("template {name:?}"));
-                        show(&unknown, &mut self.rendered.text, &mut self.budget)?;
+                        write_value(&unknown, &mut self.rendered.text, &mut self.budget)?;
                     }
                 }
             }
-            Node::Break => return Ok(Flow::Break),
-            Node::Continue => return Ok(Flow::Continue),
+            TemplateNode::Break => return Ok(BlockFlow::Break),
+            TemplateNode::Continue => return Ok(BlockFlow::Continue),
         }
-        Ok(Flow::Next)
+        Ok(BlockFlow::Next)
     }
 
     /// Renders the block of `if`, `with` or `range`, if it is to be. What
     /// depends on something unknown leaves a gap.
-    fn arm(&mut self, arm: &'t Arm, data: &Value) -> Result<Option<Flow>, Fault> {
+    fn arm(
+        &mut self,
+        arm: &'t BranchArm,
+        data: &TemplateValue,
+    ) -> Result<Option<BlockFlow>, TemplateErrorKind> {
         let value = self.pipeline(&arm.pipeline, data)?;
         if self.is_unknown(&value) {
-            show(&value, &mut self.rendered.text, &mut self.budget)?;
-            return Ok(Some(Flow::Next));
+            write_value(&value, &mut self.rendered.text, &mut self.budget)?;
+            return Ok(Some(BlockFlow::Next));
         }
         if arm.kind == ArmKind::Range {
             return self.range(arm, &value);
         }
         let is_taken = value.is_true();
-        self.keep(&arm.pipeline, iter::once(value.clone()))?;
+        self.bind_variables(&arm.pipeline, iter::once(value.clone()))?;
         if !is_taken {
             return Ok(None);
         }
@@ -193,15 +205,25 @@ impl<'t> Renderer<'t> {
     }
 
     /// Renders a block for each item of a value, if it has any.
-    fn range(&mut self, arm: &'t Arm, value: &Value) -> Result<Option<Flow>, Fault> {
-        let items: Box<dyn Iterator<Item = (Value, Value)> + '_> = match value {
-            Value::List(list) => Box::new((0..).map(Value::Number).zip(list.items.iter().cloned())),
-            Value::Map(map) => {
+    fn range(
+        &mut self,
+        arm: &'t BranchArm,
+        value: &TemplateValue,
+    ) -> Result<Option<BlockFlow>, TemplateErrorKind> {
+        let items: Box<dyn Iterator<Item = (TemplateValue, TemplateValue)> + '_> = match value {
+            TemplateValue::List(list) => Box::new(
+                (0..)
+                    .map(TemplateValue::Number)
+                    .zip(list.items.iter().cloned()),
+            ),
+            TemplateValue::Map(map) => {
                 let entries = map.entries.iter();
                 Box::new(entries.map(|(name, value)| (name.as_str().into(), value.clone())))
             }
-            &Value::Number(count) => Box::new((0..count).map(|n| (n.into(), n.into()))),
-            Value::Nil | Value::Bool(_) | Value::Text(_) => Box::new(iter::empty()),
+            &TemplateValue::Number(count) => Box::new((0..count).map(|n| (n.into(), n.into()))),
+            TemplateValue::Nil | TemplateValue::Bool(_) | TemplateValue::Text(_) => {
+                Box::new(iter::empty())
+            }
         };
         let mut items = items.peekable();
         if items.peek().is_none() {
@@ -211,29 +233,29 @@ impl<'t> Renderer<'t> {
         for (key, item) in items {
             let both = [key, item.clone()].into_iter();
             let fields = arm.pipeline.variables.len().min(2);
-            self.keep(&arm.pipeline, both.skip(2 - fields))?;
+            self.bind_variables(&arm.pipeline, both.skip(2 - fields))?;
             let flow = self.block(&arm.block, &item)?;
             self.variables.truncate(outer);
-            if flow == Flow::Break {
+            if flow == BlockFlow::Break {
                 break;
             }
         }
-        Ok(Some(Flow::Next))
+        Ok(Some(BlockFlow::Next))
     }
 
     /// Gives the variables of a pipeline their values.
-    fn keep(
+    fn bind_variables(
         &mut self,
         pipeline: &'t Pipeline,
-        values: impl Iterator<Item = Value>,
-    ) -> Result<(), Fault> {
+        values: impl Iterator<Item = TemplateValue>,
+    ) -> Result<(), TemplateErrorKind> {
         for (name, value) in pipeline.variables.iter().zip(values) {
             let known = if pipeline.declares {
                 None
             } else {
-                self.place(name)?
+                self.find_variable(name)?
             };
-            match known.and_then(|place| self.variables.get_mut(place)) {
+            match known.and_then(|index| self.variables.get_mut(index)) {
                 Some((_, kept)) => *kept = value,
                 None => self.variables.push((name, value)),
             }
@@ -242,14 +264,18 @@ impl<'t> Renderer<'t> {
     }
 
     /// The place of a variable; looking for it is work.
-    fn place(&mut self, name: &str) -> Result<Option<usize>, Fault> {
+    fn find_variable(&mut self, name: &str) -> Result<Option<usize>, TemplateErrorKind> {
         self.budget.spend(self.variables.len())?;
         let mut known = self.variables.iter();
         Ok(known.rposition(|(known, _)| *known == name))
     }
 
     /// The value of a pipeline.
-    fn pipeline(&mut self, pipeline: &'t Pipeline, data: &Value) -> Result<Value, Fault> {
+    fn pipeline(
+        &mut self,
+        pipeline: &'t Pipeline,
+        data: &TemplateValue,
+    ) -> Result<TemplateValue, TemplateErrorKind> {
         self.enter()?;
         self.line = pipeline.line;
         let mut value = None;
@@ -264,18 +290,18 @@ impl<'t> Renderer<'t> {
     fn command(
         &mut self,
         command: &'t [Operand],
-        last: Option<Value>,
-        data: &Value,
-    ) -> Result<Value, Fault> {
-        self.budget.spend(STEP)?;
+        last: Option<TemplateValue>,
+        data: &TemplateValue,
+    ) -> Result<TemplateValue, TemplateErrorKind> {
+        self.budget.spend(STEP_COST)?;
         let Some((first, operands)) = command.split_first() else {
-            return Ok(Value::Nil);
+            return Ok(TemplateValue::Nil);
         };
-        let Term::Function(name) = &first.term else {
+        let OperandTerm::Function(name) = &first.term else {
             if operands.is_empty() && last.is_none() {
                 return self.operand(first, data);
             }
-            return self.entry(first, operands, last, data);
+            return self.call_map(first, operands, last, data);
         };
         let mut arguments = Vec::with_capacity(operands.len() + 1);
         for operand in operands {
@@ -298,21 +324,21 @@ impl<'t> Renderer<'t> {
 
     /// What a map has for a text that follows it. Go writes methods so, and they give an
     /// empty text where they have nothing.
-    fn entry(
+    fn call_map(
         &mut self,
         map: &'t Operand,
         operands: &'t [Operand],
-        last: Option<Value>,
-        data: &Value,
-    ) -> Result<Value, Fault> {
+        last: Option<TemplateValue>,
+        data: &TemplateValue,
+    ) -> Result<TemplateValue, TemplateErrorKind> {
         let map = self.operand(map, data)?;
         let key = match (operands, last) {
             ([key], None) => self.operand(key, data)?,
             ([], Some(key)) => key,
-            _ => Value::Nil,
+            _ => TemplateValue::Nil,
         };
         let is_known = !self.is_unknown(&map) && !self.is_unknown(&key);
-        let (Value::Map(map), Value::Text(key)) = (&map, &key) else {
+        let (TemplateValue::Map(map), TemplateValue::Text(key)) = (&map, &key) else {
             return Ok(self.unknown("a value with arguments".to_owned()));
         };
         if !is_known {
@@ -325,31 +351,39 @@ impl<'t> Renderer<'t> {
     }
 
     /// The value of an operand.
-    fn operand(&mut self, operand: &'t Operand, data: &Value) -> Result<Value, Fault> {
-        self.budget.spend(STEP)?;
+    fn operand(
+        &mut self,
+        operand: &'t Operand,
+        data: &TemplateValue,
+    ) -> Result<TemplateValue, TemplateErrorKind> {
+        self.budget.spend(STEP_COST)?;
         let value = match &operand.term {
-            Term::Data => data.clone(),
-            Term::Value(value) => value.clone(),
-            Term::Variable(name) => {
-                let place = self.place(name)?;
-                match place.and_then(|place| self.variables.get(place)) {
+            OperandTerm::Data => data.clone(),
+            OperandTerm::Value(value) => value.clone(),
+            OperandTerm::Variable(name) => {
+                let index = self.find_variable(name)?;
+                match index.and_then(|index| self.variables.get(index)) {
                     Some((_, value)) => value.clone(),
                     None => self.unknown(format!("${name}")),
                 }
             }
-            Term::Function(name) => self.call(name, &[])?,
-            Term::Group(pipeline) => self.pipeline(pipeline, data)?,
+            OperandTerm::Function(name) => self.call(name, &[])?,
+            OperandTerm::Group(pipeline) => self.pipeline(pipeline, data)?,
         };
         self.fields(value, &operand.fields)
     }
 
     /// A field of a field of a value. Whoever gets it reads it, which is work.
-    fn fields(&mut self, mut value: Value, fields: &[Box<str>]) -> Result<Value, Fault> {
+    fn fields(
+        &mut self,
+        mut value: TemplateValue,
+        fields: &[Box<str>],
+    ) -> Result<TemplateValue, TemplateErrorKind> {
         for name in fields {
             if self.is_unknown(&value) {
                 return Ok(value);
             }
-            let Value::Map(map) = &value else {
+            let TemplateValue::Map(map) = &value else {
                 return Ok(self.unknown(format!(".{name}")));
             };
             value = map.entries.get(&**name).cloned().unwrap_or_default();
@@ -359,13 +393,17 @@ impl<'t> Renderer<'t> {
     }
 
     /// The value of a function.
-    fn call(&mut self, name: &str, arguments: &[Value]) -> Result<Value, Fault> {
+    fn call(
+        &mut self,
+        name: &str,
+        arguments: &[TemplateValue],
+    ) -> Result<TemplateValue, TemplateErrorKind> {
         if let Some(unknown) = arguments.iter().find(|value| self.is_unknown(value)) {
             return Ok(unknown.clone());
         }
         let value = match (name, arguments) {
-            ("env", [Value::Text(variable)]) => Some(self.variable(variable).into()),
-            ("expandenv", [Value::Text(text)]) => Some(self.expand(text)?.into()),
+            ("env", [TemplateValue::Text(variable)]) => Some(self.variable(variable).into()),
+            ("expandenv", [TemplateValue::Text(text)]) => Some(self.expand(text)?.into()),
             _ => functions::call(name, arguments, &mut self.budget)?,
         };
         Ok(value.unwrap_or_else(|| self.unknown(name.to_owned())))
@@ -376,14 +414,14 @@ impl<'t> Renderer<'t> {
         match (self.env)(name).filter(|value| !value.is_empty()) {
             Some(value) => value,
             None => {
-                let gap = Gap::Unset(name.to_owned());
-                self.rendered.gaps.mark(gap).to_string()
+                let gap = UnresolvedValue::Unset(name.to_owned());
+                self.rendered.gaps.marker_for(gap).to_string()
             }
         }
     }
 
     /// A text with `$NAME` and `${NAME}` replaced.
-    fn expand(&mut self, text: &str) -> Result<String, Fault> {
+    fn expand(&mut self, text: &str) -> Result<String, TemplateErrorKind> {
         let mut expanded = String::new();
         let mut rest = text;
         while let Some((before, after)) = rest.split_once('$') {
@@ -400,7 +438,7 @@ impl<'t> Renderer<'t> {
                 expanded.push('$');
             } else {
                 let value = self.variable(name);
-                self.budget.spend(STEP + value.len())?;
+                self.budget.spend(STEP_COST + value.len())?;
                 expanded.push_str(&value);
             }
             rest = after;
@@ -410,41 +448,47 @@ impl<'t> Renderer<'t> {
 
     /// Whether a value is the mark of something unknown. No function puts it
     /// into a longer text.
-    fn is_unknown(&self, value: &Value) -> bool {
-        let Value::Text(text) = value else {
+    fn is_unknown(&self, value: &TemplateValue) -> bool {
+        let TemplateValue::Text(text) = value else {
             return false;
         };
-        let gap = text.chars().next().and_then(|c| self.rendered.gaps.of(c));
-        matches!(gap, Some(Gap::Unknown(_)))
+        let gap = text
+            .chars()
+            .next()
+            .and_then(|c| self.rendered.gaps.by_marker(c));
+        matches!(gap, Some(UnresolvedValue::Unknown(_)))
     }
 
     /// The mark of something unknown.
-    fn unknown(&mut self, what: String) -> Value {
-        let mark = self.rendered.gaps.mark(Gap::Unknown(what));
-        Value::Text(mark.to_string().into())
+    fn unknown(&mut self, what: String) -> TemplateValue {
+        let mark = self
+            .rendered
+            .gaps
+            .marker_for(UnresolvedValue::Unknown(what));
+        TemplateValue::Text(mark.to_string().into())
     }
 
     /// Prints a text.
-    fn print(&mut self, text: &str) -> Result<(), Fault> {
+    fn print(&mut self, text: &str) -> Result<(), TemplateErrorKind> {
         self.budget.spend(text.len())?;
         self.rendered.text.push_str(text);
         self.check_length()
     }
 
     /// Makes sure that the result is no longer than it may be.
-    fn check_length(&self) -> Result<(), Fault> {
+    fn check_length(&self) -> Result<(), TemplateErrorKind> {
         if self.rendered.text.len() > MAX_OUTPUT {
-            return Err(Fault::TooMuch);
+            return Err(TemplateErrorKind::LimitExceeded);
         }
         Ok(())
     }
 
     /// Opens a block or a group.
-    fn enter(&mut self) -> Result<(), Fault> {
-        self.budget.spend(STEP)?;
+    fn enter(&mut self) -> Result<(), TemplateErrorKind> {
+        self.budget.spend(STEP_COST)?;
         self.depth += 1;
         if self.depth > 2 * MAX_DEPTH {
-            return Err(Fault::TooDeep);
+            return Err(TemplateErrorKind::TooDeep);
         }
         Ok(())
     }

@@ -3,7 +3,7 @@ use proptest::prelude::*;
 use super::*;
 
 #[test]
-fn actions_are_replaced_as_go_has_it() {
+fn actions_render_as_in_go() {
     for (text, expected) in [
         ("no action", "no action"),
         ("}} { {A} }", "}} { {A} }"),
@@ -49,7 +49,7 @@ fn actions_are_replaced_as_go_has_it() {
 }
 
 #[test]
-fn blocks_are_taken_or_left_and_repeated() {
+fn conditionals_and_loops_render_as_in_go() {
     for (text, expected) in [
         ("{{ if env \"A\" }}a{{ else }}b{{ end }}", "a"),
         ("{{ if env \"NONE\" }}a{{ else }}b{{ end }}", "b"),
@@ -174,9 +174,9 @@ fn functions_are_those_of_go_and_sprig() {
 }
 
 #[test]
-fn what_is_missing_leaves_a_gap_where_it_is_printed() {
-    let unset = |name: &str| Gap::Unset(name.to_owned());
-    let unknown = |name: &str| Gap::Unknown(name.to_owned());
+fn an_unresolved_value_is_printed_as_a_marker() {
+    let unset = |name: &str| UnresolvedValue::Unset(name.to_owned());
+    let unknown = |name: &str| UnresolvedValue::Unknown(name.to_owned());
     for (text, gap) in [
         ("{{ env \"NONE\" }}", unset("NONE")),
         ("{{ env \"EMPTY\" }}", unset("EMPTY")),
@@ -215,32 +215,40 @@ fn what_is_missing_leaves_a_gap_where_it_is_printed() {
 }
 
 #[test]
-fn what_go_does_not_read_is_an_error_with_its_line() {
-    for (text, line, fault) in [
-        ("\n{{ env \"A\"", 2, Fault::Open),
-        ("{{", 1, Fault::Open),
-        ("{{/* a }}", 1, Fault::Open),
-        ("{{ env \"A }}", 1, Fault::OpenQuote),
-        ("{{ env 'A' }}", 1, Fault::SingleQuote),
-        ("{{ env \"A\" % }}", 1, Fault::Character('%')),
-        ("{{}}", 1, Fault::Expected("a value or a function")),
-        ("{{ (env \"A\" }}", 1, Fault::Expected("')'")),
+fn syntax_errors_report_their_line() {
+    for (text, line, kind) in [
+        ("\n{{ env \"A\"", 2, TemplateErrorKind::UnclosedAction),
+        ("{{", 1, TemplateErrorKind::UnclosedAction),
+        ("{{/* a }}", 1, TemplateErrorKind::UnclosedAction),
+        ("{{ env \"A }}", 1, TemplateErrorKind::UnclosedQuote),
+        ("{{ env 'A' }}", 1, TemplateErrorKind::SingleQuote),
+        ("{{ env \"A\" % }}", 1, TemplateErrorKind::Character('%')),
+        (
+            "{{}}",
+            1,
+            TemplateErrorKind::Expected("a value or a function"),
+        ),
+        ("{{ (env \"A\" }}", 1, TemplateErrorKind::Expected("')'")),
         (
             "{{ env \"A\" ) }}",
             1,
-            Fault::Expected("the end of the action"),
+            TemplateErrorKind::Expected("the end of the action"),
         ),
         (
             "a\n{{\n\n}}{{ end }}",
             2,
-            Fault::Expected("a value or a function"),
+            TemplateErrorKind::Expected("a value or a function"),
         ),
-        ("a\n{{ 1 }}\n{{ end }}", 3, Fault::Stray("end")),
-        ("{{ else }}", 1, Fault::Stray("else")),
-        ("{{ if true }}", 1, Fault::NoEnd),
+        (
+            "a\n{{ 1 }}\n{{ end }}",
+            3,
+            TemplateErrorKind::Unmatched("end"),
+        ),
+        ("{{ else }}", 1, TemplateErrorKind::Unmatched("else")),
+        ("{{ if true }}", 1, TemplateErrorKind::MissingEnd),
     ] {
         let error = Template::parse(text).unwrap_err();
-        assert_eq!(error, TemplateError { line, fault }, "{text}");
+        assert_eq!(error, TemplateError { line, fault: kind }, "{text}");
     }
 }
 
@@ -251,75 +259,75 @@ fn what_go_does_not_read_is_an_error_with_its_line() {
     clippy::disallowed_methods,
     reason = "the time it takes is what is tested"
 )]
-fn hostile_templates_end_in_a_moment() {
+fn hostile_templates_finish_quickly() {
     let nest = |one: &str, depth: usize| one.repeat(depth);
     let start = std::time::Instant::now();
-    for (text, fault) in [
+    for (text, kind) in [
         (
             format!(
                 "{}{{{{ 1 }}}}{}",
                 nest("{{ if 1 }}", 9999),
                 nest("{{ end }}", 9999)
             ),
-            Fault::TooDeep,
+            TemplateErrorKind::TooDeep,
         ),
         (
             format!("{{{{ {}1{} }}}}", nest("(", 9999), nest(")", 9999)),
-            Fault::TooDeep,
+            TemplateErrorKind::TooDeep,
         ),
         (
             "{{ define \"t\" }}{{ template \"t\" }}{{ end }}{{ template \"t\" }}".to_owned(),
-            Fault::TooDeep,
+            TemplateErrorKind::TooDeep,
         ),
         (
             "{{ range until 1000000000000 }}{{ end }}".to_owned(),
-            Fault::TooMuch,
+            TemplateErrorKind::LimitExceeded,
         ),
         (
             "{{ range 1000000000000 }}{{ end }}".to_owned(),
-            Fault::TooMuch,
+            TemplateErrorKind::LimitExceeded,
         ),
         (
             "{{ repeat 1000000000000 \"a\" }}".to_owned(),
-            Fault::TooMuch,
+            TemplateErrorKind::LimitExceeded,
         ),
         (
             "{{ printf \"%1000000000000d\" 1 }}".to_owned(),
-            Fault::TooMuch,
+            TemplateErrorKind::LimitExceeded,
         ),
         (
             "{{ $x := \"aaaa\" }}{{ range until 99 }}{{ $x = print $x $x }}{{ end }}".to_owned(),
-            Fault::TooMuch,
+            TemplateErrorKind::LimitExceeded,
         ),
         (
             "{{ $x := \"aaaa\" }}{{ range until 99 }}{{ $x = replace \"a\" $x $x }}{{ end }}"
                 .to_owned(),
-            Fault::TooMuch,
+            TemplateErrorKind::LimitExceeded,
         ),
         (
             "{{ repeat 100000 \"$LONG\" | expandenv }}".to_owned(),
-            Fault::TooMuch,
+            TemplateErrorKind::LimitExceeded,
         ),
         (
             "{{ $x := repeat 4000000 \"a\" }}{{ range 99999 }}{{ if contains \"b\" $x }}{{ end }}{{ end }}"
                 .to_owned(),
-            Fault::TooMuch,
+            TemplateErrorKind::LimitExceeded,
         ),
         (
             "{{ $x := until 99999 }}{{ range 99999 }}{{ if has \"a\" $x }}{{ end }}{{ end }}"
                 .to_owned(),
-            Fault::TooMuch,
+            TemplateErrorKind::LimitExceeded,
         ),
         (
             format!(
                 "{{{{ $x := list 1 1 }}}}{}{{{{ $x }}}}",
                 nest("{{ $x = list $x $x $x $x }}", 15)
             ),
-            Fault::TooMuch,
+            TemplateErrorKind::LimitExceeded,
         ),
     ] {
         let error = render(&text).unwrap_err();
-        assert_eq!(error.fault, fault, "{text:.60}");
+        assert_eq!(error.fault, kind, "{text:.60}");
     }
     let deep = render("{{ $x := list }}{{ range until 99 }}{{ $x = list $x }}{{ end }}{{ $x }}");
     assert!(deep.unwrap().gaps.iter().count() > 0);
@@ -347,7 +355,7 @@ fn hostile_templates_end_in_a_moment() {
 
 proptest! {
     #[test]
-    fn no_text_makes_it_panic(
+    fn no_input_causes_a_panic(
         parts in prop::collection::vec(prop::sample::select(PARTS), 0..30),
     ) {
         if let Ok(rendered) = render(&parts.concat()) {
@@ -357,7 +365,7 @@ proptest! {
 }
 
 /// Renders a template in the environment of these tests.
-fn render(text: &str) -> Result<Rendered, TemplateError> {
+fn render(text: &str) -> Result<RenderOutput, TemplateError> {
     let env = |name: &str| {
         let value = match name {
             "A" => "one",
@@ -369,9 +377,9 @@ fn render(text: &str) -> Result<Rendered, TemplateError> {
         };
         Some(value.to_owned())
     };
-    let hosts = Value::map([("nas".to_owned(), "h".into())].into()).unwrap();
+    let hosts = TemplateValue::map([("nas".to_owned(), "h".into())].into()).unwrap();
     let data = [("Name".to_owned(), "n".into()), ("Hosts".to_owned(), hosts)];
-    Template::parse(text)?.render(&Value::map(data.into()).unwrap(), &env)
+    Template::parse(text)?.render(&TemplateValue::map(data.into()).unwrap(), &env)
 }
 
 /// What a template comes to.
@@ -381,8 +389,8 @@ fn text_of(text: &str) -> String {
 }
 
 /// A rendered text without what marks gaps, and what was not missing.
-fn plain_text(rendered: &Rendered) -> String {
-    rendered.text.replace(is_mark, "").replace("one.", "")
+fn plain_text(rendered: &RenderOutput) -> String {
+    rendered.text.replace(is_marker, "").replace("one.", "")
 }
 
 /// Parts of templates.

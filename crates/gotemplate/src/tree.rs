@@ -1,13 +1,13 @@
 //! A template that was read.
 
-use crate::value::Value;
+use crate::value::TemplateValue;
 
 /// What stands between two ends.
-pub(crate) type Block = Vec<Node>;
+pub(crate) type NodeList = Vec<TemplateNode>;
 
 /// A part of a block.
 #[derive(Debug)]
-pub(crate) enum Node {
+pub(crate) enum TemplateNode {
     /// Text outside of actions.
     Text(Box<str>),
     /// A value to print, or to keep in a variable.
@@ -15,9 +15,9 @@ pub(crate) enum Node {
     /// `if`, `with` and `range`, with all that follow by `else`.
     Branch {
         /// The first whose value counts is taken.
-        arms: Vec<Arm>,
+        arms: Vec<BranchArm>,
         /// What is taken otherwise.
-        otherwise: Block,
+        otherwise: NodeList,
     },
     /// `template`: a definition, and its data.
     Template(Box<str>, Option<Pipeline>),
@@ -29,13 +29,13 @@ pub(crate) enum Node {
 
 /// One `if`, `with` or `range`.
 #[derive(Debug)]
-pub(crate) struct Arm {
+pub(crate) struct BranchArm {
     /// Which of them.
     pub(crate) kind: ArmKind,
     /// Its value.
     pub(crate) pipeline: Pipeline,
     /// What it is about.
-    pub(crate) block: Block,
+    pub(crate) block: NodeList,
 }
 
 /// How a value decides.
@@ -66,20 +66,20 @@ pub(crate) struct Pipeline {
 #[derive(Debug)]
 pub(crate) struct Operand {
     /// The term.
-    pub(crate) term: Term,
+    pub(crate) term: OperandTerm,
     /// The names of the fields.
     pub(crate) fields: Vec<Box<str>>,
 }
 
 /// Where a value comes from.
 #[derive(Debug)]
-pub(crate) enum Term {
+pub(crate) enum OperandTerm {
     /// The data at this place (`.`).
     Data,
     /// A variable, without its `$`; that without a name is the data as given.
     Variable(Box<str>),
     /// It is written there.
-    Value(Value),
+    Value(TemplateValue),
     /// A function.
     Function(Box<str>),
     /// A pipeline within parentheses.

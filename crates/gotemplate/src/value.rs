@@ -4,11 +4,11 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::gaps::plain;
+use crate::gaps::strip_markers;
 
 /// A value. Cloning is cheap.
 #[derive(Clone, Debug, Default)]
-pub enum Value {
+pub enum TemplateValue {
     /// None.
     #[default]
     Nil,
@@ -19,45 +19,45 @@ pub enum Value {
     /// A text.
     Text(Arc<str>),
     /// A list.
-    List(List),
+    List(ValueList),
     /// Values by name.
-    Map(Map),
+    Map(ValueMap),
 }
 
 /// A list of values.
 #[derive(Clone, Debug)]
-pub struct List {
+pub struct ValueList {
     /// The values.
-    pub(crate) items: Arc<[Value]>,
+    pub(crate) items: Arc<[TemplateValue]>,
     /// How many lists and maps are in one another.
     depth: usize,
 }
 
 /// Values by name.
 #[derive(Clone, Debug)]
-pub struct Map {
+pub struct ValueMap {
     /// The values.
-    pub(crate) entries: Arc<BTreeMap<String, Value>>,
+    pub(crate) entries: Arc<BTreeMap<String, TemplateValue>>,
     /// How many lists and maps are in one another.
     depth: usize,
 }
 
 // === impl Value ===
 
-impl Value {
+impl TemplateValue {
     /// A list, unless lists and maps are too deep in one another: a value is
     /// let go of by recursion.
     pub fn list(items: Vec<Self>) -> Option<Self> {
         let depth = depth_above(&items)?;
         let items = items.into();
-        Some(Self::List(List { items, depth }))
+        Some(Self::List(ValueList { items, depth }))
     }
 
     /// A map, with the same bound.
     pub fn map(entries: BTreeMap<String, Self>) -> Option<Self> {
         let depth = depth_above(entries.values())?;
         let entries = Arc::new(entries);
-        Some(Self::Map(Map { entries, depth }))
+        Some(Self::Map(ValueMap { entries, depth }))
     }
 
     /// Whether it counts as true: neither zero nor empty.
@@ -66,7 +66,7 @@ impl Value {
             Self::Nil => false,
             Self::Bool(is_true) => *is_true,
             Self::Number(number) => *number != 0,
-            Self::Text(text) => !plain(text).is_empty(),
+            Self::Text(text) => !strip_markers(text).is_empty(),
             Self::List(list) => !list.items.is_empty(),
             Self::Map(map) => !map.entries.is_empty(),
         }
@@ -95,7 +95,7 @@ impl Value {
     pub(crate) fn number(&self) -> Option<i64> {
         match self {
             Self::Number(number) => Some(*number),
-            Self::Text(text) => plain(text).trim().parse().ok(),
+            Self::Text(text) => strip_markers(text).trim().parse().ok(),
             _ => None,
         }
     }
@@ -110,33 +110,37 @@ impl Value {
     }
 }
 
-impl From<bool> for Value {
+impl From<bool> for TemplateValue {
     fn from(value: bool) -> Self {
         Self::Bool(value)
     }
 }
 
-impl From<i64> for Value {
+impl From<i64> for TemplateValue {
     fn from(value: i64) -> Self {
         Self::Number(value)
     }
 }
 
-impl From<&str> for Value {
+impl From<&str> for TemplateValue {
     fn from(value: &str) -> Self {
         Self::Text(value.into())
     }
 }
 
-impl From<String> for Value {
+impl From<String> for TemplateValue {
     fn from(value: String) -> Self {
         Self::Text(value.into())
     }
 }
 
 /// The depth of a list or map of these values, within the bound.
-fn depth_above<'a>(values: impl IntoIterator<Item = &'a Value>) -> Option<usize> {
-    let below = values.into_iter().map(Value::depth).max().unwrap_or(0);
+fn depth_above<'a>(values: impl IntoIterator<Item = &'a TemplateValue>) -> Option<usize> {
+    let below = values
+        .into_iter()
+        .map(TemplateValue::depth)
+        .max()
+        .unwrap_or(0);
     (below < MAX_NESTING).then_some(below + 1)
 }
 

@@ -5,16 +5,16 @@ use std::sync::Arc;
 
 use hyper::header::HeaderValue;
 use portolan_transport::{
-    Address, CertificateError, HostPort, Identity, client_config_with, parse_authorities,
-    system_authorities,
+    CertificateError, HostPort, IdentityPaths, ServerEndpoint, client_config_with,
+    parse_authorities, system_authorities,
 };
 
-use crate::kubeconfig::{self, Context};
+use crate::kubeconfig::{self, KubeconfigContext};
 
 /// How an API server is reached. Its files are read for each request, because tokens and
 /// certificates are renewed; the context stays the one that it was opened with.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Access {
+pub struct ClusterAccess {
     /// The kubeconfig; none within a cluster.
     kubeconfig: Option<PathBuf>,
     /// The name of the context.
@@ -24,12 +24,12 @@ pub struct Access {
 /// Why an API server cannot be asked.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
-pub struct AccessError(String);
+pub struct ClusterAccessError(String);
 
 /// What one request needs.
-pub(crate) struct Endpoint {
+pub(crate) struct ApiEndpoint {
     /// Where the server listens.
-    pub(crate) address: Address,
+    pub(crate) address: ServerEndpoint,
     /// What stands before each path.
     pub(crate) prefix: String,
     /// The `Authorization` field.
@@ -41,13 +41,13 @@ const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
 // === impl Access ===
 
-impl Access {
+impl ClusterAccess {
     /// That of a kubeconfig, or else of the pod that this process runs in. Sends nothing.
     ///
     /// # Errors
     ///
     /// If there is neither, or a file cannot be used.
-    pub fn open(kubeconfig: Option<&Path>, name: Option<&str>) -> Result<Self, AccessError> {
+    pub fn open(kubeconfig: Option<&Path>, name: Option<&str>) -> Result<Self, ClusterAccessError> {
         let context = context(kubeconfig, name)?;
         let cluster = context.name.as_str().into();
         endpoint(context)?;
@@ -58,29 +58,32 @@ impl Access {
     }
 
     /// What the files say now.
-    pub(crate) fn endpoint(&self) -> Result<Endpoint, AccessError> {
+    pub(crate) fn endpoint(&self) -> Result<ApiEndpoint, ClusterAccessError> {
         endpoint(context(self.kubeconfig.as_deref(), Some(&self.cluster))?)
     }
 }
 
 // === impl AccessError ===
 
-impl From<CertificateError> for AccessError {
+impl From<CertificateError> for ClusterAccessError {
     fn from(error: CertificateError) -> Self {
         Self(error.to_string())
     }
 }
 
-impl From<&str> for AccessError {
+impl From<&str> for ClusterAccessError {
     fn from(text: &str) -> Self {
         Self(text.to_owned())
     }
 }
 
 /// A context of a kubeconfig, or else that of this pod.
-fn context(kubeconfig: Option<&Path>, name: Option<&str>) -> Result<Context, AccessError> {
+fn context(
+    kubeconfig: Option<&Path>,
+    name: Option<&str>,
+) -> Result<KubeconfigContext, ClusterAccessError> {
     if let Some(path) = kubeconfig {
-        return kubeconfig::read(path, name).map_err(AccessError);
+        return kubeconfig::read(path, name).map_err(ClusterAccessError);
     }
     let variable = |name| std::env::var(name).ok().filter(|it| !it.is_empty());
     let host = variable("KUBERNETES_SERVICE_HOST").ok_or(
@@ -91,20 +94,21 @@ fn context(kubeconfig: Option<&Path>, name: Option<&str>) -> Result<Context, Acc
         .and_then(|it| it.parse().ok())
         .unwrap_or(443);
     let file = |name| {
-        kubeconfig::file(Path::new(SERVICE_ACCOUNT).join(name))
-            .map_err(|it| AccessError(format!("{it}: set automountServiceAccountToken: true")))
+        kubeconfig::file(Path::new(SERVICE_ACCOUNT).join(name)).map_err(|it| {
+            ClusterAccessError(format!("{it}: set automountServiceAccountToken: true"))
+        })
     };
-    Ok(Context {
+    Ok(KubeconfigContext {
         name: "in-cluster".to_owned(),
         server: format!("https://{}", HostPort { host, port }),
         authority: Some(file("ca.crt")?),
         token: Some(file("token")?.text),
-        ..Context::default()
+        ..KubeconfigContext::default()
     })
 }
 
 /// How the server of a context is asked.
-fn endpoint(context: Context) -> Result<Endpoint, AccessError> {
+fn endpoint(context: KubeconfigContext) -> Result<ApiEndpoint, ClusterAccessError> {
     let no_url = "'server' in the kubeconfig is not a URL: use one such as https://192.0.2.1:6443";
     let (scheme, rest) = context
         .server
@@ -120,8 +124,8 @@ fn endpoint(context: Context) -> Result<Endpoint, AccessError> {
     let prefix = prefix.trim_end_matches('/').to_owned();
     if scheme == "http" {
         // No credentials travel in the clear.
-        return Ok(Endpoint {
-            address: Address::Tcp(server),
+        return Ok(ApiEndpoint {
+            address: ServerEndpoint::Tcp(server),
             prefix,
             authorization: None,
         });
@@ -131,7 +135,7 @@ fn endpoint(context: Context) -> Result<Endpoint, AccessError> {
         None => system_authorities()?.ok_or("the kubeconfig needs a 'certificate-authority'")?,
     };
     let key = context.identity.as_ref().map(|(chain, key)| {
-        Identity {
+        IdentityPaths {
             certificate: &chain.path,
             key: &key.path,
         }
@@ -142,8 +146,8 @@ fn endpoint(context: Context) -> Result<Endpoint, AccessError> {
     let token = context
         .token
         .map(|token| HeaderValue::from_bytes(&[b"Bearer ", token.trim_ascii()].concat()));
-    Ok(Endpoint {
-        address: Address::TlsAs(server, tls, name),
+    Ok(ApiEndpoint {
+        address: ServerEndpoint::TlsWithName(server, tls, name),
         prefix,
         authorization: token
             .transpose()

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use portolan_proto::Name;
-use portolan_target::Target;
-use portolan_text::Selector;
+use portolan_target::AddressTarget;
+use portolan_text::LabelSelector;
 
-use crate::kind::Kind;
+use crate::kind::ResourceKind;
 
 /// Name of the directive.
 pub const PLUGIN: &str = "k8s_gateway";
@@ -19,11 +19,11 @@ const DEFAULT_PREFIXES: [&str; 2] = [
 
 /// What a source is told. An empty list of classes, namespaces or selectors takes all.
 #[derive(Clone, Debug, Default)]
-pub struct Config {
+pub struct KubernetesConfig {
     /// The zones that names are made in.
     pub zones: Vec<Name>,
     /// The kinds that give names, by precedence; none for the usual ones.
-    pub resources: Option<Vec<Kind>>,
+    pub resources: Option<Vec<ResourceKind>>,
     /// TTL in seconds.
     pub ttl: u32,
     /// The Services that are name servers, each as `NAME.NAMESPACE`.
@@ -39,21 +39,21 @@ pub struct Config {
     /// The namespaces in which Gateways are listed, instead of `namespaces`.
     pub gateway_namespaces: Vec<String>,
     /// The labels of a Gateway have to match all of these.
-    pub gateway_labels: Vec<Selector>,
+    pub gateway_labels: Vec<LabelSelector>,
     /// The types of Services that count.
     pub service_types: Vec<&'static str>,
     /// The prefixes of the annotations of external-dns, by precedence; empty for the default ones.
     pub annotation_prefixes: Vec<String>,
     /// The labels of a Service have to match one of these.
-    pub service_selectors: Vec<Selector>,
+    pub service_selectors: Vec<LabelSelector>,
     /// The labels of every object have to match all of these.
-    pub labels: Vec<Selector>,
+    pub labels: Vec<LabelSelector>,
     /// The same for annotations.
-    pub annotations: Vec<Selector>,
+    pub annotations: Vec<LabelSelector>,
     /// Whether Nodes have their external addresses, and not the internal ones.
     pub external_nodes: bool,
     /// Where objects without an address point.
-    pub targets: Vec<Target>,
+    pub targets: Vec<AddressTarget>,
     /// The name that they are aliases of instead.
     pub alias: Option<Name>,
     /// How long an object keeps addresses that it has lost.
@@ -66,28 +66,30 @@ pub struct Config {
 
 // === impl Config ===
 
-impl Config {
+impl KubernetesConfig {
     /// Whether a name is within one of the zones.
     pub fn covers(&self, name: &Name) -> bool {
         self.zones.iter().any(|zone| name.is_within(zone))
     }
 
     /// The kinds that give names, by precedence.
-    pub(crate) fn kinds(&self) -> &[Kind] {
+    pub(crate) fn kinds(&self) -> &[ResourceKind] {
         self.resources.as_deref().unwrap_or(&[
-            Kind::Ingress,
-            Kind::Service,
-            Kind::HttpRoute,
-            Kind::TlsRoute,
-            Kind::GrpcRoute,
+            ResourceKind::Ingress,
+            ResourceKind::Service,
+            ResourceKind::HttpRoute,
+            ResourceKind::TlsRoute,
+            ResourceKind::GrpcRoute,
         ])
     }
 
     /// Returns the namespaces in which a kind is listed; none for the whole cluster.
-    pub(crate) fn namespaces_of(&self, kind: Kind) -> &[String] {
+    pub(crate) fn namespaces_of(&self, kind: ResourceKind) -> &[String] {
         match kind {
-            Kind::Node | Kind::Namespace => &[],
-            Kind::Gateway if !self.gateway_namespaces.is_empty() => &self.gateway_namespaces,
+            ResourceKind::Node | ResourceKind::Namespace => &[],
+            ResourceKind::Gateway if !self.gateway_namespaces.is_empty() => {
+                &self.gateway_namespaces
+            }
             _ => &self.namespaces,
         }
     }

@@ -6,26 +6,26 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use portolan_proto::{Name, Qname};
-use portolan_table::Source;
+use portolan_table::RecordSource;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::config::Config;
-use crate::inventory::{Entry, Inventory};
-use crate::kind::Kind;
-use crate::outcome::Omission;
+use crate::config::KubernetesConfig;
+use crate::inventory::{InventoryEntry, ObjectInventory};
+use crate::kind::ResourceKind;
+use crate::outcome::ObjectOmission;
 use crate::records::ZoneRecords;
 
 /// A source at work.
-pub struct Handle {
+pub struct KubernetesHandle {
     /// Its directive.
-    config: Arc<Config>,
+    config: Arc<KubernetesConfig>,
     /// The name of its cluster.
     cluster: Arc<str>,
     /// Its objects. No query takes this lock.
-    inventory: Mutex<Inventory>,
+    inventory: Mutex<ObjectInventory>,
     /// What keeps it from following them.
-    pub(crate) troubles: Mutex<Vec<Trouble>>,
+    pub(crate) errors: Mutex<Vec<KubernetesSourceError>>,
     /// See [`Self::records`].
     pub(crate) records: watch::Sender<Arc<ZoneRecords>>,
     /// See [`Self::has_begun`].
@@ -42,27 +42,27 @@ pub struct Handle {
 
 /// What keeps a source from following its objects.
 #[derive(Clone, Debug)]
-pub enum Trouble {
+pub enum KubernetesSourceError {
     /// Requests fail with this error; and what may help.
-    Away(String, &'static str),
+    Unreachable(String, &'static str),
     /// A kind may not be listed.
-    Forbidden(Kind),
+    Forbidden(ResourceKind),
 }
 
 /// Most objects that are told of for one name.
-const MAX_TOLD: usize = 8;
+const MAX_REPORTED_OBJECTS: usize = 8;
 
 // === impl Handle ===
 
-impl Handle {
+impl KubernetesHandle {
     /// That of a source that knows nothing yet.
-    pub(crate) fn new(config: Config, cluster: Arc<str>, now: Instant) -> Self {
+    pub(crate) fn new(config: KubernetesConfig, cluster: Arc<str>, now: Instant) -> Self {
         let config = Arc::new(config);
         Self {
-            inventory: Mutex::new(Inventory::new(Arc::clone(&config), now)),
+            inventory: Mutex::new(ObjectInventory::new(Arc::clone(&config), now)),
             config,
             cluster,
-            troubles: Mutex::default(),
+            errors: Mutex::default(),
             records: watch::Sender::default(),
             has_begun: watch::Sender::new(false),
             is_ready: watch::Sender::new(false),
@@ -73,7 +73,7 @@ impl Handle {
     }
 
     /// Its directive.
-    pub fn config(&self) -> &Config {
+    pub fn config(&self) -> &KubernetesConfig {
         &self.config
     }
 
@@ -111,55 +111,59 @@ impl Handle {
     }
 
     /// What keeps it from following its objects.
-    pub fn troubles(&self) -> Vec<Trouble> {
-        self.troubles
+    pub fn errors(&self) -> Vec<KubernetesSourceError> {
+        self.errors
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .clone()
     }
 
     /// The objects that have a name and give it no answer, and why.
-    pub fn about(&self, name: &Name) -> Vec<(Source, Omission)> {
-        let told = |entry: &Entry| {
+    pub fn omissions_for(&self, name: &Name) -> Vec<(RecordSource, ObjectOmission)> {
+        let explain = |entry: &InventoryEntry| {
             entry
-                .about(name, &self.config)
+                .omission_for(name, &self.config)
                 .map(|it| (self.source(entry), it))
         };
         self.inventory()
             .entries()
             .iter()
-            .filter_map(told)
-            .take(MAX_TOLD)
+            .filter_map(explain)
+            .take(MAX_REPORTED_OBJECTS)
             .collect()
     }
 
     /// The objects that have lost one of these addresses, and for how long they keep it.
-    pub fn held(&self, values: &[String]) -> Vec<(Source, Duration)> {
+    pub fn address_holds(&self, values: &[String]) -> Vec<(RecordSource, Duration)> {
         let now = Instant::now();
-        let told = |entry: &Entry| {
+        let remaining_hold = |entry: &InventoryEntry| {
             let left = entry.holds(values)?.saturating_duration_since(now);
             Some((self.source(entry), left))
         };
-        self.inventory().entries().iter().filter_map(told).collect()
+        self.inventory()
+            .entries()
+            .iter()
+            .filter_map(remaining_hold)
+            .collect()
     }
 
     /// An object as a source of the table.
-    pub(crate) fn source(&self, entry: &Entry) -> Source {
-        Source::Kubernetes {
+    pub(crate) fn source(&self, entry: &InventoryEntry) -> RecordSource {
+        RecordSource::Kubernetes {
             cluster: Arc::clone(&self.cluster),
             object: entry.key().to_string().into(),
         }
     }
 
     /// Its objects, locked.
-    pub(crate) fn inventory(&self) -> MutexGuard<'_, Inventory> {
+    pub(crate) fn inventory(&self) -> MutexGuard<'_, ObjectInventory> {
         self.inventory
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl fmt::Debug for Handle {
+impl fmt::Debug for KubernetesHandle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Handle").field(&self.cluster).finish()
     }

@@ -8,30 +8,30 @@ mod tests;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use portolan_feed::Wish;
+use portolan_feed::DesiredRecord;
 use portolan_proto::{Name, Rdata};
-use portolan_target::Public;
+use portolan_target::PublicAddresses;
 use tokio::time::Instant;
 
-use crate::config::Config;
-use crate::kind::Kind;
-use crate::object::Objects;
-use crate::outcome::Reason;
-use crate::reading;
+use crate::config::KubernetesConfig;
+use crate::kind::ResourceKind;
+use crate::object::ObjectSet;
+use crate::outcome::OmissionReason;
+use crate::reader;
 use crate::records::{self, ZoneRecords};
 
-pub(crate) use self::entry::Entry;
+pub(crate) use self::entry::InventoryEntry;
 
 /// The objects of one directive, and what each has come to.
-pub(crate) struct Inventory {
+pub(crate) struct ObjectInventory {
     /// The directive.
-    config: Arc<Config>,
+    config: Arc<KubernetesConfig>,
     /// The objects, in the order of their keys.
-    entries: Vec<Entry>,
+    entries: Vec<InventoryEntry>,
     /// The kinds that were listed, as bits.
     known: u16,
     /// The public address that they were read with.
-    public: Public,
+    public: PublicAddresses,
     /// Until when publishers leave names without an address as they are: the address may have
     /// been lost just before the start.
     grace: Option<Instant>,
@@ -39,52 +39,58 @@ pub(crate) struct Inventory {
 
 /// What is counted of one kind.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Figures {
+pub(crate) struct KindStats {
     /// Objects with names.
     pub(crate) objects: i64,
     /// Their names.
     pub(crate) names: i64,
     /// Objects that are left out, by [`Reason::COUNTED`].
-    pub(crate) left_out: [i64; Reason::COUNTED.len()],
+    pub(crate) left_out: [i64; OmissionReason::COUNTED.len()],
 }
 
 // === impl Inventory ===
 
-impl Inventory {
+impl ObjectInventory {
     /// Knows no object.
-    pub(crate) fn new(config: Arc<Config>, now: Instant) -> Self {
+    pub(crate) fn new(config: Arc<KubernetesConfig>, now: Instant) -> Self {
         Self {
             grace: Some(now + config.address_hold),
             config,
             entries: Vec::new(),
             known: 0,
-            public: Public::default(),
+            public: PublicAddresses::default(),
         }
     }
 
     /// Takes all objects as they are now, and the bits of the kinds that were listed.
-    pub(crate) fn update(&mut self, listed: Objects, known: u16, public: Public, now: Instant) {
+    pub(crate) fn update(
+        &mut self,
+        listed: ObjectSet,
+        known: u16,
+        public: PublicAddresses,
+        now: Instant,
+    ) {
         self.merge(listed, now);
         let is_grace_over = self.grace.take_if(|until| *until <= now).is_some();
         let has_moved = std::mem::replace(&mut self.public, public) != public;
         let mut changed = std::mem::replace(&mut self.known, known) ^ known;
-        let mut objects = Objects::default();
+        let mut objects = ObjectSet::default();
         for entry in &mut self.entries {
             entry.expire(now);
-            if entry.is_unread {
+            if entry.needs_reading {
                 changed |= entry.key().kind.bit();
             }
             objects.0.extend(entry.object.clone());
         }
-        let mut has_news = false;
+        let mut has_changes = false;
         for entry in &mut self.entries {
-            if entry.is_unread || has_moved || entry.outcome.needs & changed != 0 {
+            if entry.needs_reading || has_moved || entry.outcome.needs & changed != 0 {
                 let read = entry
                     .object
                     .as_ref()
-                    .map(|it| reading::read(it, &objects, &self.config, public));
+                    .map(|it| reader::read(it, &objects, &self.config, public));
                 let mut read = read.unwrap_or_default();
-                if read.needs & !known & Kind::Namespace.bit() != 0 {
+                if read.needs & !known & ResourceKind::Namespace.bit() != 0 {
                     // These may be the names of listeners that do not admit the route.
                     read.names.clear();
                 }
@@ -93,21 +99,24 @@ impl Inventory {
                 }
                 entry.set(read);
             }
-            entry.is_untold |= is_grace_over && entry.has(Reason::NoAddress);
-            has_news |= entry.is_untold;
+            entry.is_dirty |= is_grace_over && entry.has(OmissionReason::NoAddress);
+            has_changes |= entry.is_dirty;
         }
-        if has_news {
-            self.hide();
+        if has_changes {
+            self.hide_shadowed_names();
         }
     }
 
     /// Hands over the objects that have changed since the last time. Gives the records of zones,
     /// if these may have changed.
-    pub(crate) fn tell(&mut self, each: &mut dyn FnMut(&mut Entry, bool)) -> Option<ZoneRecords> {
+    pub(crate) fn drain_changes(
+        &mut self,
+        each: &mut dyn FnMut(&mut InventoryEntry, bool),
+    ) -> Option<ZoneRecords> {
         let mut has_records = false;
         self.entries.retain_mut(|entry| {
-            if std::mem::take(&mut entry.is_untold) {
-                has_records |= entry.key().kind == Kind::DnsEndpoint;
+            if std::mem::take(&mut entry.is_dirty) {
+                has_records |= entry.key().kind == ResourceKind::DnsEndpoint;
                 each(entry, self.grace.is_some());
             }
             entry.object.is_some()
@@ -123,7 +132,7 @@ impl Inventory {
     }
 
     /// The objects.
-    pub(crate) fn entries(&self) -> &[Entry] {
+    pub(crate) fn entries(&self) -> &[InventoryEntry] {
         &self.entries
     }
 
@@ -131,7 +140,7 @@ impl Inventory {
     pub(crate) fn due(&self) -> Option<Instant> {
         self.entries
             .iter()
-            .filter_map(Entry::due)
+            .filter_map(InventoryEntry::due)
             .chain(self.grace)
             .min()
     }
@@ -145,44 +154,46 @@ impl Inventory {
         for kind in self.config.kinds() {
             needs |= kind.bit();
             if !kind.protocols().is_empty() {
-                needs |= Kind::Gateway.bit();
+                needs |= ResourceKind::Gateway.bit();
             }
         }
         needs
     }
 
     /// How many objects and names there are.
-    pub(crate) fn figures(&self) -> [Figures; Kind::COUNT] {
-        let mut figures = [Figures::default(); Kind::COUNT];
+    pub(crate) fn stats(&self) -> [KindStats; ResourceKind::COUNT] {
+        let mut stats = [KindStats::default(); ResourceKind::COUNT];
         for entry in &self.entries {
-            let Figures {
+            let KindStats {
                 objects,
                 names,
                 left_out,
-            } = &mut figures[entry.key().kind as usize];
+            } = &mut stats[entry.key().kind as usize];
             let count = entry.name_count();
             *objects += i64::from(count > 0);
             *names += i64::try_from(count).unwrap_or_default();
-            for (count, reason) in left_out.iter_mut().zip(Reason::COUNTED) {
+            for (count, reason) in left_out.iter_mut().zip(OmissionReason::COUNTED) {
                 *count += i64::from(entry.has(reason));
             }
         }
-        figures
+        stats
     }
 
     /// Notes which objects came, changed or went.
-    fn merge(&mut self, listed: Objects, now: Instant) {
+    fn merge(&mut self, listed: ObjectSet, now: Instant) {
         let (mut listed, mut new) = (listed.0.into_iter().peekable(), Vec::new());
         for entry in &mut self.entries {
-            while let Some(object) = listed.next_if(|it| !entry.is(it) && it.key < *entry.key()) {
-                new.push(Entry::new(object));
+            while let Some(object) =
+                listed.next_if(|it| !entry.is_same_version(it) && it.key < *entry.key())
+            {
+                new.push(InventoryEntry::new(object));
             }
-            match listed.next_if(|it| entry.is(it) || it.key == *entry.key()) {
+            match listed.next_if(|it| entry.is_same_version(it) || it.key == *entry.key()) {
                 Some(object) => entry.replace(object, &self.config, now),
                 None => entry.delete(&self.config, now),
             }
         }
-        new.extend(listed.map(Entry::new));
+        new.extend(listed.map(InventoryEntry::new));
         if !new.is_empty() {
             self.entries.append(&mut new);
             // Two sorted runs, which this sort merges in one pass.
@@ -192,32 +203,37 @@ impl Inventory {
 
     /// Hides the names for which another object comes first: by its kind, unless all kinds add
     /// up, and then with an address before an alias.
-    fn hide(&mut self) {
+    fn hide_shadowed_names(&mut self) {
         let kinds = if self.config.publish_only {
             &[]
         } else {
             self.config.kinds()
         };
-        let rank = |entry: &Entry, wish: &Wish| {
-            let is_silent =
-                wish.data.is_empty() || self.config.publish_only && entry.outcome.is_withheld;
-            let place = kinds.iter().position(|kind| *kind == entry.key().kind);
-            (is_silent, place, matches!(wish.data[..], [Rdata::Cname(_)]))
+        let rank = |entry: &InventoryEntry, desired: &DesiredRecord| {
+            let is_inactive =
+                desired.data.is_empty() || self.config.publish_only && entry.outcome.is_withheld;
+            let kind_rank = kinds.iter().position(|kind| *kind == entry.key().kind);
+            (
+                is_inactive,
+                kind_rank,
+                matches!(desired.data[..], [Rdata::Cname(_)]),
+            )
         };
         let mut best = HashMap::with_capacity(self.entries.len());
         let mut is_contested = false;
         for entry in &self.entries {
-            for wish in &entry.outcome.names {
-                let rank = rank(entry, wish);
-                let known = best.entry(&wish.name).or_insert(rank);
+            for desired in &entry.outcome.names {
+                let rank = rank(entry, desired);
+                let known = best.entry(&desired.name).or_insert(rank);
                 is_contested |= *known != rank;
                 *known = rank.min(*known);
             }
         }
         let mut changes = Vec::new();
         for (index, entry) in self.entries.iter().enumerate() {
-            let is_hidden =
-                |wish: &&Wish| is_contested && best.get(&wish.name) != Some(&rank(entry, wish));
+            let is_hidden = |desired: &&DesiredRecord| {
+                is_contested && best.get(&desired.name) != Some(&rank(entry, desired))
+            };
             let hidden: Vec<Name> = entry
                 .outcome
                 .names
@@ -231,7 +247,7 @@ impl Inventory {
         }
         for (index, hidden) in changes {
             let entry = &mut self.entries[index];
-            (entry.hidden, entry.is_untold) = (hidden, true);
+            (entry.hidden, entry.is_dirty) = (hidden, true);
         }
     }
 }

@@ -6,27 +6,27 @@ use std::fmt;
 use serde::de::{DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Value};
 
-use crate::kind::Kind;
+use crate::kind::ResourceKind;
 use crate::object;
 
 /// What all values of one text are read with.
-struct Reader<'a> {
+struct JsonParseState<'a> {
     /// The kind of the objects.
-    kind: Kind,
+    kind: ResourceKind,
     /// The labels and annotations that are needed.
     keys: &'a [String],
     /// Takes the items of a list.
     item: &'a mut dyn FnMut(&Value),
     /// How many more elements of arrays the current object may have.
-    room: usize,
+    element_budget: usize,
 }
 
 /// Reads one value.
-struct Pruned<'r, 'a>(&'r mut Reader<'a>, Place);
+struct PruningVisitor<'r, 'a>(&'r mut JsonParseState<'a>, JsonContext);
 
 /// Where a value stands.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Place {
+enum JsonContext {
     /// It is the whole text.
     Top,
     /// It is the `items` of a list.
@@ -48,22 +48,23 @@ const MAX_ALL_ELEMENTS: usize = 32_768;
 /// Reads a text. The `items` of a list go to `item`, and are missing in the result.
 pub(crate) fn read(
     text: &[u8],
-    kind: Kind,
+    kind: ResourceKind,
     keys: &[String],
     item: &mut dyn FnMut(&Value),
 ) -> serde_json::Result<Value> {
-    let mut reader = Reader {
+    let mut reader = JsonParseState {
         kind,
         keys,
         item,
-        room: MAX_ALL_ELEMENTS,
+        element_budget: MAX_ALL_ELEMENTS,
     };
-    Pruned(&mut reader, Place::Top).deserialize(&mut serde_json::Deserializer::from_slice(text))
+    PruningVisitor(&mut reader, JsonContext::Top)
+        .deserialize(&mut serde_json::Deserializer::from_slice(text))
 }
 
 // === impl Pruned ===
 
-impl<'de> DeserializeSeed<'de> for Pruned<'_, '_> {
+impl<'de> DeserializeSeed<'de> for PruningVisitor<'_, '_> {
     type Value = Value;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Value, D::Error> {
@@ -71,7 +72,7 @@ impl<'de> DeserializeSeed<'de> for Pruned<'_, '_> {
     }
 }
 
-impl<'de> Visitor<'de> for Pruned<'_, '_> {
+impl<'de> Visitor<'de> for PruningVisitor<'_, '_> {
     type Value = Value;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -103,13 +104,15 @@ impl<'de> Visitor<'de> for Pruned<'_, '_> {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut array: A) -> Result<Value, A::Error> {
-        let (Self(reader, place), mut kept) = (self, Vec::new());
-        while let Some(value) = array.next_element_seed(Pruned(reader, Place::Field))? {
-            if place == Place::Items {
+        let (Self(reader, context), mut kept) = (self, Vec::new());
+        while let Some(value) =
+            array.next_element_seed(PruningVisitor(reader, JsonContext::Field))?
+        {
+            if context == JsonContext::Items {
                 (reader.item)(&value);
-                reader.room = MAX_ALL_ELEMENTS;
-            } else if kept.len() < MAX_ELEMENTS && reader.room > 0 {
-                reader.room -= 1;
+                reader.element_budget = MAX_ALL_ELEMENTS;
+            } else if kept.len() < MAX_ELEMENTS && reader.element_budget > 0 {
+                reader.element_budget -= 1;
                 kept.push(value);
             }
         }
@@ -117,20 +120,26 @@ impl<'de> Visitor<'de> for Pruned<'_, '_> {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Value, A::Error> {
-        let (Self(reader, place), mut kept) = (self, Map::new());
+        let (Self(reader, context), mut kept) = (self, Map::new());
         while let Some(key) = map.next_key::<String>()? {
-            let inner = match (place, key.as_str()) {
-                (Place::Pairs, _) => object::is_read(&key, reader.keys).then_some(Place::Field),
-                (Place::AllPairs, _) => Some(Place::Field),
+            let inner = match (context, key.as_str()) {
+                (JsonContext::Pairs, _) => {
+                    object::is_kept_key(&key, reader.keys).then_some(JsonContext::Field)
+                }
+                (JsonContext::AllPairs, _) => Some(JsonContext::Field),
                 // The selector of a listener may name any label of a Namespace.
-                (_, "labels") if reader.kind == Kind::Namespace => Some(Place::AllPairs),
-                (_, "matchLabels") => Some(Place::AllPairs),
-                (Place::Top, "items") => Some(Place::Items),
-                (_, "labels" | "annotations") => Some(Place::Pairs),
-                (_, key) => FIELDS.contains(&key).then_some(Place::Field),
+                (_, "labels") if reader.kind == ResourceKind::Namespace => {
+                    Some(JsonContext::AllPairs)
+                }
+                (_, "matchLabels") => Some(JsonContext::AllPairs),
+                (JsonContext::Top, "items") => Some(JsonContext::Items),
+                (_, "labels" | "annotations") => Some(JsonContext::Pairs),
+                (_, key) => FIELDS.contains(&key).then_some(JsonContext::Field),
             };
             match inner {
-                Some(inner) => drop(kept.insert(key, map.next_value_seed(Pruned(reader, inner))?)),
+                Some(inner) => {
+                    drop(kept.insert(key, map.next_value_seed(PruningVisitor(reader, inner))?))
+                }
                 None => drop(map.next_value::<IgnoredAny>()?),
             }
         }

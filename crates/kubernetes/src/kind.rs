@@ -2,7 +2,7 @@
 
 /// A kind of object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Kind {
+pub enum ResourceKind {
     /// `Ingress`.
     Ingress,
     /// `Service`.
@@ -35,40 +35,55 @@ pub enum Kind {
 pub(crate) const GATEWAY_API: &str = "gateway.networking.k8s.io";
 
 /// Each kind with its name, group and resource, in the order of the variants.
-const KINDS: [(Kind, &str, &str, &str); Kind::COUNT] = [
-    (Kind::Ingress, "Ingress", "networking.k8s.io", "ingresses"),
-    (Kind::Service, "Service", "", "services"),
-    (Kind::HttpRoute, "HTTPRoute", GATEWAY_API, "httproutes"),
-    (Kind::TlsRoute, "TLSRoute", GATEWAY_API, "tlsroutes"),
-    (Kind::GrpcRoute, "GRPCRoute", GATEWAY_API, "grpcroutes"),
-    (Kind::TcpRoute, "TCPRoute", GATEWAY_API, "tcproutes"),
-    (Kind::UdpRoute, "UDPRoute", GATEWAY_API, "udproutes"),
-    (Kind::Gateway, "Gateway", GATEWAY_API, "gateways"),
+const KINDS: [(ResourceKind, &str, &str, &str); ResourceKind::COUNT] = [
     (
-        Kind::ListenerSet,
+        ResourceKind::Ingress,
+        "Ingress",
+        "networking.k8s.io",
+        "ingresses",
+    ),
+    (ResourceKind::Service, "Service", "", "services"),
+    (
+        ResourceKind::HttpRoute,
+        "HTTPRoute",
+        GATEWAY_API,
+        "httproutes",
+    ),
+    (ResourceKind::TlsRoute, "TLSRoute", GATEWAY_API, "tlsroutes"),
+    (
+        ResourceKind::GrpcRoute,
+        "GRPCRoute",
+        GATEWAY_API,
+        "grpcroutes",
+    ),
+    (ResourceKind::TcpRoute, "TCPRoute", GATEWAY_API, "tcproutes"),
+    (ResourceKind::UdpRoute, "UDPRoute", GATEWAY_API, "udproutes"),
+    (ResourceKind::Gateway, "Gateway", GATEWAY_API, "gateways"),
+    (
+        ResourceKind::ListenerSet,
         "ListenerSet",
         GATEWAY_API,
         "listenersets",
     ),
     (
-        Kind::DnsEndpoint,
+        ResourceKind::DnsEndpoint,
         "DNSEndpoint",
         "externaldns.k8s.io",
         "dnsendpoints",
     ),
-    (Kind::Node, "Node", "", "nodes"),
+    (ResourceKind::Node, "Node", "", "nodes"),
     (
-        Kind::EndpointSlice,
+        ResourceKind::EndpointSlice,
         "EndpointSlice",
         "discovery.k8s.io",
         "endpointslices",
     ),
-    (Kind::Namespace, "Namespace", "", "namespaces"),
+    (ResourceKind::Namespace, "Namespace", "", "namespaces"),
 ];
 
 // === impl Kind ===
 
-impl Kind {
+impl ResourceKind {
     /// How many there are.
     pub(crate) const COUNT: usize = 13;
 
@@ -78,7 +93,7 @@ impl Kind {
     }
 
     /// The kind of a name.
-    pub fn named(name: &str) -> Option<Self> {
+    pub fn from_name(name: &str) -> Option<Self> {
         Self::all().find(|kind| kind.name() == name)
     }
 

@@ -4,11 +4,11 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use portolan_yaml::{Document, NodeId};
+use portolan_yaml::{NodeId, YamlDocument};
 
 /// A server, and who we are there.
 #[derive(Default)]
-pub(crate) struct Context {
+pub(crate) struct KubeconfigContext {
     /// Its name.
     pub(crate) name: String,
     /// URL of the server.
@@ -16,15 +16,15 @@ pub(crate) struct Context {
     /// The name in its certificate, if that is not its host.
     pub(crate) server_name: Option<String>,
     /// The authorities that vouch for it; none for those of the system.
-    pub(crate) authority: Option<File>,
+    pub(crate) authority: Option<CredentialFile>,
     /// Our certificate and its key.
-    pub(crate) identity: Option<(File, File)>,
+    pub(crate) identity: Option<(CredentialFile, CredentialFile)>,
     /// Our token.
     pub(crate) token: Option<Vec<u8>>,
 }
 
 /// Where something was read, and what.
-pub(crate) struct File {
+pub(crate) struct CredentialFile {
     /// Its path, or its key in the kubeconfig.
     pub(crate) path: PathBuf,
     /// Its content.
@@ -33,9 +33,9 @@ pub(crate) struct File {
 
 /// A map of the document.
 #[derive(Clone, Copy)]
-struct Section<'d> {
+struct KubeconfigSection<'d> {
     /// The document.
-    document: &'d Document<'d>,
+    document: &'d YamlDocument<'d>,
     /// The map, if it is there.
     node: Option<NodeId>,
     /// Where relative paths begin.
@@ -49,29 +49,29 @@ const MAX_FILE: u64 = 4 << 20;
 const USE_TOKEN: &str = "give the user the 'token' or 'tokenFile' of a ServiceAccount";
 
 /// Reads a context, or the current one. No error quotes a secret.
-pub(crate) fn read(path: &Path, name: Option<&str>) -> Result<Context, String> {
+pub(crate) fn read(path: &Path, name: Option<&str>) -> Result<KubeconfigContext, String> {
     let text = file(path.to_owned())?.text;
     let context = parse(
         &String::from_utf8_lossy(&text),
         path.parent().unwrap_or(path),
         name,
     );
-    context.map_err(|fault| format!("{}: {fault}", path.display()))
+    context.map_err(|error| format!("{}: {error}", path.display()))
 }
 
 /// Reads a file.
-pub(crate) fn file(path: PathBuf) -> Result<File, String> {
+pub(crate) fn file(path: PathBuf) -> Result<CredentialFile, String> {
     match portolan_text::file::read(&path, MAX_FILE) {
-        Ok(text) => Ok(File { path, text }),
+        Ok(text) => Ok(CredentialFile { path, text }),
         Err(error) => Err(format!("{}: {error}", path.display())),
     }
 }
 
 /// Reads a context of a text.
-fn parse(text: &str, directory: &Path, name: Option<&str>) -> Result<Context, String> {
+fn parse(text: &str, directory: &Path, name: Option<&str>) -> Result<KubeconfigContext, String> {
     let document =
         portolan_yaml::parse(text.trim_start_matches('\u{feff}')).map_err(|it| it.to_string())?;
-    let root = Section {
+    let root = KubeconfigSection {
         document: &document,
         node: document.root(),
         directory,
@@ -83,7 +83,7 @@ fn parse(text: &str, directory: &Path, name: Option<&str>) -> Result<Context, St
     let cluster = root.named("cluster", context.text("cluster").unwrap_or_default())?;
     let user = match context.text("user") {
         Some(name) => root.named("user", name)?,
-        None => Section { node: None, ..root },
+        None => KubeconfigSection { node: None, ..root },
     };
     for (section, key, remedy) in [
         (user, "exec", USE_TOKEN),
@@ -109,7 +109,7 @@ fn parse(text: &str, directory: &Path, name: Option<&str>) -> Result<Context, St
     if certificate.is_some() != key.is_some() {
         return Err("set both 'client-certificate' and 'client-key'".to_owned());
     }
-    Ok(Context {
+    Ok(KubeconfigContext {
         name: name.to_owned(),
         server: cluster.text("server").unwrap_or_default().to_owned(),
         server_name: cluster.text("tls-server-name").map(str::to_owned),
@@ -124,7 +124,7 @@ fn parse(text: &str, directory: &Path, name: Option<&str>) -> Result<Context, St
 
 // === impl Section ===
 
-impl<'d> Section<'d> {
+impl<'d> KubeconfigSection<'d> {
     /// The value of a key. One that is null or empty is not there.
     fn get(self, key: &str) -> Self {
         let node = self
@@ -160,7 +160,7 @@ impl<'d> Section<'d> {
     }
 
     /// What `KEY-data` has in base64, or else the file that `KEY` names.
-    fn pem(self, key: &str) -> Result<Option<File>, String> {
+    fn pem(self, key: &str) -> Result<Option<CredentialFile>, String> {
         let inline = format!("{key}-data");
         let Some(data) = self.text(&inline) else {
             return self
@@ -169,7 +169,7 @@ impl<'d> Section<'d> {
                 .transpose();
         };
         match STANDARD.decode(data.split_whitespace().collect::<String>()) {
-            Ok(text) => Ok(Some(File {
+            Ok(text) => Ok(Some(CredentialFile {
                 path: inline.into(),
                 text,
             })),

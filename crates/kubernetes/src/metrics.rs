@@ -5,12 +5,12 @@ use std::time::UNIX_EPOCH;
 
 use prometheus::{IntCounterVec, IntGaugeVec, Opts, Registry};
 
-use crate::inventory::Figures;
-use crate::kind::Kind;
-use crate::outcome::Reason;
+use crate::inventory::KindStats;
+use crate::kind::ResourceKind;
+use crate::outcome::OmissionReason;
 
 /// The metric families.
-pub(crate) struct Families {
+pub(crate) struct KubernetesMetrics {
     /// Whether all watches of a kind stand.
     connected: IntGaugeVec,
     /// Objects with names.
@@ -28,12 +28,12 @@ pub(crate) struct Families {
     /// Lists and watches that failed.
     pub(crate) errors: IntCounterVec,
     /// For a cluster and a kind, how many watches there are and how many stand.
-    watches: Mutex<Vec<(String, Kind, i32, i32)>>,
+    watches: Mutex<Vec<(String, ResourceKind, i32, i32)>>,
 }
 
 // === impl Families ===
 
-impl Families {
+impl KubernetesMetrics {
     /// Creates the families and registers them.
     pub(crate) fn register(registry: &Registry) -> prometheus::Result<Self> {
         let gauge = |name: &str, help: &str, labels: &[&str]| {
@@ -99,14 +99,20 @@ impl Families {
     }
 
     /// Notes how many more watches there are, and how many more stand.
-    pub(crate) fn count_watches(&self, cluster: &str, kind: Kind, mut all: i32, mut standing: i32) {
+    pub(crate) fn count_watches(
+        &self,
+        cluster: &str,
+        kind: ResourceKind,
+        mut all: i32,
+        mut connected: i32,
+    ) {
         let mut watches = self.watches.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(index) = watches
             .iter()
             .position(|it| it.0 == cluster && it.1 == kind)
         {
-            let (.., were, stood) = watches.swap_remove(index);
-            (all, standing) = (all + were, standing + stood);
+            let (.., old_all, old_connected) = watches.swap_remove(index);
+            (all, connected) = (all + old_all, connected + old_connected);
         }
         let labels = [cluster, kind.name()];
         if all == 0 {
@@ -114,8 +120,8 @@ impl Families {
         }
         self.connected
             .with_label_values(&labels)
-            .set((standing == all).into());
-        watches.push((cluster.to_owned(), kind, all, standing));
+            .set((connected == all).into());
+        watches.push((cluster.to_owned(), kind, all, connected));
     }
 
     /// Whether any watch of a cluster stands.
@@ -123,18 +129,18 @@ impl Families {
         let watches = self.watches.lock().unwrap_or_else(PoisonError::into_inner);
         watches
             .iter()
-            .any(|(own, .., standing)| own == cluster && *standing > 0)
+            .any(|(own, .., connected)| own == cluster && *connected > 0)
     }
 
     /// Replaces what one source, which reads these kinds, adds to the gauges.
     pub(crate) fn recount(
         &self,
         cluster: &str,
-        kinds: &[Kind],
-        before: &[Figures],
-        now: &[Figures],
+        kinds: &[ResourceKind],
+        before: &[KindStats],
+        now: &[KindStats],
     ) {
-        for kind in Kind::all().filter(|kind| kinds.contains(kind)) {
+        for kind in ResourceKind::all().filter(|kind| kinds.contains(kind)) {
             let labels = [cluster, kind.name()];
             let (before, now) = (before[kind as usize], now[kind as usize]);
             self.objects
@@ -143,7 +149,7 @@ impl Families {
             self.names
                 .with_label_values(&labels)
                 .add(now.names - before.names);
-            for (index, reason) in Reason::COUNTED.iter().enumerate() {
+            for (index, reason) in OmissionReason::COUNTED.iter().enumerate() {
                 self.left_out
                     .with_label_values(&[cluster, kind.name(), reason.label()])
                     .add(now.left_out[index] - before.left_out[index]);

@@ -5,35 +5,35 @@ mod read;
 use std::fmt;
 use std::sync::Arc;
 
-use portolan_text::Selector;
+use portolan_text::LabelSelector;
 
-use crate::config::Config;
-use crate::kind::Kind;
+use crate::config::KubernetesConfig;
+use crate::kind::ResourceKind;
 
 /// What is kept of an object.
 #[derive(Clone, PartialEq, Eq)]
-pub(crate) struct Object {
+pub(crate) struct KubeObject {
     /// Which one it is.
-    pub(crate) key: Key,
+    pub(crate) key: ObjectKey,
     /// The labels that are looked at.
-    pub(crate) labels: Pairs,
+    pub(crate) labels: KeyValuePairs,
     /// The annotations that are looked at.
-    pub(crate) annotations: Pairs,
+    pub(crate) annotations: KeyValuePairs,
     /// The host names of an Ingress, a route or a Node.
-    pub(crate) hosts: Texts,
+    pub(crate) hosts: StringList,
     /// The addresses and names that a controller gave an Ingress, a Service or a Gateway.
-    pub(crate) status: Texts,
+    pub(crate) status: StringList,
     /// The class of an Ingress or a Gateway; the type of a Service.
     pub(crate) class: Box<str>,
     /// What only its kind has.
-    pub(crate) spec: Spec,
+    pub(crate) spec: ObjectSpec,
 }
 
 /// Tells objects apart.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Key {
+pub(crate) struct ObjectKey {
     /// Its kind.
-    pub(crate) kind: Kind,
+    pub(crate) kind: ResourceKind,
     /// Its namespace.
     pub(crate) namespace: Box<str>,
     /// Its name.
@@ -42,63 +42,63 @@ pub(crate) struct Key {
 
 /// Objects in the order of their keys.
 #[derive(Clone, Default)]
-pub(crate) struct Objects(pub(crate) Vec<Arc<Object>>);
+pub(crate) struct ObjectSet(pub(crate) Vec<Arc<KubeObject>>);
 
 /// Labels or annotations.
 #[derive(Clone, PartialEq, Eq)]
-pub(crate) struct Pairs(Box<[(Box<str>, Box<str>)]>);
+pub(crate) struct KeyValuePairs(Box<[(Box<str>, Box<str>)]>);
 
 /// A list of texts.
-pub(crate) type Texts = Box<[Box<str>]>;
+pub(crate) type StringList = Box<[Box<str>]>;
 
 /// What only objects of one kind have.
 #[derive(Clone, PartialEq, Eq)]
-pub(crate) enum Spec {
+pub(crate) enum ObjectSpec {
     /// An Ingress has nothing more.
     Ingress,
     /// Neither has a Namespace.
     Namespace,
     /// A Service.
-    Service(Service),
+    Service(ServiceSpec),
     /// The parents of a route.
-    Route(Box<[Parent]>),
+    Route(Box<[RouteParent]>),
     /// The listeners of a Gateway, or those of a ListenerSet and its Gateway.
-    Listeners(Box<[Listener]>, Option<Key>),
+    Listeners(Box<[GatewayListener]>, Option<ObjectKey>),
     /// The records of a DNSEndpoint.
-    Records(Box<[Record]>),
+    Records(Box<[DnsEndpointRecord]>),
     /// The internal and the external addresses of a Node.
-    Node(Texts, Texts),
+    Node(StringList, StringList),
     /// The endpoints of an EndpointSlice.
-    Slice(Box<[Endpoint]>),
+    Slice(Box<[SliceEndpoint]>),
 }
 
 /// What a Service has.
 #[derive(Clone, PartialEq, Eq)]
-pub(crate) struct Service {
+pub(crate) struct ServiceSpec {
     /// `externalIPs`, or `externalName`.
-    pub(crate) external: Texts,
+    pub(crate) external: StringList,
     /// `clusterIPs`.
-    pub(crate) cluster_ips: Texts,
+    pub(crate) cluster_ips: StringList,
     /// Whether `externalTrafficPolicy` is `Local`.
     pub(crate) is_local: bool,
     /// `publishNotReadyAddresses`.
-    pub(crate) takes_unready: bool,
+    pub(crate) includes_unready: bool,
 }
 
 /// A Gateway or a ListenerSet that a route refers to.
 #[derive(Clone, PartialEq, Eq)]
-pub(crate) struct Parent {
+pub(crate) struct RouteParent {
     /// Which one.
-    pub(crate) key: Key,
+    pub(crate) key: ObjectKey,
     /// The listeners that the route refers to.
-    pub(crate) section: Section,
+    pub(crate) section: ListenerSelector,
     /// The `Accepted` conditions in the route's status that are about this parent.
-    pub(crate) verdicts: Box<[(Section, bool)]>,
+    pub(crate) verdicts: Box<[(ListenerSelector, bool)]>,
 }
 
 /// The `sectionName` and `port` of a parent reference, which select listeners.
 #[derive(Clone, PartialEq, Eq)]
-pub(crate) struct Section {
+pub(crate) struct ListenerSelector {
     /// The name of the listener; empty for any.
     pub(crate) name: Box<str>,
     /// The port of the listener; `None` for any.
@@ -113,12 +113,12 @@ pub(crate) enum AllowedNamespaces {
     /// Every namespace.
     All,
     /// Those whose labels match.
-    Selected(Selector),
+    Selected(LabelSelector),
 }
 
 /// A listener.
 #[derive(Clone, PartialEq, Eq)]
-pub(crate) struct Listener {
+pub(crate) struct GatewayListener {
     /// Its name.
     pub(crate) name: Box<str>,
     /// Its host name.
@@ -130,29 +130,29 @@ pub(crate) struct Listener {
     /// The namespaces whose routes may attach.
     pub(crate) namespaces: AllowedNamespaces,
     /// The kinds of routes that may attach; empty for all that fit the protocol.
-    pub(crate) kinds: Texts,
+    pub(crate) kinds: StringList,
 }
 
 /// An RRset of a DNSEndpoint.
 #[derive(Clone, PartialEq, Eq)]
-pub(crate) struct Record {
+pub(crate) struct DnsEndpointRecord {
     /// Its owner.
     pub(crate) name: Box<str>,
     /// Its type.
     pub(crate) rtype: Box<str>,
     /// Its values.
-    pub(crate) targets: Texts,
+    pub(crate) targets: StringList,
     /// Its TTL.
     pub(crate) ttl: Option<u64>,
     /// `providerSpecific`.
-    pub(crate) properties: Pairs,
+    pub(crate) properties: KeyValuePairs,
 }
 
 /// A pod behind a Service.
 #[derive(Clone, PartialEq, Eq)]
-pub(crate) struct Endpoint {
+pub(crate) struct SliceEndpoint {
     /// Its addresses.
-    pub(crate) addresses: Texts,
+    pub(crate) addresses: StringList,
     /// Its label below the names of the Service.
     pub(crate) hostname: Box<str>,
     /// Its Node.
@@ -166,7 +166,7 @@ pub(crate) const MAX_OBJECTS: usize = 65_536;
 
 /// Whether a label or an annotation is kept: it is one of `keys`, begins with one that ends in
 /// `/`, or has a meaning in every configuration.
-pub(crate) fn is_read(key: &str, keys: &[String]) -> bool {
+pub(crate) fn is_kept_key(key: &str, keys: &[String]) -> bool {
     let selects = |it: &String| key == it || it.ends_with('/') && key.starts_with(it);
     keys.iter().any(selects)
         || matches!(
@@ -182,7 +182,7 @@ pub(crate) fn is_read(key: &str, keys: &[String]) -> bool {
 
 // === impl Key ===
 
-impl fmt::Display for Key {
+impl fmt::Display for ObjectKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self {
             kind,
@@ -202,12 +202,12 @@ impl fmt::Display for Key {
 
 // === impl Parent ===
 
-impl Parent {
+impl RouteParent {
     /// Returns whether a listener has accepted the route, if the status says so.
     ///
     /// The most specific verdict counts. Among equally specific ones, such as those of several
     /// controllers, one that accepts is enough.
-    pub(crate) fn is_accepted_by(&self, listener: &Listener) -> Option<bool> {
+    pub(crate) fn is_accepted_by(&self, listener: &GatewayListener) -> Option<bool> {
         let verdicts = self.verdicts.iter().filter(|it| it.0.selects(listener));
         let ranked = verdicts.map(|(section, accepted)| {
             (!section.name.is_empty(), section.port.is_some(), *accepted)
@@ -218,9 +218,9 @@ impl Parent {
 
 // === impl Section ===
 
-impl Section {
+impl ListenerSelector {
     /// Returns whether the reference includes a listener.
-    pub(crate) fn selects(&self, listener: &Listener) -> bool {
+    pub(crate) fn selects(&self, listener: &GatewayListener) -> bool {
         (self.name.is_empty() || self.name == listener.name)
             && (self.port.is_none() || self.port == listener.port)
     }
@@ -228,23 +228,24 @@ impl Section {
 
 // === impl Objects ===
 
-impl Objects {
+impl ObjectSet {
     /// The object of a key.
-    pub(crate) fn get(&self, key: &Key) -> Option<&Arc<Object>> {
-        self.0.get(self.place(key).ok()?)
+    pub(crate) fn get(&self, key: &ObjectKey) -> Option<&Arc<KubeObject>> {
+        self.0.get(self.search(key).ok()?)
     }
 
     /// The objects of a kind in a namespace.
-    pub(crate) fn of(&self, kind: Kind, namespace: &str) -> &[Arc<Object>] {
-        let order = |it: &Arc<Object>| (it.key.kind, &*it.key.namespace).cmp(&(kind, namespace));
+    pub(crate) fn in_namespace(&self, kind: ResourceKind, namespace: &str) -> &[Arc<KubeObject>] {
+        let order =
+            |it: &Arc<KubeObject>| (it.key.kind, &*it.key.namespace).cmp(&(kind, namespace));
         let first = self.0.partition_point(|it| order(it).is_lt());
         &self.0[first..self.0.partition_point(|it| order(it).is_le())]
     }
 
     /// Adds or replaces an object, and says whether that changes anything. None if there is no
     /// room.
-    pub(crate) fn put(&mut self, object: Arc<Object>) -> Option<bool> {
-        match self.place(&object.key) {
+    pub(crate) fn put(&mut self, object: Arc<KubeObject>) -> Option<bool> {
+        match self.search(&object.key) {
             Ok(index) if self.0[index] == object => return Some(false),
             Ok(index) => self.0[index] = object,
             Err(_) if self.0.len() >= MAX_OBJECTS => return None,
@@ -254,19 +255,19 @@ impl Objects {
     }
 
     /// Removes an object, and says whether it was there.
-    pub(crate) fn remove(&mut self, key: &Key) -> bool {
-        self.place(key).map(|index| self.0.remove(index)).is_ok()
+    pub(crate) fn remove(&mut self, key: &ObjectKey) -> bool {
+        self.search(key).map(|index| self.0.remove(index)).is_ok()
     }
 
     /// Where the object of a key is, or belongs.
-    fn place(&self, key: &Key) -> Result<usize, usize> {
+    fn search(&self, key: &ObjectKey) -> Result<usize, usize> {
         self.0.binary_search_by(|it| it.key.cmp(key))
     }
 }
 
 // === impl Pairs ===
 
-impl Pairs {
+impl KeyValuePairs {
     /// The value of a key.
     pub(crate) fn get(&self, key: &str) -> Option<&str> {
         self.0.iter().find(|it| *it.0 == *key).map(|it| &*it.1)
@@ -278,7 +279,7 @@ impl Pairs {
     }
 
     /// The value of an annotation of external-dns, unless it is empty.
-    pub(crate) fn external(&self, config: &Config, key: &str) -> Option<&str> {
+    pub(crate) fn external(&self, config: &KubernetesConfig, key: &str) -> Option<&str> {
         let find = |prefix: &str| {
             self.0
                 .iter()

@@ -3,20 +3,20 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use portolan_feed::Wish;
+use portolan_feed::DesiredRecord;
 use portolan_proto::Name;
 
 use crate::records::ZoneRecord;
 
 /// What one object comes to.
 #[derive(Default, PartialEq, Eq)]
-pub(crate) struct Outcome {
+pub(crate) struct ObjectRecords {
     /// Its names with their addresses or aliases, sorted. One without data waits for them.
-    pub(crate) names: Vec<Wish>,
+    pub(crate) names: Vec<DesiredRecord>,
     /// Its records of other types.
     pub(crate) records: Vec<ZoneRecord>,
     /// What is left out.
-    pub(crate) omissions: Vec<Omission>,
+    pub(crate) omissions: Vec<ObjectOmission>,
     /// Whether publishers are not to be told.
     pub(crate) is_withheld: bool,
     /// The publishers that it is for; none for all.
@@ -27,9 +27,9 @@ pub(crate) struct Outcome {
 
 /// Something of an object that is left out.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Omission {
+pub struct ObjectOmission {
     /// Why, in a word.
-    pub reason: Reason,
+    pub reason: OmissionReason,
     /// Why, as a clause about the object.
     pub why: Cow<'static, str>,
     /// What can be done about it.
@@ -40,7 +40,7 @@ pub struct Omission {
 
 /// Why something is left out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Reason {
+pub enum OmissionReason {
     /// There is nothing to point to.
     NoAddress,
     /// A parent has not accepted the route.
@@ -61,11 +61,11 @@ pub enum Reason {
 
 // === impl Outcome ===
 
-impl Outcome {
+impl ObjectRecords {
     /// Forgets why names are left out that it has after all. Mistakes stay.
     pub(crate) fn drop_needless_omissions(&mut self) {
         self.omissions.retain_mut(|omission| {
-            omission.reason.is_mistake() || {
+            omission.reason.is_error() || {
                 omission
                     .names
                     .retain(|name| self.names.binary_search_by(|it| it.name.cmp(name)).is_err());
@@ -77,10 +77,10 @@ impl Outcome {
 
 // === impl Omission ===
 
-impl Omission {
+impl ObjectOmission {
     /// One that is about no name yet.
     pub(crate) fn new(
-        reason: Reason,
+        reason: OmissionReason,
         why: impl Into<Cow<'static, str>>,
         remedy: &'static str,
     ) -> Self {
@@ -95,7 +95,7 @@ impl Omission {
 
 // === impl Reason ===
 
-impl Reason {
+impl OmissionReason {
     /// Those that nobody has asked for, which are counted.
     pub(crate) const COUNTED: [Self; 6] = [
         Self::NoAddress,
@@ -121,7 +121,7 @@ impl Reason {
     }
 
     /// Whether somebody has to mend the object.
-    pub(crate) fn is_mistake(self) -> bool {
+    pub(crate) fn is_error(self) -> bool {
         matches!(self, Self::BadName | Self::BadTarget)
     }
 }

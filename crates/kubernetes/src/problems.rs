@@ -1,24 +1,24 @@
 //! The problems of Kubernetes sources.
 
-use portolan_problems::{Kind, Problem};
+use portolan_problems::{Problem, ProblemKind};
 
 use crate::config::PLUGIN;
-use crate::kind::Kind as Resource;
-use crate::object::{Key, MAX_OBJECTS};
-use crate::outcome::Omission;
+use crate::kind::ResourceKind as Resource;
+use crate::object::{MAX_OBJECTS, ObjectKey};
+use crate::outcome::ObjectOmission;
 
-pub(crate) const AWAY: Kind = Kind::critical("kubernetes_away");
-pub(crate) const FORBIDDEN: Kind = Kind::critical("kubernetes_forbidden");
-pub(crate) const TOO_MANY: Kind = Kind::warning("kubernetes_too_many_objects");
-pub(crate) const KIND_MISSING: Kind = Kind::notice("kubernetes_kind_missing");
-pub(crate) const ADDRESS_LOST: Kind = Kind::notice("kubernetes_address_lost");
-pub(crate) const BAD_OBJECTS: Kind = Kind::notice("bad_objects");
+pub(crate) const UNREACHABLE: ProblemKind = ProblemKind::critical("kubernetes_away");
+pub(crate) const FORBIDDEN: ProblemKind = ProblemKind::critical("kubernetes_forbidden");
+pub(crate) const TOO_MANY: ProblemKind = ProblemKind::warning("kubernetes_too_many_objects");
+pub(crate) const KIND_MISSING: ProblemKind = ProblemKind::notice("kubernetes_kind_missing");
+pub(crate) const ADDRESS_LOST: ProblemKind = ProblemKind::notice("kubernetes_address_lost");
+pub(crate) const BAD_OBJECTS: ProblemKind = ProblemKind::notice("bad_objects");
 
-pub(crate) fn away(cluster: &str, error: &str, hint: &str) -> Problem {
+pub(crate) fn unreachable(cluster: &str, error: &str, hint: &str) -> Problem {
     let title = format!("Kubernetes ({cluster}) cannot be queried.");
     let mut letters = hint.chars();
     let first = letters.next().into_iter().flat_map(char::to_uppercase);
-    problem(AWAY, cluster.to_owned(), title)
+    problem(UNREACHABLE, cluster.to_owned(), title)
         .with_detail(format!(
             "Requests fail: {error}. Only objects that were listed before have names."
         ))
@@ -61,25 +61,25 @@ pub(crate) fn kind_missing(cluster: &str, resource: Resource) -> Problem {
         ))
 }
 
-pub(crate) fn address_lost(cluster: &str, object: &Key, until: &str) -> Problem {
+pub(crate) fn address_lost(cluster: &str, object: &ObjectKey, until: &str) -> Problem {
     let title = format!("{object} has lost its addresses.");
     problem(ADDRESS_LOST, subject(cluster, object), title)
         .with_detail(format!("Its last addresses are served until {until}."))
         .with_remedy("Check the load balancer or the controller that writes the object's status.")
 }
 
-pub(crate) fn bad_object(cluster: &str, object: &Key, mistake: &Omission) -> Problem {
+pub(crate) fn bad_object(cluster: &str, object: &ObjectKey, omission: &ObjectOmission) -> Problem {
     let title = format!("Part of {object} is ignored.");
     problem(BAD_OBJECTS, subject(cluster, object), title)
-        .with_detail(format!("In {object}, {}.", mistake.why))
-        .with_remedy(mistake.remedy)
+        .with_detail(format!("In {object}, {}.", omission.why))
+        .with_remedy(omission.remedy)
 }
 
 /// Returns the subject of the problems of an object.
-pub(crate) fn subject(cluster: &str, object: &Key) -> String {
+pub(crate) fn subject(cluster: &str, object: &ObjectKey) -> String {
     format!("{object} ({cluster})")
 }
 
-fn problem(kind: Kind, subject: String, title: String) -> Problem {
+fn problem(kind: ProblemKind, subject: String, title: String) -> Problem {
     Problem::new(kind, subject, title).with_plugin(PLUGIN)
 }

@@ -7,13 +7,13 @@ use portolan_transport::{Backoff, HttpError};
 
 /// Why a list or a watch has failed.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Failure {
+pub(crate) enum ApiRequestError {
     /// The server has said so, and perhaps how many seconds to wait.
     #[error("the API server answers with status {0}")]
     Status(u16, u64),
     /// No version of the kind is served.
     #[error("the kind is not installed")]
-    Absent,
+    NotInstalled,
     /// The connection has failed.
     #[error(transparent)]
     Http(#[from] HttpError),
@@ -29,7 +29,7 @@ pub(crate) enum Failure {
 }
 
 /// The delays between the attempts of one watcher.
-pub(crate) struct Retry {
+pub(crate) struct WatchRetryPolicy {
     /// The delays after errors.
     backoff: Backoff,
     /// How often a kind was forbidden that was never allowed.
@@ -37,36 +37,35 @@ pub(crate) struct Retry {
 }
 
 /// So many refusals at the start count as passing errors.
-const PASSING_REFUSALS: u8 = 5;
+const MAX_TRANSIENT_REFUSALS: u8 = 5;
 
 /// A watch that ends sooner has failed.
-pub(crate) const SHORTEST_WATCH: Duration = Duration::from_secs(1);
+pub(crate) const MIN_WATCH_DURATION: Duration = Duration::from_secs(1);
 
 /// After watching for so long, delays begin anew.
-const STABLE: Duration = Duration::from_secs(10);
+const BACKOFF_RESET_AFTER: Duration = Duration::from_secs(10);
 
 /// The longest delay after an error, and that for a kind which is not installed.
-const LONGEST: Duration = Duration::from_secs(30);
+const MAX_BACKOFF: Duration = Duration::from_secs(30);
 
 /// The delay for a kind that is forbidden, and the longest that a server may ask for.
-const FORBIDDEN: Duration = Duration::from_mins(1);
+const FORBIDDEN_DELAY: Duration = Duration::from_mins(1);
 
 // === impl Failure ===
 
-impl Failure {
+impl ApiRequestError {
     /// Its label in metrics.
     pub(crate) fn code(&self) -> String {
         let word = match self {
             Self::Status(code, _) => return code.to_string(),
-            Self::Absent => "404",
+            Self::NotInstalled => "404",
             Self::Http(HttpError::Io(error)) => match error.kind() {
                 io::ErrorKind::InvalidData => "tls",
                 io::ErrorKind::TimedOut => "timeout",
                 _ => "connect",
             },
-            Self::Protocol(_) | Self::Http(HttpError::LongBody(_) | HttpError::LongLine(_)) => {
-                "protocol"
-            }
+            Self::Protocol(_)
+            | Self::Http(HttpError::BodyTooLarge(_) | HttpError::LineTooLong(_)) => "protocol",
             Self::Http(_) => "connect",
             Self::Timeout => "timeout",
             Self::Credentials(_) => "credentials",
@@ -87,9 +86,9 @@ impl Failure {
                 "check 'certificate-authority' and 'tls-server-name'"
             }
             Self::Status(..)
-            | Self::Absent
+            | Self::NotInstalled
             | Self::Protocol(_)
-            | Self::Http(HttpError::LongBody(_) | HttpError::LongLine(_)) => {
+            | Self::Http(HttpError::BodyTooLarge(_) | HttpError::LineTooLong(_)) => {
                 "check whether 'kubectl get --watch' works with the same credentials"
             }
             Self::Http(_) | Self::Timeout => {
@@ -101,11 +100,11 @@ impl Failure {
 
 // === impl Retry ===
 
-impl Retry {
+impl WatchRetryPolicy {
     /// Begins with the shortest delay.
     pub(crate) fn new() -> Self {
         Self {
-            backoff: Backoff::new(Duration::from_secs(1), LONGEST),
+            backoff: Backoff::new(Duration::from_secs(1), MAX_BACKOFF),
             refusals: 0,
         }
     }
@@ -114,34 +113,38 @@ impl Retry {
     /// if there was one; `chance` is uniform in `0.0..1.0`.
     pub(crate) fn delay(
         &mut self,
-        failure: &Failure,
+        failure: &ApiRequestError,
         watched: Option<Duration>,
         was_allowed: bool,
         chance: f64,
     ) -> Duration {
-        if watched >= Some(STABLE) {
+        if watched >= Some(BACKOFF_RESET_AFTER) {
             self.backoff.reset();
         }
-        let asked = match failure {
-            Failure::Absent => return LONGEST,
+        let requested = match failure {
+            ApiRequestError::NotInstalled => return MAX_BACKOFF,
             // An API server that starts forbids everything until it has read the roles.
-            Failure::Status(403, _) if !was_allowed => {
-                if self.refusals == PASSING_REFUSALS {
-                    return FORBIDDEN;
+            ApiRequestError::Status(403, _) if !was_allowed => {
+                if self.refusals == MAX_TRANSIENT_REFUSALS {
+                    return FORBIDDEN_DELAY;
                 }
                 self.refusals += 1;
                 Duration::ZERO
             }
-            Failure::Status(410, _) if watched >= Some(SHORTEST_WATCH) => return Duration::ZERO,
-            Failure::Status(429 | 503, seconds) => Duration::from_secs(*seconds).min(FORBIDDEN),
+            ApiRequestError::Status(410, _) if watched >= Some(MIN_WATCH_DURATION) => {
+                return Duration::ZERO;
+            }
+            ApiRequestError::Status(429 | 503, seconds) => {
+                Duration::from_secs(*seconds).min(FORBIDDEN_DELAY)
+            }
             _ => Duration::ZERO,
         };
         let mut delay = self.backoff.next(chance);
-        if watched.is_some_and(|time| time < SHORTEST_WATCH) {
+        if watched.is_some_and(|time| time < MIN_WATCH_DURATION) {
             // A delay for each of the two requests.
             delay += self.backoff.next(chance);
         }
-        delay.min(LONGEST).max(asked)
+        delay.min(MAX_BACKOFF).max(requested)
     }
 }
 
@@ -153,19 +156,19 @@ mod tests {
     fn no_failure_causes_more_than_ten_requests_a_minute() {
         let at_once = Some(Duration::ZERO);
         for (failure, watched, requests) in [
-            (Failure::Absent, None, 4),
-            (Failure::Status(403, 0), None, 1),
-            (Failure::Status(403, 0), at_once, 2),
-            (Failure::Status(410, 0), at_once, 2),
-            (Failure::Protocol(""), at_once, 2),
-            (Failure::Timeout, None, 1),
+            (ApiRequestError::NotInstalled, None, 4),
+            (ApiRequestError::Status(403, 0), None, 1),
+            (ApiRequestError::Status(403, 0), at_once, 2),
+            (ApiRequestError::Status(410, 0), at_once, 2),
+            (ApiRequestError::Protocol(""), at_once, 2),
+            (ApiRequestError::Timeout, None, 1),
         ] {
-            let (mut retry, mut time, mut sent) = (Retry::new(), Duration::ZERO, 0);
+            let (mut retry, mut time, mut sent) = (WatchRetryPolicy::new(), Duration::ZERO, 0);
             while time < Duration::from_mins(1) {
                 sent += requests;
                 assert!(sent <= 10, "{failure:?}");
                 let delay = retry.delay(&failure, watched, true, 0.999);
-                assert!(delay <= LONGEST);
+                assert!(delay <= MAX_BACKOFF);
                 time += delay;
             }
         }
@@ -173,22 +176,28 @@ mod tests {
 
     #[test]
     fn the_status_decides_the_first_delay() {
-        for (code, asked, seconds) in [
+        for (code, requested, seconds) in [
             (429, 7, 7),
             (503, u64::MAX, 60),
             (500, 7, 1),
             (403, 0, 1),
             (410, 0, 0),
         ] {
-            let delay = Retry::new().delay(&Failure::Status(code, asked), Some(STABLE), false, 0.0);
+            let delay = WatchRetryPolicy::new().delay(
+                &ApiRequestError::Status(code, requested),
+                Some(BACKOFF_RESET_AFTER),
+                false,
+                0.0,
+            );
             assert_eq!(delay.as_secs(), seconds, "{code}");
         }
     }
 
     #[test]
-    fn a_refusal_that_lasts_is_tried_once_a_minute() {
-        let mut retry = Retry::new();
-        let delays = [(); 7].map(|()| retry.delay(&Failure::Status(403, 0), None, false, 0.0));
+    fn a_persistent_refusal_is_retried_once_a_minute() {
+        let mut retry = WatchRetryPolicy::new();
+        let delays =
+            [(); 7].map(|()| retry.delay(&ApiRequestError::Status(403, 0), None, false, 0.0));
         assert_eq!(delays.map(|it| it.as_secs()), [1, 2, 4, 8, 16, 60, 60]);
     }
 }

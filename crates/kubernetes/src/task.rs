@@ -6,56 +6,56 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
-use portolan_feed::Wishes;
-use portolan_problems::Reporter;
-use portolan_table::{Batch, Change, LayerId};
-use portolan_target::Public;
+use portolan_feed::DesiredState;
+use portolan_problems::ProblemReporter;
+use portolan_table::{ChangeBatch, LayerId, SourceChange};
+use portolan_target::PublicAddresses;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 use tracing::info;
 
-use crate::client::{Client, Watch};
-use crate::config::{Config, PLUGIN};
-use crate::handle::{Handle, Trouble};
-use crate::inventory::Figures;
-use crate::kind::Kind;
-use crate::object::Objects;
-use crate::watcher::State;
+use crate::client::{KubernetesClient, WatchHandle};
+use crate::config::{KubernetesConfig, PLUGIN};
+use crate::handle::{KubernetesHandle, KubernetesSourceError};
+use crate::inventory::KindStats;
+use crate::kind::ResourceKind;
+use crate::object::ObjectSet;
+use crate::watcher::WatcherState;
 
 /// Where the names of a source go.
-pub struct Outlet {
+pub struct KubernetesSink {
     /// Its layer.
     pub layer: LayerId,
     /// The builder of the table.
-    pub table: mpsc::Sender<Batch>,
+    pub table: mpsc::Sender<ChangeBatch>,
     /// What publishers are told, if there are any.
-    pub wishes: Option<Wishes>,
+    pub desired: Option<DesiredState>,
 }
 
 /// The task.
-struct Task {
+struct KubernetesTask {
     /// What others see of it.
-    handle: Arc<Handle>,
+    handle: Arc<KubernetesHandle>,
     /// Its cluster.
-    client: Arc<Client>,
+    client: Arc<KubernetesClient>,
     /// Where its names go.
-    outlet: Outlet,
+    sink: KubernetesSink,
     /// The kinds that it watches, as bits.
     needs: u16,
     /// Their watches, by kind and namespace.
-    watches: Vec<Arc<Watch>>,
+    watches: Vec<Arc<WatchHandle>>,
     /// What it adds to the gauges.
-    figures: [Figures; Kind::COUNT],
+    stats: [KindStats; ResourceKind::COUNT],
     /// Whether the log says that its names are known.
     has_settled: bool,
     /// Holds its problems.
-    reporter: Reporter,
+    reporter: ProblemReporter,
 }
 
 /// How far the first lists have come.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Progress {
+enum SyncProgress {
     /// A kind has not answered, or all are forbidden.
     Waiting,
     /// All have, and one is forbidden.
@@ -65,59 +65,59 @@ enum Progress {
 }
 
 /// Changes within this time are taken together.
-const PACE: Duration = Duration::from_millis(10);
+const MIN_UPDATE_INTERVAL: Duration = Duration::from_millis(10);
 
 /// For so long queries wait for the first lists, and no kind is served without the others.
-const QUERIES_WAIT: Duration = Duration::from_secs(1);
+const QUERY_HOLD_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// For so long unknown names of the root zone fail without the first lists.
-const ROOT_WAITS: Duration = Duration::from_secs(5);
+const ROOT_HOLD_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The same for other zones, and for readiness.
-const ZONES_WAIT: Duration = Duration::from_mins(1);
+const ZONE_HOLD_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Starts a source, which runs until `stop`.
 pub fn follow(
-    mut config: Config,
-    client: Arc<Client>,
-    public: watch::Receiver<Public>,
-    outlet: Outlet,
+    mut config: KubernetesConfig,
+    client: Arc<KubernetesClient>,
+    public: watch::Receiver<PublicAddresses>,
+    sink: KubernetesSink,
     stop: CancellationToken,
-) -> Arc<Handle> {
+) -> Arc<KubernetesHandle> {
     // The objects of one watch after another are then in the order of their keys.
     for namespaces in [&mut config.namespaces, &mut config.gateway_namespaces] {
         namespaces.sort_unstable();
         namespaces.dedup();
     }
-    let handle = Arc::new(Handle::new(
+    let handle = Arc::new(KubernetesHandle::new(
         config,
         Arc::clone(client.shared.cluster()),
         Instant::now(),
     ));
     let tasks = client.shared.api.tasks.clone();
-    let mut task = Task {
+    let mut task = KubernetesTask {
         handle: Arc::clone(&handle),
         client,
-        outlet,
+        sink,
         needs: 0,
         watches: Vec::new(),
-        figures: [Figures::default(); Kind::COUNT],
+        stats: [KindStats::default(); ResourceKind::COUNT],
         has_settled: false,
-        reporter: Reporter::new(),
+        reporter: ProblemReporter::new(),
     };
     task.watch();
     tasks.spawn(async move {
         stop.run_until_cancelled(task.run(public)).await;
-        task.count(&[Figures::default(); Kind::COUNT]);
+        task.update_gauges(&[KindStats::default(); ResourceKind::COUNT]);
     });
     handle
 }
 
 // === impl Task ===
 
-impl Task {
+impl KubernetesTask {
     /// Follows the watchers and the public address, for ever.
-    async fn run(&mut self, mut public: watch::Receiver<Public>) {
+    async fn run(&mut self, mut public: watch::Receiver<PublicAddresses>) {
         let (began, mut changed) = (Instant::now(), self.client.shared.changed.subscribe());
         loop {
             let now = Instant::now();
@@ -125,17 +125,21 @@ impl Task {
             let address = *public.borrow_and_update();
             let progress = self.update(address, now);
             self.report_kinds();
-            if progress > Progress::Waiting || self.has_settled || now >= began + QUERIES_WAIT {
+            if progress > SyncProgress::Waiting
+                || self.has_settled
+                || now >= began + QUERY_HOLD_TIMEOUT
+            {
                 self.send().await;
                 self.announce(progress, now - began);
             }
-            let marks = [QUERIES_WAIT, ROOT_WAITS, ZONES_WAIT].map(|time| began + time);
+            let marks =
+                [QUERY_HOLD_TIMEOUT, ROOT_HOLD_TIMEOUT, ZONE_HOLD_TIMEOUT].map(|time| began + time);
             let due = marks
                 .into_iter()
                 .filter(|mark| *mark > now)
                 .chain(self.handle.inventory().due())
                 .min();
-            sleep_until(now + PACE).await;
+            sleep_until(now + MIN_UPDATE_INTERVAL).await;
             tokio::select! {
                 _ = changed.changed() => {}
                 Ok(()) = public.changed() => {}
@@ -145,10 +149,10 @@ impl Task {
     }
 
     /// Hands the objects to the inventory; again if these need other kinds.
-    fn update(&mut self, public: Public, now: Instant) -> Progress {
+    fn update(&mut self, public: PublicAddresses, now: Instant) -> SyncProgress {
         loop {
-            let (mut objects, mut progress, mut troubles) =
-                (Objects::default(), Progress::Complete, Vec::new());
+            let (mut objects, mut progress, mut errors) =
+                (ObjectSet::default(), SyncProgress::Complete, Vec::new());
             let knows_any = self.watches.iter().any(|it| it.listing.borrow().is_known);
             let (mut listed, mut awaited) = (0, 0);
             for watch in &self.watches {
@@ -157,34 +161,35 @@ impl Task {
                 progress = progress.min(match listing.state {
                     // Routes are judged by their status alone if Namespaces are forbidden.
                     _ if listing.is_known
-                        || watch.kind == Kind::Namespace && listing.state == State::Forbidden =>
+                        || watch.kind == ResourceKind::Namespace
+                            && listing.state == WatcherState::Forbidden =>
                     {
                         listed |= watch.kind.bit();
-                        Progress::Complete
+                        SyncProgress::Complete
                     }
-                    State::Forbidden if knows_any => Progress::Settled,
+                    WatcherState::Forbidden if knows_any => SyncProgress::Settled,
                     _ => {
                         awaited |= watch.kind.bit();
-                        Progress::Waiting
+                        SyncProgress::Waiting
                     }
                 });
                 match &listing.state {
-                    State::Away(error, hint) => {
-                        troubles.push(Trouble::Away(error.clone(), hint));
+                    WatcherState::Unreachable(error, hint) => {
+                        errors.push(KubernetesSourceError::Unreachable(error.clone(), hint));
                     }
-                    State::Forbidden
+                    WatcherState::Forbidden
                         if self.requires(watch.kind) || listing.is_known || !knows_any =>
                     {
-                        troubles.push(Trouble::Forbidden(watch.kind));
+                        errors.push(KubernetesSourceError::Forbidden(watch.kind));
                     }
                     _ => {}
                 }
             }
             *self
                 .handle
-                .troubles
+                .errors
                 .lock()
-                .unwrap_or_else(PoisonError::into_inner) = troubles;
+                .unwrap_or_else(PoisonError::into_inner) = errors;
             self.handle
                 .inventory()
                 .update(objects, listed & !awaited, public, now);
@@ -201,7 +206,7 @@ impl Task {
             return false;
         }
         let mut watches = Vec::new();
-        for kind in Kind::all().filter(|kind| needs & kind.bit() != 0) {
+        for kind in ResourceKind::all().filter(|kind| needs & kind.bit() != 0) {
             let watch = |namespace: &str| self.client.watch(kind, namespace, self.requires(kind));
             let namespaces = self.handle.config().namespaces_of(kind);
             match namespaces.is_empty() {
@@ -214,42 +219,46 @@ impl Task {
     }
 
     /// Whether somebody counts on a kind: it is not merely one of the usual ones.
-    fn requires(&self, kind: Kind) -> bool {
+    fn requires(&self, kind: ResourceKind) -> bool {
         let config = self.handle.config();
-        if kind == Kind::Namespace {
-            return self.outlet.wishes.is_some();
+        if kind == ResourceKind::Namespace {
+            return self.sink.desired.is_some();
         }
         config.resources.is_some()
-            || self.outlet.wishes.is_some()
-            || kind != Kind::Gateway && !config.kinds().contains(&kind)
+            || self.sink.desired.is_some()
+            || kind != ResourceKind::Gateway && !config.kinds().contains(&kind)
     }
 
     /// Sends what has changed, and waits until queries see it.
     async fn send(&mut self) {
-        let (handle, outlet, mut changes) = (&self.handle, &self.outlet, Vec::new());
-        let (config, mut wished) = (handle.config(), Vec::new());
-        let records = handle.inventory().tell(&mut |entry, has_grace| {
+        let (handle, sink, mut changes) = (&self.handle, &self.sink, Vec::new());
+        let (config, mut changed_desired) = (handle.config(), Vec::new());
+        let records = handle.inventory().drain_changes(&mut |entry, has_grace| {
             report::report_object(&self.reporter, handle, entry);
             let source = handle.source(entry);
-            if outlet.wishes.is_some() {
-                wished.push((source.clone(), entry.wishes(config, has_grace)));
+            if sink.desired.is_some() {
+                changed_desired.push((source.clone(), entry.desired_records(config, has_grace)));
             }
             if !config.publish_only {
-                changes.push(Change {
-                    layer: outlet.layer,
+                changes.push(SourceChange {
+                    layer: sink.layer,
                     source,
                     rows: entry.rows(),
                 });
             }
         });
         self.clear_lost_addresses();
-        if let Some(all) = outlet.wishes.as_ref().filter(|_| !wished.is_empty()) {
+        if let Some(all) = sink
+            .desired
+            .as_ref()
+            .filter(|_| !changed_desired.is_empty())
+        {
             // All at once: a name that moves to another object is never missing.
-            let mut wanted = all.listen().borrow().clone();
-            for (source, wishes) in wished {
-                match wishes.is_empty() {
+            let mut wanted = all.subscribe().borrow().clone();
+            for (source, desired) in changed_desired {
+                match desired.is_empty() {
                     true => wanted.remove(&source),
-                    false => wanted.insert(source, wishes.into()),
+                    false => wanted.insert(source, desired.into()),
                 };
             }
             all.replace(wanted);
@@ -258,36 +267,36 @@ impl Task {
             handle.records.send_replace(Arc::new(records));
         }
         let (published, is_published) = oneshot::channel::<()>();
-        let batch = Batch {
+        let batch = ChangeBatch {
             changes,
             published: Some(Box::new(move || drop(published))),
         };
-        if !batch.changes.is_empty() && outlet.table.send(batch).await.is_ok() {
+        if !batch.changes.is_empty() && sink.table.send(batch).await.is_ok() {
             drop(is_published.await);
         }
-        let figures = self.handle.inventory().figures();
-        self.count(&figures);
+        let stats = self.handle.inventory().stats();
+        self.update_gauges(&stats);
     }
 
     /// Tells those who wait how far the source has come at some age.
-    fn announce(&mut self, progress: Progress, age: Duration) {
-        let (handle, is_settled) = (&self.handle, progress > Progress::Waiting);
+    fn announce(&mut self, progress: SyncProgress, age: Duration) {
+        let (handle, is_settled) = (&self.handle, progress > SyncProgress::Waiting);
         let raise =
             |flag: &watch::Sender<bool>| flag.send_if_modified(|is| !std::mem::replace(is, true));
-        if progress == Progress::Complete {
+        if progress == SyncProgress::Complete {
             raise(&handle.is_complete);
         }
-        if age >= ROOT_WAITS {
+        if age >= ROOT_HOLD_TIMEOUT {
             handle.holds_root.store(false, Ordering::Release);
         }
-        if is_settled || age >= ZONES_WAIT {
+        if is_settled || age >= ZONE_HOLD_TIMEOUT {
             handle.holds_zones.store(false, Ordering::Release);
             raise(&handle.is_ready);
         }
         raise(&handle.has_begun);
         if is_settled && !std::mem::replace(&mut self.has_settled, true) {
-            let objects: i64 = self.figures.iter().map(|it| it.objects).sum();
-            let names: i64 = self.figures.iter().map(|it| it.names).sum();
+            let objects: i64 = self.stats.iter().map(|it| it.objects).sum();
+            let names: i64 = self.stats.iter().map(|it| it.names).sum();
             info!(
                 plugin = PLUGIN,
                 cluster = &**handle.cluster(),
@@ -299,12 +308,12 @@ impl Task {
     }
 
     /// Replaces what it adds to the gauges.
-    fn count(&mut self, figures: &[Figures; Kind::COUNT]) {
+    fn update_gauges(&mut self, stats: &[KindStats; ResourceKind::COUNT]) {
         let (cluster, kinds) = (self.handle.cluster(), self.handle.config().kinds());
         self.client
             .shared
             .families
-            .recount(cluster, kinds, &self.figures, figures);
-        self.figures = *figures;
+            .recount(cluster, kinds, &self.stats, stats);
+        self.stats = *stats;
     }
 }

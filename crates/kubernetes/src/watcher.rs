@@ -6,69 +6,69 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_problems::Reporter;
+use portolan_problems::ProblemReporter;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tracing::{info, warn};
 
 use crate::config::PLUGIN;
 use crate::json;
-use crate::kind::Kind;
-use crate::object::{MAX_OBJECTS, Object, Objects};
+use crate::kind::ResourceKind;
+use crate::object::{KubeObject, MAX_OBJECTS, ObjectSet};
 use crate::problems;
-use crate::retry::{Failure, Retry, SHORTEST_WATCH};
+use crate::retry::{ApiRequestError, MIN_WATCH_DURATION, WatchRetryPolicy};
 
-pub(crate) use self::state::{Shared, State};
+pub(crate) use self::state::{WatcherContext, WatcherState};
 
 /// What a watcher knows.
 #[derive(Default)]
-pub(crate) struct Listing {
+pub(crate) struct WatchSnapshot {
     /// The objects.
-    pub(crate) objects: Objects,
+    pub(crate) objects: ObjectSet,
     /// Whether they were listed once, or the kind was found absent.
     pub(crate) is_known: bool,
     /// How the watcher stands.
-    pub(crate) state: State,
+    pub(crate) state: WatcherState,
 }
 
 /// Follows one kind.
-pub(crate) struct Watcher {
+pub(crate) struct KindWatcher {
     /// What the watchers of a client share.
-    shared: Arc<Shared>,
+    shared: Arc<WatcherContext>,
     /// The kind.
-    kind: Kind,
+    kind: ResourceKind,
     /// The namespace; empty for all.
     namespace: String,
     /// Whether somebody counts on the kind.
     is_required: bool,
     /// What it knows.
-    listing: watch::Sender<Listing>,
+    listing: watch::Sender<WatchSnapshot>,
     /// Whether a watch has ever begun.
     was_allowed: bool,
     /// Reports that there are too many objects.
-    reporter: Reporter,
+    reporter: ProblemReporter,
 }
 
 /// A kind that is not installed for so long has no objects any more.
-const ABSENCE: Duration = Duration::from_mins(1);
+const UNINSTALLED_GRACE: Duration = Duration::from_mins(1);
 
 /// How many seconds the server is asked to keep a watch open.
 const WATCH_SECONDS: Range<u64> = 240..480;
 
 /// A watch that is silent for so much longer is dead.
-const OVERDUE: Duration = Duration::from_secs(10);
+const WATCH_TIMEOUT_MARGIN: Duration = Duration::from_secs(10);
 
 // === impl Watcher ===
 
-impl Watcher {
+impl KindWatcher {
     /// Starts one. It ends when nobody has a receiver of its listing.
     pub(crate) fn spawn(
-        shared: &Arc<Shared>,
-        kind: Kind,
+        shared: &Arc<WatcherContext>,
+        kind: ResourceKind,
         namespace: &str,
         is_required: bool,
-    ) -> watch::Receiver<Listing> {
-        let (listing, receiver) = watch::channel(Listing::default());
+    ) -> watch::Receiver<WatchSnapshot> {
+        let (listing, receiver) = watch::channel(WatchSnapshot::default());
         let (sender, stop) = (listing.clone(), shared.api.stop.clone());
         let mut watcher = Self {
             shared: Arc::clone(shared),
@@ -77,9 +77,9 @@ impl Watcher {
             is_required,
             listing,
             was_allowed: false,
-            reporter: Reporter::new(),
+            reporter: ProblemReporter::new(),
         };
-        shared.count(kind, &State::Absent, &State::Starting);
+        shared.record_transition(kind, &WatcherState::Absent, &WatcherState::Starting);
         shared.api.tasks.spawn(async move {
             tokio::select! {
                 biased;
@@ -89,14 +89,14 @@ impl Watcher {
             }
             watcher
                 .shared
-                .count(kind, &sender.borrow().state, &State::Absent);
+                .record_transition(kind, &sender.borrow().state, &WatcherState::Absent);
         });
         receiver
     }
 
     /// Lists and watches, for ever.
     async fn run(&mut self) {
-        let (mut retry, mut reason, mut absent_since) = (Retry::new(), "start", None);
+        let (mut retry, mut reason, mut absent_since) = (WatchRetryPolicy::new(), "start", None);
         loop {
             let (failure, watched) = match self.list(reason).await {
                 Ok((path, mut revision)) => {
@@ -109,16 +109,16 @@ impl Watcher {
                 }
                 Err(failure) => (failure, None),
             };
-            self.note(&failure);
-            if !matches!(failure, Failure::Absent) {
+            self.record_failure(&failure);
+            if !matches!(failure, ApiRequestError::NotInstalled) {
                 absent_since = None;
-            } else if absent_since.get_or_insert_with(Instant::now).elapsed() >= ABSENCE
+            } else if absent_since.get_or_insert_with(Instant::now).elapsed() >= UNINSTALLED_GRACE
                 || !self.listing.borrow().is_known
             {
-                self.replace(Objects::default());
+                self.replace(ObjectSet::default());
             }
             reason = match failure {
-                Failure::Status(410, _) => "expired",
+                ApiRequestError::Status(410, _) => "expired",
                 _ => "error",
             };
             sleep(retry.delay(&failure, watched, self.was_allowed, rand::random())).await;
@@ -126,15 +126,15 @@ impl Watcher {
     }
 
     /// Lists the first version that is served. Gives its path and the resource version.
-    async fn list(&self, reason: &str) -> Result<(String, String), Failure> {
+    async fn list(&self, reason: &str) -> Result<(String, String), ApiRequestError> {
         let (kind, known) = (self.kind, self.listing.borrow().objects.clone());
         for version in kind.versions() {
             let path = kind.path(version, &self.namespace);
             let list = match self.shared.api.list(kind, &path, &known).await {
-                Err(Failure::Status(404, _)) if !kind.is_built_in() => continue,
+                Err(ApiRequestError::Status(404, _)) if !kind.is_built_in() => continue,
                 list => list?,
             };
-            if self.listing.borrow().state == State::Absent {
+            if self.listing.borrow().state == WatcherState::Absent {
                 info!(
                     plugin = PLUGIN,
                     kind = kind.name(),
@@ -142,41 +142,46 @@ impl Watcher {
                     "kind appeared"
                 );
             }
-            if list.is_cut {
+            if list.is_truncated {
                 self.overflow();
             } else {
                 self.reporter.replace(problems::TOO_MANY, []);
             }
-            self.shared.add(&self.shared.families.lists, kind, reason);
+            self.shared
+                .increment(&self.shared.families.lists, kind, reason);
             self.shared.families.synced(self.shared.cluster());
             self.replace(list.objects);
             return Ok((path, list.revision));
         }
-        Err(Failure::Absent)
+        Err(ApiRequestError::NotInstalled)
     }
 
     /// Follows events until the server ends the stream.
-    async fn watch(&mut self, path: &str, revision: &mut String) -> Result<(), Failure> {
+    async fn watch(&mut self, path: &str, revision: &mut String) -> Result<(), ApiRequestError> {
         let seconds = rand::random_range(WATCH_SECONDS);
         let mut lines = self.shared.api.watch(path, revision, seconds).await?;
-        let proven = Instant::now() + SHORTEST_WATCH;
+        let proven = Instant::now() + MIN_WATCH_DURATION;
         self.was_allowed = true;
         // After a failure a watch has to last before it counts, or the log would flap.
-        let mut is_on_trial = matches!(self.listing.borrow().state, State::Away(..));
+        let mut is_on_trial = matches!(self.listing.borrow().state, WatcherState::Unreachable(..));
         loop {
             let line = if is_on_trial {
                 timeout_at(proven, lines.next()).await
             } else {
-                self.enter(State::Watching);
-                timeout(Duration::from_secs(seconds) + OVERDUE, lines.next()).await
+                self.set_state(WatcherState::Watching);
+                timeout(
+                    Duration::from_secs(seconds) + WATCH_TIMEOUT_MARGIN,
+                    lines.next(),
+                )
+                .await
             };
             match line {
                 Err(_) if is_on_trial => is_on_trial = false,
-                Err(_) => return Err(Failure::Timeout),
+                Err(_) => return Err(ApiRequestError::Timeout),
                 Ok(line) => match line? {
                     Some(line) => self.apply(&line, revision)?,
                     None if Instant::now() < proven => {
-                        return Err(Failure::Protocol("the watch ended immediately"));
+                        return Err(ApiRequestError::Protocol("the watch ended immediately"));
                     }
                     None => return Ok(()),
                 },
@@ -187,20 +192,20 @@ impl Watcher {
     }
 
     /// Takes one event.
-    fn apply(&self, line: &[u8], revision: &mut String) -> Result<(), Failure> {
+    fn apply(&self, line: &[u8], revision: &mut String) -> Result<(), ApiRequestError> {
         let event =
             json::read(line, self.kind, &self.shared.api.keys, &mut |_| {}).unwrap_or_default();
         let (action, json) = (event["type"].as_str().unwrap_or_default(), &event["object"]);
         if !["ADDED", "MODIFIED", "DELETED", "BOOKMARK", "ERROR"].contains(&action) {
-            return Err(Failure::Protocol(
+            return Err(ApiRequestError::Protocol(
                 "the watch returned a line that is not an event",
             ));
         }
         self.shared
-            .add(&self.shared.families.events, self.kind, action);
+            .increment(&self.shared.families.events, self.kind, action);
         if action == "ERROR" {
             let code = json["code"].as_u64().and_then(|it| u16::try_from(it).ok());
-            return Err(Failure::Status(
+            return Err(ApiRequestError::Status(
                 code.filter(|it| *it < 600).unwrap_or(500),
                 0,
             ));
@@ -212,7 +217,7 @@ impl Watcher {
         if action == "BOOKMARK" {
             return Ok(());
         }
-        let (object, mut has_changed) = (Object::read(self.kind, json), None);
+        let (object, mut has_changed) = (KubeObject::read(self.kind, json), None);
         self.listing.send_modify(|listing| {
             has_changed = match action {
                 "DELETED" => Some(listing.objects.remove(&object.key)),
@@ -228,54 +233,59 @@ impl Watcher {
     }
 
     /// Takes all objects at once.
-    fn replace(&self, objects: Objects) {
+    fn replace(&self, objects: ObjectSet) {
         self.listing
             .send_modify(|listing| (listing.objects, listing.is_known) = (objects, true));
         self.shared.changed.send_replace(());
     }
 
     /// Counts a failure, and tells of one that is new.
-    fn note(&self, failure: &Failure) {
+    fn record_failure(&self, failure: &ApiRequestError) {
         self.shared
-            .add(&self.shared.families.errors, self.kind, &failure.code());
+            .increment(&self.shared.families.errors, self.kind, &failure.code());
         let kind = self.kind.name();
         match failure {
             // The next list tells more.
-            Failure::Status(410, _) => {}
-            Failure::Status(404, _) if !self.kind.is_built_in() => {}
-            Failure::Absent => {
-                if self.enter(State::Absent) {
+            ApiRequestError::Status(410, _) => {}
+            ApiRequestError::Status(404, _) if !self.kind.is_built_in() => {}
+            ApiRequestError::NotInstalled => {
+                if self.set_state(WatcherState::Absent) {
                     info!(
                         plugin = PLUGIN,
                         kind, "kind is not installed, looking again"
                     );
                 }
             }
-            Failure::Status(403, _) => match (self.enter(State::Forbidden), self.kind.rule()) {
-                (true, rule) if self.is_required => {
-                    let problem = problems::forbidden(self.shared.cluster(), self.kind);
-                    let (problem, hint) = (problem.kind.code, problem.remedy);
-                    warn!(
-                        plugin = PLUGIN,
-                        kind, rule, problem, hint, "may not list a kind"
-                    );
+            ApiRequestError::Status(403, _) => {
+                match (self.set_state(WatcherState::Forbidden), self.kind.rule()) {
+                    (true, rule) if self.is_required => {
+                        let problem = problems::forbidden(self.shared.cluster(), self.kind);
+                        let (problem, hint) = (problem.kind.code, problem.remedy);
+                        warn!(
+                            plugin = PLUGIN,
+                            kind, rule, problem, hint, "may not list a kind"
+                        );
+                    }
+                    (true, rule) => info!(plugin = PLUGIN, kind, rule, "may not list a kind"),
+                    (false, _) => {}
                 }
-                (true, rule) => info!(plugin = PLUGIN, kind, rule, "may not list a kind"),
-                (false, _) => {}
-            },
+            }
             _ => {
-                self.enter(State::Away(failure.to_string(), failure.hint()));
+                self.set_state(WatcherState::Unreachable(
+                    failure.to_string(),
+                    failure.hint(),
+                ));
             }
         }
     }
 
     /// Goes into a state, and says whether that is another one.
-    fn enter(&self, state: State) -> bool {
+    fn set_state(&self, state: WatcherState) -> bool {
         if self.listing.borrow().state == state {
             return false;
         }
         self.shared
-            .count(self.kind, &self.listing.borrow().state, &state);
+            .record_transition(self.kind, &self.listing.borrow().state, &state);
         self.listing.send_modify(|listing| listing.state = state);
         self.shared.changed.send_replace(());
         true
@@ -284,7 +294,7 @@ impl Watcher {
     /// Notes that an object has found no room.
     fn overflow(&self) {
         self.shared
-            .add(&self.shared.families.errors, self.kind, "too_many");
+            .increment(&self.shared.families.errors, self.kind, "too_many");
         let problem = problems::too_many(self.shared.cluster(), self.kind);
         self.reporter.raise_with(problem, |problem| {
             warn!(

@@ -11,7 +11,7 @@ use psl::{List, Psl as _};
 
 /// The reason why a name is sensitive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Sensitive {
+pub enum SensitiveNameKind {
     /// A wildcard for a whole public suffix, such as `*.org`, `*.co.uk` or `*.duckdns.org`.
     PublicWildcard,
     /// `localhost`, which clients expect to be their own loopback address (RFC 6761 §6.3).
@@ -24,9 +24,9 @@ pub enum Sensitive {
 
 // === impl Sensitive ===
 
-impl Sensitive {
+impl SensitiveNameKind {
     /// Returns why a name is sensitive, or `None` for an ordinary name.
-    pub fn of(name: &Name) -> Option<Self> {
+    pub fn classify(name: &Name) -> Option<Self> {
         let labels: Vec<&[u8]> = name.labels().collect();
         match labels.as_slice() {
             [b"localhost"] => Some(Self::Localhost),
@@ -62,7 +62,7 @@ mod tests {
     fn wildcards_of_public_suffixes_are_sensitive() {
         let names = "* *.org *.ORG. *.dev *.uk *.co.uk *.za *.co.za *.ck *.co.ck *.рф *.arpa \
                      *.in-addr.arpa *.duckdns.org *.github.io";
-        assert_all(names, Some(Sensitive::PublicWildcard));
+        assert_all(names, Some(SensitiveNameKind::PublicWildcard));
     }
 
     #[test]
@@ -75,16 +75,16 @@ mod tests {
 
     #[test]
     fn localhost_and_wpad_are_sensitive() {
-        assert_all("localhost LocalHost.", Some(Sensitive::Localhost));
+        assert_all("localhost LocalHost.", Some(SensitiveNameKind::Localhost));
         let below = "a.localhost *.localhost wpad.localhost";
-        assert_all(below, Some(Sensitive::BelowLocalhost));
-        assert_all("wpad WPAD.home.arpa", Some(Sensitive::Wpad));
+        assert_all(below, Some(SensitiveNameKind::BelowLocalhost));
+        assert_all("wpad WPAD.home.arpa", Some(SensitiveNameKind::Wpad));
     }
 
-    fn assert_all(names: &str, expected: Option<Sensitive>) {
+    fn assert_all(names: &str, expected: Option<SensitiveNameKind>) {
         for text in names.split_whitespace() {
             let name = Name::from_ascii_or_idn(text).unwrap();
-            assert_eq!(Sensitive::of(&name), expected, "{text}");
+            assert_eq!(SensitiveNameKind::classify(&name), expected, "{text}");
         }
     }
 }

@@ -3,14 +3,14 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use portolan_target::{AllDown, Pool, Public, SHORT_TTL};
+use portolan_target::{AllDownPolicy, PoolDefinition, PublicAddresses, SHORT_TTL};
 use tokio::time::Instant;
 
-use crate::status::{State, TargetStatus};
+use crate::status::{TargetState, TargetStatus};
 
 /// What a pool answers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Answer {
+pub(crate) struct PoolAnswer {
     /// The addresses, of both families.
     pub(crate) addresses: Vec<IpAddr>,
     /// Their TTL in seconds.
@@ -23,23 +23,23 @@ pub(crate) struct Answer {
 
 // === impl Answer ===
 
-impl Answer {
+impl PoolAnswer {
     /// The answer that follows this one. `targets` are in the order of their tiers.
     pub(crate) fn next(
         &self,
-        pool: &Pool,
+        pool: &PoolDefinition,
         targets: &[TargetStatus],
-        public: &Public,
+        public: &PublicAddresses,
         now: Instant,
     ) -> Self {
-        let usable = [State::Up, State::Unknown];
+        let usable = [TargetState::Up, TargetState::Unknown];
         // Too few targets that are up are still better than those that are down.
         let up =
             first_tier(targets, &usable, pool.min_up).or_else(|| first_tier(targets, &usable, 1));
         // A host name that does not resolve is like a target that is down.
         let is_all_down = up.is_none() && (!targets.is_empty() || pool.has_hosts());
         let addresses = match is_all_down {
-            true => self.instead(pool, targets, public),
+            true => self.all_down_addresses(pool, targets, public),
             false => up.unwrap_or_default(),
         };
         let is_first = self.addresses.is_empty() && !self.is_all_down;
@@ -61,38 +61,47 @@ impl Answer {
     }
 
     /// What is answered when no target is up.
-    fn instead(&self, pool: &Pool, targets: &[TargetStatus], public: &Public) -> Vec<IpAddr> {
+    fn all_down_addresses(
+        &self,
+        pool: &PoolDefinition,
+        targets: &[TargetStatus],
+        public: &PublicAddresses,
+    ) -> Vec<IpAddr> {
         let mut last = self.addresses.clone();
         last.retain(|address| {
             targets
                 .iter()
-                .any(|it| it.address == *address && it.state != State::Off)
+                .any(|it| it.address == *address && it.state != TargetState::Off)
         });
         match &pool.all_down {
-            AllDown::Instead(others) => public.resolve(others),
-            AllDown::Last if !last.is_empty() => last,
-            AllDown::All | AllDown::Last => {
-                first_tier(targets, &[State::Down], 1).unwrap_or_default()
+            AllDownPolicy::Fallback(others) => public.resolve(others),
+            AllDownPolicy::Last if !last.is_empty() => last,
+            AllDownPolicy::All | AllDownPolicy::Last => {
+                first_tier(targets, &[TargetState::Down], 1).unwrap_or_default()
             }
         }
     }
 }
 
 /// The targets in some states, of the first tier that has `least` of them in one family.
-fn first_tier(targets: &[TargetStatus], states: &[State], least: u8) -> Option<Vec<IpAddr>> {
+fn first_tier(
+    targets: &[TargetStatus],
+    states: &[TargetState],
+    min_count: u8,
+) -> Option<Vec<IpAddr>> {
     targets
         .chunk_by(|one, next| one.tier == next.tier)
         .find_map(|tier| {
             let chosen = tier.iter().filter(|it| states.contains(&it.state));
             let addresses: Vec<IpAddr> = chosen.map(|it| it.address).collect();
             let v4 = addresses.iter().filter(|it| it.is_ipv4()).count();
-            (v4.max(addresses.len() - v4) >= least.into()).then_some(addresses)
+            (v4.max(addresses.len() - v4) >= min_count.into()).then_some(addresses)
         })
 }
 
 #[cfg(test)]
 mod tests {
-    use portolan_target::{Tally, Target};
+    use portolan_target::{AddressTarget, VoteTally};
 
     use super::*;
 
@@ -107,7 +116,7 @@ mod tests {
     ];
 
     #[test]
-    fn p1_p7_p8_p11_the_first_tier_with_enough_targets_answers_alone() {
+    fn the_first_tier_with_enough_targets_answers_alone() {
         for (states, min_up, served) in [
             ("??????", 1, "0123"),
             ("-+--++", 1, "1"),
@@ -120,26 +129,26 @@ mod tests {
             ("oooo--", 1, "45"),
             ("oooooo", 1, ""),
         ] {
-            let pool = Pool {
+            let pool = PoolDefinition {
                 min_up,
-                ..Pool::new(Vec::new())
+                ..PoolDefinition::new(Vec::new())
             };
             assert_eq!(after(&pool, &[(0, states)]).0, served, "{states}");
         }
     }
 
     #[test]
-    fn p2_all_down_holds_for_hours() {
-        let other = Target::Fixed([192, 0, 2, 9].into());
+    fn the_all_down_policy_holds_for_hours() {
+        let other = AddressTarget::Fixed([192, 0, 2, 9].into());
         for (all_down, served) in [
-            (AllDown::All, "0123"),
-            (AllDown::Last, "4"),
-            (AllDown::Instead(Vec::new()), ""),
-            (AllDown::Instead(vec![other]), "9"),
+            (AllDownPolicy::All, "0123"),
+            (AllDownPolicy::Last, "4"),
+            (AllDownPolicy::Fallback(Vec::new()), ""),
+            (AllDownPolicy::Fallback(vec![other]), "9"),
         ] {
-            let pool = Pool {
+            let pool = PoolDefinition {
                 all_down,
-                ..Pool::new(Vec::new())
+                ..PoolDefinition::new(Vec::new())
             };
             let steps = [
                 (0, "----+-"),
@@ -152,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn p4_the_ttl_is_short_in_doubt_and_after_a_change() {
+    fn the_ttl_is_short_while_a_target_is_unstable_and_after_a_change() {
         let steps = [
             (0, "++++++"),
             (1, "~+++++"),
@@ -161,13 +170,14 @@ mod tests {
             (32, "-+++++"),
             (33, "-+++++"),
         ];
-        let ttls = [1, 2, 3, 4, 5, 6].map(|count| after(&Pool::new(Vec::new()), &steps[..count]).1);
+        let ttls = [1, 2, 3, 4, 5, 6]
+            .map(|count| after(&PoolDefinition::new(Vec::new()), &steps[..count]).1);
         assert_eq!(ttls, [30, 5, 30, 5, 5, 30]);
     }
 
     /// The last digit of each address, and the TTL, after states at some seconds.
-    fn after(pool: &Pool, steps: &[(u64, &str)]) -> (String, u32) {
-        let (start, mut answer) = (Instant::now(), Answer::default());
+    fn after(pool: &PoolDefinition, steps: &[(u64, &str)]) -> (String, u32) {
+        let (start, mut answer) = (Instant::now(), PoolAnswer::default());
         for (second, states) in steps {
             let targets = states
                 .chars()
@@ -176,18 +186,18 @@ mod tests {
                     address: ADDRESSES[index].parse().unwrap(),
                     tier: u8::from(index > 3),
                     state: match state {
-                        '?' => State::Unknown,
-                        '-' => State::Down,
-                        'o' => State::Off,
-                        _ => State::Up,
+                        '?' => TargetState::Unknown,
+                        '-' => TargetState::Down,
+                        'o' => TargetState::Off,
+                        _ => TargetState::Up,
                     },
-                    votes: Tally::default(),
+                    votes: VoteTally::default(),
                     is_in_doubt: state == '~',
                 });
             answer = answer.next(
                 pool,
                 &targets.collect::<Vec<_>>(),
-                &Public::default(),
+                &PublicAddresses::default(),
                 start + Duration::from_secs(*second),
             );
         }

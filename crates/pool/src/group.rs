@@ -2,33 +2,33 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use portolan_target::Pool;
+use portolan_target::PoolDefinition;
 use tokio::sync::watch;
 
-use crate::hosts::Hosts;
+use crate::hosts::HostLookups;
 use crate::resolved::SharedPool;
-use crate::running::Running;
+use crate::running::ActivePool;
 use crate::status::PoolStatus;
 
 /// The pools of one server block, at work.
-pub struct Group {
-    pub(crate) pools: Mutex<Vec<Running>>,
-    pub(crate) hosts: watch::Sender<Hosts>,
+pub struct PoolGroup {
+    pub(crate) pools: Mutex<Vec<ActivePool>>,
+    pub(crate) hosts: watch::Sender<HostLookups>,
 }
 
 // === impl Group ===
 
-impl Group {
+impl PoolGroup {
     /// How the pool of a name is.
     pub fn status(&self, name: &str) -> Option<PoolStatus> {
         self.lock()
             .iter()
             .find(|it| *it.name == *name)
-            .map(Running::status)
+            .map(ActivePool::status)
     }
 
     /// The pools that depend on the public address.
-    pub fn public(&self) -> Vec<Arc<Pool>> {
+    pub fn public(&self) -> Vec<Arc<PoolDefinition>> {
         self.lock()
             .iter()
             .filter(|it| it.pool.is_public())
@@ -45,7 +45,7 @@ impl Group {
     }
 
     /// The pools, locked.
-    pub(crate) fn lock(&self) -> MutexGuard<'_, Vec<Running>> {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, Vec<ActivePool>> {
         self.pools.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

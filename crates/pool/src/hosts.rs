@@ -7,7 +7,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_target::{MAX_HOST_ADDRESSES, Pool};
+use portolan_target::{MAX_HOST_ADDRESSES, PoolDefinition};
 use tokio::net::lookup_host;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
@@ -16,7 +16,7 @@ use tokio::time::{sleep, timeout};
 use crate::status::HostStatus;
 
 /// The latest result for each host name of a server block.
-pub(crate) type Hosts = BTreeMap<Arc<str>, HostStatus>;
+pub(crate) type HostLookups = BTreeMap<Arc<str>, HostStatus>;
 
 /// The maximum number of lookups in progress in the process. Each occupies a thread.
 pub(crate) const MAX_LOOKUPS: usize = 32;
@@ -33,8 +33,8 @@ const FIRST_RETRY: Duration = Duration::from_millis(500);
 
 /// Starts a task for each host name of `pools`. Dropping the set stops them.
 pub(crate) fn spawn_lookups(
-    pools: &[Arc<Pool>],
-    hosts: &watch::Sender<Hosts>,
+    pools: &[Arc<PoolDefinition>],
+    hosts: &watch::Sender<HostLookups>,
     permits: &Arc<Semaphore>,
 ) -> JoinSet<()> {
     let mut intervals = BTreeMap::new();
@@ -48,7 +48,7 @@ pub(crate) fn spawn_lookups(
     for (name, interval) in intervals {
         let (host, permits) = (Arc::clone(name), Arc::clone(permits));
         let lookup = move || system_lookup(Arc::clone(&host), Arc::clone(&permits));
-        tasks.spawn(follow(Arc::clone(name), interval, hosts.clone(), lookup));
+        tasks.spawn(poll_host(Arc::clone(name), interval, hosts.clone(), lookup));
     }
     tasks
 }
@@ -59,10 +59,10 @@ async fn system_lookup(name: Arc<str>, permits: Arc<Semaphore>) -> io::Result<Ve
     Ok(lookup_host((&*name, 0)).await?.map(|it| it.ip()).collect())
 }
 
-async fn follow<F: Future<Output = io::Result<Vec<IpAddr>>>>(
+async fn poll_host<F: Future<Output = io::Result<Vec<IpAddr>>>>(
     name: Arc<str>,
     interval: Duration,
-    hosts: watch::Sender<Hosts>,
+    hosts: watch::Sender<HostLookups>,
     lookup: impl Fn() -> F,
 ) {
     let store = |result| {
@@ -154,8 +154,10 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn failed_lookups_back_off_and_a_slow_one_is_reported_but_not_repeated() {
         let name: Arc<str> = "web".into();
-        let (sender, mut hosts) =
-            watch::channel(Hosts::from([(Arc::clone(&name), HostStatus::default())]));
+        let (sender, mut hosts) = watch::channel(HostLookups::from([(
+            Arc::clone(&name),
+            HostStatus::default(),
+        )]));
         let count = AtomicU8::new(0);
         let lookup = || async {
             let round = count.fetch_add(1, Ordering::Relaxed);
@@ -183,7 +185,7 @@ mod tests {
             }
         };
         tokio::select! {
-            () = follow(name, Duration::from_secs(10), sender, lookup) => unreachable!(),
+            () = poll_host(name, Duration::from_secs(10), sender, lookup) => unreachable!(),
             () = observe => {}
         }
     }

@@ -22,7 +22,7 @@ mod resolved;
 mod running;
 mod status;
 
-pub use group::Group;
-pub use pools::{Outlet, Pools};
+pub use group::PoolGroup;
+pub use pools::{PoolRegistry, PoolSink};
 pub use resolved::SharedPool;
-pub use status::{HostStatus, PoolStatus, State, TargetStatus};
+pub use status::{HostStatus, PoolStatus, TargetState, TargetStatus};

@@ -5,27 +5,27 @@ use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
 use prometheus::{IntGaugeVec, Opts, Registry};
 
-use crate::pools::Pools;
-use crate::status::State;
+use crate::pools::PoolRegistry;
+use crate::status::TargetState;
 
 /// Collects the figures.
-struct Figures {
+struct PoolCollector {
     /// The pools.
-    pools: Pools,
+    pools: PoolRegistry,
     /// The families, without series.
     empty: [IntGaugeVec; 2],
 }
 
 // === impl Pools ===
 
-impl Pools {
+impl PoolRegistry {
     /// Registers the figures.
     ///
     /// # Errors
     ///
     /// If they are registered already.
     pub fn register(&self, registry: &Registry) -> prometheus::Result<()> {
-        registry.register(Box::new(Figures {
+        registry.register(Box::new(PoolCollector {
             pools: self.clone(),
             empty: families()?,
         }))
@@ -34,7 +34,7 @@ impl Pools {
 
 // === impl Figures ===
 
-impl Collector for Figures {
+impl Collector for PoolCollector {
     fn desc(&self) -> Vec<&Desc> {
         self.empty.iter().flat_map(Collector::desc).collect()
     }
@@ -45,8 +45,9 @@ impl Collector for Figures {
         };
         let (mut families, statuses) = (Vec::new(), self.pools.statuses());
         for pool in &statuses {
-            let gauge = |state: State| targets.with_label_values(&[&*pool.name, state.as_str()]);
-            gauge(State::Up).add(0);
+            let gauge =
+                |state: TargetState| targets.with_label_values(&[&*pool.name, state.as_str()]);
+            gauge(TargetState::Up).add(0);
             for (target, _) in &pool.targets {
                 gauge(target.state).inc();
             }

@@ -4,45 +4,45 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use portolan_check::Prober;
-use portolan_feed::Wishes;
-use portolan_problems::Reporter;
-use portolan_table::{Batch, Change, LayerId, Source};
-use portolan_target::{Ballot, Count, Pool, Public};
+use portolan_check::HealthProber;
+use portolan_feed::DesiredState;
+use portolan_problems::ProblemReporter;
+use portolan_table::{ChangeBatch, LayerId, RecordSource, SourceChange};
+use portolan_target::{HealthBallot, PeerVotes, PoolDefinition, PublicAddresses};
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::time::{Instant, sleep_until, timeout};
 
-use crate::group::Group;
-use crate::hosts::{Hosts, MAX_LOOKUPS, spawn_lookups};
+use crate::group::PoolGroup;
+use crate::hosts::{HostLookups, MAX_LOOKUPS, spawn_lookups};
 use crate::problems;
-use crate::running::Running;
+use crate::running::ActivePool;
 use crate::status::{HostStatus, PoolStatus};
 
 /// All pools of the process. Clones are the same.
 #[derive(Clone)]
-pub struct Pools {
+pub struct PoolRegistry {
     /// Sends their probes.
-    prober: Prober,
+    prober: HealthProber,
     /// The public address.
-    public: watch::Receiver<Public>,
+    public: watch::Receiver<PublicAddresses>,
     /// What other members say.
-    count: watch::Sender<Count>,
+    count: watch::Sender<PeerVotes>,
     /// Those that are served. Changes as well whenever their votes may have.
-    served: watch::Sender<Vec<Arc<Group>>>,
+    served: watch::Sender<Vec<Arc<PoolGroup>>>,
     /// Reports that this member abstains.
-    reporter: Arc<Reporter>,
+    reporter: Arc<ProblemReporter>,
     /// Limits the lookups of host names that are in progress.
     lookups: Arc<Semaphore>,
 }
 
 /// Where the addresses of pools go.
-pub struct Outlet {
+pub struct PoolSink {
     /// Their layer of the table.
     pub layer: LayerId,
     /// The table.
-    pub table: mpsc::Sender<Batch>,
+    pub table: mpsc::Sender<ChangeBatch>,
     /// Takes what other servers are told, if they are.
-    pub wishes: Option<Wishes>,
+    pub desired: Option<DesiredState>,
     /// Called once the first rows are visible.
     pub loaded: Option<Box<dyn FnOnce() + Send>>,
 }
@@ -53,9 +53,9 @@ const FIRST_LOOKUP_WAIT: Duration = Duration::from_secs(1);
 
 // === impl Pools ===
 
-impl Pools {
+impl PoolRegistry {
     /// None yet.
-    pub fn new(prober: Prober, public: watch::Receiver<Public>) -> Self {
+    pub fn new(prober: HealthProber, public: watch::Receiver<PublicAddresses>) -> Self {
         Self {
             prober,
             public,
@@ -68,7 +68,7 @@ impl Pools {
 
     /// The pools of a block. Each goes on from what its predecessor answers now, so that
     /// `all_down last` outlasts a reload.
-    pub fn group(&self, pools: &[Arc<Pool>]) -> Arc<Group> {
+    pub fn group(&self, pools: &[Arc<PoolDefinition>]) -> Arc<PoolGroup> {
         let mut before: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for group in self.served.borrow().iter() {
             for it in group.lock().iter() {
@@ -82,15 +82,15 @@ impl Pools {
         let hosts = names.map(|name| (Arc::clone(name), self.last_lookup(name)));
         let hosts = watch::Sender::new(hosts.collect());
         let pools = pools.iter().map(|pool| {
-            let mut running = Running::new(Arc::clone(pool));
-            let namesakes = before.get(&running.name);
-            running.answer = namesakes
+            let mut running = ActivePool::new(Arc::clone(pool));
+            let same_name = before.get(&running.name);
+            running.answer = same_name
                 .and_then(|it| predecessor(pool, it))
                 .cloned()
                 .unwrap_or_default();
             running
         });
-        Arc::new(Group {
+        Arc::new(PoolGroup {
             pools: Mutex::new(pools.collect()),
             hosts,
         })
@@ -109,10 +109,10 @@ impl Pools {
     }
 
     /// Keeps the rows of a group up to date, until the table is gone.
-    pub async fn run(mut self, group: Arc<Group>, mut outlet: Outlet) {
+    pub async fn run(mut self, group: Arc<PoolGroup>, mut sink: PoolSink) {
         let (mut probes, mut votes) = (self.prober.changes(), self.count.subscribe());
         // The problems end with this task, however long the group is still referenced.
-        let reporter = Reporter::new();
+        let reporter = ProblemReporter::new();
         let pools: Vec<_> = group.lock().iter().map(|it| Arc::clone(&it.pool)).collect();
         let _lookups = spawn_lookups(&pools, &group.hosts, &self.lookups);
         let mut hosts = group.hosts.subscribe();
@@ -120,13 +120,13 @@ impl Pools {
         drop(timeout(FIRST_LOOKUP_WAIT, first_lookups).await);
         loop {
             let known = hosts.borrow_and_update().clone();
-            let changes = self.update(&group, &known, &outlet, &reporter);
+            let changes = self.update(&group, &known, &sink, &reporter);
             self.served.send_modify(|_| ());
-            let batch = Batch {
+            let batch = ChangeBatch {
                 changes,
-                published: outlet.loaded.take(),
+                published: sink.loaded.take(),
             };
-            if !batch.changes.is_empty() && outlet.table.send(batch).await.is_err() {
+            if !batch.changes.is_empty() && sink.table.send(batch).await.is_err() {
                 return;
             }
             let due = group
@@ -145,7 +145,7 @@ impl Pools {
     }
 
     /// These are the groups that are shown and that vote from now on.
-    pub fn serve(&self, groups: Vec<Arc<Group>>) {
+    pub fn serve(&self, groups: Vec<Arc<PoolGroup>>) {
         self.served.send_replace(groups);
     }
 
@@ -153,32 +153,36 @@ impl Pools {
     pub fn statuses(&self) -> Vec<PoolStatus> {
         let mut all = Vec::new();
         for group in self.served.borrow().iter() {
-            all.extend(group.lock().iter().map(Running::status));
+            all.extend(group.lock().iter().map(ActivePool::status));
         }
         all
     }
 
     /// Exchanges votes with a member of a cluster, for ever.
-    pub async fn vote(self, ballot: watch::Sender<Ballot>, mut count: watch::Receiver<Count>) {
+    pub async fn vote(
+        self,
+        ballot: watch::Sender<HealthBallot>,
+        mut count: watch::Receiver<PeerVotes>,
+    ) {
         let mut served = self.served.subscribe();
         served.mark_changed();
         count.mark_changed();
         loop {
             tokio::select! {
                 _ = served.changed() => {
-                    let mut votes = Ballot::new();
+                    let mut votes = HealthBallot::new();
                     for group in served.borrow().iter() {
-                        votes.extend(group.lock().iter().flat_map(Running::votes));
+                        votes.extend(group.lock().iter().flat_map(ActivePool::votes));
                     }
                     ballot.send_if_modified(|known| std::mem::replace(known, votes) != *known);
                 }
-                Ok(()) = count.changed() => self.hear(count.borrow().clone()),
+                Ok(()) = count.changed() => self.set_votes(count.borrow().clone()),
             }
         }
     }
 
     /// Takes what other members say.
-    pub fn hear(&self, count: Count) {
+    pub fn set_votes(&self, count: PeerVotes) {
         let abstains = count.abstains;
         match (self.count.send_replace(count).abstains, abstains) {
             (false, true) => self.reporter.raise_with(problems::abstains(), |problem| {
@@ -200,23 +204,23 @@ impl Pools {
     /// Looks at each pool of a group, and gives the rows that have changed.
     fn update(
         &self,
-        group: &Group,
-        hosts: &Hosts,
-        outlet: &Outlet,
-        reporter: &Reporter,
-    ) -> Vec<Change> {
+        group: &PoolGroup,
+        hosts: &HostLookups,
+        sink: &PoolSink,
+        reporter: &ProblemReporter,
+    ) -> Vec<SourceChange> {
         let public = *self.public.borrow();
         let (count, now) = (self.count.borrow(), Instant::now());
         let mut changes = Vec::new();
         for running in group.lock().iter_mut() {
             running.resolve(hosts, reporter);
             if running.update(&self.prober, &public, &count, reporter, now) {
-                let source = Source::Pool(Arc::clone(&running.name));
-                if let Some(wishes) = &outlet.wishes {
-                    wishes.note(&source, running.wishes(&public));
+                let source = RecordSource::Pool(Arc::clone(&running.name));
+                if let Some(desired) = &sink.desired {
+                    desired.set(&source, running.desired_records(&public));
                 }
-                changes.push(Change {
-                    layer: outlet.layer,
+                changes.push(SourceChange {
+                    layer: sink.layer,
                     source,
                     rows: running.rows(),
                 });
@@ -227,15 +231,18 @@ impl Pools {
 }
 
 /// Of the pools that had its name, in whatever block, the one that is most like `pool`.
-fn predecessor<'a, T>(pool: &Pool, namesakes: &'a [(Arc<Pool>, T)]) -> Option<&'a T> {
-    let likeness = |other: &Pool| {
+fn predecessor<'a, T>(
+    pool: &PoolDefinition,
+    same_name: &'a [(Arc<PoolDefinition>, T)],
+) -> Option<&'a T> {
+    let likeness = |other: &PoolDefinition| {
         let shared = pool
             .targets
             .iter()
             .filter(|own| other.targets.iter().any(|it| it.source == own.source));
         (other == pool, shared.count(), other.checks == pool.checks)
     };
-    namesakes
+    same_name
         .iter()
         .max_by_key(|(other, _)| likeness(other))
         .map(|(_, state)| state)
@@ -246,7 +253,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pool_does_not_go_on_from_its_namesake_in_another_block() {
+    fn a_pool_does_not_inherit_from_a_pool_of_the_same_name_in_another_block() {
         let pool = |last, ttl| {
             let target = portolan_target::PoolTarget {
                 source: format!("192.0.2.{last}").parse().unwrap(),
@@ -254,10 +261,10 @@ mod tests {
                 weight: 1,
                 is_off: false,
             };
-            Arc::new(Pool {
+            Arc::new(PoolDefinition {
                 targets: vec![target],
                 ttl,
-                ..Pool::new(Vec::new())
+                ..PoolDefinition::new(Vec::new())
             })
         };
         let before = [(pool(1, 30), 'a'), (pool(2, 30), 'b'), (pool(2, 60), 'c')];

@@ -3,17 +3,17 @@
 use std::fmt::Display;
 use std::net::IpAddr;
 
-use portolan_problems::{Kind, Problem};
+use portolan_problems::{Problem, ProblemKind};
 use portolan_target::{MAX_HOST_ADDRESSES, MAX_POOL_TARGETS};
 
-use crate::status::{HostStatus, PoolStatus, State};
+use crate::status::{HostStatus, PoolStatus, TargetState};
 
-pub(crate) const ALL_DOWN: Kind = Kind::critical("all_down");
-pub(crate) const TARGET_DOWN: Kind = Kind::warning("target_down");
-pub(crate) const TARGET_UNRESOLVED: Kind = Kind::warning("target_unresolved");
-pub(crate) const TARGET_TRUNCATED: Kind = Kind::warning("target_truncated");
-pub(crate) const NO_PUBLIC_ADDRESS: Kind = Kind::warning("no_public_address");
-pub(crate) const ABSTAINS: Kind = Kind::warning("pool_abstains");
+pub(crate) const ALL_DOWN: ProblemKind = ProblemKind::critical("all_down");
+pub(crate) const TARGET_DOWN: ProblemKind = ProblemKind::warning("target_down");
+pub(crate) const TARGET_UNRESOLVED: ProblemKind = ProblemKind::warning("target_unresolved");
+pub(crate) const TARGET_TRUNCATED: ProblemKind = ProblemKind::warning("target_truncated");
+pub(crate) const NO_PUBLIC_ADDRESS: ProblemKind = ProblemKind::warning("no_public_address");
+pub(crate) const ABSTAINS: ProblemKind = ProblemKind::warning("pool_abstains");
 
 const PLUGIN: &str = "pool";
 
@@ -27,7 +27,7 @@ pub(crate) fn all_down(pool: &PoolStatus) -> Problem {
     let down = || {
         pool.targets
             .iter()
-            .filter(|(it, _)| it.state == State::Down)
+            .filter(|(it, _)| it.state == TargetState::Down)
     };
     let causes = down().take(MAX_NAMED).map(|(target, cause)| {
         let cause = cause.as_deref().unwrap_or(OUTVOTED);
@@ -108,7 +108,7 @@ pub(crate) fn abstains() -> Problem {
         .with_remedy("Check the routes and firewalls between this host and the targets.")
 }
 
-fn problem(kind: Kind, pool: &str, subject: String, title: String) -> Problem {
+fn problem(kind: ProblemKind, pool: &str, subject: String, title: String) -> Problem {
     Problem::new(kind, subject, title)
         .with_plugin(PLUGIN)
         .with_zone(&pool)

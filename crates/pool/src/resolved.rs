@@ -4,23 +4,23 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use portolan_target::{AddressSource, MAX_POOL_TARGETS, Pool, PoolTarget, Target};
+use portolan_target::{AddressSource, AddressTarget, MAX_POOL_TARGETS, PoolDefinition, PoolTarget};
 
 use crate::status::HostStatus;
 
 /// A pool with the current addresses in place of its host names. Reading it takes no lock.
-pub type SharedPool = Arc<ArcSwap<Pool>>;
+pub type SharedPool = Arc<ArcSwap<PoolDefinition>>;
 
 /// A pool whose targets are all addresses.
-pub(crate) struct Resolved {
-    pub(crate) pool: Pool,
+pub(crate) struct ResolvedPool {
+    pub(crate) pool: PoolDefinition,
     /// The host names that have more addresses than the pool uses.
     pub(crate) truncated: Vec<Arc<str>>,
 }
 
 /// Gives each address of a host name the tier, the weight and the `off` flag of that name.
-pub(crate) fn resolve(pool: &Pool, hosts: &[HostStatus]) -> Resolved {
-    let fixed = |address| AddressSource::Address(Target::Fixed(address));
+pub(crate) fn resolve(pool: &PoolDefinition, hosts: &[HostStatus]) -> ResolvedPool {
+    let fixed = |address| AddressSource::Address(AddressTarget::Fixed(address));
     // Docker hands the address of a stopped container to the next one that starts.
     let is_reassigned = |address: &IpAddr| {
         let mut current = hosts.iter().filter(|it| it.error.is_none());
@@ -47,11 +47,11 @@ pub(crate) fn resolve(pool: &Pool, hosts: &[HostStatus]) -> Resolved {
             ..target.clone()
         }));
     }
-    let pool = Pool {
+    let pool = PoolDefinition {
         targets,
         ..pool.clone()
     };
-    Resolved { pool, truncated }
+    ResolvedPool { pool, truncated }
 }
 
 #[cfg(test)]
@@ -68,7 +68,7 @@ mod tests {
             .collect();
         let pool = tiers(&["a", "b", "c", "d", "e", "198.51.100.1"]);
 
-        let Resolved { pool, truncated } = resolve(&pool, &hosts);
+        let ResolvedPool { pool, truncated } = resolve(&pool, &hosts);
         let tiers = pool.targets.chunk_by(|a, b| a.tier == b.tier);
         assert_eq!(
             tiers.map(<[_]>::len).collect::<Vec<_>>(),
@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_that_no_longer_resolves_gives_up_an_address_that_another_name_has() {
+    fn an_unresolvable_name_gives_up_an_address_that_another_name_has() {
         let stopped = HostStatus {
             error: Some("not found".to_owned()),
             ..host("a", 1..3)
@@ -96,16 +96,16 @@ mod tests {
     }
 
     /// Creates a pool with one tier for each target.
-    fn tiers(targets: &[&str]) -> Pool {
+    fn tiers(targets: &[&str]) -> PoolDefinition {
         let targets = targets.iter().zip(0..).map(|(text, tier)| PoolTarget {
             source: text.parse().unwrap(),
             tier,
             weight: 1,
             is_off: false,
         });
-        Pool {
+        PoolDefinition {
             targets: targets.collect(),
-            ..Pool::new(Vec::new())
+            ..PoolDefinition::new(Vec::new())
         }
     }
 }

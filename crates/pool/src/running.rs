@@ -4,44 +4,46 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use portolan_check::{Probe, Prober};
-use portolan_feed::{Ground, Wish};
-use portolan_problems::Reporter;
-use portolan_table::Row;
-use portolan_target::{AddressSource, Count, Pool, PoolTarget, Public, Tally, Target};
+use portolan_check::{HealthProbe, HealthProber};
+use portolan_feed::{DesiredRecord, Precedence};
+use portolan_problems::ProblemReporter;
+use portolan_table::RecordRow;
+use portolan_target::{
+    AddressSource, AddressTarget, PeerVotes, PoolDefinition, PoolTarget, PublicAddresses, VoteTally,
+};
 use tokio::time::Instant;
 
-use crate::answer::Answer;
-use crate::hosts::Hosts;
+use crate::answer::PoolAnswer;
+use crate::hosts::HostLookups;
 use crate::problems;
-use crate::resolved::{Resolved, SharedPool, resolve};
-use crate::status::{HostStatus, PoolStatus, State, TargetStatus};
+use crate::resolved::{ResolvedPool, SharedPool, resolve};
+use crate::status::{HostStatus, PoolStatus, TargetState, TargetStatus};
 
 /// A pool at work.
-pub(crate) struct Running {
+pub(crate) struct ActivePool {
     /// What it is told.
-    pub(crate) pool: Arc<Pool>,
+    pub(crate) pool: Arc<PoolDefinition>,
     pub(crate) resolved: SharedPool,
     /// The lookups that `resolved` was made from.
     hosts: Vec<HostStatus>,
     /// Its first name, without the final dot.
     pub(crate) name: Arc<str>,
     /// What it answers.
-    pub(crate) answer: Answer,
+    pub(crate) answer: PoolAnswer,
     /// Its targets whose addresses are known.
-    targets: Vec<Probed>,
+    targets: Vec<ProbedTarget>,
     /// The public address that these were made with; `None` if they have to be made again.
-    public: Option<Public>,
+    public: Option<PublicAddresses>,
     /// Whether other servers were told an address of IPv4, and one of IPv6.
-    told: [bool; 2],
+    published_families: [bool; 2],
 }
 
 /// A target and its probes.
-struct Probed {
+struct ProbedTarget {
     /// How it is.
     status: TargetStatus,
     /// One for each check.
-    probes: Vec<Arc<Probe>>,
+    probes: Vec<Arc<HealthProbe>>,
     /// What other members know it by, if they vote on it.
     digest: Option<u64>,
     /// What the probes say together.
@@ -50,9 +52,9 @@ struct Probed {
 
 // === impl Running ===
 
-impl Running {
+impl ActivePool {
     /// A pool that has not begun.
-    pub(crate) fn new(pool: Arc<Pool>) -> Self {
+    pub(crate) fn new(pool: Arc<PoolDefinition>) -> Self {
         let name = pool
             .names
             .first()
@@ -63,21 +65,21 @@ impl Running {
             hosts: Vec::new(),
             pool,
             name: name.trim_end_matches('.').into(),
-            answer: Answer::default(),
+            answer: PoolAnswer::default(),
             targets: Vec::new(),
             public: None,
-            told: [false; 2],
+            published_families: [false; 2],
         }
     }
 
     /// Takes the latest lookups of host names, and raises or clears their problems.
-    pub(crate) fn resolve(&mut self, hosts: &Hosts, reporter: &Reporter) {
+    pub(crate) fn resolve(&mut self, hosts: &HostLookups, reporter: &ProblemReporter) {
         let latest = self.pool.hosts().filter_map(|name| hosts.get(name));
         if latest.clone().eq(&self.hosts) {
             return;
         }
         self.hosts = latest.cloned().collect();
-        let Resolved { pool, truncated } = resolve(&self.pool, &self.hosts);
+        let ResolvedPool { pool, truncated } = resolve(&self.pool, &self.hosts);
         self.resolved.store(Arc::new(pool));
         self.public = None;
         for host in self.active_hosts() {
@@ -108,10 +110,10 @@ impl Running {
     /// Takes what is known now. Says whether its rows may be others.
     pub(crate) fn update(
         &mut self,
-        prober: &Prober,
-        public: &Public,
-        count: &Count,
-        reporter: &Reporter,
+        prober: &HealthProber,
+        public: &PublicAddresses,
+        count: &PeerVotes,
+        reporter: &ProblemReporter,
         now: Instant,
     ) -> bool {
         let before = self.public.replace(*public);
@@ -146,7 +148,7 @@ impl Running {
     }
 
     /// Raises or clears the problems of the whole pool.
-    fn report(&self, was_all_down: bool, reporter: &Reporter) {
+    fn report(&self, was_all_down: bool, reporter: &ProblemReporter) {
         let pool = &*self.name;
         if self.answer.is_all_down {
             reporter.raise_with(problems::all_down(&self.status()), |problem| {
@@ -167,23 +169,27 @@ impl Running {
     }
 
     /// Its rows for the table.
-    pub(crate) fn rows(&self) -> Vec<Row> {
-        let Answer { addresses, ttl, .. } = &self.answer;
+    pub(crate) fn rows(&self) -> Vec<RecordRow> {
+        let PoolAnswer { addresses, ttl, .. } = &self.answer;
         let mut rows = Vec::new();
         for name in &self.pool.names {
-            rows.extend(addresses.iter().map(|&address| Row {
+            rows.extend(addresses.iter().map(|&address| RecordRow {
                 owner: name.clone(),
                 rdata: address.into(),
                 ttl: *ttl,
             }));
-            rows.extend(addresses.is_empty().then(|| Row::placeholder(name.clone())));
+            rows.extend(
+                addresses
+                    .is_empty()
+                    .then(|| RecordRow::placeholder(name.clone())),
+            );
         }
         rows
     }
 
     /// What other servers are told. A name without addresses stays there as it is, so a
     /// restart does not publish a backup while the public address or a host name is looked up.
-    pub(crate) fn wishes(&mut self, public: &Public) -> Vec<Wish> {
+    pub(crate) fn desired_records(&mut self, public: &PublicAddresses) -> Vec<DesiredRecord> {
         let listed = || self.pool.targets.iter().filter(|it| !it.is_off);
         let is_waiting = listed()
             .filter(|it| it.tier == 0)
@@ -196,24 +202,26 @@ impl Running {
         } else {
             &self.answer.addresses[..]
         };
-        let wish = |name| Wish {
+        let record = |name| DesiredRecord {
             name,
             data: addresses.iter().map(|it| (*it).into()).collect(),
             ttl: Some(self.pool.ttl),
             proxied: None,
             provider_specific: None,
             publishers: Vec::new(),
-            ground: Ground::Written,
+            precedence: Precedence::Explicit,
         };
-        let mut wishes: Vec<Wish> = self.pool.names.iter().cloned().map(wish).collect();
+        let mut wishes: Vec<DesiredRecord> = self.pool.names.iter().cloned().map(record).collect();
         for address in addresses {
-            self.told[usize::from(address.is_ipv6())] = true;
+            self.published_families[usize::from(address.is_ipv6())] = true;
         }
         // Once a backup has filled the unknown family, what is there is no public address.
-        let lacks_family =
-            (public.v4.is_none() || public.v6.is_none()) && self.told.contains(&false);
-        if lacks_family && listed().any(|it| it.source.address() == Some(Target::Wan)) {
-            wishes.iter_mut().for_each(Wish::leave_other_family);
+        let lacks_family = (public.v4.is_none() || public.v6.is_none())
+            && self.published_families.contains(&false);
+        if lacks_family && listed().any(|it| it.source.address() == Some(AddressTarget::Wan)) {
+            wishes
+                .iter_mut()
+                .for_each(DesiredRecord::mark_other_family_unknown);
         }
         wishes
     }
@@ -227,7 +235,7 @@ impl Running {
 
     /// How it is.
     pub(crate) fn status(&self) -> PoolStatus {
-        let cause = |target: &Probed| {
+        let cause = |target: &ProbedTarget| {
             target
                 .failure()
                 .map(|(check, cause)| format!("{check}: {cause}"))
@@ -246,12 +254,12 @@ impl Running {
     }
 
     /// Has the addresses probed that its targets stand for.
-    fn probe(&self, prober: &Prober, public: &Public) -> Vec<Probed> {
+    fn probe(&self, prober: &HealthProber, public: &PublicAddresses) -> Vec<ProbedTarget> {
         let pool = self.resolved.load();
         let addresses = |listed: &PoolTarget| public.resolve(listed.source.address().as_slice());
         let off = pool.targets.iter().filter(|it| it.is_off);
         let off: Vec<IpAddr> = off.flat_map(addresses).collect();
-        let mut targets: Vec<Probed> = Vec::with_capacity(pool.targets.len());
+        let mut targets: Vec<ProbedTarget> = Vec::with_capacity(pool.targets.len());
         for listed in &pool.targets {
             for address in addresses(listed) {
                 if targets.iter().any(|it| it.status.address == address) {
@@ -259,12 +267,16 @@ impl Running {
                 }
                 let is_off = off.contains(&address);
                 let checks = if is_off { &[] } else { &pool.checks[..] };
-                targets.push(Probed {
+                targets.push(ProbedTarget {
                     status: TargetStatus {
                         address,
                         tier: listed.tier,
-                        state: if is_off { State::Off } else { State::Up },
-                        votes: Tally::default(),
+                        state: if is_off {
+                            TargetState::Off
+                        } else {
+                            TargetState::Up
+                        },
+                        votes: VoteTally::default(),
                         is_in_doubt: false,
                     },
                     probes: checks
@@ -295,29 +307,29 @@ impl Running {
 
 // === impl Probed ===
 
-impl Probed {
+impl ProbedTarget {
     /// Looks at the probes and the votes.
-    fn update(&mut self, count: &Count, agree: Option<u8>) {
+    fn update(&mut self, count: &PeerVotes, agree: Option<u8>) {
         if self.probes.is_empty() {
             return;
         }
         (self.vote, self.status.is_in_doubt) = (Some(true), false);
         for health in self.probes.iter().map(|probe| probe.health()) {
-            self.status.is_in_doubt |= health.is_in_doubt();
+            self.status.is_in_doubt |= health.is_transitioning();
             if self.vote != Some(false) && health.is_up != Some(true) {
                 self.vote = health.is_up;
             }
         }
         let tally = |vote| match self.digest {
             Some(digest) => count.tally(digest, vote),
-            None => Count::default().tally(0, vote),
+            None => PeerVotes::default().tally(0, vote),
         };
         self.status.votes = tally(self.vote);
         // Until it knows, a member that has just started does not leave it to one that is cut off.
         self.status.state = match tally(self.vote.or(Some(true))).is_up(agree.unwrap_or(100)) {
-            Some(false) => State::Down,
-            _ if self.vote.is_none() => State::Unknown,
-            _ => State::Up,
+            Some(false) => TargetState::Down,
+            _ if self.vote.is_none() => TargetState::Unknown,
+            _ => TargetState::Up,
         };
     }
 
@@ -331,16 +343,16 @@ impl Probed {
     }
 
     /// Raises or clears its problem. `before` is its last state, unless it has just been set up.
-    fn report(&self, pool: &str, before: Option<State>, reporter: &Reporter) {
+    fn report(&self, pool: &str, before: Option<TargetState>, reporter: &ProblemReporter) {
         let TargetStatus {
             address,
             state,
             votes,
             ..
         } = self.status;
-        let was_down = before.map(|before| before == State::Down);
+        let was_down = before.map(|before| before == TargetState::Down);
         let votes = || format!("{} up, {} down", votes.up, votes.down);
-        if state == State::Down {
+        if state == TargetState::Down {
             let failure = self.failure();
             let problem = problems::target_down(pool, address, failure.as_ref());
             reporter.raise_with(problem, |problem| {

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use portolan_target::Tally;
+use portolan_target::VoteTally;
 
 /// How a pool is.
 #[derive(Clone, Debug)]
@@ -42,16 +42,16 @@ pub struct TargetStatus {
     /// Its tier, from 0.
     pub tier: u8,
     /// Its state, by the votes.
-    pub state: State,
+    pub state: TargetState,
     /// The votes that count, that of this server among them.
-    pub votes: Tally,
+    pub votes: VoteTally,
     /// Whether the last probes from here contradict those before.
     pub is_in_doubt: bool,
 }
 
 /// The state of a target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum State {
+pub enum TargetState {
     /// Probes have not decided yet. It is served.
     Unknown,
     /// It passes its checks, or has none.
@@ -72,7 +72,7 @@ impl HostStatus {
 
 // === impl State ===
 
-impl State {
+impl TargetState {
     /// In a word.
     pub fn as_str(self) -> &'static str {
         match self {

@@ -2,18 +2,18 @@
 //!
 //! A problem is a lasting state that an operator should know about, such as an unreachable
 //! upstream or an unreadable file. The component that detects it raises it through its own
-//! [`Reporter`], and clears it on recovery. The log line is written at that moment, and `status`,
+//! [`ProblemReporter`], and clears it on recovery. The log line is written at that moment, and `status`,
 //! the console, the API, `explain` and the metric all read [`active`]. None of them derives
 //! problems from other state.
 //!
 //! Like the log, the registry belongs to the process, so a component needs no handle to reach it.
 //!
 //! ```
-//! use portolan_problems::{Kind, Problem, Reporter};
+//! use portolan_problems::{ProblemKind, Problem, ProblemReporter};
 //!
-//! const FILE_MISSING: Kind = Kind::warning("file_missing");
+//! const FILE_MISSING: ProblemKind = ProblemKind::warning("file_missing");
 //!
-//! let reporter = Reporter::new();
+//! let reporter = ProblemReporter::new();
 //! reporter.raise(
 //!     Problem::new(FILE_MISSING, "/etc/hosts.d/lan", "/etc/hosts.d/lan does not exist.")
 //!         .with_detail("Its names are not served.")
@@ -31,6 +31,6 @@ mod problem;
 mod registry;
 mod reporter;
 
-pub use self::problem::{Kind, Problem, Severity};
-pub use self::registry::{Active, MAX_PER_KIND};
-pub use self::reporter::{Reporter, active};
+pub use self::problem::{Problem, ProblemKind, Severity};
+pub use self::registry::{ActiveProblem, MAX_PER_KIND};
+pub use self::reporter::{ProblemReporter, active};

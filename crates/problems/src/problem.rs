@@ -23,7 +23,7 @@ pub enum Severity {
 /// The code is a public interface: it appears in the API, the log and the metric, and is listed
 /// in `docs/reference/problems.md`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Kind {
+pub struct ProblemKind {
     /// How much problems of this kind matter.
     pub severity: Severity,
     /// The stable name, in snake case.
@@ -34,7 +34,7 @@ pub struct Kind {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
     /// The kind of problem.
-    pub kind: Kind,
+    pub kind: ProblemKind,
     /// The affected file, upstream, container or zone. Empty if it is the whole server.
     pub subject: String,
     /// One sentence that says what is wrong.
@@ -67,7 +67,7 @@ impl Severity {
 
 // === impl Kind ===
 
-impl Kind {
+impl ProblemKind {
     /// Declares a kind with [`Severity::Critical`].
     pub const fn critical(code: &'static str) -> Self {
         Self::new(Severity::Critical, code)
@@ -97,7 +97,7 @@ impl Kind {
 
 impl Problem {
     /// Creates a problem. It needs a [remedy](Self::with_remedy) before it is raised.
-    pub fn new(kind: Kind, subject: impl Into<String>, title: impl Into<String>) -> Self {
+    pub fn new(kind: ProblemKind, subject: impl Into<String>, title: impl Into<String>) -> Self {
         Self {
             kind,
             subject: subject.into(),
@@ -163,7 +163,7 @@ mod tests {
     #[test]
     fn long_texts_are_cut_at_a_character_boundary() {
         let long = format!("a{}", "ü".repeat(MAX_TEXT));
-        let problem = Problem::new(Kind::notice("test"), "", &*long).with_detail(long);
+        let problem = Problem::new(ProblemKind::notice("test"), "", &*long).with_detail(long);
         assert!(problem.title.ends_with("ü..."));
         assert!(problem.title.len() <= MAX_TEXT + 3);
         assert_eq!(problem.detail, problem.title);

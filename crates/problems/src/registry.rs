@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::time::{Instant, SystemTime};
 
 use crate::problem::truncated;
-use crate::{Kind, Problem};
+use crate::{Problem, ProblemKind};
 
 /// The most problems of one kind that one reporter can hold. Further ones are only logged.
 pub const MAX_PER_KIND: usize = 1024;
 
 /// A problem that is currently raised.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Active {
+pub struct ActiveProblem {
     /// The latest description.
     pub problem: Problem,
     /// When the problem was first raised.
@@ -19,31 +19,31 @@ pub struct Active {
 }
 
 /// The identity of a reporter.
-pub(crate) type Owner = u64;
+pub(crate) type ReporterId = u64;
 
 /// One moment on both clocks. Lifetimes use the monotonic one, because a wrong wall clock is one
 /// of the problems that get reported and then corrected.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Now {
+pub(crate) struct ClockReading {
     pub(crate) monotonic: Instant,
     pub(crate) wall: SystemTime,
 }
 
 /// The problems of all reporters, by reporter, kind and subject.
 #[derive(Debug, Default)]
-pub(crate) struct Registry {
-    groups: BTreeMap<(Owner, Kind), BTreeMap<String, Entry>>,
+pub(crate) struct ProblemRegistry {
+    groups: BTreeMap<(ReporterId, ProblemKind), BTreeMap<String, RegistryEntry>>,
 }
 
 #[derive(Debug)]
-struct Entry {
-    active: Active,
+struct RegistryEntry {
+    active: ActiveProblem,
     expires: Option<Instant>,
 }
 
 // === impl Registry ===
 
-impl Registry {
+impl ProblemRegistry {
     pub(crate) const fn new() -> Self {
         Self {
             groups: BTreeMap::new(),
@@ -51,7 +51,12 @@ impl Registry {
     }
 
     /// Stores a problem, and returns whether it is new or has a new title or remedy.
-    pub(crate) fn raise(&mut self, owner: Owner, problem: &Problem, now: Now) -> bool {
+    pub(crate) fn raise(
+        &mut self,
+        owner: ReporterId,
+        problem: &Problem,
+        now: ClockReading,
+    ) -> bool {
         let group = self.groups.entry((owner, problem.kind)).or_default();
         let expires = problem.lifetime.map(|lifetime| now.monotonic + lifetime);
         let known = group.get_mut(&problem.subject);
@@ -64,17 +69,22 @@ impl Registry {
             group.retain(|_, entry| entry.is_live(now));
         }
         if group.len() < MAX_PER_KIND {
-            let active = Active {
+            let active = ActiveProblem {
                 problem: problem.clone(),
                 since: now.wall,
             };
-            group.insert(problem.subject.clone(), Entry { active, expires });
+            group.insert(problem.subject.clone(), RegistryEntry { active, expires });
         }
         true
     }
 
     /// Removes one problem, and returns it if it was raised.
-    pub(crate) fn clear(&mut self, owner: Owner, kind: Kind, subject: &str) -> Option<Problem> {
+    pub(crate) fn clear(
+        &mut self,
+        owner: ReporterId,
+        kind: ProblemKind,
+        subject: &str,
+    ) -> Option<Problem> {
         let entry = self.groups.get_mut(&(owner, kind))?.remove(subject)?;
         Some(entry.active.problem)
     }
@@ -82,8 +92,8 @@ impl Registry {
     /// Removes and returns the problems of a kind whose subject `keep` rejects.
     pub(crate) fn retain(
         &mut self,
-        owner: Owner,
-        kind: Kind,
+        owner: ReporterId,
+        kind: ProblemKind,
         keep: impl Fn(&str) -> bool,
     ) -> Vec<Problem> {
         let group = self.groups.get_mut(&(owner, kind)).into_iter();
@@ -94,7 +104,7 @@ impl Registry {
     }
 
     /// Removes all problems of a reporter.
-    pub(crate) fn remove_owner(&mut self, owner: Owner) {
+    pub(crate) fn remove_owner(&mut self, owner: ReporterId) {
         self.groups.retain(|(other, _), _| *other != owner);
     }
 
@@ -102,8 +112,12 @@ impl Registry {
     ///
     /// A problem that several reporters have raised, such as a file that two server blocks read,
     /// is listed once.
-    pub(crate) fn active(&self, select: impl Fn(Owner) -> bool, now: Now) -> Vec<Active> {
-        let mut all: Vec<&Active> = self
+    pub(crate) fn active(
+        &self,
+        select: impl Fn(ReporterId) -> bool,
+        now: ClockReading,
+    ) -> Vec<ActiveProblem> {
+        let mut all: Vec<&ActiveProblem> = self
             .groups
             .iter()
             .filter(|((owner, _), _)| select(*owner))
@@ -114,9 +128,9 @@ impl Registry {
         all.sort_by_key(|active| (active.problem.kind.severity, active.since));
         let mut seen = std::collections::BTreeSet::new();
         all.retain(|active| seen.insert((active.problem.kind, &active.problem.subject)));
-        let mut all: Vec<Active> = all.into_iter().cloned().collect();
+        let mut all: Vec<ActiveProblem> = all.into_iter().cloned().collect();
         // The subject is the key of the entry, so only this copy of it can be shortened.
-        for Active { problem, .. } in &mut all {
+        for ActiveProblem { problem, .. } in &mut all {
             problem.subject = truncated(std::mem::take(&mut problem.subject));
         }
         all
@@ -125,8 +139,8 @@ impl Registry {
 
 // === impl Entry ===
 
-impl Entry {
-    fn is_live(&self, now: Now) -> bool {
+impl RegistryEntry {
+    fn is_live(&self, now: ClockReading) -> bool {
         self.expires.is_none_or(|expires| now.monotonic < expires)
     }
 }
@@ -137,25 +151,25 @@ mod tests {
 
     use super::*;
 
-    const BROKEN: Kind = Kind::critical("broken");
-    const IGNORED: Kind = Kind::notice("ignored");
+    const BROKEN: ProblemKind = ProblemKind::critical("broken");
+    const IGNORED: ProblemKind = ProblemKind::notice("ignored");
 
-    fn clock() -> impl Fn(u64) -> Now {
+    fn clock() -> impl Fn(u64) -> ClockReading {
         let start = crate::reporter::now();
-        move |seconds| Now {
+        move |seconds| ClockReading {
             monotonic: start.monotonic + Duration::from_secs(seconds),
             wall: start.wall + Duration::from_secs(seconds),
         }
     }
 
-    fn subjects(registry: &Registry, now: Now) -> Vec<String> {
+    fn subjects(registry: &ProblemRegistry, now: ClockReading) -> Vec<String> {
         let active = registry.active(|_| true, now).into_iter();
         active.map(|active| active.problem.subject).collect()
     }
 
     #[test]
     fn problems_are_listed_by_severity_and_then_by_age() {
-        let (mut registry, at) = (Registry::new(), clock());
+        let (mut registry, at) = (ProblemRegistry::new(), clock());
         registry.raise(1, &Problem::new(IGNORED, "label", "t"), at(0));
         registry.raise(2, &Problem::new(BROKEN, "z", "t"), at(1));
         registry.raise(1, &Problem::new(BROKEN, "a", "t"), at(2));
@@ -164,7 +178,7 @@ mod tests {
 
     #[test]
     fn raising_again_updates_the_text_and_keeps_the_start() {
-        let (mut registry, at) = (Registry::new(), clock());
+        let (mut registry, at) = (ProblemRegistry::new(), clock());
         let problem = Problem::new(BROKEN, "a", "t");
         assert!(registry.raise(1, &problem, at(0)));
         assert!(!registry.raise(1, &problem.clone().with_detail("3 times"), at(1)));
@@ -173,13 +187,13 @@ mod tests {
         let since = at(0).wall;
         assert_eq!(
             registry.active(|_| true, at(3)),
-            [Active { problem, since }]
+            [ActiveProblem { problem, since }]
         );
     }
 
     #[test]
     fn a_shared_problem_is_listed_once_until_all_reporters_clear_it() {
-        let (mut registry, at) = (Registry::new(), clock());
+        let (mut registry, at) = (ProblemRegistry::new(), clock());
         for owner in [1, 2] {
             registry.raise(owner, &Problem::new(BROKEN, "a", "t"), at(0));
         }
@@ -192,7 +206,7 @@ mod tests {
 
     #[test]
     fn a_problem_with_a_lifetime_expires_unless_it_is_raised_again() {
-        let (mut registry, at) = (Registry::new(), clock());
+        let (mut registry, at) = (ProblemRegistry::new(), clock());
         let problem = Problem::new(BROKEN, "a", "t").with_lifetime(Duration::from_secs(60));
         registry.raise(1, &problem, at(0));
         assert!(!registry.raise(1, &problem, at(50)));
@@ -203,7 +217,7 @@ mod tests {
 
     #[test]
     fn a_full_kind_does_not_displace_others_and_reuses_expired_entries() {
-        let (mut registry, at) = (Registry::new(), clock());
+        let (mut registry, at) = (ProblemRegistry::new(), clock());
         for number in 0..2 * MAX_PER_KIND {
             let problem = Problem::new(IGNORED, number.to_string(), "t");
             registry.raise(1, &problem.with_lifetime(Duration::from_secs(1)), at(0));

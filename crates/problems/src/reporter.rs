@@ -5,10 +5,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Instant, SystemTime};
 
-use crate::registry::{Now, Owner, Registry};
-use crate::{Active, Kind, MAX_PER_KIND, Problem, Severity};
+use crate::registry::{ClockReading, ProblemRegistry, ReporterId};
+use crate::{ActiveProblem, MAX_PER_KIND, Problem, ProblemKind, Severity};
 
-static REGISTRY: Mutex<Registry> = Mutex::new(Registry::new());
+static REGISTRY: Mutex<ProblemRegistry> = Mutex::new(ProblemRegistry::new());
 
 static NEXT_OWNER: AtomicU64 = AtomicU64::new(0);
 
@@ -17,18 +17,18 @@ static NEXT_OWNER: AtomicU64 = AtomicU64::new(0);
 /// Dropping the reporter withdraws its problems, so a component that a reload removes leaves none
 /// behind. Every method takes a lock: call them when a state changes, not for each query.
 #[derive(Debug)]
-pub struct Reporter {
-    owner: Owner,
+pub struct ProblemReporter {
+    owner: ReporterId,
 }
 
 /// Returns all problems of the process, by severity and then oldest first.
-pub fn active() -> Vec<Active> {
+pub fn active() -> Vec<ActiveProblem> {
     registry().active(|_| true, now())
 }
 
 // === impl Reporter ===
 
-impl Reporter {
+impl ProblemReporter {
     /// Creates a reporter without problems.
     pub fn new() -> Self {
         Self {
@@ -49,27 +49,27 @@ impl Reporter {
     /// end with `problem = problem.kind.code` and `hint = problem.remedy`.
     pub fn raise_with(&self, problem: Problem, log: impl FnOnce(&Problem)) {
         debug_assert!(!problem.remedy.is_empty(), "no remedy: {problem:?}");
-        let is_news = registry().raise(self.owner, &problem, now());
-        if is_news {
+        let should_log = registry().raise(self.owner, &problem, now());
+        if should_log {
             log(&problem);
         }
     }
 
     /// Clears a problem and logs the recovery. Returns whether the problem was raised.
-    pub fn clear(&self, kind: Kind, subject: &str) -> bool {
+    pub fn clear(&self, kind: ProblemKind, subject: &str) -> bool {
         let cleared = registry().clear(self.owner, kind, subject);
         cleared.inspect(log_cleared).is_some()
     }
 
     /// Makes `problems` the only ones of their kind: raises them, and clears all others.
-    pub fn replace(&self, kind: Kind, problems: impl IntoIterator<Item = Problem>) {
+    pub fn replace(&self, kind: ProblemKind, problems: impl IntoIterator<Item = Problem>) {
         self.replace_with(kind, problems, log_raised);
     }
 
     /// Replaces problems as [`replace`](Self::replace) does, but has `log` write the lines.
     pub fn replace_with(
         &self,
-        kind: Kind,
+        kind: ProblemKind,
         problems: impl IntoIterator<Item = Problem>,
         mut log: impl FnMut(&Problem),
     ) {
@@ -85,36 +85,36 @@ impl Reporter {
 
     /// Clears the problems of a kind whose subject `keep` rejects. `keep` runs under the lock of
     /// the registry, so it must not use a reporter.
-    pub fn retain(&self, kind: Kind, keep: impl Fn(&str) -> bool) {
+    pub fn retain(&self, kind: ProblemKind, keep: impl Fn(&str) -> bool) {
         let cleared = registry().retain(self.owner, kind, keep);
         cleared.iter().for_each(log_cleared);
     }
 
     /// Returns the problems that this reporter has raised.
-    pub fn active(&self) -> Vec<Active> {
+    pub fn active(&self) -> Vec<ActiveProblem> {
         registry().active(|owner| owner == self.owner, now())
     }
 }
 
-impl Default for Reporter {
+impl Default for ProblemReporter {
     fn default() -> Self {
         Self::new()
     }
 }
 
-impl Drop for Reporter {
+impl Drop for ProblemReporter {
     fn drop(&mut self) {
         registry().remove_owner(self.owner);
     }
 }
 
-fn registry() -> MutexGuard<'static, Registry> {
+fn registry() -> MutexGuard<'static, ProblemRegistry> {
     REGISTRY.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[expect(clippy::disallowed_methods, reason = "the shell reads the clock")]
-pub(crate) fn now() -> Now {
-    Now {
+pub(crate) fn now() -> ClockReading {
+    ClockReading {
         monotonic: Instant::now(),
         wall: SystemTime::now(),
     }
@@ -144,7 +144,7 @@ fn log_cleared(problem: &Problem) {
 mod tests {
     use super::*;
 
-    const BROKEN: Kind = Kind::critical("broken");
+    const BROKEN: ProblemKind = ProblemKind::critical("broken");
 
     fn broken(subject: &str) -> Problem {
         Problem::new(BROKEN, subject, "It is broken.").with_remedy("Fix it.")
@@ -156,7 +156,7 @@ mod tests {
 
     #[test]
     fn dropping_a_reporter_withdraws_its_problems() {
-        let reporter = Reporter::new();
+        let reporter = ProblemReporter::new();
         reporter.raise(broken("dropped"));
         assert!(is_listed("dropped"));
         drop(reporter);
@@ -165,7 +165,7 @@ mod tests {
 
     #[test]
     fn replacing_logs_only_new_problems_and_clears_the_rest() {
-        let (reporter, mut logged) = (Reporter::new(), Vec::new());
+        let (reporter, mut logged) = (ProblemReporter::new(), Vec::new());
         for subjects in [["a", "b"], ["b", "c"]] {
             let log = |problem: &Problem| logged.push(problem.subject.clone());
             reporter.replace_with(BROKEN, subjects.map(broken), log);

@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_are_of_their_classes() {
+    fn addresses_are_classified() {
         let classes = [
             is_private,
             is_documentation,

@@ -131,7 +131,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn unknown_numbers_print_as_rfc_3597_wants() {
+    fn unknown_codes_use_the_rfc_3597_format() {
         assert_eq!(Rtype(65280).to_string(), "TYPE65280");
         assert_eq!(Class(255).to_string(), "ANY");
         assert_eq!(Class(77).to_string(), "CLASS77");

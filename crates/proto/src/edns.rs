@@ -73,7 +73,7 @@ impl<'a> Edns<'a> {
 impl EdnsReply<'_> {
     /// This, without the text of the error if the OPT has to do with `room`
     /// octets and cannot.
-    pub(crate) fn fitted(&self, room: usize) -> Self {
+    pub(crate) fn shrunk_to_fit(&self, room: usize) -> Self {
         if self.wire_len() <= room {
             return *self;
         }

@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_of_hosts_and_wildcards_are_read() {
+    fn host_names_and_wildcards_are_parsed() {
         for (text, expected) in [
             ("App.Example.org", "app.example.org."),
             ("app.example.org.", "app.example.org."),
@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn what_no_client_asks_for_is_refused() {
+    fn invalid_host_names_are_rejected() {
         for (text, expected) in [
             ("", HostNameError::Name(NameError::Empty)),
             ("a..b", HostNameError::Name(NameError::EmptyLabel)),

@@ -1,10 +1,10 @@
 //! Reading a response from elsewhere, and keeping it as octets.
 
+mod compress;
 mod expand;
 mod fit;
-mod names;
 mod reorder;
-mod sound;
+mod validate;
 
 use smallvec::SmallVec;
 
@@ -27,7 +27,7 @@ pub struct Message {
     /// Where the question ends, if there is one.
     question_end: usize,
     /// Where each record stands, in order.
-    spans: Spans,
+    spans: RecordSpans,
     /// The response code, extended by the OPT.
     rcode: Rcode,
     /// Whether there was an OPT.
@@ -71,11 +71,11 @@ pub struct Record<'a> {
 }
 
 /// Where records stand. Most responses have so few that this takes no allocation.
-type Spans = SmallVec<[Span; 2]>;
+type RecordSpans = SmallVec<[RecordSpan; 2]>;
 
 /// Where a record stands.
 #[derive(Clone, Copy, Debug)]
-struct Span {
+struct RecordSpan {
     /// First octet of the owner.
     start: u16,
     /// First octet of the TTL.
@@ -130,7 +130,7 @@ impl Message {
         let question_end = question_end(&wire, u16::from_be_bytes([q0, q1]))?;
         let walk = match walk(&wire, question_end, counts) {
             Some(walk) => walk,
-            None if flags.has(Flags::TRUNCATED) => Walk::default(),
+            None if flags.has(Flags::TRUNCATED) => RecordScan::default(),
             None => return Err(MessageError::Record),
         };
         let end = walk
@@ -234,9 +234,9 @@ impl Message {
     }
 
     /// Lowers every TTL of a section to `most`.
-    pub fn cap_ttls(&mut self, section: Section, most: u32) {
+    pub fn cap_ttls(&mut self, section: Section, max_ttl: u32) {
         for span in self.spans.iter().filter(|span| span.section == section) {
-            change_ttl(&mut self.wire, span, |ttl| ttl.min(most));
+            change_ttl(&mut self.wire, span, |ttl| ttl.min(max_ttl));
         }
     }
 
@@ -259,7 +259,7 @@ impl Message {
 
     /// Octets of each piece that is held on the heap.
     pub fn heap_sizes(&self) -> [usize; 2] {
-        let spans = self.spans.capacity() * size_of::<Span>();
+        let spans = self.spans.capacity() * size_of::<RecordSpan>();
         let spans = if self.spans.spilled() { spans } else { 0 };
         [self.wire.capacity(), spans]
     }
@@ -334,9 +334,9 @@ impl<'a> Record<'a> {
 
 /// What one pass over the records found.
 #[derive(Default)]
-struct Walk {
+struct RecordScan {
     /// The records before the OPT, or all if the OPT is last or absent.
-    spans: Spans,
+    spans: RecordSpans,
     /// Upper bits of the response code.
     extended_rcode: u8,
     /// Whether there is an OPT.
@@ -348,7 +348,7 @@ struct Walk {
 }
 
 /// Replaces the TTL of a record by what `change` makes of it.
-fn change_ttl(wire: &mut [u8], span: &Span, change: impl Fn(u32) -> u32) {
+fn change_ttl(wire: &mut [u8], span: &RecordSpan, change: impl Fn(u32) -> u32) {
     let octets = wire.get_mut(usize::from(span.ttl_at)..);
     if let Some(octets) = octets.and_then(|tail| tail.first_chunk_mut::<4>()) {
         let ttl = u32::from_be_bytes(*octets);
@@ -382,9 +382,9 @@ fn question_end(wire: &[u8], count: u16) -> Result<usize, MessageError> {
 /// an OPT goes with it: additional data that nothing depends on, or a
 /// signature of the hop (TSIG, SIG(0)). RFC 6891 §6.1.1: there is one OPT, in
 /// the additional section, owned by the root.
-fn walk(wire: &[u8], start: usize, counts: [u8; 6]) -> Option<Walk> {
+fn walk(wire: &[u8], start: usize, counts: [u8; 6]) -> Option<RecordScan> {
     let [a0, a1, n0, n1, r0, r1] = counts;
-    let mut walk = Walk::default();
+    let mut walk = RecordScan::default();
     let mut at = start;
     for (section, count) in [
         (Section::Answer, u16::from_be_bytes([a0, a1])),
@@ -393,11 +393,12 @@ fn walk(wire: &[u8], start: usize, counts: [u8; 6]) -> Option<Walk> {
     ] {
         // The OPT is among the additional records, and needs no room.
         if section != Section::Additional {
-            walk.spans.reserve(usize::from(count).min(RESERVED_SPANS));
+            walk.spans
+                .reserve(usize::from(count).min(MAX_RESERVED_SPANS));
         }
         for _ in 0..count {
             let record = RawRecord::read(wire, at)?;
-            if !sound::is_sound(wire, &walk.spans, at, &record) {
+            if !validate::has_valid_names(wire, &walk.spans, at, &record) {
                 return None;
             }
             if record.rtype == Rtype::OPT {
@@ -409,7 +410,7 @@ fn walk(wire: &[u8], start: usize, counts: [u8; 6]) -> Option<Walk> {
                 walk.extended_rcode = record.ttl.to_be_bytes()[0];
                 (walk.ede, walk.tcp_keepalive) = read_options(&record);
             } else if !walk.edns {
-                walk.spans.push(Span {
+                walk.spans.push(RecordSpan {
                     start: u16::try_from(at).ok()?,
                     ttl_at: u16::try_from(record.ttl_at).ok()?,
                     end: u16::try_from(record.end).ok()?,
@@ -483,7 +484,7 @@ fn expand_name(message: &[u8], at: usize) -> Option<Vec<u8>> {
 const MAX_POINTERS: usize = 127;
 
 /// Most records that room is made for on the word of a header.
-const RESERVED_SPANS: usize = 16;
+const MAX_RESERVED_SPANS: usize = 16;
 
 #[cfg(test)]
 mod tests;

@@ -24,21 +24,21 @@ pub const MAX_LABEL: usize = 63;
 /// query. Cloning is cheap: most names are short enough to be in the value
 /// itself, others are shared.
 #[derive(Clone)]
-pub struct Name(Octets);
+pub struct Name(NameStorage);
 
 /// The octets of a name. Hosts files of 100,000 lines have twice as many names
 /// for a moment; they leave no holes in the heap.
 #[derive(Clone)]
-enum Octets {
+enum NameStorage {
     /// As many as `length` says.
-    Short {
+    Inline {
         /// How many.
         length: u8,
         /// The octets, and zeros behind them.
-        octets: [u8; SHORT],
+        octets: [u8; MAX_INLINE_LEN],
     },
     /// More than [`SHORT`].
-    Long(Arc<[u8]>),
+    Heap(Arc<[u8]>),
 }
 
 /// Why a text is not a domain name.
@@ -125,13 +125,13 @@ impl Name {
 
     /// Takes the octets of a name, lower-case.
     fn from_octets(name: &[u8]) -> Self {
-        let mut octets = [0; SHORT];
+        let mut octets = [0; MAX_INLINE_LEN];
         match (octets.get_mut(..name.len()), u8::try_from(name.len())) {
             (Some(start), Ok(length)) => {
                 start.copy_from_slice(name);
-                Self(Octets::Short { length, octets })
+                Self(NameStorage::Inline { length, octets })
             }
-            _ => Self(Octets::Long(name.into())),
+            _ => Self(NameStorage::Heap(name.into())),
         }
     }
 
@@ -159,8 +159,8 @@ impl Name {
         // casing the whole name leaves the lengths alone.
         let mut name = Self::from_octets(wire);
         match &mut name.0 {
-            Octets::Short { octets, .. } => octets.make_ascii_lowercase(),
-            Octets::Long(octets) => Arc::make_mut(octets).make_ascii_lowercase(),
+            NameStorage::Inline { octets, .. } => octets.make_ascii_lowercase(),
+            NameStorage::Heap(octets) => Arc::make_mut(octets).make_ascii_lowercase(),
         }
         Ok(name)
     }
@@ -173,20 +173,20 @@ impl Name {
             IpAddr::V4(v4) => {
                 for octet in v4.octets().iter().rev() {
                     let digits = octet.to_string();
-                    push_known(&mut wire, digits.as_bytes());
+                    push_valid_label(&mut wire, digits.as_bytes());
                 }
-                push_known(&mut wire, b"in-addr");
+                push_valid_label(&mut wire, b"in-addr");
             }
             IpAddr::V6(v6) => {
                 for octet in v6.octets().iter().rev() {
                     for nibble in [octet & 0x0f, octet >> 4] {
-                        push_known(&mut wire, &[HEX[usize::from(nibble)]]);
+                        push_valid_label(&mut wire, &[HEX[usize::from(nibble)]]);
                     }
                 }
-                push_known(&mut wire, b"ip6");
+                push_valid_label(&mut wire, b"ip6");
             }
         }
-        push_known(&mut wire, b"arpa");
+        push_valid_label(&mut wire, b"arpa");
         wire.push(0);
         Self::from_octets(&wire)
     }
@@ -195,10 +195,10 @@ impl Name {
     #[inline]
     pub fn as_wire(&self) -> &[u8] {
         match &self.0 {
-            Octets::Short { length, octets } => {
+            NameStorage::Inline { length, octets } => {
                 octets.get(..usize::from(*length)).unwrap_or_default()
             }
-            Octets::Long(octets) => octets,
+            NameStorage::Heap(octets) => octets,
         }
     }
 
@@ -249,7 +249,7 @@ impl Name {
     /// `*.` and this name, unless that is too long.
     pub fn wildcard_child(&self) -> Option<Self> {
         let mut wire = Vec::with_capacity(self.as_wire().len() + 2);
-        push_known(&mut wire, b"*");
+        push_valid_label(&mut wire, b"*");
         wire.extend_from_slice(self.as_wire());
         Self::from_lower_wire(&wire).ok()
     }
@@ -259,7 +259,7 @@ impl PartialEq for Name {
     fn eq(&self, other: &Self) -> bool {
         match (&self.0, &other.0) {
             // Of a fixed size, they are compared in registers. A name tells its own length.
-            (Octets::Short { octets, .. }, Octets::Short { octets: others, .. }) => {
+            (NameStorage::Inline { octets, .. }, NameStorage::Inline { octets: others, .. }) => {
                 octets == others
             }
             _ => self.as_wire() == other.as_wire(),
@@ -372,19 +372,19 @@ fn push_label(wire: &mut Vec<u8>, label: &[u8]) -> Result<(), NameError> {
     if let Some(&bad) = label.iter().find(|octet| !octet.is_ascii_graphic()) {
         return Err(NameError::BadCharacter(char::from(bad)));
     }
-    push_known(wire, &label.to_ascii_lowercase());
+    push_valid_label(wire, &label.to_ascii_lowercase());
     Ok(())
 }
 
 /// Appends one label that is known to be short and lower-case.
-fn push_known(wire: &mut Vec<u8>, label: &[u8]) {
+fn push_valid_label(wire: &mut Vec<u8>, label: &[u8]) {
     wire.push(u8::try_from(label.len()).expect("a label is at most 63 octets"));
     wire.extend_from_slice(label);
 }
 
 /// Most octets of a name in the value itself: those of an IPv4 address
 /// reversed, and of most hosts.
-const SHORT: usize = 38;
+const MAX_INLINE_LEN: usize = 38;
 
 /// Digits of IPv6 reverse names.
 const HEX: &[u8; 16] = b"0123456789abcdef";
@@ -415,13 +415,13 @@ mod tests {
     }
 
     #[test]
-    fn octets_that_mean_something_to_a_reader_are_escaped() {
+    fn special_octets_are_escaped() {
         let name = Name::from_wire(b"\x08a.\\\"\n \xff\x1b\x01b\0").unwrap();
         assert_eq!(name.to_string(), r#"a\.\\\"\010\032\255\027.b."#);
     }
 
     #[test]
-    fn text_that_is_no_name_is_refused() {
+    fn invalid_names_are_rejected() {
         let long = "a".repeat(64);
         let too_long = vec!["a".repeat(50); 5].join(".");
         for (text, expected) in [
@@ -478,8 +478,8 @@ mod tests {
     }
 
     #[test]
-    fn long_names_and_short_ones_are_alike() {
-        for length in [SHORT - 8, SHORT - 7, 63] {
+    fn inline_and_heap_names_behave_the_same() {
+        for length in [MAX_INLINE_LEN - 8, MAX_INLINE_LEN - 7, 63] {
             let text = format!("{}.b.ORG", "A".repeat(length));
             let name: Name = text.parse().unwrap();
             let lower = text.to_lowercase();
@@ -494,7 +494,7 @@ mod tests {
             assert!(name > "b.org".parse().unwrap());
             assert_eq!(name.wildcard_child().unwrap().parent(), Some(name));
         }
-        assert_eq!(size_of::<Name>(), SHORT + 2);
+        assert_eq!(size_of::<Name>(), MAX_INLINE_LEN + 2);
     }
 
     #[test]

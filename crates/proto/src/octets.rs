@@ -20,7 +20,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_octet_counts_at_each_length() {
+    fn a_difference_is_found_at_every_position_and_length() {
         for length in 0..40 {
             let one: Vec<u8> = (0..length).collect();
             assert!(are_equal(&one, &one));

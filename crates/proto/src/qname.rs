@@ -8,7 +8,7 @@ use crate::{MAX_LABEL, MAX_NAME, Name, name};
 #[derive(Clone, Copy)]
 pub struct Qname {
     /// The labels and the root label.
-    wire: [u8; ROOM],
+    wire: [u8; BUFFER_LEN],
     /// How much of `wire` is the name.
     length: u8,
 }
@@ -62,8 +62,13 @@ impl Qname {
         // A whole register at a time; what is behind the name is not looked
         // at. No length of a label is an upper-case letter: those are 63 at
         // most.
-        let whole = at.next_multiple_of(REGISTER);
-        for register in self.wire.get_mut(..whole)?.as_chunks_mut::<REGISTER>().0 {
+        let whole = at.next_multiple_of(REGISTER_LEN);
+        for register in self
+            .wire
+            .get_mut(..whole)?
+            .as_chunks_mut::<REGISTER_LEN>()
+            .0
+        {
             register.make_ascii_lowercase();
         }
         self.length = u8::try_from(at).ok()?;
@@ -75,7 +80,7 @@ impl Qname {
 impl Default for Qname {
     fn default() -> Self {
         Self {
-            wire: [0; ROOM],
+            wire: [0; BUFFER_LEN],
             length: 1,
         }
     }
@@ -125,7 +130,7 @@ pub(crate) fn name_length(octets: &[u8]) -> Option<usize> {
 }
 
 /// Octets that are put into lower case at a time.
-const REGISTER: usize = 16;
+const REGISTER_LEN: usize = 16;
 
 /// Octets of the longest name in whole registers.
-const ROOM: usize = MAX_NAME.next_multiple_of(REGISTER);
+const BUFFER_LEN: usize = MAX_NAME.next_multiple_of(REGISTER_LEN);

@@ -28,7 +28,7 @@ pub struct Query<'a> {
 
 /// What to do about a message that is no query to be answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ReadError {
+pub enum QueryReadError {
     /// Say nothing: it is a response, or too short to be answered. An answer
     /// to an answer is a loop.
     Ignore,
@@ -54,7 +54,7 @@ impl<'a> Query<'a> {
     /// header. Otherwise the response code that the client is owed: NOTIMP
     /// for any opcode but QUERY; FORMERR where the counts or the records are
     /// not those of a query (RFC 9619 §4: one question).
-    pub fn read(message: &'a [u8]) -> Result<Self, ReadError> {
+    pub fn read(message: &'a [u8]) -> Result<Self, QueryReadError> {
         Self::read_as(message, Opcode::QUERY)
     }
 
@@ -63,23 +63,23 @@ impl<'a> Query<'a> {
     /// # Errors
     ///
     /// As [`Self::read`], for any opcode but NOTIFY.
-    pub fn read_notify(message: &'a [u8]) -> Result<Self, ReadError> {
+    pub fn read_notify(message: &'a [u8]) -> Result<Self, QueryReadError> {
         Self::read_as(message, Opcode::NOTIFY)
     }
 
     /// Reads a message of one kind.
     #[inline]
-    fn read_as(message: &'a [u8], opcode: Opcode) -> Result<Self, ReadError> {
+    fn read_as(message: &'a [u8], opcode: Opcode) -> Result<Self, QueryReadError> {
         let (header, body) = message
             .split_first_chunk::<HEADER_LEN>()
-            .ok_or(ReadError::Ignore)?;
+            .ok_or(QueryReadError::Ignore)?;
         let [i0, i1, f0, f1, counts @ ..] = *header;
         let id = u16::from_be_bytes([i0, i1]);
         let flags = Flags(u16::from_be_bytes([f0, f1]));
         if flags.has(Flags::RESPONSE) {
-            return Err(ReadError::Ignore);
+            return Err(QueryReadError::Ignore);
         }
-        let answer = |rcode| ReadError::Answer { id, flags, rcode };
+        let answer = |rcode| QueryReadError::Answer { id, flags, rcode };
         if flags.opcode() != opcode {
             return Err(answer(Rcode::NOTIMP));
         }

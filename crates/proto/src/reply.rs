@@ -6,7 +6,7 @@ use crate::{Class, Flags, HEADER_LEN, Message, Name, Qname, Rcode, Rtype, Sectio
 /// A response taken apart. A [`Message`] keeps octets as they came; this is for
 /// what makes records, or puts others in their place.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Reply {
+pub struct DecodedReply {
     /// Response code.
     pub rcode: Rcode,
     /// AA, TC, RA and AD.
@@ -34,10 +34,10 @@ pub struct ReplyRecord {
 
 // === impl Reply ===
 
-impl Reply {
+impl DecodedReply {
     /// Takes a message apart. Records with a name that cannot be read are left
     /// out.
-    pub fn of(message: &Message) -> Self {
+    pub fn from_message(message: &Message) -> Self {
         let records = message.records().filter_map(|record| {
             Some(ReplyRecord {
                 section: record.section,
@@ -100,9 +100,9 @@ impl ReplyRecord {
     /// Appends the record to a message that asks for `qname`. An owner at or below
     /// that name points to it, so that it has the case that the client has written.
     fn write_to(&self, wire: &mut Vec<u8>, qname: &Qname) -> Option<()> {
-        let (owner, asked) = (self.owner.as_wire(), qname.as_wire());
-        match owner.get(..owner.len().wrapping_sub(asked.len())) {
-            Some(labels) if wire_is_within(owner, asked) => {
+        let (owner, query_name) = (self.owner.as_wire(), qname.as_wire());
+        match owner.get(..owner.len().wrapping_sub(query_name.len())) {
+            Some(labels) if wire_is_within(owner, query_name) => {
                 wire.extend_from_slice(labels);
                 wire.extend_from_slice(&QNAME);
             }
@@ -138,8 +138,8 @@ mod tests {
     }
 
     #[test]
-    fn a_reply_survives_the_wire() {
-        let reply = Reply {
+    fn a_reply_survives_a_round_trip() {
+        let reply = DecodedReply {
             rcode: Rcode::NXDOMAIN,
             flags: Flags(Flags::AUTHORITATIVE | Flags::RECURSION_AVAILABLE),
             records: vec![
@@ -149,7 +149,10 @@ mod tests {
         };
         let message = reply.to_message(b"\x01a\0\0\x01\0\x01").unwrap();
         let flags = Flags(Flags::RESPONSE | reply.flags.0 | 3);
-        assert_eq!(Reply::of(&message), Reply { flags, ..reply });
+        assert_eq!(
+            DecodedReply::from_message(&message),
+            DecodedReply { flags, ..reply }
+        );
     }
 
     #[test]
@@ -158,9 +161,9 @@ mod tests {
             owner: "x.a".parse().unwrap(),
             ..record(Section::Answer, Rtype::A, &[1; 4])
         };
-        let reply = Reply {
+        let reply = DecodedReply {
             records: vec![record(Section::Answer, Rtype::A, &[1; 4]), below],
-            ..Reply::default()
+            ..DecodedReply::default()
         };
         let message = reply.to_message(b"\x01A\0\0\x01\0\x01").unwrap();
         assert_eq!(message.wire()[19..21], *b"\xc0\x0c");
@@ -169,9 +172,9 @@ mod tests {
 
     #[test]
     fn codes_above_fifteen_are_kept() {
-        let reply = Reply {
+        let reply = DecodedReply {
             rcode: Rcode(23),
-            ..Reply::default()
+            ..DecodedReply::default()
         };
         let message = reply.to_message(b"\0\0\x01\0\x01").unwrap();
         assert_eq!(message.rcode(), Rcode(23));
@@ -179,14 +182,14 @@ mod tests {
     }
 
     #[test]
-    fn records_stand_in_the_order_of_the_sections() {
-        let reply = Reply {
+    fn records_are_written_in_section_order() {
+        let reply = DecodedReply {
             records: vec![
                 record(Section::Additional, Rtype::A, &[1; 4]),
                 record(Section::Answer, Rtype::A, &[2; 4]),
                 record(Section::Answer, Rtype::A, &[3; 4]),
             ],
-            ..Reply::default()
+            ..DecodedReply::default()
         };
         let message = reply.to_message(b"\x01a\0\0\x01\0\x01").unwrap();
         let order: Vec<u8> = message.records().map(|record| record.rdata()[0]).collect();
@@ -194,11 +197,11 @@ mod tests {
     }
 
     #[test]
-    fn what_is_too_long_is_no_message() {
+    fn an_oversized_reply_cannot_be_encoded() {
         let long = record(Section::Answer, Rtype::TXT, &[0; 60_000]);
-        let reply = Reply {
+        let reply = DecodedReply {
             records: vec![long.clone(), long],
-            ..Reply::default()
+            ..DecodedReply::default()
         };
         assert!(reply.to_message(b"\x01a\0\0\x01\0\x01").is_none());
     }

@@ -7,7 +7,7 @@ use crate::{
 
 /// What the header of a response says.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ResponseHead {
+pub struct ResponseHeader {
     /// Response code; above 15 only where the query has an OPT.
     pub rcode: Rcode,
     /// AA: the data is our own.
@@ -20,7 +20,7 @@ pub struct ResponseHead {
 
 /// The SOA that negative answers about local names carry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Soa {
+pub struct NegativeSoa {
     /// Where the apex stands in the response: in the query name, or in the
     /// target of a CNAME.
     pub apex: u16,
@@ -53,7 +53,7 @@ pub struct ResponseWriter<'b> {
 
 // === impl ResponseHead ===
 
-impl ResponseHead {
+impl ResponseHeader {
     /// A head with a code and no flag.
     pub fn new(rcode: Rcode) -> Self {
         Self {
@@ -93,7 +93,7 @@ impl ResponseHead {
 
 // === impl Soa ===
 
-impl Soa {
+impl NegativeSoa {
     /// Octets of the record.
     #[inline]
     pub fn wire_len(self) -> usize {
@@ -143,7 +143,7 @@ impl<'b> ResponseWriter<'b> {
     pub fn new(
         out: &'b mut Vec<u8>,
         query: &Query<'_>,
-        head: ResponseHead,
+        head: ResponseHeader,
         limit: usize,
         edns: &EdnsReply<'_>,
     ) -> Self {
@@ -204,7 +204,7 @@ impl<'b> ResponseWriter<'b> {
 
     /// Appends the SOA of a negative answer to the authority section
     /// (RFC 2308 §3).
-    pub fn soa(&mut self, soa: Soa) {
+    pub fn soa(&mut self, soa: NegativeSoa) {
         // RFC 1035 §4.1.4: see `record`.
         if soa.apex > MAX_OFFSET {
             self.overflow(Section::Authority);
@@ -245,7 +245,7 @@ impl<'b> ResponseWriter<'b> {
     }
 
     /// Writes a response that is a header alone, to what could not be read.
-    pub fn bare(out: &mut Vec<u8>, id: u16, flags: Flags, rcode: Rcode) {
+    pub fn header_only(out: &mut Vec<u8>, id: u16, flags: Flags, rcode: Rcode) {
         out.clear();
         out.extend_from_slice(&id.to_be_bytes());
         // RFC 4035 §3.2.2: CD says something of queries. In other messages its
@@ -254,7 +254,7 @@ impl<'b> ResponseWriter<'b> {
             Opcode::QUERY => flags,
             _ => Flags(flags.0 & !Flags::CHECKING_DISABLED),
         };
-        let flags = ResponseHead::new(rcode).flags(echoed, false);
+        let flags = ResponseHeader::new(rcode).flags(echoed, false);
         out.extend_from_slice(&flags.to_be_bytes());
         out.extend_from_slice(&[0; 8]);
     }
@@ -266,12 +266,12 @@ impl<'b> ResponseWriter<'b> {
     pub fn relay(
         out: &mut Vec<u8>,
         query: &Query<'_>,
-        head: ResponseHead,
+        head: ResponseHeader,
         message: &Message,
         limit: usize,
         edns: &EdnsReply<'_>,
     ) {
-        pass_on(
+        relay_message(
             out,
             query,
             head,
@@ -283,15 +283,15 @@ impl<'b> ResponseWriter<'b> {
 
     /// The same, with the TTLs that `ttl` makes of those of the message: those
     /// of an answer which was kept for a while.
-    pub fn relay_kept(
+    pub fn relay_cached(
         out: &mut Vec<u8>,
         query: &Query<'_>,
-        head: ResponseHead,
+        head: ResponseHeader,
         (message, ttl): (&Message, impl Fn(u32) -> u32),
         limit: usize,
         edns: &EdnsReply<'_>,
     ) {
-        pass_on(out, query, head, (message, Some(ttl)), limit, edns);
+        relay_message(out, query, head, (message, Some(ttl)), limit, edns);
     }
 
     /// Writes a query to an upstream: the second 16 bits of the header and the
@@ -322,7 +322,7 @@ impl<'b> ResponseWriter<'b> {
 
     /// A query about a name and a type in the class IN, without an OPT. `bits` are the
     /// second 16 bits of its header.
-    pub fn query_about(id: u16, bits: u16, qname: &Name, qtype: Rtype) -> Vec<u8> {
+    pub fn build_query(id: u16, bits: u16, qname: &Name, qtype: Rtype) -> Vec<u8> {
         let (qtype, qclass) = (qtype.0.to_be_bytes(), Class::IN.0.to_be_bytes());
         let question = [qname.as_wire(), &qtype, &qclass].concat();
         let mut octets = Vec::new();
@@ -332,10 +332,10 @@ impl<'b> ResponseWriter<'b> {
 }
 
 /// Passes a message on, with its own TTLs or with what is made of them.
-fn pass_on(
+fn relay_message(
     out: &mut Vec<u8>,
     query: &Query<'_>,
-    head: ResponseHead,
+    head: ResponseHeader,
     (message, ttl): (&Message, Option<impl Fn(u32) -> u32>),
     limit: usize,
     edns: &EdnsReply<'_>,
@@ -358,8 +358,8 @@ fn pass_on(
             }
             counts = message.counts();
         } else {
-            let made = |sent: u32| ttl.as_ref().map_or(sent, |ttl| ttl(sent));
-            let fitted = message.write_fitting(out, room, &made);
+            let map_ttl = |sent: u32| ttl.as_ref().map_or(sent, |ttl| ttl(sent));
+            let fitted = message.write_fitting(out, room, &map_ttl);
             if fitted.truncated {
                 set_truncated(out);
             }
@@ -381,7 +381,7 @@ fn begin(out: &mut Vec<u8>, query: &Query<'_>, flags: u16) {
 /// Octets to set aside for the OPT, of `room` that are left.
 fn opt_reserve(query: &Query<'_>, edns: &EdnsReply<'_>, room: usize) -> usize {
     match query.edns {
-        Some(_) => edns.fitted(room).wire_len(),
+        Some(_) => edns.shrunk_to_fit(room).wire_len(),
         None => 0,
     }
 }
@@ -398,7 +398,8 @@ fn end(
 ) {
     if query.edns.is_some() {
         let room = limit.saturating_sub(out.len());
-        edns.fitted(room).write_to(out, rcode, query.dnssec_ok());
+        edns.shrunk_to_fit(room)
+            .write_to(out, rcode, query.dnssec_ok());
         counts[Section::Additional as usize] += 1;
     }
     write_counts(out, counts);

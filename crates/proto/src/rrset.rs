@@ -137,7 +137,7 @@ impl<'a> RrsetRef<'a> {
     pub fn len(self) -> usize {
         match self.record_length() {
             Some(length) => self.0.len() / length,
-            None => Records(self.0).count(),
+            None => RecordIter(self.0).count(),
         }
     }
 
@@ -146,7 +146,7 @@ impl<'a> RrsetRef<'a> {
         if self.rtype() != Rtype::CNAME {
             return None;
         }
-        Qname::read(self.record(0).get(FIXED..)?)
+        Qname::read(self.record(0).get(FIXED_FIELDS_LEN..)?)
     }
 
     /// The octets of one record after its owner: type, class, TTL, length,
@@ -155,29 +155,32 @@ impl<'a> RrsetRef<'a> {
     pub fn record(self, index: usize) -> &'a [u8] {
         let record = match self.record_length() {
             Some(length) => self.0.get(index * length..(index + 1) * length),
-            None => Records(self.0).nth(index),
+            None => RecordIter(self.0).nth(index),
         };
         record.unwrap_or_default()
     }
 
     /// The data of the records, in wire form.
     pub fn rdata(self) -> impl Iterator<Item = &'a [u8]> {
-        Records(self.0).map(|record| record.get(FIXED..).unwrap_or_default())
+        RecordIter(self.0).map(|record| record.get(FIXED_FIELDS_LEN..).unwrap_or_default())
     }
 
     /// The records, beginning with the one `rotation` asks for and wrapping.
     #[inline]
     pub fn rotated(self, rotation: usize) -> impl Iterator<Item = &'a [u8]> {
         let first = rotation.checked_rem(self.len()).unwrap_or(0);
-        let (head, tail) = (Records(self.0).take(first), Records(self.0).skip(first));
+        let (head, tail) = (
+            RecordIter(self.0).take(first),
+            RecordIter(self.0).skip(first),
+        );
         tail.chain(head)
     }
 
     /// Octets of each record, where all are equally long.
     fn record_length(self) -> Option<usize> {
         match self.rtype() {
-            Rtype::A => Some(FIXED + 4),
-            Rtype::AAAA => Some(FIXED + 16),
+            Rtype::A => Some(FIXED_FIELDS_LEN + 4),
+            Rtype::AAAA => Some(FIXED_FIELDS_LEN + 16),
             _ => None,
         }
     }
@@ -194,17 +197,17 @@ impl fmt::Debug for RrsetRef<'_> {
 }
 
 /// Records one behind the other, each without its owner.
-struct Records<'a>(&'a [u8]);
+struct RecordIter<'a>(&'a [u8]);
 
 // === impl Records ===
 
-impl<'a> Iterator for Records<'a> {
+impl<'a> Iterator for RecordIter<'a> {
     type Item = &'a [u8];
 
     fn next(&mut self) -> Option<&'a [u8]> {
-        let (fixed, _) = self.0.split_first_chunk::<FIXED>()?;
+        let (fixed, _) = self.0.split_first_chunk::<FIXED_FIELDS_LEN>()?;
         let [.., l0, l1] = *fixed;
-        let length = FIXED + usize::from(u16::from_be_bytes([l0, l1]));
+        let length = FIXED_FIELDS_LEN + usize::from(u16::from_be_bytes([l0, l1]));
         let (record, rest) = self.0.split_at_checked(length)?;
         self.0 = rest;
         Some(record)
@@ -213,7 +216,7 @@ impl<'a> Iterator for Records<'a> {
 
 /// Octets of a record between its owner and its data: type, class, TTL,
 /// length.
-const FIXED: usize = 10;
+const FIXED_FIELDS_LEN: usize = 10;
 
 /// The indices `0..count`, beginning at `rotation` and wrapping.
 pub fn rotated(count: usize, rotation: usize) -> impl Iterator<Item = usize> {
@@ -246,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn a_set_of_nothing_is_no_set() {
+    fn encoding_no_values_returns_none() {
         assert_eq!(Rrset::encode([], 60), None);
     }
 
@@ -260,17 +263,17 @@ mod tests {
     }
 
     #[test]
-    fn a_set_on_loan_says_what_the_set_says() {
+    fn a_borrowed_rrset_matches_the_owned_one() {
         let target: Name = "b.example".parse().unwrap();
         let alias = Rrset::encode([&Rdata::Cname(target.clone())], 60).unwrap();
-        let lent = RrsetRef::from_wire(alias.borrowed().as_wire());
-        assert_eq!(lent.target().map(Qname::to_name), Some(target.clone()));
+        let view = RrsetRef::from_wire(alias.borrowed().as_wire());
+        assert_eq!(view.target().map(Qname::to_name), Some(target.clone()));
         assert_eq!(
-            (lent.rtype(), lent.ttl(), lent.len()),
+            (view.rtype(), view.ttl(), view.len()),
             (Rtype::CNAME, 60, 1)
         );
-        assert_eq!(lent.rdata().collect::<Vec<_>>(), [target.as_wire()]);
-        assert_eq!(lent.to_rrset(), alias);
+        assert_eq!(view.rdata().collect::<Vec<_>>(), [target.as_wire()]);
+        assert_eq!(view.to_rrset(), alias);
         let nothing = RrsetRef::from_wire(&[]);
         assert_eq!((nothing.len(), nothing.rotated(3).count()), (0, 0));
     }
@@ -282,19 +285,19 @@ mod tests {
     }
 
     #[test]
-    fn records_of_different_lengths_are_told_apart() {
+    fn variable_length_records_are_split_correctly() {
         let names = ["a", "long.example", "b.c"].map(|text| text.parse::<Name>().unwrap());
         let values = names.clone().map(Rdata::Ptr);
         let set = Rrset::encode(&values, 60).unwrap();
         assert_eq!(set.len(), 3);
         let data = |rotation| -> Vec<&[u8]> {
             let records = set.rotated(rotation);
-            records.map(|record| &record[FIXED..]).collect()
+            records.map(|record| &record[FIXED_FIELDS_LEN..]).collect()
         };
         let [a, b, c] = names.each_ref().map(Name::as_wire);
         assert_eq!(data(0), [a, b, c]);
         assert_eq!(data(4), [b, c, a]);
-        assert_eq!(&set.record(1)[FIXED..], b);
+        assert_eq!(&set.record(1)[FIXED_FIELDS_LEN..], b);
         assert!(set.record(3).is_empty());
     }
 }

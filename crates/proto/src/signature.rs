@@ -6,7 +6,7 @@ use crate::{Class, HEADER_LEN, Name, Rtype};
 
 /// The TSIG record that ends a message.
 #[derive(Clone, Debug)]
-pub struct Signature<'a> {
+pub struct TsigRecord<'a> {
     /// Where the record begins: what stands before it is signed.
     pub start: usize,
     /// Name of the key.
@@ -19,19 +19,19 @@ pub struct Signature<'a> {
 /// or not the only one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("malformed message, or a TSIG record out of place")]
-pub struct Misplaced;
+pub struct TsigFormatError;
 
 // === impl Signature ===
 
-impl<'a> Signature<'a> {
+impl<'a> TsigRecord<'a> {
     /// Finds the signature of a message, if it has one.
     ///
     /// # Errors
     ///
     /// RFC 8945 §5.1: a TSIG record is the last of the additional section, and the only
     /// one. Its class is ANY and its TTL is 0.
-    pub fn find(message: &'a [u8]) -> Result<Option<Self>, Misplaced> {
-        Self::walk(message).ok_or(Misplaced)
+    pub fn find(message: &'a [u8]) -> Result<Option<Self>, TsigFormatError> {
+        Self::walk(message).ok_or(TsigFormatError)
     }
 
     /// Looks at all records; `None` if they are not as they should be.
@@ -89,17 +89,17 @@ mod tests {
         let tsig: &[u8] = b"\x01K\0\0\xfa\0\xff\0\0\0\0\0\x02ab";
         let found = |additional: &[&[u8]]| {
             let message = message(additional);
-            let found = Signature::find(&message)?;
+            let found = TsigRecord::find(&message)?;
             Ok(found.map(|found| (found.start, found.key.to_string(), found.rdata.to_vec())))
         };
         assert_eq!(found(&[]), Ok(None));
         assert_eq!(found(&[opt]), Ok(None));
         let expected = (28, "k.".to_owned(), b"ab".to_vec());
         assert_eq!(found(&[opt, tsig]), Ok(Some(expected)));
-        assert_eq!(found(&[tsig, opt]), Err(Misplaced));
-        assert_eq!(found(&[tsig, tsig]), Err(Misplaced));
-        assert_eq!(found(&[tsig, b"x"]), Err(Misplaced));
-        assert!(Signature::find(&message(&[tsig])[..30]).is_err());
+        assert_eq!(found(&[tsig, opt]), Err(TsigFormatError));
+        assert_eq!(found(&[tsig, tsig]), Err(TsigFormatError));
+        assert_eq!(found(&[tsig, b"x"]), Err(TsigFormatError));
+        assert!(TsigRecord::find(&message(&[tsig])[..30]).is_err());
     }
 
     #[test]
@@ -108,14 +108,14 @@ mod tests {
             b"\0\0\xfa\0\x01\0\0\0\0\0\0",
             b"\0\0\xfa\0\xff\0\0\0\x01\0\0",
         ] {
-            assert!(Signature::find(&message(&[tsig])).is_err());
+            assert!(TsigRecord::find(&message(&[tsig])).is_err());
         }
     }
 
     #[test]
-    fn a_signature_in_another_section_is_none() {
+    fn a_signature_outside_the_additional_section_is_rejected() {
         let mut message = message(&[b"\0\0\xfa\0\xff\0\0\0\0\0\0"]);
         message.swap(7, 11);
-        assert!(Signature::find(&message).is_err());
+        assert!(TsigRecord::find(&message).is_err());
     }
 }

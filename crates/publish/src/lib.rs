@@ -16,10 +16,10 @@
 
 #![forbid(unsafe_code)]
 
-mod failure;
+mod error;
 mod history;
-pub mod mark;
 mod metrics;
+pub mod ownership;
 pub mod plan;
 mod provider;
 mod publisher;
@@ -32,21 +32,21 @@ pub mod web;
 #[cfg(test)]
 mod model;
 
-pub use failure::Failure;
-pub use metrics::Families;
-pub use provider::Applied;
-pub use provider::Outcome;
+pub use error::PublishError;
+pub use metrics::PublishFamilies;
+pub use provider::ApplyResult;
+pub use provider::ChangeOutcome;
+pub use provider::NameLookups;
 pub use provider::Provider;
-pub use provider::Questions;
-pub use publisher::Config;
-pub use publisher::Ending;
 pub use publisher::Publisher;
-pub use publisher::Takeovers;
-pub use report::Entries;
-pub use report::Entry;
-pub use report::Place;
-pub use report::Report;
-pub use report::Reports;
+pub use publisher::PublisherConfig;
+pub use publisher::RunResult;
+pub use publisher::TakeoverHandle;
+pub use report::NameStatus;
+pub use report::NameStatusList;
+pub use report::PublishReports;
+pub use report::ReportKey;
+pub use report::ZoneStatus;
 pub use report::problems::SOURCE_GRACE;
 pub use report::problems::names_not_gathered;
-pub use schedule::Pace;
+pub use schedule::CycleTiming;

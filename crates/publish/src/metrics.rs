@@ -10,11 +10,11 @@ use prometheus::Opts;
 use prometheus::Registry;
 use prometheus::core::Collector;
 
-use crate::plan::Op;
+use crate::plan::ChangeOp;
 
 /// What publishers count.
 #[derive(Clone, Debug)]
-pub struct Families {
+pub struct PublishFamilies {
     /// `portolan_publish_cycles_total`
     pub(crate) cycles: IntCounterVec,
     /// `portolan_publish_cycle_seconds`
@@ -30,12 +30,12 @@ pub struct Families {
     /// `portolan_publish_active`
     pub(crate) active: IntGaugeVec,
     /// The same under the names that external-dns-docker has for it.
-    pub(crate) former: Former,
+    pub(crate) legacy: LegacyMetrics,
 }
 
 /// What external-dns-docker counts: all publishers together.
 #[derive(Clone, Debug)]
-pub(crate) struct Former {
+pub(crate) struct LegacyMetrics {
     /// `external_dns_docker_reconciliations_total`
     pub(crate) cycles: IntCounterVec,
     /// `external_dns_docker_reconciliation_duration_seconds`
@@ -48,7 +48,7 @@ pub(crate) struct Former {
 
 // === impl Families ===
 
-impl Families {
+impl PublishFamilies {
     /// Registers the families.
     ///
     /// # Errors
@@ -56,20 +56,20 @@ impl Families {
     /// If they are registered already.
     pub fn register(registry: &Registry) -> prometheus::Result<Self> {
         let counter = |name: &str, help: &str, labels: &[&str]| {
-            put(registry, IntCounterVec::new(Opts::new(name, help), labels)?)
+            register_collector(registry, IntCounterVec::new(Opts::new(name, help), labels)?)
         };
         let gauge = |name: &str, help: &str, labels: &[&str]| {
-            put(registry, IntGaugeVec::new(Opts::new(name, help), labels)?)
+            register_collector(registry, IntGaugeVec::new(Opts::new(name, help), labels)?)
         };
         let seconds = HistogramOpts::new(
             "portolan_publish_cycle_seconds",
             "Time to reconcile a zone with the desired records.",
         );
-        let former_seconds = HistogramOpts::new(
+        let legacy_seconds = HistogramOpts::new(
             "external_dns_docker_reconciliation_duration_seconds",
             "Time to reconcile a zone, across all publishers.",
         );
-        let former_records = IntGauge::new(
+        let legacy_records = IntGauge::new(
             "external_dns_docker_records_managed",
             "Names that are published by all publishers.",
         );
@@ -79,7 +79,7 @@ impl Families {
                 "Reconciliations of a zone with the desired records.",
                 &["publisher", "result"],
             )?,
-            seconds: put(registry, HistogramVec::new(seconds, &["publisher"])?)?,
+            seconds: register_collector(registry, HistogramVec::new(seconds, &["publisher"])?)?,
             records: gauge(
                 "portolan_publish_records",
                 "Names by state.",
@@ -105,14 +105,14 @@ impl Families {
                 "1 if this server publishes, or 0 if another cluster member does.",
                 &["publisher"],
             )?,
-            former: Former {
+            legacy: LegacyMetrics {
                 cycles: counter(
                     "external_dns_docker_reconciliations_total",
                     "Reconciliations of a zone, summed over all publishers.",
                     &["result"],
                 )?,
-                seconds: put(registry, Histogram::with_opts(former_seconds)?)?,
-                records: put(registry, former_records?)?,
+                seconds: register_collector(registry, Histogram::with_opts(legacy_seconds)?)?,
+                records: register_collector(registry, legacy_records?)?,
                 changes: counter(
                     "external_dns_docker_dns_operations_total",
                     "Names changed at another server, summed over all publishers.",
@@ -123,33 +123,36 @@ impl Families {
     }
 
     /// Counts a cycle.
-    pub(crate) fn count_cycle(&self, publisher: &str, is_good: bool, seconds: f64) {
-        let result = result(is_good);
+    pub(crate) fn count_cycle(&self, publisher: &str, is_success: bool, seconds: f64) {
+        let result = result_label(is_success);
         self.cycles.with_label_values(&[publisher, result]).inc();
         self.seconds
             .with_label_values(&[publisher])
             .observe(seconds);
-        self.former.cycles.with_label_values(&[result]).inc();
-        self.former.seconds.observe(seconds);
+        self.legacy.cycles.with_label_values(&[result]).inc();
+        self.legacy.seconds.observe(seconds);
     }
 
     /// Counts a change.
-    pub(crate) fn count_change(&self, publisher: &str, op: Op, is_good: bool) {
-        let (op, result) = (op.to_string(), result(is_good));
+    pub(crate) fn count_change(&self, publisher: &str, op: ChangeOp, is_success: bool) {
+        let (op, result) = (op.to_string(), result_label(is_success));
         self.changes
             .with_label_values(&[publisher, &op, result])
             .inc();
-        self.former.changes.with_label_values(&[&op, result]).inc();
+        self.legacy.changes.with_label_values(&[&op, result]).inc();
     }
 }
 
 /// A result in the words that both programs have.
-fn result(is_good: bool) -> &'static str {
-    if is_good { "success" } else { "error" }
+fn result_label(is_success: bool) -> &'static str {
+    if is_success { "success" } else { "error" }
 }
 
 /// Registers a collector.
-fn put<C: Collector + Clone + 'static>(registry: &Registry, collector: C) -> prometheus::Result<C> {
+fn register_collector<C: Collector + Clone + 'static>(
+    registry: &Registry,
+    collector: C,
+) -> prometheus::Result<C> {
     registry.register(Box::new(collector.clone()))?;
     Ok(collector)
 }

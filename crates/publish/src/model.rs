@@ -11,22 +11,22 @@ use portolan_proto::Rtype;
 use portolan_proto::Section;
 use portolan_zone::Zone;
 
-use crate::mark;
-use crate::plan::Plan;
-use crate::rfc2136::update::Edit;
+use crate::ownership;
+use crate::plan::ZonePlan;
+use crate::rfc2136::update::DynamicUpdate;
 use crate::rfc2136::update::Prerequisite;
-use crate::rfc2136::update::Update;
+use crate::rfc2136::update::UpdateOperation;
 
 /// RRsets by name and type, each with its TTL and data.
-pub(crate) type Sets = BTreeMap<(Name, Rtype), (u32, BTreeSet<Vec<u8>>)>;
+pub(crate) type RrsetMap = BTreeMap<(Name, Rtype), (u32, BTreeSet<Vec<u8>>)>;
 
 /// The zone `example.org`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Model(pub(crate) Sets);
+pub(crate) struct ModelZone(pub(crate) RrsetMap);
 
 // === impl Model ===
 
-impl Model {
+impl ModelZone {
     /// The apex.
     pub(crate) fn apex() -> Name {
         "example.org".parse().unwrap()
@@ -50,7 +50,7 @@ impl Model {
 
     /// Adds a text.
     pub(crate) fn add_text(&mut self, name: &Name, text: &str) {
-        self.add(name, Rtype::TXT, 300, mark::rdata(text));
+        self.add(name, Rtype::TXT, 300, ownership::txt_rdata(text));
     }
 
     /// What a transfer gives.
@@ -71,20 +71,20 @@ impl Model {
             })
         });
         let loaded = Zone::from_records(apex, records);
-        loaded.unwrap_or_else(|mistake| panic!("{mistake}")).zone
+        loaded.unwrap_or_else(|error| panic!("{error}")).zone
     }
 
     /// Makes all changes of a plan, each as a message of its own.
-    pub(crate) fn apply(&mut self, plan: &Plan, owner: &str) {
+    pub(crate) fn apply(&mut self, plan: &ZonePlan, owner: &str) {
         for change in &plan.changes {
-            let update = Update::of(change, owner);
+            let update = DynamicUpdate::from_change(change, owner);
             let result = self.update(&update);
             assert_eq!(result, Ok(()), "{change:#?}\n{update:#?}");
         }
     }
 
     /// Does what a message asks for, or nothing of it.
-    pub(crate) fn update(&mut self, update: &Update) -> Result<(), Rcode> {
+    pub(crate) fn update(&mut self, update: &DynamicUpdate) -> Result<(), Rcode> {
         let has_name = |name: &Name| self.0.keys().any(|(owner, _)| owner == name);
         for prerequisite in &update.prerequisites {
             match prerequisite {
@@ -111,12 +111,12 @@ impl Model {
     }
 
     /// Does one thing (RFC 2136 §3.4.2).
-    fn edit(&mut self, edit: &Edit) {
+    fn edit(&mut self, edit: &UpdateOperation) {
         let is_fixed = |name: &Name, rtype: Rtype| {
             *name == Self::apex() && matches!(rtype, Rtype::SOA | Rtype::NS)
         };
         match edit {
-            Edit::Add(name, rtype, ttl, rdata) => {
+            UpdateOperation::Add(name, rtype, ttl, rdata) => {
                 let is_alias = *rtype == Rtype::CNAME;
                 let mut others = self.0.keys().filter(|(owner, _)| owner == name);
                 // An alias and anything else: the server says nothing and does nothing.
@@ -128,13 +128,13 @@ impl Model {
                 }
                 self.add(name, *rtype, *ttl, rdata.clone());
             }
-            Edit::DeleteName(name) => {
+            UpdateOperation::DeleteName(name) => {
                 self.0
                     .retain(|(owner, rtype), _| owner != name || is_fixed(owner, *rtype));
             }
-            Edit::DeleteSet(name, rtype) if is_fixed(name, *rtype) => {}
-            Edit::DeleteSet(name, rtype) => drop(self.0.remove(&(name.clone(), *rtype))),
-            Edit::DeleteText(name, text) => {
+            UpdateOperation::DeleteSet(name, rtype) if is_fixed(name, *rtype) => {}
+            UpdateOperation::DeleteSet(name, rtype) => drop(self.0.remove(&(name.clone(), *rtype))),
+            UpdateOperation::DeleteText(name, text) => {
                 let key = (name.clone(), Rtype::TXT);
                 if let Some((_, data)) = self.0.get_mut(&key) {
                     data.remove(&**text);

@@ -7,49 +7,49 @@
 //! A [`Change`] is all that happens to one name, so that another type is one step.
 
 mod goal;
-mod judge;
+mod name;
 mod networks;
-mod nodes;
 mod reverse;
 mod scope;
 mod takeover;
+mod zone_index;
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
+use portolan_feed::DesiredRecord;
 use portolan_feed::ProviderSpecific;
-use portolan_feed::Wish;
 use portolan_proto::Name;
 use portolan_proto::Rdata;
 use portolan_proto::RrsetRef;
 use portolan_proto::Rtype;
 use portolan_zone::Zone;
 
-use crate::mark;
-use crate::mark::Adopted;
-use crate::mark::Places;
-use crate::mark::Seal;
+use crate::ownership;
+use crate::ownership::AdoptionRule;
+use crate::ownership::OwnershipKey;
+use crate::ownership::OwnershipNames;
 
+pub(crate) use goal::NO_ZONE_REASONS;
 pub(crate) use goal::OTHER_TYPE;
-pub use goal::Target;
-pub(crate) use goal::UNPLACED;
-pub(crate) use goal::values;
-pub use networks::Network;
-pub use networks::Networks;
+pub use goal::SubstituteTarget;
+pub(crate) use goal::published_values;
+pub use networks::AddressFilter;
+pub use networks::AddressRange;
 pub(crate) use reverse::add_pointers;
 pub(crate) use reverse::keep_pointers;
-pub(crate) use reverse::waiting;
-pub use scope::Domain;
-pub use scope::Scope;
+pub(crate) use reverse::waiting_names;
+pub use scope::DomainFilter;
+pub use scope::NameScope;
 
-use goal::Goals;
-use judge::Judge;
-use nodes::Nodes;
+use goal::ZoneGoals;
+use name::NamePlanner;
+use zone_index::ZoneIndex;
 
 /// What is in a zone.
-pub trait Content {
+pub trait ZoneContent {
     /// The name that all others are below.
     fn apex(&self) -> &Name;
 
@@ -67,60 +67,60 @@ pub trait Content {
     }
 
     /// Whether the provider takes care of a name.
-    fn takes(&self, _name: &Name) -> bool {
+    fn accepts(&self, _name: &Name) -> bool {
         true
     }
 }
 
 /// What is to change, and what is left alone.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Plan {
+pub struct ZonePlan {
     /// The changes, by name.
-    pub changes: Vec<Change>,
+    pub changes: Vec<NameChange>,
     /// The names that are left alone, or a part of them, and why.
-    pub kept: BTreeMap<Name, Kept>,
+    pub skipped: BTreeMap<Name, SkipReason>,
     /// Those of the kept names whose existing records a takeover would replace.
     pub claimable: BTreeSet<Name>,
     /// How many RRsets of the zone are ours.
     pub owned: usize,
     /// The names that have them.
-    pub ours: Vec<Name>,
+    pub owned_names: Vec<Name>,
 }
 
 /// Everything that happens to one name.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Change {
+pub struct NameChange {
     /// The name.
     pub name: Name,
     /// Its RRsets that are ours, or become so; also those that stay as they are, which
     /// prove that the name is ours.
-    pub parts: Vec<Part>,
+    pub parts: Vec<RrsetChange>,
     /// Marks of other programs that no RRset needs any more.
-    pub retired: Vec<Proof>,
+    pub retired: Vec<OwnershipProof>,
     /// The published types whose existing RRsets the change does not touch.
     pub untouched: Vec<Rtype>,
 }
 
 /// One RRset of a change.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Part {
+pub struct RrsetChange {
     /// Its type.
     pub rtype: Rtype,
     /// Where its mark belongs.
-    pub place: Option<Name>,
+    pub ownership_name: Option<Name>,
     /// What is there.
-    pub before: Option<Set>,
+    pub before: Option<RecordSet>,
     /// The mark that says that it is ours; none if there is none yet.
-    pub proof: Option<Proof>,
+    pub proof: Option<OwnershipProof>,
     /// Whether that is our own mark, and not one that is taken over.
-    pub is_marked: bool,
+    pub is_owned: bool,
     /// What is to be there.
-    pub after: Option<Set>,
+    pub after: Option<RecordSet>,
 }
 
 /// The values of a name and type.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Set {
+pub struct RecordSet {
     /// TTL in seconds.
     pub ttl: u32,
     /// Whether Cloudflare proxies it.
@@ -133,18 +133,18 @@ pub struct Set {
 
 /// The TXT RRset of a mark, as it is in the zone.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Proof {
+pub struct OwnershipProof {
     /// Its name.
     pub name: Name,
     /// The data of its records; several where other texts stand beside the mark.
     pub texts: Vec<Box<[u8]>>,
     /// The one that is the mark.
-    pub mark: Box<[u8]>,
+    pub record: Box<[u8]>,
 }
 
 /// What happens to a name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Op {
+pub enum ChangeOp {
     /// It comes into being.
     Create,
     /// It gets other values, or another mark.
@@ -155,16 +155,16 @@ pub enum Op {
 
 /// Why a name is left alone.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Kept {
+pub struct SkipReason {
     /// In a word.
-    pub state: State,
+    pub state: NameState,
     /// In a sentence.
     pub why: String,
 }
 
 /// What becomes of a name that is wanted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum State {
+pub enum NameState {
     /// Others are told.
     Published,
     /// Somebody has made a record by hand.
@@ -191,19 +191,19 @@ pub enum State {
 
 /// What a publisher may do, and how.
 #[derive(Clone, Debug)]
-pub struct Settings {
+pub struct PlanSettings {
     /// Who we are in the zone.
     pub owner: String,
     /// Which changes are made.
-    pub policy: Policy,
+    pub policy: SyncPolicy,
     /// Which names are published.
-    pub scope: Scope,
+    pub scope: NameScope,
     /// Which types are.
     pub types: Vec<Rtype>,
     /// Which addresses are.
-    pub networks: Networks,
+    pub networks: AddressFilter,
     /// What is published in the place of the others.
-    pub target: Option<Target>,
+    pub target: Option<SubstituteTarget>,
     /// TTL of what has none, in seconds.
     pub ttl: u32,
     /// The least TTL.
@@ -211,19 +211,19 @@ pub struct Settings {
     /// The greatest TTL.
     pub max_ttl: u32,
     /// The names that are proxied unless a source says otherwise; `None` without a proxy.
-    pub proxied: Option<Vec<Domain>>,
+    pub proxied: Option<Vec<DomainFilter>>,
     /// What says that a record is ours.
-    pub ownership: Ownership,
+    pub ownership: OwnershipMode,
     /// Where marks are.
-    pub places: Places,
+    pub ownership_names: OwnershipNames,
     /// Whether a zone may be an alias itself.
     pub has_apex_alias: bool,
     /// How much may be deleted at a time.
-    pub max_delete: MaxDelete,
+    pub max_delete: DeletionLimit,
     /// Whose records are taken over.
-    pub adopt: Vec<Adopted>,
+    pub adopt: Vec<AdoptionRule>,
     /// What marks that are taken over may be encrypted with.
-    pub seal: Option<Seal>,
+    pub ownership_key: Option<OwnershipKey>,
     /// Whether the provider accepts provider-specific properties.
     pub has_provider_specific: bool,
     /// The names whose existing records the user has asked to take over.
@@ -232,7 +232,7 @@ pub struct Settings {
 
 /// What says that a record is ours.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Ownership {
+pub enum OwnershipMode {
     /// A TXT record.
     Txt,
     /// Its comment.
@@ -243,7 +243,7 @@ pub enum Ownership {
 
 /// Which changes are made.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Policy {
+pub enum SyncPolicy {
     /// All.
     #[default]
     Sync,
@@ -255,7 +255,7 @@ pub enum Policy {
 
 /// How much may be deleted at a time without being asked for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum MaxDelete {
+pub enum DeletionLimit {
     /// So many percent of what is ours.
     Share(u8),
     /// So many RRsets.
@@ -263,52 +263,52 @@ pub enum MaxDelete {
 }
 
 /// So many RRsets may always be deleted.
-const FEW: usize = 5;
+const ALWAYS_DELETABLE: usize = 5;
 
 /// What has to change in a zone.
 pub fn plan<'w>(
-    wishes: impl IntoIterator<Item = &'w Wish>,
-    zone: &dyn Content,
-    settings: &Settings,
-) -> Plan {
-    let nodes = Nodes::of(zone, settings);
-    let judge = Judge {
+    desired: impl IntoIterator<Item = &'w DesiredRecord>,
+    zone: &dyn ZoneContent,
+    settings: &PlanSettings,
+) -> ZonePlan {
+    let nodes = ZoneIndex::new(zone, settings);
+    let planner = NamePlanner {
         nodes: &nodes,
         settings,
     };
-    let mut plan = Plan::default();
-    let mut goals = Goals::of(wishes, zone, settings, |name, mut goal, unknown| {
-        judge.keep_unknown(name, &mut goal, unknown);
-        let verdict = judge.wanted(name, &goal);
+    let mut plan = ZonePlan::default();
+    let mut goals = ZoneGoals::merge(desired, zone, settings, |name, mut goal, unknown| {
+        planner.keep_unknown(name, &mut goal, unknown);
+        let verdict = planner.plan_wanted(name, &goal);
         plan.claimable
             .extend(verdict.is_claimable.then(|| name.clone()));
-        plan.kept
-            .extend(verdict.kept.map(|kept| (name.clone(), kept)));
+        plan.skipped
+            .extend(verdict.skipped.map(|skipped| (name.clone(), skipped)));
         plan.changes.extend(verdict.change);
     });
-    plan.kept.append(&mut goals.kept);
-    plan.ours = nodes.owned().collect();
-    plan.owned = plan.ours.len();
-    plan.ours.sort_unstable();
-    plan.ours.dedup();
-    for name in &plan.ours {
-        let is_left = goals.has(name) || goals.untouched.contains(name);
-        if !is_left && settings.scope.has(name) && zone.takes(name) {
-            plan.changes.extend(judge.unwanted(name));
+    plan.skipped.append(&mut goals.skipped);
+    plan.owned_names = nodes.owned().collect();
+    plan.owned = plan.owned_names.len();
+    plan.owned_names.sort_unstable();
+    plan.owned_names.dedup();
+    for name in &plan.owned_names {
+        let is_left = goals.contains(name) || goals.untouched.contains(name);
+        if !is_left && settings.scope.contains(name) && zone.accepts(name) {
+            plan.changes.extend(planner.plan_unwanted(name));
         }
     }
     if !settings.adopt.is_empty() {
-        plan.keep_adoptable(&nodes, &goals);
+        plan.skip_adoptable(&nodes, &goals);
     }
     plan.changes
         .sort_unstable_by(|one, other| one.name.cmp(&other.name));
-    plan.obey(settings);
+    plan.apply_policy(settings);
     plan
 }
 
 // === impl Zone ===
 
-impl Content for Zone {
+impl ZoneContent for Zone {
     fn apex(&self) -> &Name {
         self.apex()
     }
@@ -320,11 +320,11 @@ impl Content for Zone {
 
 // === impl Plan ===
 
-impl Plan {
+impl ZonePlan {
     /// Lists what was another program's and is not wanted: other hosts may share its owner.
-    fn keep_adoptable(&mut self, nodes: &Nodes<'_>, goals: &Goals<'_>) {
+    fn skip_adoptable(&mut self, nodes: &ZoneIndex<'_>, goals: &ZoneGoals<'_>) {
         for name in nodes.names() {
-            if goals.has(name) || self.kept.contains_key(name) {
+            if goals.contains(name) || self.skipped.contains_key(name) {
                 continue;
             }
             if let Some(owner) = nodes.adoptable(name) {
@@ -332,31 +332,34 @@ impl Plan {
                     "it belongs to the owner {owner}, and no source provides it. It is left \
                      unchanged, and is adopted when a source provides it"
                 );
-                let state = State::Foreign;
-                self.kept.insert(name.clone(), Kept { state, why });
+                let state = NameState::Foreign;
+                self.skipped.insert(name.clone(), SkipReason { state, why });
             }
         }
     }
 
     /// Leaves out what the policy forbids.
-    fn obey(&mut self, settings: &Settings) {
+    fn apply_policy(&mut self, settings: &PlanSettings) {
         self.changes.retain(|change| match settings.policy {
-            Policy::Sync => true,
-            Policy::UpsertOnly => change.op() != Op::Delete,
-            Policy::CreateOnly => match change.op() {
-                Op::Create => true,
-                Op::Update => settings.take_over.contains(&change.name),
-                Op::Delete => false,
+            SyncPolicy::Sync => true,
+            SyncPolicy::UpsertOnly => change.op() != ChangeOp::Delete,
+            SyncPolicy::CreateOnly => match change.op() {
+                ChangeOp::Create => true,
+                ChangeOp::Update => settings.take_over.contains(&change.name),
+                ChangeOp::Delete => false,
             },
         });
     }
 
     /// Leaves out a change, and says why.
-    pub(crate) fn keep(&mut self, mut judge: impl FnMut(&Change) -> Option<Kept>) {
-        let kept = &mut self.kept;
-        self.changes.retain(|change| match judge(change) {
+    pub(crate) fn skip_changes(
+        &mut self,
+        mut skip_reason: impl FnMut(&NameChange) -> Option<SkipReason>,
+    ) {
+        let skipped = &mut self.skipped;
+        self.changes.retain(|change| match skip_reason(change) {
             Some(why) => {
-                kept.insert(change.name.clone(), why);
+                skipped.insert(change.name.clone(), why);
                 false
             }
             None => true,
@@ -365,16 +368,17 @@ impl Plan {
 
     /// Holds deletions back if they are many: somebody has to confirm them. Those of
     /// `confirmed` names go.
-    pub fn hold(&mut self, max: MaxDelete, confirmed: &BTreeSet<Name>) {
-        let is_open =
-            |change: &&Change| change.op() == Op::Delete && !confirmed.contains(&change.name);
+    pub fn hold_mass_deletion(&mut self, max: DeletionLimit, confirmed: &BTreeSet<Name>) {
+        let is_open = |change: &&NameChange| {
+            change.op() == ChangeOp::Delete && !confirmed.contains(&change.name)
+        };
         let open = self.changes.iter().filter(is_open);
         let count: usize = open.map(|change| change.parts.len()).sum();
-        let is_much = match max {
-            MaxDelete::Share(percent) => count * 100 > self.owned * usize::from(percent),
-            MaxDelete::Count(most) => count > most,
+        let exceeds_limit = match max {
+            DeletionLimit::Share(percent) => count * 100 > self.owned * usize::from(percent),
+            DeletionLimit::Count(limit) => count > limit,
         };
-        if count <= FEW || !is_much {
+        if count <= ALWAYS_DELETABLE || !exceeds_limit {
             return;
         }
         let why = format!(
@@ -382,9 +386,9 @@ impl Plan {
              confirmation",
             self.owned
         );
-        self.keep(|change| {
-            is_open(&change).then(|| Kept {
-                state: State::Held,
+        self.skip_changes(|change| {
+            is_open(&change).then(|| SkipReason {
+                state: NameState::Held,
                 why: why.clone(),
             })
         });
@@ -393,21 +397,21 @@ impl Plan {
 
 // === impl Change ===
 
-impl Change {
+impl NameChange {
     /// What happens to the name.
-    pub fn op(&self) -> Op {
-        let is_there = self.parts.iter().any(|part| part.before.is_some());
+    pub fn op(&self) -> ChangeOp {
+        let exists = self.parts.iter().any(|part| part.before.is_some());
         let is_wanted = self.parts.iter().any(|part| part.after.is_some());
-        match (is_there, is_wanted) {
-            (_, false) => Op::Delete,
-            (false, true) => Op::Create,
-            (true, true) => Op::Update,
+        match (exists, is_wanted) {
+            (_, false) => ChangeOp::Delete,
+            (false, true) => ChangeOp::Create,
+            (true, true) => ChangeOp::Update,
         }
     }
 
     /// The values that the name gets, or loses if it gets none.
-    pub fn values(&self) -> impl Iterator<Item = (Rtype, &Set)> {
-        let is_deletion = self.op() == Op::Delete;
+    pub fn values(&self) -> impl Iterator<Item = (Rtype, &RecordSet)> {
+        let is_deletion = self.op() == ChangeOp::Delete;
         self.parts.iter().filter_map(move |part| {
             let set = match is_deletion {
                 true => part.before.as_ref(),
@@ -420,16 +424,16 @@ impl Change {
 
 // === impl Part ===
 
-impl Part {
+impl RrsetChange {
     /// Whether nothing of it changes.
-    pub fn stays(&self) -> bool {
-        self.before == self.after && self.after.is_some() == self.is_marked
+    pub fn is_unchanged(&self) -> bool {
+        self.before == self.after && self.after.is_some() == self.is_owned
     }
 }
 
 // === impl Set ===
 
-impl Set {
+impl RecordSet {
     /// The values as people write them.
     pub(crate) fn texts(&self) -> Vec<String> {
         let text = |value: &Rdata| match value {
@@ -441,7 +445,7 @@ impl Set {
     }
 
     /// An RRset of a zone; none of a type that is not published.
-    fn read(set: RrsetRef<'_>, is_proxied: bool) -> Option<Self> {
+    fn from_rrset(set: RrsetRef<'_>, is_proxied: bool) -> Option<Self> {
         let rtype = set.rtype();
         let data = set.rdata().map(|rdata| {
             Some(match rtype {
@@ -465,7 +469,7 @@ impl Set {
 
 // === impl Proof ===
 
-impl Proof {
+impl OwnershipProof {
     /// The mark in a TXT RRset, read by `owner`, with the owner that it names.
     fn find(
         name: &Name,
@@ -473,14 +477,14 @@ impl Proof {
         owner: impl Fn(&str) -> Option<String>,
     ) -> Option<(String, Self)> {
         let mut texts = set.rdata();
-        let (owner, mark) = texts.find_map(|rdata| {
-            let text = mark::joined(rdata)?;
+        let (owner, record) = texts.find_map(|rdata| {
+            let text = ownership::txt_text(rdata)?;
             Some((owner(&text)?, rdata))
         })?;
         let proof = Self {
             name: name.clone(),
             texts: set.rdata().map(Box::from).collect(),
-            mark: mark.into(),
+            record: record.into(),
         };
         Some((owner, proof))
     }
@@ -488,7 +492,7 @@ impl Proof {
 
 // === impl Op ===
 
-impl fmt::Display for Op {
+impl fmt::Display for ChangeOp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Create => "create",
@@ -500,7 +504,7 @@ impl fmt::Display for Op {
 
 // === impl State ===
 
-impl State {
+impl NameState {
     /// All of them.
     pub const ALL: [Self; 11] = [
         Self::Published,
@@ -517,7 +521,7 @@ impl State {
     ];
 }
 
-impl fmt::Display for State {
+impl fmt::Display for NameState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Published => "published",

@@ -3,23 +3,23 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use portolan_feed::Wanted;
+use portolan_feed::DesiredBySource;
 use portolan_proto::Name;
 
-use crate::failure::Failure;
-use crate::mark;
-use crate::plan::Change;
-use crate::plan::Content;
-use crate::plan::Plan;
-use crate::plan::Settings;
+use crate::error::PublishError;
+use crate::ownership;
+use crate::plan::NameChange;
+use crate::plan::PlanSettings;
+use crate::plan::ZoneContent;
+use crate::plan::ZonePlan;
 
 /// What publishes names.
 pub trait Provider: Send + 'static {
     /// A zone as it lists it.
-    type Content: Content + Send + Sync;
+    type Content: ZoneContent + Send + Sync;
 
     /// The zones to work in, where the configuration names none.
-    fn zones(&mut self) -> impl Future<Output = Result<Vec<Name>, Failure>> + Send {
+    fn zones(&mut self) -> impl Future<Output = Result<Vec<Name>, PublishError>> + Send {
         async { Ok(Vec::new()) }
     }
 
@@ -30,8 +30,8 @@ pub trait Provider: Send + 'static {
     fn adjust(
         &mut self,
         _zone: &Name,
-        _plan: &mut Plan,
-    ) -> impl Future<Output = Result<(), Failure>> + Send {
+        _plan: &mut ZonePlan,
+    ) -> impl Future<Output = Result<(), PublishError>> + Send {
         async { Ok(()) }
     }
 
@@ -40,51 +40,51 @@ pub trait Provider: Send + 'static {
     fn list(
         &mut self,
         zone: &Name,
-        questions: &Questions<'_>,
-    ) -> impl Future<Output = Result<Arc<Self::Content>, Failure>> + Send;
+        lookups: &NameLookups<'_>,
+    ) -> impl Future<Output = Result<Arc<Self::Content>, PublishError>> + Send;
 
     /// Makes changes, each whole or not at all, and says what became of them. Where the server
     /// `is_known` to take changes of ours, what it refuses is a matter of names.
     fn apply(
         &mut self,
         zone: &Name,
-        changes: &[Change],
+        changes: &[NameChange],
         is_known: bool,
-    ) -> impl Future<Output = Applied> + Send;
+    ) -> impl Future<Output = ApplyResult> + Send;
 
     /// Returns the number of RRsets in a zone whose marks the provider accepted but did not store.
-    fn dropped_marks(&self, _zone: &Name) -> usize {
+    fn dropped_ownership_records(&self, _zone: &Name) -> usize {
         0
     }
 
     /// Another member may write what is wanted as our owner: those values can be ours too.
-    fn expect_others(&mut self, _wanted: &Wanted) {}
+    fn expect_others(&mut self, _wanted: &DesiredBySource) {}
 
     /// Lets go of what a cycle needed.
-    fn rest(&mut self);
+    fn end_cycle(&mut self);
 }
 
 /// The names that have to be known where a zone cannot be listed.
 #[derive(Clone, Debug, Default)]
-pub struct Questions<'a> {
+pub struct NameLookups<'a> {
     /// The names; some may be there twice.
     pub(crate) names: Vec<&'a Name>,
     /// What says where marks are.
-    pub(crate) settings: Option<&'a Settings>,
+    pub(crate) settings: Option<&'a PlanSettings>,
 }
 
 /// What became of changes.
 #[derive(Debug, Default)]
-pub struct Applied {
+pub struct ApplyResult {
     /// What became of each, in their order: of all, or of those before the failure.
-    pub outcomes: Vec<Outcome>,
+    pub outcomes: Vec<ChangeOutcome>,
     /// Why there is no more.
-    pub failure: Option<Failure>,
+    pub failure: Option<PublishError>,
 }
 
 /// What became of a change.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Outcome {
+pub enum ChangeOutcome {
     /// It is made.
     Done,
     /// The zone is other than it was listed: nothing was changed.
@@ -97,26 +97,29 @@ pub enum Outcome {
 
 // === impl Questions ===
 
-impl Questions<'_> {
+impl NameLookups<'_> {
     /// Each name, and where its marks may be.
     pub(crate) fn all(&self) -> Vec<(&Name, BTreeSet<Name>)> {
         let Some(settings) = self.settings else {
             return Vec::new();
         };
-        let places = |name: &Name| {
-            let mut places = BTreeSet::new();
-            for rtype in mark::types(name) {
-                places.extend(settings.places.of(name, rtype));
-                places.extend(
+        let ownership_names = |name: &Name| {
+            let mut ownership_names = BTreeSet::new();
+            for rtype in ownership::publishable_types(name) {
+                ownership_names.extend(settings.ownership_names.name_for(name, rtype));
+                ownership_names.extend(
                     settings
                         .adopt
                         .iter()
-                        .flat_map(|it| it.program.places(name, rtype)),
+                        .flat_map(|it| it.program.ownership_names(name, rtype)),
                 );
             }
-            places
+            ownership_names
         };
         let names: BTreeSet<&Name> = self.names.iter().copied().collect();
-        names.into_iter().map(|name| (name, places(name))).collect()
+        names
+            .into_iter()
+            .map(|name| (name, ownership_names(name)))
+            .collect()
     }
 }

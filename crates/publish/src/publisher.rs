@@ -1,12 +1,12 @@
 //! The loop that keeps zones as sources want them.
 
 mod diff;
+mod leader;
 mod once;
 mod public;
 mod reconcile;
+mod reporting;
 mod takeover;
-mod tell;
-mod turns;
 mod zones;
 
 use std::collections::BTreeMap;
@@ -15,47 +15,47 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::time::SystemTime;
 
-use portolan_feed::Others;
-use portolan_feed::Wanted;
-use portolan_feed::Wish;
-use portolan_problems::Reporter;
+use portolan_feed::DesiredBySource;
+use portolan_feed::DesiredRecord;
+use portolan_feed::PeerPublishState;
+use portolan_problems::ProblemReporter;
 use portolan_proto::Name;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::failure::Failure;
-use crate::history::History;
-use crate::metrics::Families;
-use crate::plan::Change;
-use crate::plan::Kept;
-use crate::plan::Settings;
+use crate::error::PublishError;
+use crate::history::ChangeHistory;
+use crate::metrics::PublishFamilies;
+use crate::plan::NameChange;
+use crate::plan::PlanSettings;
+use crate::plan::SkipReason;
 use crate::plan::add_pointers;
-use crate::plan::waiting;
+use crate::plan::waiting_names;
 use crate::provider::Provider;
-use crate::report::Report;
-use crate::report::Reports;
+use crate::report::PublishReports;
+use crate::report::ZoneStatus;
 use crate::report::problems;
-use crate::schedule::Pace;
-use crate::schedule::Schedule;
+use crate::schedule::CycleSchedule;
+use crate::schedule::CycleTiming;
 
-pub use once::Ending;
-pub use takeover::Takeovers;
+pub use once::RunResult;
+pub use takeover::TakeoverHandle;
 
-use public::PublicAddress;
-use takeover::Requests;
-use turns::Seat;
+use leader::Candidacy;
+use public::PublicAddressTracker;
+use takeover::TakeoverQueue;
 
 /// What a publisher does.
 #[derive(Clone, Debug)]
-pub struct Config {
+pub struct PublisherConfig {
     /// What it is called.
     pub name: Arc<str>,
     /// The zones that it works in; none for those that the provider names.
     pub zones: Vec<Name>,
     /// What it may do there, and how.
-    pub settings: Settings,
+    pub settings: PlanSettings,
     /// How often.
-    pub pace: Pace,
+    pub timing: CycleTiming,
     /// How long a name stays that nobody wants any more.
     pub linger: Duration,
     /// Whether it only says what it would do.
@@ -65,52 +65,52 @@ pub struct Config {
 /// Keeps zones as sources want them.
 pub struct Publisher<P> {
     /// What it does.
-    config: Config,
+    config: PublisherConfig,
     /// What lists and changes zones.
     provider: P,
     /// What is wanted.
-    wanted: watch::Receiver<Wanted>,
+    wanted: watch::Receiver<DesiredBySource>,
     /// Its zones.
-    zones: Vec<ZoneState>,
+    zones: Vec<ManagedZone>,
     /// The search for zones, where the provider names them. It is told of as the root zone.
-    search: Option<ZoneState>,
+    discovery: Option<ManagedZone>,
     /// Its place in a cluster.
-    seat: Option<Seat>,
+    candidacy: Option<Candidacy>,
     /// How it follows the public address.
-    public: Option<PublicAddress>,
+    public: Option<PublicAddressTracker>,
     /// What it last heard of the other members.
-    others: Others,
+    others: PeerPublishState,
     /// Whether it ends after one cycle.
     is_once: bool,
     /// Whether it has to find all that is ours, to delete it.
     is_withdrawing: bool,
     /// Tells people.
-    reports: Reports,
+    reports: PublishReports,
     /// Counts.
-    families: Families,
+    families: PublishFamilies,
     /// How many names it added to the gauge of all publishers.
-    share: i64,
+    legacy_gauge_share: i64,
     /// Called with the names that have changed elsewhere.
-    on_change: Box<OnChange>,
-    requests: Requests,
+    on_change: Box<ChangeCallback>,
+    requests: TakeoverQueue,
 }
 
 /// Called with the zone and its names that have changed.
-type OnChange = dyn Fn(&Name, &[&Name]) + Send + Sync;
+type ChangeCallback = dyn Fn(&Name, &[&Name]) + Send + Sync;
 
 /// A zone between cycles.
-struct ZoneState {
+struct ManagedZone {
     /// Its name.
     apex: Name,
     /// When it is looked at.
-    schedule: Schedule,
+    schedule: CycleSchedule,
     /// What happened to its names.
-    history: History,
+    history: ChangeHistory,
     /// What was said last.
-    report: Arc<Report>,
+    report: Arc<ZoneStatus>,
     /// The names that are ours, or may be so by now: they are looked up where the zone cannot
     /// be listed.
-    ours: Vec<Name>,
+    owned_names: Vec<Name>,
     /// Whether something of ours was ever there.
     is_known: bool,
     /// The names that are held because many would go at once.
@@ -118,14 +118,14 @@ struct ZoneState {
     /// Those that somebody has confirmed since.
     confirmed: BTreeSet<Name>,
     /// What a dry run has logged.
-    dry: Vec<Change>,
+    dry_run_changes: Vec<NameChange>,
 }
 
 /// What a cycle has come to.
 #[derive(Debug, Default)]
-struct Cycle {
+struct CycleResult {
     /// The names that are left alone.
-    kept: BTreeMap<Name, Kept>,
+    skipped: BTreeMap<Name, SkipReason>,
     /// Those of them that a takeover would help.
     claimable: BTreeSet<Name>,
     /// When something is to be done that has to wait.
@@ -137,20 +137,20 @@ struct Cycle {
 impl<P: Provider> Publisher<P> {
     /// A publisher that has not begun.
     pub fn new(
-        config: Config,
+        config: PublisherConfig,
         provider: P,
-        wanted: watch::Receiver<Wanted>,
-        reports: Reports,
-        families: Families,
-        on_change: Box<OnChange>,
+        wanted: watch::Receiver<DesiredBySource>,
+        reports: PublishReports,
+        families: PublishFamilies,
+        on_change: Box<ChangeCallback>,
     ) -> Self {
-        let zone = |apex: &Name| ZoneState::new(apex.clone(), config.pace);
+        let zone = |apex: &Name| ManagedZone::new(apex.clone(), config.timing);
         Self {
             zones: config.zones.iter().map(zone).collect(),
-            search: config.zones.is_empty().then(|| zone(&Name::root())),
-            seat: None,
+            discovery: config.zones.is_empty().then(|| zone(&Name::root())),
+            candidacy: None,
             public: None,
-            others: Others::default(),
+            others: PeerPublishState::default(),
             is_once: false,
             is_withdrawing: false,
             config,
@@ -158,9 +158,9 @@ impl<P: Provider> Publisher<P> {
             wanted,
             reports,
             families,
-            share: 0,
+            legacy_gauge_share: 0,
             on_change,
-            requests: Requests::new(),
+            requests: TakeoverQueue::new(),
         }
     }
 
@@ -174,12 +174,12 @@ impl<P: Provider> Publisher<P> {
         self.await_sources(complete).await;
         loop {
             self.offer();
-            if self.seat.is_some() {
+            if self.candidacy.is_some() {
                 self.provider.expect_others(&self.all_wanted());
             }
             let due = self
-                .all()
-                .filter(|zone| self.attends(zone))
+                .all_zones()
+                .filter(|zone| self.is_scheduled(zone))
                 .map(|zone| zone.schedule.due())
                 .min();
             tokio::select! {
@@ -197,13 +197,13 @@ impl<P: Provider> Publisher<P> {
                     let now = Instant::now();
                     for zone in &mut self.zones {
                         zone.confirm();
-                        zone.schedule.hurry(now);
+                        zone.schedule.run_now(now);
                     }
                 }
                 Some(request) = self.requests.receiver.recv() => Box::pin(self.on_takeover(request)).await,
-                others = Seat::changed(&mut self.seat) => self.hear(others),
-                () = PublicAddress::changed(&mut self.public) => self.on_public(),
-                () = tokio::time::sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => self.look().await,
+                others = Candidacy::changed(&mut self.candidacy) => self.on_cluster_update(others),
+                () = PublicAddressTracker::changed(&mut self.public) => self.on_public(),
+                () = tokio::time::sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => self.run_due_cycles().await,
             }
         }
     }
@@ -216,7 +216,7 @@ impl<P: Provider> Publisher<P> {
         if soon.await.is_ok() {
             return;
         }
-        let (reporter, publisher) = (Reporter::new(), &*self.config.name);
+        let (reporter, publisher) = (ProblemReporter::new(), &*self.config.name);
         reporter.raise_with(problems::waits(publisher), |problem| {
             tracing::warn!(
                 plugin = "publish",
@@ -231,16 +231,16 @@ impl<P: Provider> Publisher<P> {
     }
 
     /// Its zones, and the search for them.
-    fn all(&self) -> impl Iterator<Item = &ZoneState> {
-        self.zones.iter().chain(&self.search)
+    fn all_zones(&self) -> impl Iterator<Item = &ManagedZone> {
+        self.zones.iter().chain(&self.discovery)
     }
 
     /// Looks at the zones that are due.
-    async fn look(&mut self) {
-        self.find_zones().await;
+    async fn run_due_cycles(&mut self) {
+        self.discover_zones().await;
         let mut zones = std::mem::take(&mut self.zones);
         for (index, zone) in zones.iter_mut().enumerate() {
-            if !self.attends(zone) || zone.schedule.due() > Instant::now() {
+            if !self.is_scheduled(zone) || zone.schedule.due() > Instant::now() {
                 continue;
             }
             match self.is_active() {
@@ -253,18 +253,18 @@ impl<P: Provider> Publisher<P> {
     }
 
     /// Compares a zone with what is wanted, and changes it.
-    async fn cycle(&mut self, zone: &mut ZoneState, is_first: bool) {
+    async fn cycle(&mut self, zone: &mut ManagedZone, is_first: bool) {
         let begin = Instant::now();
         zone.schedule.begin();
         let wanted = self.all_wanted();
-        let wishes = self.wishes(&wanted, &zone.apex, is_first);
-        let waiting = waiting(&wanted, &self.config.name);
-        let result = self.reconcile(zone, &wishes, &waiting).await;
-        self.provider.rest();
+        let desired = self.desired_records(&wanted, &zone.apex, is_first);
+        let waiting = waiting_names(&wanted, &self.config.name);
+        let result = self.reconcile(zone, &desired, &waiting).await;
+        self.provider.end_cycle();
         if result.is_err() || !self.config.is_dry_run {
-            let kept = result.as_ref().ok().map(|cycle| &cycle.kept);
-            self.note_public(&zone.apex, &wishes, &|name| {
-                public::after_changes(kept, name)
+            let skipped = result.as_ref().ok().map(|cycle| &cycle.skipped);
+            self.report_public_records(&zone.apex, &desired, &|name| {
+                public::after_changes(skipped, name)
             });
         }
         let now = Instant::now();
@@ -275,37 +275,40 @@ impl<P: Provider> Publisher<P> {
         let apex = &zone.apex;
         let cycle = match result {
             Ok(cycle) => cycle,
-            Err(failure) => return self.fail(zone, &failure),
+            Err(failure) => return self.handle_failure(zone, &failure),
         };
         if zone.report.success.is_none() {
             tracing::info!(plugin = "publish", publisher, zone = %apex, "DNS preflight check passed");
         }
         zone.schedule.done(cycle.next, now, rand::random());
-        let dropped_marks = self.provider.dropped_marks(&zone.apex);
-        if dropped_marks > 0 && zone.report.dropped_marks == 0 {
-            let (problem, hint) = (problems::MARKS_DROPPED.code, problems::MARKS_DROPPED_REMEDY);
+        let dropped_ownership_records = self.provider.dropped_ownership_records(&zone.apex);
+        if dropped_ownership_records > 0 && zone.report.dropped_ownership_records == 0 {
+            let (problem, hint) = (
+                problems::OWNERSHIP_DROPPED.code,
+                problems::OWNERSHIP_DROPPED_REMEDY,
+            );
             tracing::warn!(plugin = "publish", publisher, zone = %apex, problem, hint, "the provider does not store ownership records");
         }
-        zone.report = Arc::new(Report {
-            names: self.entries(zone, &wanted, &wishes, &cycle),
-            dropped_marks,
-            success: Some(clock()),
-            ..Report::default()
+        zone.report = Arc::new(ZoneStatus {
+            names: self.name_statuses(zone, &wanted, &desired, &cycle),
+            dropped_ownership_records,
+            success: Some(wall_clock()),
+            ..ZoneStatus::default()
         });
-        self.show(zone);
+        self.store_report(zone);
     }
 
     /// Tells of a failure, and puts the next attempt off.
-    fn fail(&self, zone: &mut ZoneState, failure: &Failure) {
+    fn handle_failure(&self, zone: &mut ManagedZone, failure: &PublishError) {
         let (publisher, apex, now) = (&*self.config.name, &zone.apex, Instant::now());
         let (err, hint) = (failure.to_string(), failure.hint());
         tracing::error!(plugin = "publish", publisher, zone = %apex, err, problem = problems::FAILS.code, hint, "reconciliation failed");
         let mut wait = zone.schedule.failed(now, rand::random());
-        if let Failure::Limited(pause) = failure {
+        if let PublishError::RateLimited(pause) = failure {
             wait = wait.max(*pause);
             zone.schedule.postpone(now + wait);
         }
-        if let Failure::Unwritable(_) = failure {
+        if let PublishError::Unwritable(_) = failure {
             zone.schedule.retry_on_change();
         }
         if !self.is_once {
@@ -314,15 +317,20 @@ impl<P: Provider> Publisher<P> {
             tracing::warn!(plugin = "publish", publisher, zone = %apex, backoff, consecutive_errors, "backing off before next reconciliation");
         }
         Arc::make_mut(&mut zone.report).failure = Some((err, hint));
-        self.show(zone);
+        self.store_report(zone);
     }
 
     /// What is wanted here and at the other members.
-    fn all_wanted(&self) -> Wanted {
+    fn all_wanted(&self) -> DesiredBySource {
         let mut wanted = self.wanted.borrow().clone();
-        wanted.extend(self.others.wanted.iter().flat_map(|it| Wanted::clone(it)));
+        wanted.extend(
+            self.others
+                .wanted
+                .iter()
+                .flat_map(|it| DesiredBySource::clone(it)),
+        );
         if !self.others.wanted.is_empty() {
-            drop_hidden(&mut wanted, &self.config.name);
+            drop_overridden(&mut wanted, &self.config.name);
         }
         add_pointers(&mut wanted, &self.config.zones, &self.config.settings);
         wanted
@@ -330,15 +338,20 @@ impl<P: Provider> Publisher<P> {
 
     /// The wishes that are for a zone: the one that is closest. Those for none are told of
     /// with the first.
-    fn wishes<'w>(&self, wanted: &'w Wanted, apex: &Name, is_first: bool) -> Vec<&'w Wish> {
+    fn desired_records<'w>(
+        &self,
+        wanted: &'w DesiredBySource,
+        apex: &Name,
+        is_first: bool,
+    ) -> Vec<&'w DesiredRecord> {
         let closest = |name: &Name| {
             let zones = self.config.zones.iter().filter(|zone| name.is_within(zone));
             zones.max_by_key(|zone| zone.label_count())
         };
-        let all = wanted.values().flat_map(|wishes| wishes.iter());
+        let all = wanted.values().flat_map(|records| records.iter());
         let here = all
-            .filter(|wish| wish.is_for(&self.config.name))
-            .filter(|wish| match closest(&wish.name) {
+            .filter(|record| record.is_for(&self.config.name))
+            .filter(|record| match closest(&record.name) {
                 Some(zone) => zone == apex,
                 None => is_first,
             });
@@ -348,19 +361,19 @@ impl<P: Provider> Publisher<P> {
 
 // === impl ZoneState ===
 
-impl ZoneState {
+impl ManagedZone {
     /// A zone that is due now.
-    fn new(apex: Name, pace: Pace) -> Self {
+    fn new(apex: Name, timing: CycleTiming) -> Self {
         Self {
             apex,
-            schedule: Schedule::new(pace, Instant::now()),
-            history: History::default(),
+            schedule: CycleSchedule::new(timing, Instant::now()),
+            history: ChangeHistory::default(),
             report: Arc::default(),
-            ours: Vec::new(),
+            owned_names: Vec::new(),
             is_known: false,
             held: BTreeSet::new(),
             confirmed: BTreeSet::new(),
-            dry: Vec::new(),
+            dry_run_changes: Vec::new(),
         }
     }
 
@@ -372,26 +385,32 @@ impl ZoneState {
 
 /// Leaves a publisher those wishes for each name that have the first ground. A member can see
 /// to that only among its own.
-fn drop_hidden(wanted: &mut Wanted, publisher: &str) {
+fn drop_overridden(wanted: &mut DesiredBySource, publisher: &str) {
     let all = wanted
         .values()
-        .flat_map(|wishes| wishes.iter())
-        .filter(|wish| wish.is_for(publisher));
-    let last = all.clone().map(|wish| wish.ground).max();
+        .flat_map(|records| records.iter())
+        .filter(|record| record.is_for(publisher));
+    let last = all.clone().map(|record| record.precedence).max();
     let mut first = BTreeMap::new();
-    for wish in all.filter(|wish| Some(wish.ground) < last) {
-        let ground = first.entry(wish.name.clone()).or_insert(wish.ground);
-        *ground = wish.ground.min(*ground);
+    for record in all.filter(|record| Some(record.precedence) < last) {
+        let precedence = first
+            .entry(record.name.clone())
+            .or_insert(record.precedence);
+        *precedence = record.precedence.min(*precedence);
     }
-    let counts = |wish: &Wish| first.get(&wish.name).is_none_or(|it| wish.ground <= *it);
-    for wishes in wanted.values_mut().filter(|it| !it.iter().all(counts)) {
-        *wishes = wishes.iter().filter(|it| counts(it)).cloned().collect();
+    let applies = |record: &DesiredRecord| {
+        first
+            .get(&record.name)
+            .is_none_or(|it| record.precedence <= *it)
+    };
+    for records in wanted.values_mut().filter(|it| !it.iter().all(applies)) {
+        *records = records.iter().filter(|it| applies(it)).cloned().collect();
     }
 }
 
 /// The time on the clock.
 #[expect(clippy::disallowed_methods, reason = "people want to know when")]
-fn clock() -> SystemTime {
+fn wall_clock() -> SystemTime {
     SystemTime::now()
 }
 

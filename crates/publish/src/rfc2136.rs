@@ -18,49 +18,49 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_problems::Reporter;
+use portolan_problems::ProblemReporter;
 use portolan_proto::Name;
 use portolan_proto::Rcode;
-use portolan_tsig::Key;
+use portolan_tsig::TsigKey;
 use tokio::time::Instant;
 
-use crate::failure::Failure;
-use crate::plan::Change;
-use crate::provider::Applied;
-use crate::provider::Outcome;
+use crate::error::PublishError;
+use crate::plan::NameChange;
+use crate::provider::ApplyResult;
+use crate::provider::ChangeOutcome;
+use crate::provider::NameLookups;
 use crate::provider::Provider;
-use crate::provider::Questions;
 use crate::report::problems;
 
-pub use packed::Packed;
+pub use packed::PackedZone;
 
-use session::Session;
-use update::Update;
+use session::UpdateSession;
+use update::DynamicUpdate;
 
 /// Servers that have the same zones.
-pub struct Rfc2136 {
+pub struct Rfc2136Provider {
     /// What is known of them.
-    config: Config,
+    config: Rfc2136Config,
     /// The connection of this cycle.
-    session: Option<Session>,
+    session: Option<UpdateSession>,
     /// The one that is asked first.
     first: usize,
     /// What was listed last.
-    listed: BTreeMap<Name, Listed>,
+    listed: BTreeMap<Name, CachedTransfer>,
     /// The zones that are not handed over, and when that was tried last.
-    closed: BTreeMap<Name, Instant>,
+    refused_transfers: BTreeMap<Name, Instant>,
     /// Reports those zones.
-    reporter: Reporter,
+    reporter: ProblemReporter,
 }
 
 /// What is known of the servers.
-pub struct Config {
+pub struct Rfc2136Config {
     /// The servers; the next one is asked if one cannot be reached.
-    pub servers: Vec<Server>,
+    pub servers: Vec<UpdateServer>,
     /// What messages are signed with.
-    pub key: Option<Key>,
+    pub key: Option<TsigKey>,
     /// Reads the key again, where it is kept in a file.
-    pub reread: Option<Box<dyn Fn() -> Option<Key> + Send + Sync>>,
+    pub reread: Option<Box<dyn Fn() -> Option<TsigKey> + Send + Sync>>,
     /// Who we are in the zones.
     pub owner: String,
     /// How long an answer may take.
@@ -75,7 +75,7 @@ pub struct Config {
 
 /// A server.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Server {
+pub struct UpdateServer {
     /// An address, or a name that has some.
     pub host: String,
     /// Its port.
@@ -83,9 +83,9 @@ pub struct Server {
 }
 
 /// A zone that was listed.
-struct Listed {
+struct CachedTransfer {
     /// Its content.
-    zone: Arc<Packed>,
+    zone: Arc<PackedZone>,
     /// The serial in the transfer.
     serial: Option<u32>,
     /// When.
@@ -94,76 +94,76 @@ struct Listed {
 
 /// How long a zone counts as listed whose serial stays the same, or as one that is not handed
 /// over.
-const RELIST: Duration = Duration::from_hours(1);
+const RELIST_INTERVAL: Duration = Duration::from_hours(1);
 
 /// Most names that change with one message.
-const MOST_NAMES: usize = 50;
+const MAX_BATCH_NAMES: usize = 50;
 
 /// Most octets of such a message.
-const MOST_OCTETS: usize = 32 * 1024;
+const MAX_BATCH_OCTETS: usize = 32 * 1024;
 
 /// If so many changes are refused and none was ever made, no more are tried.
-const HOPELESS: usize = MOST_NAMES;
+const MAX_INITIAL_REFUSALS: usize = MAX_BATCH_NAMES;
 
 // === impl Rfc2136 ===
 
-impl Rfc2136 {
+impl Rfc2136Provider {
     /// Nothing is asked yet.
-    pub fn new(config: Config) -> Self {
+    pub fn new(config: Rfc2136Config) -> Self {
         Self {
             config,
             session: None,
             first: 0,
             listed: BTreeMap::new(),
-            closed: BTreeMap::new(),
-            reporter: Reporter::new(),
+            refused_transfers: BTreeMap::new(),
+            reporter: ProblemReporter::new(),
         }
     }
 
     /// Opens the connection of this cycle, and returns the response to a SOA query for a zone.
-    async fn begin(&mut self, zone: &Name) -> Result<portolan_proto::Message, Failure> {
+    async fn connect(&mut self, zone: &Name) -> Result<portolan_proto::Message, PublishError> {
         let count = self.config.servers.len();
         let mut last = None;
         for index in (0..count).map(|step| (self.first + step) % count) {
             let Some(server) = self.config.servers.get(index) else {
                 continue;
             };
-            let opened = Session::open(server, &self.config);
-            let asked = match opened.await {
+            let opened = UpdateSession::open(server, &self.config);
+            let result = match opened.await {
                 Ok(mut session) => session.soa(zone).await.map(|found| (session, found)),
                 Err(failure) => Err(failure),
             };
-            match asked {
+            match result {
                 Ok((session, found)) => {
                     self.first = index;
                     self.session = Some(session);
                     return Ok(found);
                 }
-                Err(failure) if failure.is_of_address() => last = Some(failure),
+                Err(failure) if failure.is_connection_error() => last = Some(failure),
                 Err(failure) => return Err(failure),
             }
         }
-        Err(last.unwrap_or(Failure::Malformed("no server")))
+        Err(last.unwrap_or(PublishError::Malformed("no server")))
     }
 
     /// Lists a zone.
-    async fn look(
+    async fn list_zone(
         &mut self,
         zone: &Name,
-        questions: &Questions<'_>,
-    ) -> Result<Arc<Packed>, Failure> {
+        lookups: &NameLookups<'_>,
+    ) -> Result<Arc<PackedZone>, PublishError> {
         self.session = None;
-        let soa = self.begin(zone).await?;
+        let soa = self.connect(zone).await?;
         let serial = portolan_zone::serial_of(&soa, zone);
-        let no_zone = || Failure::NoZone(zone.clone(), soa.rcode());
+        let no_zone = || PublishError::NotAuthoritative(zone.clone(), soa.rcode());
         let Some(session) = &mut self.session else {
-            return Err(Failure::Malformed("no connection"));
+            return Err(PublishError::Malformed("no connection"));
         };
-        let refused = self.closed.get(zone);
-        let is_closed = refused.is_some_and(|at| at.elapsed() < RELIST);
-        if !self.config.no_transfer && !is_closed {
-            let is_current = |listed: &&Listed| {
-                serial.is_some() && listed.serial == serial && listed.at.elapsed() < RELIST
+        let refused = self.refused_transfers.get(zone);
+        let is_refused = refused.is_some_and(|at| at.elapsed() < RELIST_INTERVAL);
+        if !self.config.no_transfer && !is_refused {
+            let is_current = |listed: &&CachedTransfer| {
+                serial.is_some() && listed.serial == serial && listed.at.elapsed() < RELIST_INTERVAL
             };
             if let Some(listed) = self.listed.get(zone).filter(is_current) {
                 return Ok(Arc::clone(&listed.zone));
@@ -172,25 +172,27 @@ impl Rfc2136 {
             match session.transfer(zone).await {
                 Ok((content, serial)) => {
                     let content = Arc::new(content);
-                    let listed = Listed {
+                    let listed = CachedTransfer {
                         zone: Arc::clone(&content),
                         serial,
                         at: Instant::now(),
                     };
                     self.listed.insert(zone.clone(), listed);
-                    if self.closed.remove(zone).is_some() {
-                        let subject = problems::plain(zone);
+                    if self.refused_transfers.remove(zone).is_some() {
+                        let subject = problems::without_final_dot(zone);
                         self.reporter.clear(problems::NO_TRANSFER, &subject);
                     }
                     return Ok(content);
                 }
-                Err(Failure::NoTransfer(..) | Failure::Server(_) | Failure::Io(_))
-                    if serial.is_none() =>
-                {
+                Err(
+                    PublishError::TransferRefused(..)
+                    | PublishError::Server(_)
+                    | PublishError::Io(_),
+                ) if serial.is_none() => {
                     return Err(no_zone());
                 }
-                Err(failure @ Failure::NoTransfer(..)) => {
-                    self.closed.insert(zone.clone(), Instant::now());
+                Err(failure @ PublishError::TransferRefused(..)) => {
+                    self.refused_transfers.insert(zone.clone(), Instant::now());
                     let problem = problems::no_transfer(zone, &failure);
                     self.reporter.raise_with(problem, |problem| {
                         tracing::warn!(
@@ -203,7 +205,7 @@ impl Rfc2136 {
                         );
                     });
                     // Some servers end the connection with that.
-                    self.begin(zone).await?;
+                    self.connect(zone).await?;
                 }
                 Err(failure) => return Err(failure),
             }
@@ -213,33 +215,33 @@ impl Rfc2136 {
             return Err(no_zone());
         }
         let Some(session) = &mut self.session else {
-            return Err(Failure::Malformed("no connection"));
+            return Err(PublishError::Malformed("no connection"));
         };
-        let content = lookup::look_up(session, zone, &soa, questions).await?;
+        let content = lookup::look_up(session, zone, &soa, lookups).await?;
         Ok(Arc::new(content))
     }
 
     /// Makes changes together, or halves them until each that cannot be made stands alone.
     /// Their `outcomes` come in their order. It is a failure if all are refused because of the
     /// key, unless the server `is_known` to take changes from us.
-    async fn change(
+    async fn apply_changes(
         &mut self,
         zone: &Name,
-        changes: &[Change],
+        changes: &[NameChange],
         mut is_known: bool,
-        outcomes: &mut Vec<Outcome>,
-    ) -> Result<(), Failure> {
+        outcomes: &mut Vec<ChangeOutcome>,
+    ) -> Result<(), PublishError> {
         // Whatever comes of it, the zone is another one.
         let is_listed = self.listed.remove(zone).is_some();
         let mut refused = 0;
         let mut waiting = batches(changes, &self.config.owner);
         waiting.reverse();
         while let Some((start, end)) = waiting.pop() {
-            let (mut update, mut aliases) = (Update::default(), Vec::new());
+            let (mut update, mut aliases) = (DynamicUpdate::default(), Vec::new());
             for change in changes.get(start..end).unwrap_or_default() {
-                let mut one = Update::of(change, &self.config.owner);
+                let mut one = DynamicUpdate::from_change(change, &self.config.owner);
                 if !is_listed {
-                    aliases.extend(one.spare(change));
+                    aliases.extend(one.narrow_deletion(change));
                 }
                 update.append(one);
             }
@@ -247,17 +249,17 @@ impl Rfc2136 {
             let outcome = match rcode {
                 Rcode::NOERROR => {
                     is_known = true;
-                    outcomes.resize(end, Outcome::Done);
+                    outcomes.resize(end, ChangeOutcome::Done);
                     for alias in &aliases {
                         self.send(zone, alias).await?;
                     }
                     continue;
                 }
-                Rcode::YXDOMAIN | Rcode::YXRRSET | Rcode::NXRRSET => Outcome::Outdated,
+                Rcode::YXDOMAIN | Rcode::YXRRSET | Rcode::NXRRSET => ChangeOutcome::Outdated,
                 Rcode::REFUSED | Rcode::NOTAUTH | Rcode::NOTZONE | Rcode::FORMERR => {
-                    Outcome::Refused(rcode.to_string())
+                    ChangeOutcome::Refused(rcode.to_string())
                 }
-                _ => return Err(Failure::Server(rcode)),
+                _ => return Err(PublishError::Server(rcode)),
             };
             if end - start > 1 {
                 let middle = start + (end - start) / 2;
@@ -266,30 +268,33 @@ impl Rfc2136 {
             }
             outcomes.push(outcome);
             refused += usize::from(matches!(rcode, Rcode::REFUSED | Rcode::NOTAUTH));
-            if !is_known && refused == changes.len().min(HOPELESS) {
+            if !is_known && refused == changes.len().min(MAX_INITIAL_REFUSALS) {
                 // They say nothing of each name.
                 outcomes.clear();
-                return Err(Failure::NoUpdate(zone.clone(), rcode));
+                return Err(PublishError::UpdateRefused(zone.clone(), rcode));
             }
         }
         Ok(())
     }
 
     /// Sends an update, and gives the code of the answer.
-    async fn send(&mut self, zone: &Name, update: &Update) -> Result<Rcode, Failure> {
+    async fn send(&mut self, zone: &Name, update: &DynamicUpdate) -> Result<Rcode, PublishError> {
         let Some(session) = &mut self.session else {
-            return Err(Failure::Malformed("no connection"));
+            return Err(PublishError::Malformed("no connection"));
         };
-        match session.ask(update.message(rand::random(), zone)).await {
+        match session
+            .round_trip(update.message(rand::random(), zone))
+            .await
+        {
             Ok(answer) => Ok(answer.rcode()),
-            Err(Failure::NoUpdate(_, rcode)) => Ok(rcode),
+            Err(PublishError::UpdateRefused(_, rcode)) => Ok(rcode),
             Err(failure) => Err(failure),
         }
     }
 
     /// Looks whether the key has been replaced, if that is why the server refuses it.
-    async fn heed(&mut self, failure: &Failure) {
-        if !failure.is_about_key() {
+    async fn reload_key_if_rejected(&mut self, failure: &PublishError) {
+        if !failure.is_key_error() {
             return;
         }
         let Some(reread) = self.config.reread.take() else {
@@ -303,8 +308,8 @@ impl Rfc2136 {
     }
 }
 
-impl Provider for Rfc2136 {
-    type Content = Packed;
+impl Provider for Rfc2136Provider {
+    type Content = PackedZone;
 
     fn finds_all(&self, zone: &Name) -> bool {
         self.listed.contains_key(zone)
@@ -313,36 +318,39 @@ impl Provider for Rfc2136 {
     async fn list(
         &mut self,
         zone: &Name,
-        questions: &Questions<'_>,
-    ) -> Result<Arc<Packed>, Failure> {
-        let listed = self.look(zone, questions).await;
+        lookups: &NameLookups<'_>,
+    ) -> Result<Arc<PackedZone>, PublishError> {
+        let listed = self.list_zone(zone, lookups).await;
         if let Err(failure) = &listed {
-            self.heed(failure).await;
+            self.reload_key_if_rejected(failure).await;
         }
         listed
     }
 
-    async fn apply(&mut self, zone: &Name, changes: &[Change], is_known: bool) -> Applied {
+    async fn apply(&mut self, zone: &Name, changes: &[NameChange], is_known: bool) -> ApplyResult {
         let mut outcomes = Vec::new();
-        let changed = self.change(zone, changes, is_known, &mut outcomes).await;
-        Applied {
+        let changed = self
+            .apply_changes(zone, changes, is_known, &mut outcomes)
+            .await;
+        ApplyResult {
             outcomes,
             failure: changed.err(),
         }
     }
 
-    fn rest(&mut self) {
+    fn end_cycle(&mut self) {
         self.session = None;
     }
 }
 
 /// Ranges of changes that are made together.
-fn batches(changes: &[Change], owner: &str) -> Vec<(usize, usize)> {
+fn batches(changes: &[NameChange], owner: &str) -> Vec<(usize, usize)> {
     let mut batches = Vec::new();
     let (mut start, mut octets) = (0, 0);
     for (index, change) in changes.iter().enumerate() {
-        let length = Update::of(change, owner).len();
-        if index > start && (index - start == MOST_NAMES || octets + length > MOST_OCTETS) {
+        let length = DynamicUpdate::from_change(change, owner).len();
+        if index > start && (index - start == MAX_BATCH_NAMES || octets + length > MAX_BATCH_OCTETS)
+        {
             batches.push((start, index));
             (start, octets) = (index, 0);
         }
@@ -356,7 +364,7 @@ fn batches(changes: &[Change], owner: &str) -> Vec<(usize, usize)> {
 
 // === impl Server ===
 
-impl fmt::Display for Server {
+impl fmt::Display for UpdateServer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.host.contains(':') {
             true => write!(f, "[{}]:{}", self.host, self.port),

@@ -6,7 +6,7 @@ use tokio::time::Instant;
 
 /// How often a zone is looked at.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Pace {
+pub struct CycleTiming {
     /// How long after one cycle the next begins, whatever happens.
     pub interval: Duration,
     /// How long wishes have to stay the same before a cycle.
@@ -19,9 +19,9 @@ pub struct Pace {
 
 /// When a zone is looked at next.
 #[derive(Debug)]
-pub(crate) struct Schedule {
+pub(crate) struct CycleSchedule {
     /// How often.
-    pace: Pace,
+    timing: CycleTiming,
     /// When it is, if nothing happens.
     regular: Instant,
     /// When wishes changed first and last since the last cycle.
@@ -34,11 +34,11 @@ pub(crate) struct Schedule {
 
 /// Wishes that never stay the same are looked at after so many times the time that they
 /// should.
-const IMPATIENCE: u32 = 10;
+const MAX_DEBOUNCE_PERIODS: u32 = 10;
 
 // === impl Pace ===
 
-impl Pace {
+impl CycleTiming {
     /// Returns the longest wait after a failure that follows this many earlier ones.
     pub(crate) fn wait(&self, failures: u32) -> Duration {
         let factor = 1_u32.checked_shl(failures).unwrap_or(u32::MAX);
@@ -48,11 +48,11 @@ impl Pace {
 
 // === impl Schedule ===
 
-impl Schedule {
+impl CycleSchedule {
     /// The first cycle is due now.
-    pub(crate) fn new(pace: Pace, now: Instant) -> Self {
+    pub(crate) fn new(timing: CycleTiming, now: Instant) -> Self {
         Self {
-            pace,
+            timing,
             regular: now,
             changed: None,
             failures: 0,
@@ -65,8 +65,8 @@ impl Schedule {
         let Some((first, last)) = self.changed.filter(|_| !self.is_backing_off) else {
             return self.regular;
         };
-        let debounce = self.pace.debounce;
-        let settled = (last + debounce).min(first + debounce * IMPATIENCE);
+        let debounce = self.timing.debounce;
+        let settled = (last + debounce).min(first + debounce * MAX_DEBOUNCE_PERIODS);
         settled.min(self.regular)
     }
 
@@ -88,16 +88,16 @@ impl Schedule {
 
     /// A cycle is over; something is to be done at `next`, if that is earlier than the next
     /// one. `chance` is uniform in `0.0..1.0`.
-    pub(crate) fn done(&mut self, next: Option<Instant>, now: Instant, chance: f64) {
+    pub(crate) fn done(&mut self, next: Option<Instant>, now: Instant, jitter: f64) {
         self.failures = 0;
         self.is_backing_off = false;
-        let regular = now + self.pace.interval.mul_f64(0.9 + 0.2 * chance);
+        let regular = now + self.timing.interval.mul_f64(0.9 + 0.2 * jitter);
         self.regular = next.map_or(regular, |next| next.min(regular));
     }
 
     /// A cycle has failed. Gives the time to the next one.
-    pub(crate) fn failed(&mut self, now: Instant, chance: f64) -> Duration {
-        let wait = self.pace.wait(self.failures).mul_f64(0.5 + 0.5 * chance);
+    pub(crate) fn failed(&mut self, now: Instant, jitter: f64) -> Duration {
+        let wait = self.timing.wait(self.failures).mul_f64(0.5 + 0.5 * jitter);
         self.failures = self.failures.saturating_add(1);
         self.is_backing_off = true;
         self.regular = now + wait;
@@ -115,7 +115,7 @@ impl Schedule {
     }
 
     /// It is looked at as soon as possible.
-    pub(crate) fn hurry(&mut self, now: Instant) {
+    pub(crate) fn run_now(&mut self, now: Instant) {
         self.regular = self.regular.min(now);
     }
 }
@@ -126,7 +126,7 @@ mod tests {
 
     const SECOND: Duration = Duration::from_secs(1);
 
-    const PACE: Pace = Pace {
+    const TIMING: CycleTiming = CycleTiming {
         interval: Duration::from_secs(60),
         debounce: SECOND,
         backoff: Duration::from_secs(5),
@@ -134,9 +134,9 @@ mod tests {
     };
 
     #[test]
-    fn a_cycle_waits_until_wishes_stay_the_same_but_not_for_ever() {
+    fn a_cycle_is_debounced_but_not_delayed_forever() {
         let start = Instant::now();
-        let mut schedule = Schedule::new(PACE, start);
+        let mut schedule = CycleSchedule::new(TIMING, start);
         assert_eq!(schedule.due(), start);
         schedule.done(None, start, 0.5);
         assert_eq!(schedule.due() - start, 60 * SECOND);
@@ -152,9 +152,9 @@ mod tests {
     }
 
     #[test]
-    fn after_failures_changes_do_not_hurry() {
+    fn changes_do_not_shorten_the_backoff() {
         let start = Instant::now();
-        let mut schedule = Schedule::new(PACE, start);
+        let mut schedule = CycleSchedule::new(TIMING, start);
         let waits = (0..8).map(|_| schedule.failed(start, 1.0).as_secs());
         assert_eq!(
             waits.collect::<Vec<_>>(),
@@ -164,7 +164,7 @@ mod tests {
         schedule.changed(start);
         assert_eq!((schedule.due() - start).as_secs(), 150);
         // A server that says nothing for ten minutes is asked less than a dozen times.
-        let mut schedule = Schedule::new(PACE, start);
+        let mut schedule = CycleSchedule::new(TIMING, start);
         let (mut now, mut attempts) = (start, 0);
         while now < start + 600 * SECOND {
             attempts += 1;

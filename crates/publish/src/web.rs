@@ -23,78 +23,78 @@ use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use portolan_feed::Wanted;
+use portolan_feed::DesiredBySource;
 use portolan_proto::Name;
 use portolan_proto::Rdata;
 use portolan_proto::Rtype;
 use tokio::time::Instant;
 
-use crate::failure::Failure;
-use crate::mark;
-use crate::plan::Change;
-use crate::plan::Ownership;
-use crate::plan::Plan;
-use crate::plan::Settings;
-use crate::provider::Applied;
-use crate::provider::Outcome;
+use crate::error::PublishError;
+use crate::ownership;
+use crate::plan::NameChange;
+use crate::plan::OwnershipMode;
+use crate::plan::PlanSettings;
+use crate::plan::ZonePlan;
+use crate::provider::ApplyResult;
+use crate::provider::ChangeOutcome;
+use crate::provider::NameLookups;
 use crate::provider::Provider;
-use crate::provider::Questions;
 
-pub use client::Client;
-pub use client::Endpoint;
-pub use client::Token;
-pub use cloudflare::Cloudflare;
-pub use gandi::Gandi;
-pub use listing::Listing;
-pub use webhook::Webhook;
+pub use client::ApiClient;
+pub use client::ApiEndpoint;
+pub use client::ApiToken;
+pub use cloudflare::CloudflareApi;
+pub use gandi::GandiApi;
+pub use listing::ZoneListing;
+pub use webhook::WebhookApi;
 
-use apply::Run;
-use dropped::UnlistedMarks;
-use listing::Key;
-use listing::Record;
-use listing::Records;
-use properties::Given;
-use step::Step;
+use apply::ApplyProgress;
+use dropped::UnlistedOwnership;
+use listing::ListedRecord;
+use listing::ListedRecords;
+use listing::RrsetKey;
+use properties::SourceProperties;
+use step::WriteStep;
 
 /// A provider that speaks HTTP.
-pub struct Web {
+pub struct HttpProvider {
     /// Its protocol.
-    api: Api,
+    api: ProviderApi,
     /// Sends requests.
-    client: Client,
+    client: ApiClient,
     /// Who we are, and how that is marked.
-    settings: Settings,
-    memory: BTreeMap<Name, Memory>,
+    settings: PlanSettings,
+    memory: BTreeMap<Name, ZoneMemory>,
     /// The names that last got an error while the provider made other writes, and when.
     rejected: BTreeMap<Name, Instant>,
 }
 
 /// What is remembered of a zone between cycles.
 #[derive(Default)]
-struct Memory {
+struct ZoneMemory {
     /// What it had when it was listed last.
-    listed: Records,
+    listed: ListedRecords,
     /// The values that we sent for RRsets which no mark is known to be right about.
-    sent: BTreeMap<Key, BTreeSet<Rdata>>,
-    unlisted: UnlistedMarks,
-    given: Given,
+    sent: BTreeMap<RrsetKey, BTreeSet<Rdata>>,
+    unlisted: UnlistedOwnership,
+    given: SourceProperties,
 }
 
 /// The protocol of a provider.
-pub enum Api {
+pub enum ProviderApi {
     /// Cloudflare's, version 4.
-    Cloudflare(Cloudflare),
+    Cloudflare(CloudflareApi),
     /// Gandi's, version 5.
-    Gandi(Gandi),
+    Gandi(GandiApi),
     /// That of external-dns's webhooks, version 1.
-    Webhook(Webhook),
+    Webhook(WebhookApi),
 }
 
 // === impl Web ===
 
-impl Web {
+impl HttpProvider {
     /// Nothing is asked yet.
-    pub fn new(api: Api, client: Client, settings: Settings) -> Self {
+    pub fn new(api: ProviderApi, client: ApiClient, settings: PlanSettings) -> Self {
         Self {
             api,
             client,
@@ -105,14 +105,14 @@ impl Web {
     }
 
     /// The records of a zone, as the provider lists them now.
-    async fn read(&mut self, zone: &Name) -> Result<Records, Failure> {
+    async fn read(&mut self, zone: &Name) -> Result<ListedRecords, PublishError> {
         let client = &mut self.client;
         let all = match &mut self.api {
-            Api::Cloudflare(api) => api.list(client, zone).await,
-            Api::Gandi(api) => api.list(client, zone).await,
-            Api::Webhook(api) => api.list(client, zone).await,
+            ProviderApi::Cloudflare(api) => api.list(client, zone).await,
+            ProviderApi::Gandi(api) => api.list(client, zone).await,
+            ProviderApi::Webhook(api) => api.list(client, zone).await,
         };
-        let mut records = Records::new();
+        let mut records = ListedRecords::new();
         for (key, record) in all?
             .into_iter()
             .filter(|((name, _), _)| name.is_within(zone))
@@ -126,68 +126,78 @@ impl Web {
     }
 
     /// Makes steps that belong together.
-    async fn write(&mut self, zone: &Name, steps: &[Step]) -> Result<Outcome, Failure> {
+    async fn write(
+        &mut self,
+        zone: &Name,
+        steps: &[WriteStep],
+    ) -> Result<ChangeOutcome, PublishError> {
         let client = &mut self.client;
         match &mut self.api {
-            _ if steps.is_empty() => Ok(Outcome::Done),
-            Api::Cloudflare(api) => api.write(client, zone, steps, &self.settings).await,
-            Api::Gandi(api) => api.write(client, zone, steps).await,
-            Api::Webhook(api) => api.write(client, steps, &self.settings.owner, true).await,
+            _ if steps.is_empty() => Ok(ChangeOutcome::Done),
+            ProviderApi::Cloudflare(api) => api.write(client, zone, steps, &self.settings).await,
+            ProviderApi::Gandi(api) => api.write(client, zone, steps).await,
+            ProviderApi::Webhook(api) => api.write(client, steps, &self.settings.owner, true).await,
         }
     }
 
     /// Takes back the marks of new records that have turned out to be somebody else's.
-    async fn disown(&mut self, zone: &Name, records: &mut Records) -> Result<(), Failure> {
+    async fn disown(
+        &mut self,
+        zone: &Name,
+        records: &mut ListedRecords,
+    ) -> Result<(), PublishError> {
         let sent = &mut self.memory.entry(zone.clone()).or_default().sent;
-        let text = mark::text(&self.settings.owner);
-        let is_ours = |marks: &Vec<Record>| {
-            marks
+        let text = ownership::text(&self.settings.owner);
+        let is_ours = |txt_records: &Vec<ListedRecord>| {
+            txt_records
                 .iter()
                 .flat_map(|it| &it.values)
                 .all(|it| listing::unquoted(it) == text)
         };
         let mut wrong = Vec::new();
         sent.retain(|key, values| {
-            let place = self
+            let ownership_key = self
                 .settings
-                .places
-                .of(&key.0, key.1)
+                .ownership_names
+                .name_for(&key.0, key.1)
                 .map(|it| (it, Rtype::TXT));
-            let Some(place) = place.filter(|it| records.get(it).is_some_and(is_ours)) else {
+            let Some(ownership_key) =
+                ownership_key.filter(|it| records.get(it).is_some_and(is_ours))
+            else {
                 return false;
             };
             let Some(found) = records.get(key) else {
                 return true;
             };
             let is_wrong = !listing::data(key.1, found).is_subset(values);
-            wrong.extend(is_wrong.then_some(place));
+            wrong.extend(is_wrong.then_some(ownership_key));
             // A wrong mark is remembered until a listing shows that it is gone.
             is_wrong
         });
-        for place in wrong {
-            self.write(zone, &[Step::deletion(place.clone(), records)])
+        for ownership_key in wrong {
+            self.write(zone, &[WriteStep::deletion(ownership_key.clone(), records)])
                 .await?;
-            records.remove(&place);
+            records.remove(&ownership_key);
         }
         Ok(())
     }
 }
 
-impl Provider for Web {
-    type Content = Listing;
+impl Provider for HttpProvider {
+    type Content = ZoneListing;
 
-    async fn zones(&mut self) -> Result<Vec<Name>, Failure> {
+    async fn zones(&mut self) -> Result<Vec<Name>, PublishError> {
         let zones = match &mut self.api {
-            Api::Cloudflare(api) => api.zones(&mut self.client).await?,
-            Api::Gandi(api) => api.zones(&mut self.client).await?,
-            Api::Webhook(_) => [Name::root()].into(),
+            ProviderApi::Cloudflare(api) => api.zones(&mut self.client).await?,
+            ProviderApi::Gandi(api) => api.zones(&mut self.client).await?,
+            ProviderApi::Webhook(_) => [Name::root()].into(),
         };
         if zones.is_empty() {
-            return Err(Failure::UnknownZone("at all".to_owned()));
+            return Err(PublishError::UnknownZone("at all".to_owned()));
         }
         let zones = self.settings.scope.select_zones(&zones);
         if zones.is_empty() {
-            return Err(Failure::UnknownZone(
+            return Err(PublishError::UnknownZone(
                 "allowed by 'domain' and 'exclude'".to_owned(),
             ));
         }
@@ -196,32 +206,38 @@ impl Provider for Web {
     }
 
     fn finds_all(&self, _: &Name) -> bool {
-        self.settings.ownership != Ownership::None
+        self.settings.ownership != OwnershipMode::None
     }
 
-    async fn list(&mut self, zone: &Name, _: &Questions<'_>) -> Result<Arc<Listing>, Failure> {
+    async fn list(
+        &mut self,
+        zone: &Name,
+        _: &NameLookups<'_>,
+    ) -> Result<Arc<ZoneListing>, PublishError> {
         let mut records = self.read(zone).await?;
         let has_shrunk = self
             .memory
             .get(zone)
             .is_some_and(|before| before.listed.keys().any(|key| !records.contains_key(key)));
         if has_shrunk && !self.read(zone).await?.keys().eq(records.keys()) {
-            return Err(Failure::Incomplete);
+            return Err(PublishError::Incomplete);
         }
-        if self.settings.ownership == Ownership::Txt {
+        if self.settings.ownership == OwnershipMode::Txt {
             self.disown(zone, &mut records).await?;
         }
-        let mut listing = Listing::new(zone, &records);
-        let places = &self.settings.places;
+        let mut listing = ZoneListing::new(zone, &records);
+        let ownership_names = &self.settings.ownership_names;
         let memory = self.memory.entry(zone.clone()).or_default();
         match self.settings.ownership {
-            Ownership::Txt => {
-                for key in memory.unlisted.check(&records, places) {
-                    listing.mark(&key, &self.settings.owner, places);
+            OwnershipMode::Txt => {
+                for key in memory.unlisted.check(&records, ownership_names) {
+                    listing.record_owner(&key, &self.settings.owner, ownership_names);
                 }
             }
-            Ownership::Comment => listing.mark_by_comments(&records, places),
-            Ownership::None => {
+            OwnershipMode::Comment => {
+                listing.record_owners_from_comments(&records, ownership_names)
+            }
+            OwnershipMode::None => {
                 let sent = &mut memory.sent;
                 sent.retain(|key, values| {
                     let found = records.get(key).map(|found| listing::data(key.1, found));
@@ -231,11 +247,11 @@ impl Provider for Web {
                     !values.is_empty()
                 });
                 for key in sent.keys() {
-                    listing.mark(key, &self.settings.owner, places);
+                    listing.record_owner(key, &self.settings.owner, ownership_names);
                 }
             }
         }
-        if let Api::Webhook(api) = &self.api {
+        if let ProviderApi::Webhook(api) = &self.api {
             listing.scope = api.scope();
         }
         memory.given.0.retain(|key, _| records.contains_key(key));
@@ -244,43 +260,43 @@ impl Provider for Web {
         Ok(Arc::new(listing))
     }
 
-    async fn adjust(&mut self, zone: &Name, plan: &mut Plan) -> Result<(), Failure> {
+    async fn adjust(&mut self, zone: &Name, plan: &mut ZonePlan) -> Result<(), PublishError> {
         match &mut self.api {
-            Api::Webhook(api) => {
+            ProviderApi::Webhook(api) => {
                 let memory = self.memory.entry(zone.clone()).or_default();
                 memory.given.recognize(plan, &memory.listed);
                 api.adjust(&mut self.client, plan).await
             }
-            Api::Cloudflare(_) | Api::Gandi(_) => Ok(()),
+            ProviderApi::Cloudflare(_) | ProviderApi::Gandi(_) => Ok(()),
         }
     }
 
-    async fn apply(&mut self, zone: &Name, changes: &[Change], _: bool) -> Applied {
-        let mut run = Run::default();
-        let mut failure = self.change(zone, changes, &mut run).await.err();
-        let is_unproven = self.settings.ownership == Ownership::Txt
+    async fn apply(&mut self, zone: &Name, changes: &[NameChange], _: bool) -> ApplyResult {
+        let mut run = ApplyProgress::default();
+        let mut failure = self.apply_changes(zone, changes, &mut run).await.err();
+        let is_unproven = self.settings.ownership == OwnershipMode::Txt
             && self.memory.get(zone).is_some_and(|it| !it.sent.is_empty());
         if failure.is_none() && is_unproven {
             // The next cycle may be another process's, which would believe a wrong mark.
-            failure = self.list(zone, &Questions::default()).await.err();
+            failure = self.list(zone, &NameLookups::default()).await.err();
         }
         let outcomes = run.outcomes;
-        Applied { outcomes, failure }
+        ApplyResult { outcomes, failure }
     }
 
-    fn dropped_marks(&self, zone: &Name) -> usize {
+    fn dropped_ownership_records(&self, zone: &Name) -> usize {
         self.memory.get(zone).map_or(0, |it| it.unlisted.dropped)
     }
 
-    fn expect_others(&mut self, wanted: &Wanted) {
-        if self.settings.ownership != Ownership::Txt {
+    fn expect_others(&mut self, wanted: &DesiredBySource) {
+        if self.settings.ownership != OwnershipMode::Txt {
             return;
         }
         let all = self.memory.values_mut().map(|memory| &mut memory.sent);
         for sent in all.filter(|sent| !sent.is_empty()) {
-            for wish in wanted.values().flat_map(|wishes| wishes.iter()) {
-                for value in &wish.data {
-                    if let Some(values) = sent.get_mut(&(wish.name.clone(), value.rtype())) {
+            for desired in wanted.values().flat_map(|records| records.iter()) {
+                for value in &desired.data {
+                    if let Some(values) = sent.get_mut(&(desired.name.clone(), value.rtype())) {
                         values.insert(value.clone());
                     }
                 }
@@ -288,5 +304,5 @@ impl Provider for Web {
         }
     }
 
-    fn rest(&mut self) {}
+    fn end_cycle(&mut self) {}
 }

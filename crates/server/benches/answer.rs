@@ -17,22 +17,22 @@ use std::time::Instant;
 
 use portolan_proto::Name;
 use portolan_proto::Rdata;
-use portolan_server::Block;
-use portolan_server::BlockParts;
+use portolan_server::BatchResponder;
+use portolan_server::BlockComponents;
+use portolan_server::BlockHooks;
 use portolan_server::Fallthrough;
 use portolan_server::Families;
-use portolan_server::Hooks;
+use portolan_server::ListenerRouting;
 use portolan_server::LocalLayer;
-use portolan_server::Responder;
-use portolan_server::Routing;
-use portolan_server::UnknownAction;
-use portolan_table::Builder;
-use portolan_table::Change;
+use portolan_server::RuntimeBlock;
+use portolan_server::UnknownNameAction;
 use portolan_table::LayerId;
 use portolan_table::LayerOptions;
-use portolan_table::Row;
-use portolan_table::Source;
-use portolan_table::Table;
+use portolan_table::RecordRow;
+use portolan_table::RecordSource;
+use portolan_table::RecordTable;
+use portolan_table::SourceChange;
+use portolan_table::TableBuilder;
 use prometheus::Registry;
 
 /// Prints the measurements.
@@ -47,24 +47,28 @@ fn main() {
     {
         let size = size.parse().expect("the size is a number");
         let count = count.parse().expect("the count is a number");
-        answer(&mut responder(size), &queries(size, Kind::Address), count);
+        answer(
+            &mut responder(size),
+            &queries(size, QueryKind::Address),
+            count,
+        );
         return;
     }
     println!("{:>12}{:>12}{:>12}", "names", "address ns", "no data ns");
     let sizes = [1_000, 10_000, 100_000, 1_000_000];
     let filled: BTreeMap<u32, _> = sizes.iter().map(|&size| (size, responder(size))).collect();
     for (size, mut responder) in filled {
-        let [address, no_data] = [Kind::Address, Kind::NoData].map(|kind| {
+        let [address, no_data] = [QueryKind::Address, QueryKind::NoData].map(|kind| {
             let queries = queries(size, kind);
             let least = (0..ROUNDS)
                 .map(|_| {
                     let start = now();
-                    answer(&mut responder, &queries, ANSWERS);
+                    answer(&mut responder, &queries, ANSWERS_PER_ROUND);
                     start.elapsed()
                 })
                 .min()
                 .unwrap_or(Duration::ZERO);
-            let count = f64::from(u32::try_from(ANSWERS).unwrap_or(u32::MAX));
+            let count = f64::from(u32::try_from(ANSWERS_PER_ROUND).unwrap_or(u32::MAX));
             least.as_secs_f64() * 1e9 / count
         });
         println!("{size:>12}{address:>12.1}{no_data:>12.1}");
@@ -73,7 +77,7 @@ fn main() {
 
 /// What is asked for.
 #[derive(Clone, Copy)]
-enum Kind {
+enum QueryKind {
     /// What the names have.
     Address,
     /// What they do not have.
@@ -81,12 +85,12 @@ enum Kind {
 }
 
 /// Gives so many answers.
-fn answer(responder: &mut Responder, queries: &[Vec<u8>], count: usize) {
+fn answer(responder: &mut BatchResponder, queries: &[Vec<u8>], count: usize) {
     let client = SocketAddr::from((Ipv4Addr::LOCALHOST, 4000));
     let mut rest = queries.iter().map(Vec::as_slice).cycle().take(count);
     let mut octets = 0;
-    for _ in 0..count.div_ceil(BATCH) {
-        let mut messages = [&[][..]; BATCH];
+    for _ in 0..count.div_ceil(BATCH_SIZE) {
+        let mut messages = [&[][..]; BATCH_SIZE];
         let arrived = messages.iter_mut().zip(&mut rest);
         let arrived = arrived.map(|(slot, message)| *slot = message).count();
         let messages = messages.get(..arrived).unwrap_or_default();
@@ -103,18 +107,18 @@ fn answer(responder: &mut Responder, queries: &[Vec<u8>], count: usize) {
 }
 
 /// A server of so many names.
-fn responder(size: u32) -> Responder {
-    let table = Arc::new(Table::new());
-    let mut builder = Builder::new(Arc::clone(&table));
+fn responder(size: u32) -> BatchResponder {
+    let table = Arc::new(RecordTable::new());
+    let mut builder = TableBuilder::new(Arc::clone(&table));
     builder.add_layer(LAYER, LayerOptions::default());
-    let rows = (0..size).map(|number| Row {
+    let rows = (0..size).map(|number| RecordRow {
         owner: owner(number).parse().expect("the names here are names"),
         rdata: Rdata::A(Ipv4Addr::from(0x0a00_0000 + number)),
         ttl: 60,
     });
-    builder.apply(Change {
+    builder.apply(SourceChange {
         layer: LAYER,
-        source: Source::Inline,
+        source: RecordSource::Inline,
         rows: rows.collect(),
     });
     builder.publish();
@@ -125,29 +129,29 @@ fn responder(size: u32) -> Responder {
         zones: vec![Name::root()],
         fallthrough: Fallthrough::Never,
         fallthrough_unsupported: false,
-        unknown: UnknownAction::NxDomain,
+        unknown: UnknownNameAction::NxDomain,
         is_hosts: false,
         is_derived: false,
         negative_ttl: 5,
         networks: None,
     };
-    let block = BlockParts {
+    let block = BlockComponents {
         local: vec![layer],
-        hooks: Hooks {
+        hooks: BlockHooks {
             metrics: Some(families.block("dns://:53", ".", "")),
-            ..Hooks::default()
+            ..BlockHooks::default()
         },
-        ..BlockParts::default()
+        ..BlockComponents::default()
     };
-    let routing = Routing::new([(Name::root(), Arc::new(Block::new(block)))], None);
-    Responder::new(table, families, routing)
+    let routing = ListenerRouting::new([(Name::root(), Arc::new(RuntimeBlock::new(block)))], None);
+    BatchResponder::new(table, families, routing)
 }
 
 /// A query for each name.
-fn queries(size: u32, kind: Kind) -> Vec<Vec<u8>> {
+fn queries(size: u32, kind: QueryKind) -> Vec<Vec<u8>> {
     let qtype = match kind {
-        Kind::Address => 1,
-        Kind::NoData => 28,
+        QueryKind::Address => 1,
+        QueryKind::NoData => 28,
     };
     (0..size)
         .map(|number| {
@@ -179,10 +183,10 @@ fn now() -> Instant {
 const LAYER: LayerId = LayerId(0);
 
 /// Queries in a batch.
-const BATCH: usize = 32;
+const BATCH_SIZE: usize = 32;
 
 /// Answers in a round.
-const ANSWERS: usize = 1_000_000;
+const ANSWERS_PER_ROUND: usize = 1_000_000;
 
 /// Rounds.
 const ROUNDS: usize = 9;

@@ -10,10 +10,10 @@ use portolan_proto::Rcode;
 use portolan_proto::Rtype;
 use prometheus::Registry;
 
+use crate::DnsRequest;
 use crate::Families;
-use crate::Guard;
-use crate::Request;
-use crate::Verdict;
+use crate::FilterVerdict;
+use crate::QueryFilter;
 use crate::metrics::acl::AclFamilies;
 
 /// The rules of a server block, counted for one of its listeners.
@@ -76,7 +76,7 @@ impl Acl {
     }
 
     /// What is done about a question, and the zone of the rule that says so.
-    fn decide(&self, request: &Request<'_>) -> (AclAction, Option<&Name>) {
+    fn decide(&self, request: &DnsRequest<'_>) -> (AclAction, Option<&Name>) {
         let client = request.client.ip().to_canonical();
         let qname = &request.query.qname;
         for rule in &*self.rules {
@@ -84,8 +84,8 @@ impl Acl {
             let Some(zone) = within.max_by_key(|zone| zone.label_count()) else {
                 continue;
             };
-            let fits = |policy: &&AclPolicy| policy.fits(request.query.qtype, client);
-            if let Some(policy) = rule.policies.iter().find(fits) {
+            let is_match = |policy: &&AclPolicy| policy.matches(request.query.qtype, client);
+            if let Some(policy) = rule.policies.iter().find(is_match) {
                 return (policy.action, Some(zone));
             }
         }
@@ -93,7 +93,7 @@ impl Acl {
     }
 }
 
-impl Guard for Acl {
+impl QueryFilter for Acl {
     fn plugin(&self) -> &'static str {
         "acl"
     }
@@ -102,11 +102,11 @@ impl Guard for Acl {
         true
     }
 
-    fn permits(&self, request: &Request<'_>) -> bool {
+    fn permits(&self, request: &DnsRequest<'_>) -> bool {
         self.decide(request).0 == AclAction::Allow
     }
 
-    fn judge(&self, request: &Request<'_>) -> Verdict {
+    fn check(&self, request: &DnsRequest<'_>) -> FilterVerdict {
         let (action, zone) = self.decide(request);
         let (family, verdict) = match action {
             AclAction::Allow => {
@@ -114,17 +114,17 @@ impl Guard for Acl {
                     .allowed
                     .with_label_values(&[&self.server, &self.view])
                     .inc();
-                return Verdict::Pass;
+                return FilterVerdict::Pass;
             }
             AclAction::Block => {
                 let (rcode, ede) = (Rcode::REFUSED, Ede::BLOCKED);
-                (&self.families.blocked, Verdict::Deny { rcode, ede })
+                (&self.families.blocked, FilterVerdict::Deny { rcode, ede })
             }
             AclAction::Filter => {
                 let (rcode, ede) = (Rcode::NOERROR, Ede::FILTERED);
-                (&self.families.filtered, Verdict::Deny { rcode, ede })
+                (&self.families.filtered, FilterVerdict::Deny { rcode, ede })
             }
-            AclAction::Drop => (&self.families.dropped, Verdict::Drop),
+            AclAction::Drop => (&self.families.dropped, FilterVerdict::Drop),
         };
         let zone = zone.map(ToString::to_string).unwrap_or_default();
         family
@@ -133,7 +133,7 @@ impl Guard for Acl {
         verdict
     }
 
-    fn uncounted(&self) -> Option<Arc<dyn Guard>> {
+    fn without_metrics(&self) -> Option<Arc<dyn QueryFilter>> {
         let families = AclFamilies::register(&Registry::new());
         Some(Arc::new(Self {
             rules: Arc::clone(&self.rules),
@@ -161,7 +161,7 @@ pub fn restricts(rules: &[AclRule], client: IpAddr) -> bool {
         let mut are_others_allowed = false;
         for policy in policies.filter(|it| it.types.is_empty() || it.types.contains(&qtype)) {
             let allows = policy.action == AclAction::Allow;
-            if policy.fits(qtype, client.to_canonical()) {
+            if policy.matches(qtype, client.to_canonical()) {
                 return !allows && (are_others_allowed || !policy.networks.is_empty());
             }
             are_others_allowed |= allows;
@@ -176,7 +176,7 @@ pub fn restricts(rules: &[AclRule], client: IpAddr) -> bool {
 
 impl AclPolicy {
     /// Whether it is about such questions.
-    fn fits(&self, qtype: Rtype, client: IpAddr) -> bool {
+    fn matches(&self, qtype: Rtype, client: IpAddr) -> bool {
         let has_type = self.types.is_empty() || self.types.contains(&qtype);
         has_type
             && (self.networks.is_empty() || self.networks.iter().any(|net| net.contains(&client)))
@@ -210,21 +210,21 @@ mod tests {
         let octets = query(qname, qtype);
         let received = received(&octets, Transport::Udp);
         let query = Query::read(&octets).unwrap();
-        let request = Request {
+        let request = DnsRequest {
             client: (client.parse::<IpAddr>().unwrap(), 4000).into(),
             ..received.request(&query)
         };
         let (action, _) = acl.decide(&request);
         let counted = registry.gather().iter().any(|f| f.name().contains("_acl_"));
         assert!(!counted);
-        acl.judge(&request);
+        acl.check(&request);
         let counted = registry.gather().iter().any(|f| f.name().contains("_acl_"));
         assert!(counted);
         action
     }
 
     #[test]
-    fn the_first_policy_that_fits_decides() {
+    fn the_first_matching_policy_decides() {
         use AclAction::{Allow, Block, Drop, Filter};
         let rules = [
             AclRule {

@@ -3,25 +3,25 @@
 
 use std::sync::Arc;
 
+use portolan_proto::DecodedReply;
 use portolan_proto::Flags;
 use portolan_proto::HEADER_LEN;
 use portolan_proto::Message;
 use portolan_proto::Name;
 use portolan_proto::Query;
 use portolan_proto::Rcode;
-use portolan_proto::Reply;
 use portolan_proto::ReplyRecord;
 use portolan_proto::Rtype;
 use portolan_proto::Section;
 
-use crate::Onward;
-use crate::Revert;
-use crate::Way;
+use crate::Chase;
+use crate::ChaseKind;
+use crate::ResponseRewriter;
 
 /// The aliases that led to a name: it makes the response about that name one to the
 /// question before.
 #[derive(Debug)]
-pub(crate) struct Lead {
+pub(crate) struct CnameChain {
     /// The aliases, and the proofs that go with those of wildcards.
     records: Vec<ReplyRecord>,
     /// Whether the first is this server's own.
@@ -30,9 +30,9 @@ pub(crate) struct Lead {
 
 // === impl Lead ===
 
-impl Lead {
+impl CnameChain {
     /// The aliases of a response.
-    pub(crate) fn of(reply: Reply) -> Self {
+    pub(crate) fn from_reply(reply: DecodedReply) -> Self {
         let is_authoritative = reply.flags.has(Flags::AUTHORITATIVE);
         let records = reply.records.into_iter();
         Self {
@@ -44,8 +44,8 @@ impl Lead {
     }
 }
 
-impl Revert for Lead {
-    fn revert(&self, reply: &mut Reply) {
+impl ResponseRewriter for CnameChain {
+    fn revert(&self, reply: &mut DecodedReply) {
         if self.records.is_empty() {
             return;
         }
@@ -79,7 +79,7 @@ pub(crate) fn covered_type(record: &ReplyRecord) -> Rtype {
 }
 
 /// A query as a client would ask it about the name that an alias points to.
-pub(crate) fn query_about(target: &Name, message: &[u8], query: &Query<'_>) -> Vec<u8> {
+pub(crate) fn query_for_target(target: &Name, message: &[u8], query: &Query<'_>) -> Vec<u8> {
     let (t, c) = (query.qtype.0.to_be_bytes(), query.qclass.0.to_be_bytes());
     with_question(message, query, &[target.as_wire(), &t, &c].concat())
 }
@@ -92,19 +92,22 @@ pub(crate) fn with_question(message: &[u8], query: &Query<'_>, question: &[u8]) 
 }
 
 /// The name that an alias points to in place of `target`, if it is another.
-pub(crate) fn redirect(reverts: &[Arc<dyn Revert>], target: &Name) -> Option<Name> {
+pub(crate) fn redirect(reverts: &[Arc<dyn ResponseRewriter>], target: &Name) -> Option<Name> {
     let other = reverts.iter().rev().find_map(|it| it.redirect(target));
     other.filter(|other| other != target)
 }
 
 /// Whether aliases may point to other names than a response says.
-pub(crate) fn may_redirect(reverts: &[Arc<dyn Revert>]) -> bool {
+pub(crate) fn may_redirect(reverts: &[Arc<dyn ResponseRewriter>]) -> bool {
     reverts.iter().any(|revert| revert.redirects())
 }
 
 /// A response up to its first alias that points to another name now, and that name.
-pub(crate) fn redirected(reverts: &[Arc<dyn Revert>], message: &Message) -> Option<Onward> {
-    let mut reply = Reply::of(message);
+pub(crate) fn redirected(
+    reverts: &[Arc<dyn ResponseRewriter>],
+    message: &Message,
+) -> Option<Chase> {
+    let mut reply = DecodedReply::from_message(message);
     let mut records = reply.records.iter_mut().enumerate();
     let (last, target) = records.find_map(|(at, record)| {
         let is_alias = record.section == Section::Answer && record.rtype == Rtype::CNAME;
@@ -115,12 +118,16 @@ pub(crate) fn redirected(reverts: &[Arc<dyn Revert>], message: &Message) -> Opti
     })?;
     reply.records.truncate(last + 1);
     reply.rcode = Rcode::NOERROR;
-    let way = Way::Alias;
-    Some(Onward { reply, target, way })
+    let kind = ChaseKind::Alias;
+    Some(Chase {
+        reply,
+        target,
+        kind,
+    })
 }
 
 /// Whether a question of this type is answered by an alias itself.
-pub(crate) fn is_about_aliases(qtype: Rtype) -> bool {
+pub(crate) fn is_answered_by_cname(qtype: Rtype) -> bool {
     matches!(qtype, Rtype::CNAME | Rtype::ANY)
 }
 

@@ -1,36 +1,36 @@
 //! The `any` directive: questions of type ANY get little.
 
 use portolan_proto::Class;
+use portolan_proto::DecodedReply;
 use portolan_proto::Flags;
 use portolan_proto::Rcode;
-use portolan_proto::Reply;
 use portolan_proto::ReplyRecord;
 use portolan_proto::Rtype;
 use portolan_proto::Section;
 
-use crate::Request;
-use crate::Said;
+use crate::DnsRequest;
 use crate::Stage;
+use crate::StageResult;
 
 /// Answers every question of type ANY with one small record (RFC 8482 §4.2).
 #[derive(Clone, Copy, Debug)]
-pub struct Any;
+pub struct MinimalAnyStage;
 
-impl Stage for Any {
+impl Stage for MinimalAnyStage {
     fn plugin(&self) -> &'static str {
         "any"
     }
 
-    fn passes_ordinary(&self) -> bool {
+    fn allows_fast_path(&self) -> bool {
         true
     }
 
-    fn answer(&self, request: &Request<'_>) -> Said {
+    fn answer(&self, request: &DnsRequest<'_>) -> StageResult {
         let query = request.query;
         if query.qtype != Rtype::ANY || query.qclass != Class::IN {
-            return Said::Next;
+            return StageResult::Next;
         }
-        let reply = Reply {
+        let reply = DecodedReply {
             rcode: Rcode::NOERROR,
             flags: Flags::default(),
             records: vec![ReplyRecord {
@@ -42,6 +42,6 @@ impl Stage for Any {
                 rdata: b"\x0dANY obsoleted\x0cSee RFC 8482".to_vec(),
             }],
         };
-        Said::Reply(reply, None)
+        StageResult::Reply(reply, None)
     }
 }

@@ -18,33 +18,33 @@ use portolan_proto::Rtype;
 use portolan_proto::is_private;
 
 use self::access::AccessRules;
+use crate::ClientNetworks;
+use crate::DnsRequest;
 use crate::ErrorLog;
-use crate::Finisher;
-use crate::Guard;
 use crate::LocalLayer;
 use crate::LookupLog;
-use crate::Networks;
-use crate::Notified;
+use crate::NotifyHandler;
+use crate::QueryFilter;
 use crate::QueryLog;
-use crate::RefusedClients;
-use crate::Request;
+use crate::RefusedClientLog;
+use crate::ResponseFilter;
 use crate::Stage;
-use crate::Startup;
-use crate::Transfers;
-use crate::Tsig;
-use crate::View;
+use crate::StartupProgress;
+use crate::TransferHandler;
+use crate::TsigPolicy;
+use crate::ViewConditions;
 use crate::metrics::BlockMetrics;
 use crate::writer::UDP_PAYLOAD;
 
 /// What a server block does with a query, in this order.
 #[derive(Debug, Default)]
-pub struct BlockParts {
+pub struct BlockComponents {
     /// Which queries it is for.
-    pub view: View,
+    pub view: ViewConditions,
     /// What lets queries pass or does not.
-    pub guards: Vec<Arc<dyn Guard>>,
+    pub query_filters: Vec<Arc<dyn QueryFilter>>,
     /// What answers before the local layers.
-    pub first: Vec<Arc<dyn Stage>>,
+    pub early_stages: Vec<Arc<dyn Stage>>,
     /// `hosts`, `docker-cluster`, `traefik-externals`, one after another.
     pub local: Vec<LocalLayer>,
     /// Zones. They have their turn behind `hosts` and before the other local layers.
@@ -52,51 +52,51 @@ pub struct BlockParts {
     /// `cache` and `forward`.
     pub resolver: Option<Resolver>,
     /// What answers where no upstream is asked.
-    pub last: Vec<Arc<dyn Stage>>,
+    pub late_stages: Vec<Arc<dyn Stage>>,
     /// What changes responses.
-    pub finishers: Vec<Arc<dyn Finisher>>,
+    pub response_filters: Vec<Arc<dyn ResponseFilter>>,
     /// Signed messages.
-    pub tsig: Option<Arc<Tsig>>,
+    pub tsig: Option<Arc<TsigPolicy>>,
     /// Who gets the zones.
-    pub transfers: Option<Arc<Transfers>>,
+    pub transfers: Option<Arc<TransferHandler>>,
     /// How long a client waits at most; `None` for as long as upstreams take.
-    pub patience: Option<Duration>,
+    pub query_timeout: Option<Duration>,
     /// What hears that a zone has changed elsewhere.
-    pub notified: Option<Arc<dyn Notified>>,
+    pub notify_handler: Option<Arc<dyn NotifyHandler>>,
     /// How far the sources of the local layers have come.
-    pub startup: Startup,
+    pub startup: StartupProgress,
     /// What watches the block.
-    pub hooks: Hooks,
+    pub hooks: BlockHooks,
 }
 
 /// Zones and their blocks.
-pub(crate) type Routes = [(Name, Arc<Block>)];
+pub(crate) type ZoneRoutes = [(Name, Arc<RuntimeBlock>)];
 
 /// One server block.
 #[derive(Debug)]
-pub struct Block {
+pub struct RuntimeBlock {
     /// What it does.
-    parts: BlockParts,
+    parts: BlockComponents,
     /// Whether an ordinary query may be answered from the local layers, or go on to
     /// the upstreams, without a look at anything else.
-    has_short_way: bool,
+    allows_fast_path: bool,
     /// Tell the names for which it may not.
-    exceptions: Vec<fn(&Qname) -> bool>,
+    fast_path_exceptions: Vec<fn(&Qname) -> bool>,
     /// Whether the addresses of local names take turns to be first.
-    turns_addresses: bool,
+    rotates_addresses: bool,
     /// Most octets of a response over UDP.
     udp_payload: u16,
     /// Codes of the EDNS options that go on to upstreams.
     passed_options: Vec<u16>,
     /// The blocks of the same listener, this one among them.
-    neighbors: OnceLock<Weak<Routes>>,
+    listener_routes: OnceLock<Weak<ZoneRoutes>>,
     /// The access rules of that listener, if it has any.
     access: OnceLock<Arc<AccessRules>>,
 }
 
 /// What watches a block.
 #[derive(Clone, Default)]
-pub struct Hooks {
+pub struct BlockHooks {
     /// `log`.
     pub log: Option<Arc<dyn QueryLog>>,
     /// `errors`.
@@ -106,38 +106,38 @@ pub struct Hooks {
     /// Directives that count what they know.
     pub lookups: Option<Arc<dyn LookupLog>>,
     /// Clients that `forward` refused.
-    pub refused_clients: Arc<RefusedClients>,
+    pub refused_clients: Arc<RefusedClientLog>,
 }
 
 // === impl Block ===
 
-impl Block {
+impl RuntimeBlock {
     /// A block of these parts. Whoever adds a part has to say here whether the short
     /// way may pass it by.
-    pub fn new(mut parts: BlockParts) -> Self {
+    pub fn new(mut parts: BlockComponents) -> Self {
         // A bound that changes nothing does not cost the short way.
-        let has_effect = |guard: &Arc<dyn Guard>| guard.udp_limit() != Some(UDP_PAYLOAD);
-        parts.guards.retain(has_effect);
-        let BlockParts {
+        let has_effect = |filter: &Arc<dyn QueryFilter>| filter.udp_limit() != Some(UDP_PAYLOAD);
+        parts.query_filters.retain(has_effect);
+        let BlockComponents {
             view,
-            guards,
-            first,
+            query_filters,
+            early_stages,
             zones,
-            finishers,
+            response_filters,
             tsig,
             hooks,
             // No transfer is an ordinary query, and no notice.
             transfers: _,
-            notified: _,
+            notify_handler: _,
             // The short way does as these say, or ends before them.
             local: _,
             resolver: _,
-            last: _,
+            late_stages: _,
             // It is for those who wait.
-            patience: _,
+            query_timeout: _,
             startup: _,
         } = &parts;
-        let Hooks {
+        let BlockHooks {
             // Whoever watches single queries gets the whole of them.
             log,
             errors: _,
@@ -146,41 +146,46 @@ impl Block {
             refused_clients: _,
         } = hooks;
         // Whoever finds a block by its zone alone has to ask the views of all.
-        let has_short_way = view.is_open()
-            && guards.is_empty()
-            && first.iter().all(|stage| stage.passes_ordinary())
+        let allows_fast_path = view.matches_all()
+            && query_filters.is_empty()
+            && early_stages.iter().all(|stage| stage.allows_fast_path())
             && zones.is_empty()
-            && finishers.is_empty()
+            && response_filters.is_empty()
             && tsig.is_none()
             && log.is_none();
-        let turns_addresses = !finishers.iter().any(|f| f.orders_addresses());
-        let limits = guards.iter().filter_map(|guard| guard.udp_limit());
-        let passed_options = guards.iter().flat_map(|guard| guard.passed_options());
+        let rotates_addresses = !response_filters.iter().any(|f| f.orders_addresses());
+        let limits = query_filters.iter().filter_map(|filter| filter.udp_limit());
+        let passed_options = query_filters
+            .iter()
+            .flat_map(|filter| filter.passed_options());
         Self {
             passed_options: passed_options.collect(),
-            has_short_way,
-            exceptions: first.iter().filter_map(|stage| stage.exception()).collect(),
-            turns_addresses,
+            allows_fast_path,
+            fast_path_exceptions: early_stages
+                .iter()
+                .filter_map(|stage| stage.fast_path_exception())
+                .collect(),
+            rotates_addresses,
             udp_payload: limits.min().unwrap_or(UDP_PAYLOAD),
-            neighbors: OnceLock::new(),
+            listener_routes: OnceLock::new(),
             access: OnceLock::new(),
             parts,
         }
     }
 
     /// Which queries it is for.
-    pub(crate) fn view(&self) -> &View {
+    pub(crate) fn view(&self) -> &ViewConditions {
         &self.parts.view
     }
 
     /// What lets queries pass or does not.
-    pub(crate) fn guards(&self) -> &[Arc<dyn Guard>] {
-        &self.parts.guards
+    pub(crate) fn query_filters(&self) -> &[Arc<dyn QueryFilter>] {
+        &self.parts.query_filters
     }
 
     /// What answers before the local layers.
-    pub(crate) fn first(&self) -> &[Arc<dyn Stage>] {
-        &self.parts.first
+    pub(crate) fn early_stages(&self) -> &[Arc<dyn Stage>] {
+        &self.parts.early_stages
     }
 
     /// The local layers.
@@ -190,7 +195,7 @@ impl Block {
     }
 
     /// The networks that clients are told apart by, if they are.
-    pub(crate) fn networks(&self) -> Option<&Networks> {
+    pub(crate) fn networks(&self) -> Option<&ClientNetworks> {
         let mut layers = self.parts.local.iter();
         layers.find_map(|layer| layer.networks.as_ref())
     }
@@ -207,63 +212,67 @@ impl Block {
     }
 
     /// What answers where no upstream is asked.
-    pub(crate) fn last(&self) -> &[Arc<dyn Stage>] {
-        &self.parts.last
+    pub(crate) fn late_stages(&self) -> &[Arc<dyn Stage>] {
+        &self.parts.late_stages
     }
 
     /// What changes responses.
-    pub(crate) fn finishers(&self) -> &[Arc<dyn Finisher>] {
-        &self.parts.finishers
+    pub(crate) fn response_filters(&self) -> &[Arc<dyn ResponseFilter>] {
+        &self.parts.response_filters
     }
 
     /// What verifies messages.
-    pub(crate) fn tsig(&self) -> Option<&Arc<Tsig>> {
+    pub(crate) fn tsig(&self) -> Option<&Arc<TsigPolicy>> {
         self.parts.tsig.as_ref()
     }
 
     /// What hears that a zone has changed elsewhere.
-    pub(crate) fn notified(&self) -> Option<&dyn Notified> {
-        self.parts.notified.as_deref()
+    pub(crate) fn notify_handler(&self) -> Option<&dyn NotifyHandler> {
+        self.parts.notify_handler.as_deref()
     }
 
     /// What answers a query, if it asks for a transfer and there may be some.
-    pub(crate) fn transfers_to(&self, query: &Query<'_>) -> Option<&Arc<Transfers>> {
+    pub(crate) fn transfer_handler_for(&self, query: &Query<'_>) -> Option<&Arc<TransferHandler>> {
         let is_transfer = matches!(query.qtype, Rtype::AXFR | Rtype::IXFR);
         let transfers = self.parts.transfers.as_ref();
         transfers.filter(|_| is_transfer && query.qclass == Class::IN)
     }
 
     /// How long a client waits at most.
-    pub(crate) fn patience(&self) -> Option<Duration> {
-        self.parts.patience
+    pub(crate) fn query_timeout(&self) -> Option<Duration> {
+        self.parts.query_timeout
     }
 
     /// How far the sources of the local layers have come.
-    pub(crate) fn startup(&self) -> &Startup {
+    pub(crate) fn startup(&self) -> &StartupProgress {
         &self.parts.startup
     }
 
     /// What watches the block.
     #[inline]
-    pub(crate) fn hooks(&self) -> &Hooks {
+    pub(crate) fn hooks(&self) -> &BlockHooks {
         &self.parts.hooks
     }
 
     /// Whether ordinary queries about a name may take the short way.
     #[inline]
-    pub(crate) fn has_short_way(&self, qname: &Qname) -> bool {
-        self.has_short_way && !self.exceptions.iter().any(|is_excepted| is_excepted(qname))
+    pub(crate) fn allows_fast_path(&self, qname: &Qname) -> bool {
+        self.allows_fast_path
+            && !self
+                .fast_path_exceptions
+                .iter()
+                .any(|is_excepted| is_excepted(qname))
     }
 
     /// Whether the addresses of local names take turns to be first.
-    pub(crate) fn turns_addresses(&self) -> bool {
-        self.turns_addresses
+    pub(crate) fn rotates_addresses(&self) -> bool {
+        self.rotates_addresses
     }
 
     /// The name that clients are told who ask for that of the server.
     pub(crate) fn nsid(&self) -> Option<&[u8]> {
-        let mut finishers = self.parts.finishers.iter();
-        finishers.find_map(|finisher| finisher.nsid())
+        let mut response_filters = self.parts.response_filters.iter();
+        response_filters.find_map(|filter| filter.nsid())
     }
 
     /// Most octets of a response over UDP to a client. Elsewhere than in private networks fragments
@@ -282,15 +291,15 @@ impl Block {
 
     /// Whether the block answers anything.
     pub(crate) fn has_handler(&self) -> bool {
-        let BlockParts {
-            first,
+        let BlockComponents {
+            early_stages,
             local,
             zones,
             resolver,
-            last,
+            late_stages,
             ..
         } = &self.parts;
-        let stages = [first, zones, last];
+        let stages = [early_stages, zones, late_stages];
         let has_stage = stages.iter().any(|stages| !stages.is_empty());
         has_stage || !local.is_empty() || resolver.is_some()
     }
@@ -302,9 +311,13 @@ impl Block {
     }
 
     /// Tells the block which others its listener has.
-    pub(crate) fn meet(&self, neighbors: &Arc<Routes>, access: Option<&Arc<AccessRules>>) {
+    pub(crate) fn attach_to_listener(
+        &self,
+        routes: &Arc<ZoneRoutes>,
+        access: Option<&Arc<AccessRules>>,
+    ) {
         // One that has several listeners stays with the first.
-        self.neighbors.get_or_init(|| Arc::downgrade(neighbors));
+        self.listener_routes.get_or_init(|| Arc::downgrade(routes));
         if let Some(access) = access {
             self.access.get_or_init(|| Arc::clone(access));
         }
@@ -318,41 +331,48 @@ impl Block {
 
     /// Returns whether a response may be changed after it has been written.
     pub(crate) fn changes_responses(&self) -> bool {
-        !self.parts.finishers.is_empty() || self.access().is_some()
+        !self.parts.response_filters.is_empty() || self.access().is_some()
     }
 
     pub(crate) fn has_access_rules(&self) -> bool {
         self.parts
-            .guards
+            .query_filters
             .iter()
-            .any(|guard| guard.controls_access())
+            .any(|filter| filter.controls_access())
             || self.tsig().is_some_and(|tsig| tsig.restricts_queries())
     }
 
     /// Returns a block that has only the view and the access rules of this one.
     pub(crate) fn access_rules_only(&self) -> Self {
-        let acls = self.parts.guards.iter().filter(|it| it.controls_access());
-        Self::new(BlockParts {
+        let acls = self
+            .parts
+            .query_filters
+            .iter()
+            .filter(|it| it.controls_access());
+        Self::new(BlockComponents {
             view: self.parts.view.clone(),
-            guards: acls.cloned().collect(),
+            query_filters: acls.cloned().collect(),
             tsig: self.parts.tsig.clone(),
-            ..BlockParts::default()
+            ..BlockComponents::default()
         })
     }
 
     /// Whether it is for a query, by its view.
     #[inline]
-    pub(crate) fn takes(&self, request: &Request<'_>) -> bool {
-        self.parts.view.is_open() || self.parts.view.takes(request)
+    pub(crate) fn matches_view(&self, request: &DnsRequest<'_>) -> bool {
+        self.parts.view.matches_all() || self.parts.view.matches(request)
     }
 
     /// The block that a question belongs to which this one leads to, if there is any.
-    pub(crate) fn of_target(self: &Arc<Self>, request: &Request<'_>) -> Option<Arc<Self>> {
+    pub(crate) fn block_for_target(
+        self: &Arc<Self>,
+        request: &DnsRequest<'_>,
+    ) -> Option<Arc<Self>> {
         // A reload may have ended the others.
-        let Some(neighbors) = self.neighbors.get().and_then(Weak::upgrade) else {
+        let Some(routes) = self.listener_routes.get().and_then(Weak::upgrade) else {
             return Some(Arc::clone(self));
         };
-        let found = of_query(&neighbors, request);
+        let found = route_query(&routes, request);
         found.map(|(_, block)| Arc::clone(block))
     }
 
@@ -360,12 +380,13 @@ impl Block {
     /// clients. The view of another block may or may not match, so it takes no name away.
     pub fn is_routed(&self, name: &Name, qtype: Rtype) -> bool {
         // The routing is gone only while a reload replaces it.
-        let Some(routes) = self.neighbors.get().and_then(Weak::upgrade) else {
+        let Some(routes) = self.listener_routes.get().and_then(Weak::upgrade) else {
             return true;
         };
         let is_self = |block: &Self| std::ptr::eq(block, self);
-        let takes = |block: &Self| is_self(block) || block.view().is_open();
-        closest(&routes, &name.into(), qtype, takes).is_some_and(|(_, block)| is_self(block))
+        let accepts = |block: &Self| is_self(block) || block.view().matches_all();
+        closest_route(&routes, &name.into(), qtype, accepts)
+            .is_some_and(|(_, block)| is_self(block))
     }
 
     /// Whether names are resolved elsewhere, too.
@@ -375,27 +396,27 @@ impl Block {
 }
 
 /// The zone and the block that a query belongs to.
-pub(crate) fn of_query<'r>(
-    zones: &'r Routes,
-    request: &Request<'_>,
-) -> Option<(&'r Name, &'r Arc<Block>)> {
+pub(crate) fn route_query<'r>(
+    zones: &'r ZoneRoutes,
+    request: &DnsRequest<'_>,
+) -> Option<(&'r Name, &'r Arc<RuntimeBlock>)> {
     let query = request.query;
-    closest(zones, &query.qname, query.qtype, |block| {
-        block.takes(request)
+    closest_route(zones, &query.qname, query.qtype, |block| {
+        block.matches_view(request)
     })
 }
 
 /// The zone that is closest to a name, and the first of its blocks that `takes` the query.
 #[inline]
-pub(crate) fn closest<'r>(
-    zones: &'r Routes,
+pub(crate) fn closest_route<'r>(
+    zones: &'r ZoneRoutes,
     qname: &Qname,
     qtype: Rtype,
-    takes: impl Fn(&Block) -> bool,
-) -> Option<(&'r Name, &'r Arc<Block>)> {
+    accepts: impl Fn(&RuntimeBlock) -> bool,
+) -> Option<(&'r Name, &'r Arc<RuntimeBlock>)> {
     let mut matching = zones
         .iter()
-        .filter(|(zone, block)| qname.is_within(zone) && takes(block))
+        .filter(|(zone, block)| qname.is_within(zone) && accepts(block))
         .map(|(z, b)| (z, b));
     if qtype != Rtype::DS {
         return matching.next();
@@ -414,7 +435,7 @@ pub(crate) fn closest<'r>(
 
 // === impl Hooks ===
 
-impl fmt::Debug for Hooks {
+impl fmt::Debug for BlockHooks {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Hooks")
             .field("log", &self.log.is_some())

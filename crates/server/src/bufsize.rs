@@ -1,22 +1,22 @@
 //! The `bufsize` directive: how large responses over UDP may be.
 
-use crate::Guard;
-use crate::Request;
-use crate::Verdict;
+use crate::DnsRequest;
+use crate::FilterVerdict;
+use crate::QueryFilter;
 
 /// Lets every question pass, and bounds its response over UDP to so many octets.
 #[derive(Clone, Copy, Debug)]
-pub struct Bufsize(pub u16);
+pub struct BufsizeFilter(pub u16);
 
 // === impl Bufsize ===
 
-impl Guard for Bufsize {
+impl QueryFilter for BufsizeFilter {
     fn plugin(&self) -> &'static str {
         "bufsize"
     }
 
-    fn judge(&self, _: &Request<'_>) -> Verdict {
-        Verdict::Pass
+    fn check(&self, _: &DnsRequest<'_>) -> FilterVerdict {
+        FilterVerdict::Pass
     }
 
     fn udp_limit(&self) -> Option<u16> {
@@ -32,22 +32,22 @@ mod tests {
     use portolan_proto::Qname;
 
     use super::*;
-    use crate::Block;
-    use crate::BlockParts;
+    use crate::BlockComponents;
+    use crate::RuntimeBlock;
 
     #[test]
-    fn only_the_default_size_keeps_the_short_way() {
+    fn only_the_default_size_keeps_the_fast_path() {
         for (octets, expected) in [
             (512, (512, false)),
             (1232, (1232, true)),
             (4096, (4096, false)),
         ] {
-            let block = Block::new(BlockParts {
-                guards: vec![Arc::new(Bufsize(octets))],
-                ..BlockParts::default()
+            let block = RuntimeBlock::new(BlockComponents {
+                query_filters: vec![Arc::new(BufsizeFilter(octets))],
+                ..BlockComponents::default()
             });
             let limit = block.udp_payload(Ipv4Addr::LOCALHOST.into());
-            assert_eq!((limit, block.has_short_way(&Qname::default())), expected);
+            assert_eq!((limit, block.allows_fast_path(&Qname::default())), expected);
         }
     }
 }

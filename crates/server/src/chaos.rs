@@ -1,28 +1,28 @@
 //! The `chaos` directive: what the server says of itself.
 
 use portolan_proto::Class;
+use portolan_proto::DecodedReply;
 use portolan_proto::Flags;
 use portolan_proto::Name;
 use portolan_proto::Rcode;
-use portolan_proto::Reply;
 use portolan_proto::ReplyRecord;
 use portolan_proto::Rtype;
 use portolan_proto::Section;
 
-use crate::Request;
-use crate::Said;
+use crate::DnsRequest;
 use crate::Stage;
+use crate::StageResult;
 
 /// Answers questions of class CH and type TXT about a few names (RFC 4892).
 #[derive(Debug)]
-pub struct Chaos {
+pub struct ChaosStage {
     /// Each name with its texts.
     texts: Vec<(Name, Vec<String>)>,
 }
 
 // === impl Chaos ===
 
-impl Chaos {
+impl ChaosStage {
     /// A server of this version, made by `authors`, on this host.
     pub fn new(version: &str, authors: &[String], host: &str) -> Self {
         let texts = [
@@ -41,23 +41,23 @@ impl Chaos {
     }
 }
 
-impl Stage for Chaos {
+impl Stage for ChaosStage {
     fn plugin(&self) -> &'static str {
         "chaos"
     }
 
-    fn passes_ordinary(&self) -> bool {
+    fn allows_fast_path(&self) -> bool {
         true
     }
 
-    fn answer(&self, request: &Request<'_>) -> Said {
+    fn answer(&self, request: &DnsRequest<'_>) -> StageResult {
         let query = request.query;
         if query.qclass != Class::CH || query.qtype != Rtype::TXT {
-            return Said::Next;
+            return StageResult::Next;
         }
         let qname = query.qname.to_name();
         let Some((_, texts)) = self.texts.iter().find(|(name, _)| *name == qname) else {
-            return Said::Next;
+            return StageResult::Next;
         };
         let records = texts.iter().map(|text| ReplyRecord {
             section: Section::Answer,
@@ -67,12 +67,12 @@ impl Stage for Chaos {
             ttl: 0,
             rdata: character_strings(text),
         });
-        let reply = Reply {
+        let reply = DecodedReply {
             rcode: Rcode::NOERROR,
             flags: Flags::default(),
             records: records.collect(),
         };
-        Said::Reply(reply, None)
+        StageResult::Reply(reply, None)
     }
 }
 
@@ -93,19 +93,21 @@ mod tests {
 
     use super::*;
     use crate::Transport;
-    use crate::testing::query_of;
+    use crate::testing::query_with;
     use crate::testing::received;
 
     /// The texts that a question is answered with, if it is.
-    fn ask(name: &str, qtype: Rtype, class: Class) -> Option<Vec<Vec<u8>>> {
+    fn query_chaos(name: &str, qtype: Rtype, class: Class) -> Option<Vec<Vec<u8>>> {
         let authors = ["a".repeat(300), "b".to_owned()];
-        let chaos = Chaos::new("v1", &authors, "nas");
-        let octets = query_of(name, qtype, class, &[]);
+        let chaos = ChaosStage::new("v1", &authors, "nas");
+        let octets = query_with(name, qtype, class, &[]);
         let received = received(&octets, Transport::Udp);
         let query = Query::read(&octets).unwrap();
         match chaos.answer(&received.request(&query)) {
-            Said::Reply(reply, None) => Some(reply.records.into_iter().map(|r| r.rdata).collect()),
-            Said::Next => None,
+            StageResult::Reply(reply, None) => {
+                Some(reply.records.into_iter().map(|r| r.rdata).collect())
+            }
+            StageResult::Next => None,
             other => panic!("{other:?}"),
         }
     }
@@ -113,16 +115,22 @@ mod tests {
     #[test]
     fn only_its_own_names_are_answered_and_only_in_class_ch() {
         let text = |text: &[u8]| Some(vec![text.to_vec()]);
-        assert_eq!(ask("VERSION.bind", Rtype::TXT, Class::CH), text(b"\x02v1"));
-        assert_eq!(ask("id.server", Rtype::TXT, Class::CH), text(b"\x03nas"));
-        assert_eq!(ask("version.bind", Rtype::TXT, Class::IN), None);
-        assert_eq!(ask("version.bind", Rtype::A, Class::CH), None);
-        assert_eq!(ask("other.bind", Rtype::TXT, Class::CH), None);
+        assert_eq!(
+            query_chaos("VERSION.bind", Rtype::TXT, Class::CH),
+            text(b"\x02v1")
+        );
+        assert_eq!(
+            query_chaos("id.server", Rtype::TXT, Class::CH),
+            text(b"\x03nas")
+        );
+        assert_eq!(query_chaos("version.bind", Rtype::TXT, Class::IN), None);
+        assert_eq!(query_chaos("version.bind", Rtype::A, Class::CH), None);
+        assert_eq!(query_chaos("other.bind", Rtype::TXT, Class::CH), None);
     }
 
     #[test]
     fn a_long_text_is_several_strings_of_one_record() {
-        let records = ask("authors.bind", Rtype::TXT, Class::CH).unwrap();
+        let records = query_chaos("authors.bind", Rtype::TXT, Class::CH).unwrap();
         let [long, short] = &records[..] else {
             panic!("{records:?}");
         };

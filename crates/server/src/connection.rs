@@ -9,116 +9,120 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use portolan_proto::{Name, OPTION_PADDING, Query, Rtype, pad};
-use portolan_zone::Zones;
+use portolan_zone::ZoneMap;
 use tokio::io::AsyncRead;
 use tokio::io::AsyncWrite;
 use tokio::sync::{oneshot, watch};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use crate::Limits;
+use crate::ClientLimits;
 use crate::ListenAddr;
+use crate::ListenerRouting;
 use crate::ListenerSettings;
-use crate::Routing;
 use crate::clock::now;
-use crate::connections::Connections;
-use crate::connections::Held;
-use crate::connections::Kind;
-use crate::connections::Quota;
-use crate::connections::Share;
+use crate::connections::BufferKind;
+use crate::connections::BufferReservation;
+use crate::connections::BufferedBytes;
+use crate::connections::ConnectionQuota;
+use crate::connections::ConnectionRegistry;
 use crate::handle;
-use crate::handle::Step;
+use crate::handle::HandleResult;
 use crate::handshakes;
-use crate::handshakes::Handshakes;
-use crate::pending::Pending;
-use crate::queries::Queries;
-use crate::received::Received;
-use crate::received::Shared;
+use crate::handshakes::HandshakeLimiter;
+use crate::pending::PendingQuery;
+use crate::queries::QueryRunner;
+use crate::received::ReceivedMessage;
+use crate::received::ServerState;
 
 /// How long a transfer waits for the first version of its zone.
-const FIRST_VERSION_WAIT: Duration = Duration::from_secs(2);
+const FIRST_VERSION_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What the connections of one listener share.
-pub(crate) struct Listening {
+pub(crate) struct ListenerContext {
     /// Where it listens.
     pub(crate) addr: ListenAddr,
     /// What metrics call it.
     pub(crate) label: String,
     /// Which block answers.
-    pub(crate) routing: Arc<ArcSwap<Routing>>,
+    pub(crate) routing: Arc<ArcSwap<ListenerRouting>>,
     /// What all listeners share.
-    pub(crate) shared: Arc<Shared>,
+    pub(crate) shared: Arc<ServerState>,
     /// Where queries wait for upstreams.
-    pub(crate) queries: Arc<Queries>,
+    pub(crate) queries: Arc<QueryRunner>,
     /// Open connections.
-    pub(crate) connections: Arc<Connections>,
+    pub(crate) connections: Arc<ConnectionRegistry>,
     /// Handshakes that are being made.
-    pub(crate) handshakes: Arc<Handshakes>,
+    pub(crate) handshakes: Arc<HandshakeLimiter>,
     /// Bounds on clients.
-    pub(crate) limits: Limits,
+    pub(crate) limits: ClientLimits,
     /// Ends the listener.
     pub(crate) stop: CancellationToken,
 }
 
 /// One connection. It counts as open until it is dropped.
-pub(crate) struct Connection {
+pub(crate) struct ClientConnection {
     /// What it shares with the others.
-    pub(crate) listening: Arc<Listening>,
+    pub(crate) listener: Arc<ListenerContext>,
     /// The settings of the listener when it was opened.
     pub(crate) settings: ListenerSettings,
     /// Its number.
-    number: u64,
+    id: u64,
     /// Address and port of the client.
     pub(crate) client: SocketAddr,
     /// Address and port of the server.
     pub(crate) local: SocketAddr,
     /// Bounds on what it may take.
-    pub(crate) limits: Limits,
+    pub(crate) limits: ClientLimits,
     /// What is held for it.
-    pub(crate) held: Arc<Held>,
+    pub(crate) buffered: Arc<BufferedBytes>,
     /// Closes it.
     pub(crate) close: CancellationToken,
 }
 
 /// A byte stream of any kind, so that each protocol is compiled once.
-pub(crate) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+pub(crate) trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {}
 
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> ByteStream for T {}
 
 // === impl Connection ===
 
-impl Connection {
+impl ClientConnection {
     /// Counts a new connection.
-    pub(crate) fn open(listening: &Arc<Listening>, client: SocketAddr, local: SocketAddr) -> Self {
+    pub(crate) fn open(
+        listener: &Arc<ListenerContext>,
+        client: SocketAddr,
+        local: SocketAddr,
+    ) -> Self {
         let (client, local) = (canonical(client), canonical(local));
-        let (close, held) = (listening.stop.child_token(), Arc::<Held>::default());
-        let settings = listening.routing.load().settings().clone();
-        let transport = listening.addr.scheme.transport();
-        let connections = &listening.connections;
+        let (close, buffered) = (listener.stop.child_token(), Arc::<BufferedBytes>::default());
+        let settings = listener.routing.load().settings().clone();
+        let transport = listener.addr.scheme.transport();
+        let connections = &listener.connections;
         Self {
-            listening: Arc::clone(listening),
-            number: connections.add(client.ip(), Arc::clone(&held), close.clone(), now()),
-            limits: listening.limits.with(settings.timeouts, transport),
+            listener: Arc::clone(listener),
+            id: connections.add(client.ip(), Arc::clone(&buffered), close.clone(), now()),
+            limits: listener.limits.with_overrides(settings.timeouts, transport),
             settings,
             client,
             local,
-            held,
+            buffered,
             close,
         }
     }
 
     /// Counts it for its listener and its client: the one that a proxy has `told`, if any.
-    pub(crate) fn admit(&mut self, told: Option<SocketAddr>) {
-        self.client = told.unwrap_or(self.client);
-        let most = self.settings.max_connections;
-        let quota = Quota {
-            listener: self.listening.addr,
-            per_listener: most.map_or(usize::MAX, |most| most.get() as usize),
+    pub(crate) fn admit(&mut self, proxied_client: Option<SocketAddr>) {
+        self.client = proxied_client.unwrap_or(self.client);
+        let max = self.settings.max_connections;
+        let quota = ConnectionQuota {
+            listener: self.listener.addr,
+            per_listener: max.map_or(usize::MAX, |max| max.get() as usize),
             is_encrypted: self.settings.tls.is_some(),
         };
-        self.listening
+        self.listener
             .connections
-            .admit(self.number, self.client.ip(), quota);
+            .admit(self.id, self.client.ip(), quota);
     }
 
     /// Waits for a handshake; `None` if it fails or takes too long, which is counted.
@@ -126,11 +130,11 @@ impl Connection {
         &self,
         handshake: impl Future<Output = io::Result<T>>,
     ) -> Option<T> {
-        let made = timeout(handshakes::PATIENCE, handshake);
-        let made = self.close.run_until_cancelled(made).await?;
-        let made = made.unwrap_or_else(|elapsed| Err(elapsed.into()));
-        if let Err(error) = &made {
-            self.listening
+        let result = timeout(handshakes::HANDSHAKE_TIMEOUT, handshake);
+        let result = self.close.run_until_cancelled(result).await?;
+        let result = result.unwrap_or_else(|elapsed| Err(elapsed.into()));
+        if let Err(error) = &result {
+            self.listener
                 .shared
                 .families
                 .listeners
@@ -138,7 +142,7 @@ impl Connection {
                 .inc();
             tracing::debug!(client = %self.client, %error, "TLS handshake failed");
         }
-        made.ok()
+        result.ok()
     }
 
     /// Delays a request to transfer a zone that is served but has no version yet.
@@ -148,47 +152,50 @@ impl Connection {
     pub(crate) async fn await_first_version(&self, message: &[u8]) {
         if let Some((mut versions, apex)) = self.requested_zone(message) {
             let first = versions.wait_for(|zones| zones.zone(&apex).is_some());
-            drop(timeout(FIRST_VERSION_WAIT, first).await);
+            drop(timeout(FIRST_VERSION_TIMEOUT, first).await);
         }
     }
 
     /// Returns the versions and the apex of the served zone that a message asks to transfer.
-    fn requested_zone(&self, message: &[u8]) -> Option<(watch::Receiver<Arc<Zones>>, Name)> {
+    fn requested_zone(&self, message: &[u8]) -> Option<(watch::Receiver<Arc<ZoneMap>>, Name)> {
         let query = Query::read(message).ok();
         let query = query.filter(|it| matches!(it.qtype, Rtype::AXFR | Rtype::IXFR))?;
-        let routing = self.listening.routing.load();
+        let routing = self.listener.routing.load();
         let received = self.received(message, self.client);
         let (_, block) = routing.find(&received.request(&query))?;
-        let (zones, apex) = (&block.transfers_to(&query)?.zones, query.qname.to_name());
-        let is_served = zones.now().zone(&apex).is_some();
+        let (zones, apex) = (
+            &block.transfer_handler_for(&query)?.zones,
+            query.qname.to_name(),
+        );
+        let is_served = zones.current().zone(&apex).is_some();
         is_served.then(|| (zones.versions(), apex))
     }
 
-    fn received<'m>(&self, message: &'m [u8], client: SocketAddr) -> Received<'m> {
+    fn received<'m>(&self, message: &'m [u8], client: SocketAddr) -> ReceivedMessage<'m> {
         let now = now();
-        Received {
+        ReceivedMessage {
             message,
             client,
             local: self.local,
-            transport: self.listening.addr.scheme.transport(),
+            transport: self.listener.addr.scheme.transport(),
             tcp_idle: u16::try_from(self.limits.idle.as_millis() / 100).unwrap_or(u16::MAX),
             now,
-            looked_at: now,
+            snapshot_time: now,
             aliases: 0,
             is_signed: false,
         }
     }
 
     /// Handles a message of `client`, up to what needs an upstream.
-    pub(crate) fn handle(&self, message: &[u8], client: SocketAddr) -> (Step, Vec<u8>) {
-        let Listening {
+    pub(crate) fn handle(&self, message: &[u8], client: SocketAddr) -> (HandleResult, Vec<u8>) {
+        let ListenerContext {
             shared,
             routing,
             connections,
             ..
-        } = &*self.listening;
+        } = &*self.listener;
         let received = self.received(message, client);
-        connections.touch(self.number, received.now);
+        connections.touch(self.id, received.now);
         let (routing, snapshot) = (routing.load(), shared.table.load());
         let mut out = Vec::with_capacity(512);
         let step = handle::handle(
@@ -198,11 +205,11 @@ impl Connection {
     }
 
     /// Waits for the response to a query that needs an upstream; `None` if there is none.
-    pub(crate) async fn resolve(&self, pending: Box<Pending>) -> Option<Vec<u8>> {
+    pub(crate) async fn resolve(&self, pending: Box<PendingQuery>) -> Option<Vec<u8>> {
         let (respond, response) = oneshot::channel();
-        let Listening {
+        let ListenerContext {
             queries, shared, ..
-        } = &*self.listening;
+        } = &*self.listener;
         // The client may have left.
         queries.spawn(shared, pending, None, |out| {
             drop(respond.send(out.to_vec()));
@@ -212,26 +219,31 @@ impl Connection {
 
     /// Whether the response to a message is padded: only where the client hides lengths itself,
     /// and never in the clear (RFC 7830 §4, §6).
-    pub(crate) fn pads(&self, message: &[u8]) -> bool {
-        self.listening.addr.scheme.transport().is_encrypted() && has_option(message, OPTION_PADDING)
+    pub(crate) fn should_pad(&self, message: &[u8]) -> bool {
+        self.listener.addr.scheme.transport().is_encrypted() && has_option(message, OPTION_PADDING)
     }
 
     /// Counts octets that are held for the connection.
-    pub(crate) fn hold(&self, kind: Kind, octets: usize) -> Share {
-        let mut share = Share::new(kind, &self.held, &self.listening.connections);
-        share.set(octets);
-        share
+    pub(crate) fn reserve(&self, kind: BufferKind, octets: usize) -> BufferReservation {
+        let mut reservation =
+            BufferReservation::new(kind, &self.buffered, &self.listener.connections);
+        reservation.set(octets);
+        reservation
     }
 
     /// Octets of responses that the client has not taken yet.
     pub(crate) fn unsent(&self) -> usize {
-        self.held.of(Kind::Unsent).load(Ordering::Relaxed)
+        self.buffered
+            .counter(BufferKind::Unsent)
+            .load(Ordering::Relaxed)
     }
 
     /// Waits until connections that are closed to make room have made it: they
     /// do as soon as they have a turn, and until then nothing is to be added.
-    pub(crate) async fn room(&self) {
-        while self.listening.connections.is_over(Kind::Unsent) && !self.close.is_cancelled() {
+    pub(crate) async fn wait_for_buffer_space(&self) {
+        while self.listener.connections.is_over_limit(BufferKind::Unsent)
+            && !self.close.is_cancelled()
+        {
             tokio::task::yield_now().await;
         }
     }
@@ -241,7 +253,7 @@ impl Connection {
     pub(crate) async fn finish(&self, writing: impl Future) {
         let evicted = async {
             self.close.cancelled().await;
-            if self.listening.stop.is_cancelled() {
+            if self.listener.stop.is_cancelled() {
                 std::future::pending::<()>().await;
             }
         };
@@ -253,9 +265,9 @@ impl Connection {
     }
 }
 
-impl Drop for Connection {
+impl Drop for ClientConnection {
     fn drop(&mut self) {
-        self.listening.connections.remove(self.number);
+        self.listener.connections.remove(self.id);
     }
 }
 

@@ -12,42 +12,42 @@ use std::time::Instant;
 
 use tokio_util::sync::CancellationToken;
 
+use crate::ClientLimits;
 use crate::Families;
-use crate::Limits;
 use crate::ListenAddr;
 
 /// The open connections of all listeners.
-pub(crate) struct Connections {
+pub(crate) struct ConnectionRegistry {
     /// Bounds on them.
-    limits: Limits,
+    limits: ClientLimits,
     /// What is counted.
     pub(crate) families: Families,
     /// The connections by number.
-    open: Mutex<Table>,
+    open: Mutex<ConnectionTable>,
     /// What is held for all, those that are being closed as well.
-    pub(crate) held: Held,
+    pub(crate) buffered: BufferedBytes,
 }
 
 /// The connections by number, and the number that the last one got.
-type Table = (u64, BTreeMap<u64, Open>);
+type ConnectionTable = (u64, BTreeMap<u64, ConnectionEntry>);
 
 /// What is known of an open connection.
-struct Open {
+struct ConnectionEntry {
     /// Address of the client.
     client: IpAddr,
     /// What it counts among, once that is known.
-    quota: Option<Quota>,
+    quota: Option<ConnectionQuota>,
     /// When the last message was read.
-    active: Instant,
+    last_active: Instant,
     /// What is held for it.
-    held: Arc<Held>,
+    buffered: Arc<BufferedBytes>,
     /// Closes it.
     close: CancellationToken,
 }
 
 /// What a connection counts among, beside all connections.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Quota {
+pub(crate) struct ConnectionQuota {
     /// Its listener.
     pub(crate) listener: ListenAddr,
     /// How many that may have.
@@ -58,7 +58,7 @@ pub(crate) struct Quota {
 
 /// Octets that are held.
 #[derive(Debug, Default)]
-pub(crate) struct Held {
+pub(crate) struct BufferedBytes {
     /// Of responses that clients have not taken yet.
     unsent: AtomicUsize,
     /// Of messages that clients have begun and not finished.
@@ -69,7 +69,7 @@ pub(crate) struct Held {
 /// messages and does not finish them takes nothing from those who wait for
 /// responses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum BufferKind {
     /// Responses that clients have not taken yet.
     Unsent,
     /// Messages that clients have begun and not finished.
@@ -77,27 +77,27 @@ pub(crate) enum Kind {
 }
 
 /// Octets that are counted until it is dropped.
-pub(crate) struct Share {
+pub(crate) struct BufferReservation {
     /// How many.
     octets: usize,
     /// Of what.
-    kind: Kind,
+    kind: BufferKind,
     /// Those of the connection.
-    held: Arc<Held>,
+    buffered: Arc<BufferedBytes>,
     /// All connections.
-    connections: Arc<Connections>,
+    connections: Arc<ConnectionRegistry>,
 }
 
 // === impl Connections ===
 
-impl Connections {
+impl ConnectionRegistry {
     /// No connections yet.
-    pub(crate) fn new(limits: Limits, families: Families) -> Self {
+    pub(crate) fn new(limits: ClientLimits, families: Families) -> Self {
         Self {
             limits,
             families,
             open: Mutex::default(),
-            held: Held::default(),
+            buffered: BufferedBytes::default(),
         }
     }
 
@@ -106,170 +106,175 @@ impl Connections {
     pub(crate) fn add(
         &self,
         client: IpAddr,
-        held: Arc<Held>,
+        buffered: Arc<BufferedBytes>,
         close: CancellationToken,
         now: Instant,
     ) -> u64 {
         let mut guard = self.lock();
         let (next, open) = &mut *guard;
-        self.make_room(open, self.limits.connections_per_client, |other| {
+        self.evict_if_full(open, self.limits.connections_per_client, |other| {
             other.client == client
         });
-        self.make_room(open, self.limits.connections, |_| true);
+        self.evict_if_full(open, self.limits.connections, |_| true);
         *next += 1;
         open.insert(
             *next,
-            Open {
+            ConnectionEntry {
                 client,
                 quota: None,
-                active: now,
-                held,
+                last_active: now,
+                buffered,
                 close,
             },
         );
-        self.count(open);
+        self.update_gauge(open);
         *next
     }
 
     /// Notes whose a connection is, which a proxy may have had to tell, and makes room for it
     /// in the same way among those that it counts among.
-    pub(crate) fn admit(&self, number: u64, client: IpAddr, quota: Quota) {
+    pub(crate) fn admit(&self, id: u64, client: IpAddr, quota: ConnectionQuota) {
         let mut guard = self.lock();
         let open = &mut guard.1;
-        let Some(own) = open.remove(&number) else {
+        let Some(own) = open.remove(&id) else {
             return;
         };
         let limits = &self.limits;
-        let is_encrypted = |other: &Open| other.quota.is_some_and(|quota| quota.is_encrypted);
+        let is_encrypted =
+            |other: &ConnectionEntry| other.quota.is_some_and(|quota| quota.is_encrypted);
         if quota.is_encrypted {
-            self.make_room(open, limits.encrypted_per_client, |other| {
+            self.evict_if_full(open, limits.encrypted_per_client, |other| {
                 other.client == client && is_encrypted(other)
             });
-            self.make_room(open, limits.encrypted, is_encrypted);
+            self.evict_if_full(open, limits.encrypted, is_encrypted);
         }
-        self.make_room(open, limits.connections_per_client, |other| {
+        self.evict_if_full(open, limits.connections_per_client, |other| {
             other.client == client
         });
-        self.make_room(open, quota.per_listener, |other| {
+        self.evict_if_full(open, quota.per_listener, |other| {
             other.quota.is_some_and(|it| it.listener == quota.listener)
         });
         let quota = Some(quota);
         open.insert(
-            number,
-            Open {
+            id,
+            ConnectionEntry {
                 client,
                 quota,
                 ..own
             },
         );
-        self.count(open);
+        self.update_gauge(open);
     }
 
     /// Closes the connection that has been silent longest among some, if they are `most`.
-    fn make_room(
+    fn evict_if_full(
         &self,
-        open: &mut BTreeMap<u64, Open>,
-        most: usize,
-        is_among: impl Fn(&Open) -> bool,
+        open: &mut BTreeMap<u64, ConnectionEntry>,
+        max: usize,
+        in_group: impl Fn(&ConnectionEntry) -> bool,
     ) {
-        if open.len() < most || open.values().filter(|other| is_among(other)).count() < most {
+        if open.len() < max || open.values().filter(|other| in_group(other)).count() < max {
             return;
         }
-        let victim = oldest(open.iter().filter(|(_, other)| is_among(other)));
-        if let Some(victim) = victim.and_then(|number| open.remove(&number)) {
+        let victim = longest_idle(open.iter().filter(|(_, other)| in_group(other)));
+        if let Some(victim) = victim.and_then(|id| open.remove(&id)) {
             victim.close.cancel();
             self.families.evicted.inc();
         }
     }
 
     /// Notes that a message was read.
-    pub(crate) fn touch(&self, number: u64, now: Instant) {
-        if let Some(open) = self.lock().1.get_mut(&number) {
-            open.active = now;
+    pub(crate) fn touch(&self, id: u64, now: Instant) {
+        if let Some(open) = self.lock().1.get_mut(&id) {
+            open.last_active = now;
         }
     }
 
     /// Forgets a connection.
-    pub(crate) fn remove(&self, number: u64) {
+    pub(crate) fn remove(&self, id: u64) {
         let mut guard = self.lock();
-        guard.1.remove(&number);
-        self.count(&guard.1);
+        guard.1.remove(&id);
+        self.update_gauge(&guard.1);
     }
 
     /// Closes connections, those first for which most is held, until no more
     /// is held for the others than may be.
-    fn relieve(&self, kind: Kind) {
+    fn enforce_buffer_limit(&self, kind: BufferKind) {
         let mut guard = self.lock();
         let open = &mut guard.1;
-        let octets = |open: &Open| open.held.of(kind).load(Ordering::Relaxed);
+        let octets = |open: &ConnectionEntry| open.buffered.counter(kind).load(Ordering::Relaxed);
         // What is held for one that was closed before goes with it, soon.
-        let mut held: usize = open.values().map(octets).sum();
-        while held > self.limit(kind)
-            && let Some((&number, octets)) = open
+        let mut buffered: usize = open.values().map(octets).sum();
+        while buffered > self.limit(kind)
+            && let Some((&id, octets)) = open
                 .iter()
-                .map(|(number, open)| (number, octets(open)))
+                .map(|(id, open)| (id, octets(open)))
                 .max_by_key(|(_, octets)| *octets)
-            && let Some(victim) = open.remove(&number)
+            && let Some(victim) = open.remove(&id)
         {
             victim.close.cancel();
             self.families.evicted.inc();
-            held = held.saturating_sub(octets);
+            buffered = buffered.saturating_sub(octets);
         }
     }
 
     /// Whether more is held than may be, by those that are being closed as well.
-    pub(crate) fn is_over(&self, kind: Kind) -> bool {
-        self.held.of(kind).load(Ordering::Relaxed) > self.limit(kind)
+    pub(crate) fn is_over_limit(&self, kind: BufferKind) -> bool {
+        self.buffered.counter(kind).load(Ordering::Relaxed) > self.limit(kind)
     }
 
     /// Most octets that may be held.
-    fn limit(&self, kind: Kind) -> usize {
+    fn limit(&self, kind: BufferKind) -> usize {
         match kind {
-            Kind::Unsent => self.limits.unsent,
-            Kind::Unfinished => self.limits.unfinished,
+            BufferKind::Unsent => self.limits.unsent,
+            BufferKind::Unfinished => self.limits.unfinished,
         }
     }
 
     /// Shows how many there are.
-    fn count(&self, open: &BTreeMap<u64, Open>) {
+    fn update_gauge(&self, open: &BTreeMap<u64, ConnectionEntry>) {
         self.families
             .connections
             .set(i64::try_from(open.len()).unwrap_or(i64::MAX));
     }
 
     /// The connections. A panic elsewhere leaves them as good as they were.
-    fn lock(&self) -> MutexGuard<'_, Table> {
+    fn lock(&self) -> MutexGuard<'_, ConnectionTable> {
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// The connection that has been silent longest.
-fn oldest<'a>(open: impl Iterator<Item = (&'a u64, &'a Open)>) -> Option<u64> {
-    open.min_by_key(|(_, open)| open.active)
-        .map(|(number, _)| *number)
+fn longest_idle<'a>(open: impl Iterator<Item = (&'a u64, &'a ConnectionEntry)>) -> Option<u64> {
+    open.min_by_key(|(_, open)| open.last_active)
+        .map(|(id, _)| *id)
 }
 
 // === impl Held ===
 
-impl Held {
+impl BufferedBytes {
     /// Octets of one kind.
-    pub(crate) fn of(&self, kind: Kind) -> &AtomicUsize {
+    pub(crate) fn counter(&self, kind: BufferKind) -> &AtomicUsize {
         match kind {
-            Kind::Unsent => &self.unsent,
-            Kind::Unfinished => &self.unfinished,
+            BufferKind::Unsent => &self.unsent,
+            BufferKind::Unfinished => &self.unfinished,
         }
     }
 }
 
 // === impl Share ===
 
-impl Share {
+impl BufferReservation {
     /// Nothing yet, of a connection.
-    pub(crate) fn new(kind: Kind, held: &Arc<Held>, connections: &Arc<Connections>) -> Self {
+    pub(crate) fn new(
+        kind: BufferKind,
+        buffered: &Arc<BufferedBytes>,
+        connections: &Arc<ConnectionRegistry>,
+    ) -> Self {
         Self {
             octets: 0,
             kind,
-            held: Arc::clone(held),
+            buffered: Arc::clone(buffered),
             connections: Arc::clone(connections),
         }
     }
@@ -277,7 +282,10 @@ impl Share {
     /// Counts so many. If more are held than may be, connections are closed.
     pub(crate) fn set(&mut self, octets: usize) {
         let before = std::mem::replace(&mut self.octets, octets);
-        let (own, all) = (self.held.of(self.kind), self.connections.held.of(self.kind));
+        let (own, all) = (
+            self.buffered.counter(self.kind),
+            self.connections.buffered.counter(self.kind),
+        );
         if let Some(fewer) = before.checked_sub(octets) {
             own.fetch_sub(fewer, Ordering::Relaxed);
             all.fetch_sub(fewer, Ordering::Relaxed);
@@ -285,14 +293,14 @@ impl Share {
         }
         let more = octets - before;
         own.fetch_add(more, Ordering::Relaxed);
-        let held = all.fetch_add(more, Ordering::Relaxed).saturating_add(more);
-        if held > self.connections.limit(self.kind) {
-            self.connections.relieve(self.kind);
+        let total = all.fetch_add(more, Ordering::Relaxed).saturating_add(more);
+        if total > self.connections.limit(self.kind) {
+            self.connections.enforce_buffer_limit(self.kind);
         }
     }
 }
 
-impl Drop for Share {
+impl Drop for BufferReservation {
     fn drop(&mut self) {
         self.set(0);
     }

@@ -7,33 +7,33 @@ use std::sync::LazyLock;
 
 use portolan_certificates::ServerTls;
 use portolan_proto::Class;
+use portolan_proto::DecodedReply;
 use portolan_proto::Flags;
 use portolan_proto::Name;
 use portolan_proto::Qname;
 use portolan_proto::Rcode;
-use portolan_proto::Reply;
 use portolan_proto::ReplyRecord;
 use portolan_proto::Rtype;
 use portolan_proto::Section;
 use portolan_proto::write_option;
 
+use crate::DnsRequest;
 use crate::ListenAddr;
-use crate::Request;
-use crate::Said;
-use crate::Scheme;
+use crate::ListenScheme;
 use crate::Stage;
+use crate::StageResult;
 use crate::https::request::PATH;
 
 /// Answers for `resolver.arpa`, and for `_dns` before the names of the listeners.
 #[derive(Debug)]
-pub struct Discovery {
+pub struct DiscoveryStage {
     /// The listeners, the best first.
-    listeners: Vec<Designated>,
+    listeners: Vec<DesignatedResolver>,
 }
 
 /// An encrypted listener that clients may be told of.
 #[derive(Debug)]
-pub struct Designated {
+pub struct DesignatedResolver {
     /// Where it listens.
     pub addr: ListenAddr,
     /// Its certificates.
@@ -48,23 +48,23 @@ pub struct Designated {
 
 // === impl Discovery ===
 
-impl Discovery {
+impl DiscoveryStage {
     /// Tells of some listeners.
-    pub fn new(mut listeners: Vec<Designated>) -> Self {
+    pub fn new(mut listeners: Vec<DesignatedResolver>) -> Self {
         listeners.sort_by_key(|listener| listener.addr.scheme);
         Self { listeners }
     }
 
     /// The records of `owner` for a client that has `asked` an address: of the listeners with
     /// the name `known`, or else of those that it can verify by that address.
-    fn records(&self, owner: &Name, known: Option<&Name>, asked: IpAddr) -> Vec<ReplyRecord> {
+    fn records(&self, owner: &Name, known: Option<&Name>, queried_ip: IpAddr) -> Vec<ReplyRecord> {
         let (mut services, mut records) = (Vec::new(), Vec::new());
         for listener in &self.listeners {
-            let addresses = listener.addresses(asked);
+            let addresses = listener.addresses(queried_ip);
             let Some(target) = listener.target(&addresses, known) else {
                 continue;
             };
-            let service = listener.service(&target);
+            let service = listener.svcb_rdata(&target);
             if !services.contains(&service) {
                 services.push(service);
             }
@@ -82,39 +82,39 @@ impl Discovery {
     }
 }
 
-impl Stage for Discovery {
+impl Stage for DiscoveryStage {
     fn plugin(&self) -> &'static str {
         "tls"
     }
 
-    fn passes_ordinary(&self) -> bool {
+    fn allows_fast_path(&self) -> bool {
         true
     }
 
-    fn exception(&self) -> Option<fn(&Qname) -> bool> {
-        Some(is_about_discovery)
+    fn fast_path_exception(&self) -> Option<fn(&Qname) -> bool> {
+        Some(is_discovery_name)
     }
 
-    fn answer(&self, request: &Request<'_>) -> Said {
+    fn answer(&self, request: &DnsRequest<'_>) -> StageResult {
         let query = request.query;
-        if query.qclass != Class::IN || !is_about_discovery(&query.qname) {
-            return Said::Next;
+        if query.qclass != Class::IN || !is_discovery_name(&query.qname) {
+            return StageResult::Next;
         }
         let qname = query.qname.to_name();
         let mut records = Vec::new();
         if query.qtype == Rtype::SVCB && qname.as_wire().starts_with(DNS_LABEL) {
-            let known = qname.parent().filter(|parent| *parent != *RESOLVER);
+            let known = qname.parent().filter(|parent| *parent != *RESOLVER_ARPA);
             records = self.records(&qname, known.as_ref(), request.local.ip());
         }
         if records.is_empty() {
-            if !qname.is_within(&RESOLVER) {
-                return Said::Next;
+            if !qname.is_within(&RESOLVER_ARPA) {
+                return StageResult::Next;
             }
             // RFC 9462 §6.4: all else in the zone is NODATA.
             records.push(soa_record());
         }
-        Said::Reply(
-            Reply {
+        StageResult::Reply(
+            DecodedReply {
                 rcode: Rcode::NOERROR,
                 flags: Flags(Flags::AUTHORITATIVE),
                 records,
@@ -126,15 +126,14 @@ impl Stage for Discovery {
 
 // === impl Designated ===
 
-impl Designated {
+impl DesignatedResolver {
     /// Where a client reaches it that has `asked` an address.
-    fn addresses(&self, asked: IpAddr) -> Vec<IpAddr> {
-        let is_there = self
-            .addr
-            .ip
-            .is_none_or(|ip| ip == asked || ip.is_unspecified() && ip.is_ipv4() == asked.is_ipv4());
-        match self.addresses.is_empty() && is_there {
-            true => vec![asked],
+    fn addresses(&self, queried_ip: IpAddr) -> Vec<IpAddr> {
+        let listens_on_ip = self.addr.ip.is_none_or(|ip| {
+            ip == queried_ip || ip.is_unspecified() && ip.is_ipv4() == queried_ip.is_ipv4()
+        });
+        match self.addresses.is_empty() && listens_on_ip {
+            true => vec![queried_ip],
             false => self.addresses.clone(),
         }
     }
@@ -152,23 +151,25 @@ impl Designated {
                 .ok()?,
         };
         let text = name.to_string();
-        let shown = self.tls.certificate(Some(&text), address)?;
+        let certificate = self.tls.certificate(Some(&text), address)?;
         // RFC 9462 §4.2, §5: a client checks the certificate for what it knew before.
         let is_verifiable = match known {
             Some(known) if *known != name => return None,
-            Some(_) => shown.has_name(&text),
-            None => addresses.iter().any(|address| shown.has_address(*address)),
+            Some(_) => certificate.has_name(&text),
+            None => addresses
+                .iter()
+                .any(|address| certificate.has_address(*address)),
         };
         (is_verifiable || self.always).then_some(name)
     }
 
     /// The data of its SVCB record behind the priority (RFC 9461 §4, §5). Parameters have the
     /// form of EDNS options.
-    fn service(&self, target: &Name) -> Vec<u8> {
+    fn svcb_rdata(&self, target: &Name) -> Vec<u8> {
         let protocol = self
             .addr
             .scheme
-            .protocols()
+            .alpn_protocols()
             .first()
             .copied()
             .unwrap_or_default();
@@ -180,7 +181,7 @@ impl Designated {
             &[&[length], protocol.as_bytes()].concat(),
         );
         write_option(&mut rdata, KEY_PORT, &self.addr.port.to_be_bytes());
-        if self.addr.scheme == Scheme::Https {
+        if self.addr.scheme == ListenScheme::Https {
             write_option(
                 &mut rdata,
                 KEY_DOHPATH,
@@ -192,8 +193,8 @@ impl Designated {
 }
 
 /// Whether the stage may have something to say about a name.
-fn is_about_discovery(qname: &Qname) -> bool {
-    qname.as_wire().starts_with(DNS_LABEL) || qname.is_within(&RESOLVER)
+fn is_discovery_name(qname: &Qname) -> bool {
+    qname.as_wire().starts_with(DNS_LABEL) || qname.is_within(&RESOLVER_ARPA)
 }
 
 /// An address of a listener, which spares the client a query (RFC 9462 §4).
@@ -208,11 +209,16 @@ fn address_record(name: &Name, address: IpAddr) -> ReplyRecord {
 fn soa_record() -> ReplyRecord {
     let numbers = [1, 3600, 1200, 604_800, TTL].map(u32::to_be_bytes);
     let rdata = [
-        RESOLVER.as_wire(),
+        RESOLVER_ARPA.as_wire(),
         b"\x06nobody\x07invalid\0",
         numbers.as_flattened(),
     ];
-    record(Section::Authority, &RESOLVER, Rtype::SOA, rdata.concat())
+    record(
+        Section::Authority,
+        &RESOLVER_ARPA,
+        Rtype::SOA,
+        rdata.concat(),
+    )
 }
 
 /// A record of this stage.
@@ -228,7 +234,7 @@ fn record(section: Section, owner: &Name, rtype: Rtype, rdata: Vec<u8>) -> Reply
 }
 
 /// What a client calls the resolver that it knows by address alone.
-static RESOLVER: LazyLock<Name> =
+static RESOLVER_ARPA: LazyLock<Name> =
     LazyLock::new(|| "resolver.arpa".parse().expect("a constant name"));
 
 /// The label before the name of a DNS server, in wire form (RFC 9461 §3).

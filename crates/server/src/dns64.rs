@@ -8,23 +8,23 @@ use std::sync::Arc;
 
 use ipnet::Ipv6Net;
 use portolan_proto::Class;
+use portolan_proto::DecodedReply;
 use portolan_proto::Flags;
 use portolan_proto::Message;
 use portolan_proto::Rcode;
-use portolan_proto::Reply;
 use portolan_proto::Rtype;
 use portolan_proto::Section;
 use prometheus::IntCounter;
 
+use crate::DnsRequest;
 use crate::Families;
-use crate::Finisher;
-use crate::Request;
-use crate::Revert;
-use crate::Rewritten;
+use crate::ResponseFilter;
+use crate::ResponseRewriter;
+use crate::RewrittenQuery;
 
 /// Asks for IPv4 addresses where there are no IPv6 ones, and translates them.
 #[derive(Clone, Debug)]
-pub struct Dns64 {
+pub struct Dns64Filter {
     /// What stands before an IPv4 address: 32 to 96 bits, whole octets.
     prefix: Ipv6Net,
     /// Whether names with IPv6 addresses are translated, too.
@@ -37,7 +37,7 @@ pub struct Dns64 {
 
 /// Translates the addresses of one response.
 #[derive(Debug)]
-struct Translation {
+struct Dns64Translation {
     /// What stands before an IPv4 address.
     prefix: Ipv6Net,
     /// Most seconds that a translated address may be kept.
@@ -48,7 +48,7 @@ struct Translation {
 
 // === impl Dns64 ===
 
-impl Dns64 {
+impl Dns64Filter {
     /// A translation that is counted for a listener.
     pub fn new(
         prefix: Ipv6Net,
@@ -68,7 +68,7 @@ impl Dns64 {
 
     /// Whether a response has to do with IPv4 addresses: it has no IPv6 ones, or these do
     /// not count.
-    fn wants_more(&self, response: &Message) -> bool {
+    fn needs_synthesis(&self, response: &Message) -> bool {
         // RFC 6147 §5.1.2: any other code is as good as an empty answer.
         if response.rcode() == Rcode::NXDOMAIN {
             return false;
@@ -83,15 +83,15 @@ impl Dns64 {
     }
 }
 
-impl Finisher for Dns64 {
-    fn uncounted(&self) -> Option<Arc<dyn Finisher>> {
+impl ResponseFilter for Dns64Filter {
+    fn without_metrics(&self) -> Option<Arc<dyn ResponseFilter>> {
         Some(Arc::new(Self {
             translated: IntCounter::new("uncounted", "Never read.").ok()?,
             ..*self
         }))
     }
 
-    fn may_follow_up(&self, request: &Request<'_>) -> bool {
+    fn may_follow_up(&self, request: &DnsRequest<'_>) -> bool {
         let query = request.query;
         // RFC 6147 §5.5: who validates by itself gets what is signed.
         let validates = query.dnssec_ok() && query.flags.has(Flags::CHECKING_DISABLED);
@@ -101,8 +101,12 @@ impl Finisher for Dns64 {
             && (self.allows_ipv4 || request.client.is_ipv6())
     }
 
-    fn follow_up(&self, request: &Request<'_>, response: Option<&Message>) -> Option<Rewritten> {
-        if response.is_some_and(|response| !self.wants_more(response)) {
+    fn follow_up(
+        &self,
+        request: &DnsRequest<'_>,
+        response: Option<&Message>,
+    ) -> Option<RewrittenQuery> {
+        if response.is_some_and(|response| !self.needs_synthesis(response)) {
             return None;
         }
         let query = request.query;
@@ -110,13 +114,13 @@ impl Finisher for Dns64 {
         let mut question = query.question.get(..qname)?.to_vec();
         question.extend(Rtype::A.0.to_be_bytes());
         question.extend(Class::IN.0.to_be_bytes());
-        Some(Rewritten {
+        Some(RewrittenQuery {
             flags: query.flags,
             question,
             options: None,
-            revert: Arc::new(Translation {
+            revert: Arc::new(Dns64Translation {
                 prefix: self.prefix,
-                ttl: response.and_then(denial_ttl).unwrap_or(TTL),
+                ttl: response.and_then(negative_ttl).unwrap_or(DEFAULT_MAX_TTL),
                 translated: self.translated.clone(),
             }),
         })
@@ -125,8 +129,8 @@ impl Finisher for Dns64 {
 
 // === impl Translation ===
 
-impl Revert for Translation {
-    fn revert(&self, reply: &mut Reply) {
+impl ResponseRewriter for Dns64Translation {
+    fn revert(&self, reply: &mut DecodedReply) {
         // Signatures are about what was there before.
         let is_kept = |rtype| matches!(rtype, Rtype::A | Rtype::CNAME | Rtype::DNAME);
         let records = &mut reply.records;
@@ -154,16 +158,16 @@ fn translate(prefix: Ipv6Net, v4: [u8; 4]) -> Ipv6Addr {
     let mut octets = prefix.network().octets();
     let start = usize::from(prefix.prefix_len() / 8);
     // Bits 64 to 71 are zero.
-    let places = octets.iter_mut().enumerate().skip(start);
-    let places = places.filter(|(place, _)| *place != 8);
-    for ((_, place), octet) in places.zip(v4) {
-        *place = octet;
+    let slots = octets.iter_mut().enumerate().skip(start);
+    let slots = slots.filter(|(slot, _)| *slot != 8);
+    for ((_, slot), octet) in slots.zip(v4) {
+        *slot = octet;
     }
     octets.into()
 }
 
 /// How long a response says that there is no such record (RFC 2308 §5).
-fn denial_ttl(response: &Message) -> Option<u32> {
+fn negative_ttl(response: &Message) -> Option<u32> {
     let mut records = response.records();
     records.find_map(|record| Some(record.soa_minimum()?.min(record.ttl)))
 }
@@ -176,14 +180,14 @@ fn is_mapped(rdata: &[u8]) -> bool {
 
 /// Most seconds that a translated address may be kept where nothing says how long there is
 /// no IPv6 one (RFC 6147 §5.1.7).
-const TTL: u32 = 600;
+const DEFAULT_MAX_TTL: u32 = 600;
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn addresses_stand_behind_the_prefix_as_the_rfc_has_it() {
+    fn addresses_are_embedded_as_in_rfc_6052() {
         // RFC 6052 §2.4.
         for (prefix, expected) in [
             ("2001:db8::/32", "2001:db8:c000:221::"),

@@ -7,21 +7,21 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use portolan_proto::Class;
+use portolan_proto::DecodedReply;
 use portolan_proto::Flags;
 use portolan_proto::Rcode;
-use portolan_proto::Reply;
 use portolan_proto::ReplyRecord;
 use portolan_proto::Rtype;
 use portolan_proto::Section;
 
-use crate::Request;
-use crate::Said;
+use crate::DnsRequest;
 use crate::Stage;
+use crate::StageResult;
 
 /// Has the same address for every name, and does something to the response every now and
 /// then. Responses are counted from 0; an amount of 0 is none.
 #[derive(Debug, Default)]
-pub struct Erratic {
+pub struct ErraticStage {
     /// One in so many queries has no response.
     pub drop: u32,
     /// Responses whose number has no bit in common with this are marked as truncated.
@@ -36,16 +36,16 @@ pub struct Erratic {
 
 // === impl Erratic ===
 
-impl Stage for Erratic {
+impl Stage for ErraticStage {
     fn plugin(&self) -> &'static str {
         "erratic"
     }
 
-    fn answer(&self, request: &Request<'_>) -> Said {
+    fn answer(&self, request: &DnsRequest<'_>) -> StageResult {
         let number = self.count.fetch_add(1, Ordering::Relaxed);
         let is_hit = |amount: u32| amount > 0 && number.is_multiple_of(amount);
         if is_hit(self.drop) {
-            return Said::Silent;
+            return StageResult::NoResponse;
         }
         let query = request.query;
         let rdata = match query.qtype {
@@ -53,11 +53,11 @@ impl Stage for Erratic {
             Rtype::AAAA => Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 0x53)
                 .octets()
                 .to_vec(),
-            _ => return Said::Failed("erratic answers only A and AAAA queries".to_owned()),
+            _ => return StageResult::Failed("erratic answers only A and AAAA queries".to_owned()),
         };
         let is_truncated = self.truncate > 0 && number & self.truncate == 0;
         let truncated = if is_truncated { Flags::TRUNCATED } else { 0 };
-        let reply = Reply {
+        let reply = DecodedReply {
             rcode: Rcode::NOERROR,
             flags: Flags(Flags::AUTHORITATIVE | truncated),
             records: vec![ReplyRecord {
@@ -70,9 +70,9 @@ impl Stage for Erratic {
             }],
         };
         if is_hit(self.delay) {
-            Said::Late(reply, self.duration)
+            StageResult::Delayed(reply, self.duration)
         } else {
-            Said::Reply(reply, None)
+            StageResult::Reply(reply, None)
         }
     }
 }

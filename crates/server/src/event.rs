@@ -25,7 +25,7 @@ pub enum Transport {
 
 /// A query and what became of it.
 #[derive(Clone, Copy, Debug)]
-pub struct Event<'a> {
+pub struct QueryEvent<'a> {
     /// The query.
     pub query: &'a Query<'a>,
     /// Its octets.
@@ -53,7 +53,7 @@ pub struct Event<'a> {
 /// Takes the queries of a server block for the query log.
 pub trait QueryLog: Send + Sync {
     /// Logs one query. Must not block.
-    fn log(&self, event: &Event<'_>);
+    fn log(&self, event: &QueryEvent<'_>);
 }
 
 /// Takes the errors of a server block.
@@ -67,7 +67,7 @@ pub trait ErrorLog: Send + Sync {
 pub trait LookupLog: Send + Sync {
     /// A name of a query was looked up; `plugin` is the directive of the layer
     /// that knows it. Must not block.
-    fn looked_up(&self, qtype: Rtype, plugin: Option<&'static str>);
+    fn record_lookup(&self, qtype: Rtype, plugin: Option<&'static str>);
 }
 
 // === impl Transport ===

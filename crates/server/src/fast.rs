@@ -17,120 +17,120 @@ use std::panic::catch_unwind;
 use std::sync::Arc;
 
 use portolan_forward::Question;
-use portolan_proto::Ordinary;
 use portolan_proto::Qname;
 use portolan_proto::Rcode;
-use portolan_proto::ResponseHead;
+use portolan_proto::ResponseHeader;
 use portolan_proto::ResponseWriter;
 use portolan_proto::RrsetRef;
 use portolan_proto::Rtype;
-use portolan_table::Holdings;
-use portolan_table::Snapshot;
+use portolan_proto::SimpleQuery;
+use portolan_table::NameEntries;
+use portolan_table::TableSnapshot;
 
-use crate::Block;
-use crate::Routing;
+use crate::ListenerRouting;
+use crate::RuntimeBlock;
 use crate::local;
-use crate::local::End;
-use crate::local::Local;
+use crate::local::ChainEnd;
 use crate::local::LocalLayer;
-use crate::received::Shared;
-use crate::tally::Count;
-use crate::tally::Tallies;
-use crate::writer::Negative;
+use crate::local::LocalLookup;
+use crate::received::ServerState;
+use crate::tally::QuerySample;
+use crate::tally::WorkerMetrics;
+use crate::writer::NegativeSoaParams;
 use crate::writer::UDP_PAYLOAD;
 
 /// What a worker keeps at hand from batch to batch.
-pub(crate) struct Scratch {
+pub(crate) struct WorkerScratch {
     /// The names of the queries in hand, in lower case.
-    pub(crate) qnames: Box<[Qname; AHEAD]>,
+    pub(crate) qnames: Box<[Qname; MAX_PARSED_BATCH]>,
     /// A response, where it has to be written apart.
     pub(crate) response: Vec<u8>,
     /// What was looked for in the cache, and upstreams are asked if it was not
     /// there.
     pub(crate) missed: Option<Question>,
     /// What is counted.
-    pub(crate) tallies: Tallies,
+    pub(crate) tallies: WorkerMetrics,
 }
 
 /// What is there for a batch of queries.
 #[derive(Clone, Copy)]
-pub(crate) struct Batch<'a> {
+pub(crate) struct FastPathContext<'a> {
     /// What all listeners share.
-    pub(crate) shared: &'a Shared,
+    pub(crate) shared: &'a ServerState,
     /// Which block answers.
-    pub(crate) routing: &'a Routing,
+    pub(crate) routing: &'a ListenerRouting,
     /// The record table.
-    pub(crate) snapshot: &'a Snapshot,
+    pub(crate) snapshot: &'a TableSnapshot,
 }
 
 /// Queries that have been read together; `None` is no ordinary one.
 #[derive(Default)]
-pub(crate) struct Ahead<'m, 's> {
+pub(crate) struct ParsedBatch<'m, 's> {
     /// The queries.
-    queries: [Option<Ordinary<'m>>; AHEAD],
+    queries: [Option<SimpleQuery<'m>>; MAX_PARSED_BATCH],
     /// What the names of each hold.
-    holdings: [Holdings<'s>; AHEAD],
+    entries: [NameEntries<'s>; MAX_PARSED_BATCH],
 }
 
 /// One query that has been read.
 #[derive(Clone, Copy)]
-pub(crate) struct Read<'r, 'm, 's> {
+pub(crate) struct ParsedQuery<'r, 'm, 's> {
     /// The query.
-    query: &'r Ordinary<'m>,
+    query: &'r SimpleQuery<'m>,
     /// Its name.
     qname: &'r Qname,
     /// What the name holds.
-    holdings: Holdings<'s>,
+    entries: NameEntries<'s>,
 }
 
 /// Where the short way leads.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum ShortWay<'b> {
+pub(crate) enum FastPathResult<'b> {
     /// To a response, which is counted.
     Response,
     /// To the upstreams of a block. That no local source knows the name is
     /// counted.
-    Upstreams(&'b Arc<Block>),
+    Upstreams(&'b Arc<RuntimeBlock>),
     /// Nowhere. Nothing is counted.
-    None,
+    Fallback,
 }
 
 /// Queries that are read together at most.
-pub(crate) const AHEAD: usize = 32;
+pub(crate) const MAX_PARSED_BATCH: usize = 32;
 
 // === impl Scratch ===
 
-impl Default for Scratch {
+impl Default for WorkerScratch {
     fn default() -> Self {
         Self {
-            qnames: Box::new([Qname::default(); AHEAD]),
-            response: Vec::with_capacity(RESPONSE),
+            qnames: Box::new([Qname::default(); MAX_PARSED_BATCH]),
+            response: Vec::with_capacity(RESPONSE_CAPACITY),
             missed: None,
-            tallies: Tallies::default(),
+            tallies: WorkerMetrics::default(),
         }
     }
 }
 
 // === impl Batch ===
 
-impl<'a> Batch<'a> {
+impl<'a> FastPathContext<'a> {
     /// Reads what is ordinary among some messages, [`AHEAD`] at most, and
     /// finds the names in the table. `ahead` is a new one: it is too large to be returned.
     #[inline]
     pub(crate) fn read<'m>(
         &self,
         messages: impl Iterator<Item = &'m [u8]>,
-        qnames: &mut [Qname; AHEAD],
-        ahead: &mut Ahead<'m, 'a>,
+        qnames: &mut [Qname; MAX_PARSED_BATCH],
+        parsed: &mut ParsedBatch<'m, 'a>,
     ) {
-        let Ahead { queries, holdings } = ahead;
+        let ParsedBatch { queries, entries } = parsed;
         let mut count = 0;
-        let places = queries.iter_mut().zip(qnames.iter_mut());
-        for_each(messages.zip(places), |(message, (query, qname))| {
+        let slots = queries.iter_mut().zip(qnames.iter_mut());
+        for_each_catching_panics(messages.zip(slots), |(message, (query, qname))| {
             count += 1;
-            *query = Ordinary::read(message, qname);
+            *query = SimpleQuery::read(message, qname);
         });
-        let mut names = [&[][..]; AHEAD];
+        let mut names = [&[][..]; MAX_PARSED_BATCH];
         let read = qnames.iter().zip(queries.iter()).take(count);
         for (name, (qname, query)) in names.iter_mut().zip(read) {
             if query.is_some() {
@@ -139,12 +139,12 @@ impl<'a> Batch<'a> {
         }
         let names = names.get(..count).unwrap_or_default();
         let mut is_found = false;
-        for_each(std::iter::once(names), |names| {
-            self.snapshot.find_all(names, holdings);
+        for_each_catching_panics(std::iter::once(names), |names| {
+            self.snapshot.find_all(names, entries);
             is_found = true;
         });
         if !is_found {
-            *queries = [None; AHEAD];
+            *queries = [None; MAX_PARSED_BATCH];
         }
     }
 
@@ -153,59 +153,65 @@ impl<'a> Batch<'a> {
     #[inline]
     pub(crate) fn answer(
         &self,
-        read: Read<'_, '_, '_>,
+        read: ParsedQuery<'_, '_, '_>,
         size: usize,
         client: IpAddr,
-        tallies: &mut Tallies,
+        tallies: &mut WorkerMetrics,
         out: &mut Vec<u8>,
-    ) -> ShortWay<'a> {
-        let Read { query, qname, .. } = read;
-        let Some((_, block)) = self.routing.find_first(qname, query.qtype) else {
-            return ShortWay::None;
+    ) -> FastPathResult<'a> {
+        let ParsedQuery { query, qname, .. } = read;
+        let Some((_, block)) = self.routing.find_ignoring_views(qname, query.qtype) else {
+            return FastPathResult::Fallback;
         };
         // Transfers are refused.
-        if !block.has_short_way(qname)
+        if !block.allows_fast_path(qname)
             || matches!(query.qtype, Rtype::AXFR | Rtype::IXFR | Rtype::ANY)
         {
-            return ShortWay::None;
+            return FastPathResult::Fallback;
         }
         let found = local::look_up(
             block.local(),
             self.snapshot,
-            || read.holdings,
+            || read.entries,
             qname,
             query.qtype,
         );
         let start = out.len();
-        let head = ResponseHead {
+        let head = ResponseHeader {
             authoritative: true,
             recursion_available: block.recursion_available(),
-            ..ResponseHead::new(Rcode::NOERROR)
+            ..ResponseHeader::new(Rcode::NOERROR)
         };
         let (layer, rcode) = match &found {
-            Local::Known { layer, chain, end } if chain.is_empty() => match end {
-                End::Answer(set) if layer.gives_all(*set) && self.tell(read, *set, head, out) => {
+            LocalLookup::Known { layer, chain, end } if chain.is_empty() => match end {
+                ChainEnd::Answer(set)
+                    if layer.serves_whole_set(*set) && self.write_answer(read, *set, head, out) =>
+                {
                     (*layer, Rcode::NOERROR)
                 }
-                End::NoData if self.deny(read, layer, head, out) => (*layer, Rcode::NOERROR),
-                _ => return ShortWay::None,
+                ChainEnd::NoData if self.write_negative(read, layer, head, out) => {
+                    (*layer, Rcode::NOERROR)
+                }
+                _ => return FastPathResult::Fallback,
             },
-            Local::Unknown { layer, exists } => match layer.denial(*exists) {
-                Some(rcode) if self.deny(read, layer, ResponseHead { rcode, ..head }, out) => {
+            LocalLookup::Unknown { layer, exists } => match layer.negative_rcode(*exists) {
+                Some(rcode)
+                    if self.write_negative(read, layer, ResponseHeader { rcode, ..head }, out) =>
+                {
                     (*layer, rcode)
                 }
-                _ => return ShortWay::None,
+                _ => return FastPathResult::Fallback,
             },
             // An upstream may lead to names that access rules protect.
-            Local::Next if block.claims(qname) && block.access().is_none() => {
+            LocalLookup::Next if block.claims(qname) && block.access().is_none() => {
                 Self::count_lookup(block, query.qtype, &found);
-                return ShortWay::Upstreams(block);
+                return FastPathResult::Upstreams(block);
             }
-            Local::Known { .. } | Local::Next => return ShortWay::None,
+            LocalLookup::Known { .. } | LocalLookup::Next => return FastPathResult::Fallback,
         };
         Self::count_lookup(block, query.qtype, &found);
         if let Some(metrics) = &block.hooks().metrics {
-            let count = Count {
+            let count = QuerySample {
                 v6: client.is_ipv6(),
                 qtype: query.qtype,
                 dnssec_ok: query.dnssec_ok(),
@@ -217,34 +223,34 @@ impl<'a> Batch<'a> {
             };
             tallies.observe(metrics, count);
         }
-        ShortWay::Response
+        FastPathResult::Response
     }
 
     /// Counts what local sources know.
     #[inline]
-    fn count_lookup(block: &Block, qtype: Rtype, found: &Local<'_>) {
+    fn count_lookup(block: &RuntimeBlock, qtype: Rtype, found: &LocalLookup<'_>) {
         if let Some(lookups) = &block.hooks().lookups {
-            lookups.looked_up(qtype, found.plugin());
+            lookups.record_lookup(qtype, found.plugin());
         }
     }
 
     /// Appends a response of one RRset, if it fits.
     #[inline]
-    fn tell(
+    fn write_answer(
         &self,
-        Read { query, qname, .. }: Read<'_, '_, '_>,
+        ParsedQuery { query, qname, .. }: ParsedQuery<'_, '_, '_>,
         set: RrsetRef<'_>,
-        head: ResponseHead,
+        head: ResponseHeader,
         out: &mut Vec<u8>,
     ) -> bool {
         let count = set.len();
-        if set.as_wire().len() + 2 * count > query.room(UDP_PAYLOAD) {
+        if set.as_wire().len() + 2 * count > query.record_space(UDP_PAYLOAD) {
             return false;
         }
         if count == 1 {
             query.answer(out, head, [set.as_wire()], UDP_PAYLOAD);
         } else {
-            let turn = self.shared.rotation.turn(qname, query.qtype);
+            let turn = self.shared.rotation.next_offset(qname, query.qtype);
             query.answer(out, head, set.rotated(turn), UDP_PAYLOAD);
         }
         true
@@ -252,18 +258,18 @@ impl<'a> Batch<'a> {
 
     /// Appends a response that says no, if it fits.
     #[inline]
-    fn deny(
+    fn write_negative(
         &self,
-        Read { query, qname, .. }: Read<'_, '_, '_>,
+        ParsedQuery { query, qname, .. }: ParsedQuery<'_, '_, '_>,
         layer: &LocalLayer,
-        head: ResponseHead,
+        head: ResponseHeader,
         out: &mut Vec<u8>,
     ) -> bool {
-        let negative = Negative::about(qname, layer, self.snapshot.serial());
+        let negative = NegativeSoaParams::for_name(qname, layer, self.snapshot.serial());
         let soa = negative.soa(ResponseWriter::QNAME);
-        let fits = soa.wire_len() <= query.room(UDP_PAYLOAD);
+        let fits = soa.wire_len() <= query.record_space(UDP_PAYLOAD);
         if fits {
-            query.deny(out, head, soa, UDP_PAYLOAD);
+            query.answer_negative(out, head, soa, UDP_PAYLOAD);
         }
         fits
     }
@@ -271,19 +277,19 @@ impl<'a> Batch<'a> {
 
 // === impl Ahead ===
 
-impl<'m, 's> Ahead<'m, 's> {
+impl<'m, 's> ParsedBatch<'m, 's> {
     /// The queries, with their names; `qnames` is what they were read into.
     #[inline]
     pub(crate) fn queries<'r>(
         &'r self,
-        qnames: &'r [Qname; AHEAD],
-    ) -> impl Iterator<Item = Option<Read<'r, 'm, 's>>> {
-        let queries = self.queries.iter().zip(qnames).zip(&self.holdings);
-        queries.map(|((query, qname), holdings)| {
-            query.as_ref().map(|query| Read {
+        qnames: &'r [Qname; MAX_PARSED_BATCH],
+    ) -> impl Iterator<Item = Option<ParsedQuery<'r, 'm, 's>>> {
+        let queries = self.queries.iter().zip(qnames).zip(&self.entries);
+        queries.map(|((query, qname), entries)| {
+            query.as_ref().map(|query| ParsedQuery {
                 query,
                 qname,
-                holdings: *holdings,
+                entries: *entries,
             })
         })
     }
@@ -292,12 +298,15 @@ impl<'m, 's> Ahead<'m, 's> {
 /// Acts on each of some items. One that trips over a defect must not end the
 /// worker, nor the others; the panic hook counts and logs it.
 #[inline]
-pub(crate) fn for_each<T>(mut items: impl Iterator<Item = T>, mut act: impl FnMut(T)) {
+pub(crate) fn for_each_catching_panics<T>(
+    mut items: impl Iterator<Item = T>,
+    mut act: impl FnMut(T),
+) {
     while catch_unwind(AssertUnwindSafe(|| items.by_ref().for_each(&mut act))).is_err() {}
 }
 
 /// Room for a response, in octets. Those over UDP are shorter.
-const RESPONSE: usize = 4096;
+const RESPONSE_CAPACITY: usize = 4096;
 
 #[cfg(test)]
 mod tests;

@@ -9,56 +9,56 @@ use std::sync::Arc;
 use portolan_forward::Question;
 use portolan_proto::Opcode;
 use portolan_proto::Query;
+use portolan_proto::QueryReadError;
 use portolan_proto::Rcode;
-use portolan_proto::ReadError;
 use portolan_proto::ResponseWriter;
-use portolan_table::Snapshot;
+use portolan_table::TableSnapshot;
 
-use crate::Block;
-use crate::Routing;
+use crate::ListenerRouting;
+use crate::RuntimeBlock;
 use crate::clock::now;
-use crate::fast::Batch;
-use crate::fast::ShortWay;
-use crate::outcome::Outcome;
-use crate::pending::Pending;
+use crate::fast::FastPathContext;
+use crate::fast::FastPathResult;
+use crate::outcome::QueryOutcome;
+use crate::pending::PendingQuery;
 use crate::pipeline;
-use crate::received::Received;
-use crate::received::Shared;
-use crate::received::frame;
-use crate::stages::Stages;
-use crate::tally::Tallies;
-use crate::transfer::Sending;
+use crate::received::ReceivedMessage;
+use crate::received::ServerState;
+use crate::received::response_params;
+use crate::stages::StageRunner;
+use crate::tally::WorkerMetrics;
+use crate::transfer::OutgoingTransfer;
 use crate::writer;
 
 /// What became of a message.
 #[derive(Debug)]
-pub(crate) enum Step {
+pub(crate) enum HandleResult {
     /// The response is in the buffer.
     Respond,
     /// There is no response.
-    Silent,
+    NoResponse,
     /// The response is in the buffer, and more messages of it follow.
-    Transfer(Box<Sending>),
+    Transfer(Box<OutgoingTransfer>),
     /// An upstream has to be asked; what, is in the buffer for questions, if the
     /// cache is known to have no answer to it.
-    Resolve(Box<Pending>),
+    Resolve(Box<PendingQuery>),
 }
 
 /// Handles one message, up to what needs an upstream.
 pub(crate) fn handle(
-    shared: &Shared,
-    routing: &Routing,
-    snapshot: &Snapshot,
-    received: &Received<'_>,
+    shared: &ServerState,
+    routing: &ListenerRouting,
+    snapshot: &TableSnapshot,
+    received: &ReceivedMessage<'_>,
     out: &mut Vec<u8>,
     missed: &mut Option<Question>,
-    tallies: Option<&mut Tallies>,
-) -> Step {
+    tallies: Option<&mut WorkerMetrics>,
+) -> HandleResult {
     *missed = None;
     let query = match Query::read(received.message) {
         Ok(query) => query,
         Err(error) => {
-            if let ReadError::Answer { flags, .. } = error
+            if let QueryReadError::Answer { flags, .. } = error
                 && flags.opcode() == Opcode::NOTIFY
                 && let Some(step) = notify::answer(routing, received, out)
             {
@@ -66,10 +66,10 @@ pub(crate) fn handle(
             }
             shared.families.malformed.inc();
             return match error {
-                ReadError::Ignore => Step::Silent,
-                ReadError::Answer { id, flags, rcode } => {
-                    ResponseWriter::bare(out, id, flags, rcode);
-                    Step::Respond
+                QueryReadError::Ignore => HandleResult::NoResponse,
+                QueryReadError::Answer { id, flags, rcode } => {
+                    ResponseWriter::header_only(out, id, flags, rcode);
+                    HandleResult::Respond
                 }
             };
         }
@@ -77,33 +77,33 @@ pub(crate) fn handle(
     let block = routing.find(&received.request(&query));
     let block = block.map(|(_, block)| block);
     // RFC 6891 §6.1.3: version 0 is what we speak, whatever is asked.
-    let is_read = query.edns.is_none_or(|edns| edns.version == 0);
+    let is_supported_version = query.edns.is_none_or(|edns| edns.version == 0);
     let mut signing = None;
-    if let Some(block) = block.filter(|_| is_read) {
+    if let Some(block) = block.filter(|_| is_supported_version) {
         match signed::verify(block, &query, received, out) {
             Ok(verified) => signing = verified,
             Err(outcome) => {
                 outcome.report(block.hooks(), tallies, &query, received, out);
-                return Step::Respond;
+                return HandleResult::Respond;
             }
         }
-        if let Some(transfers) = block.transfers_to(&query) {
+        if let Some(transfers) = block.transfer_handler_for(&query) {
             let (outcome, step) = transfer::begin(block, transfers, &query, received, signing, out);
             outcome.report(block.hooks(), tallies, &query, received, out);
             return step;
         }
     }
-    let received = &Received {
+    let received = &ReceivedMessage {
         is_signed: signing.is_some(),
         ..*received
     };
     let mut refuse = |rcode| {
-        let frame = frame(block.map(|block| &**block), &query, received);
+        let frame = response_params(block.map(|block| &**block), &query, received);
         writer::empty(out, &query, &frame, rcode, false);
-        Ok(Outcome::answered("", rcode))
+        Ok(QueryOutcome::answered("", rcode))
     };
     let decision = match block {
-        _ if !is_read => refuse(Rcode::BADVERS),
+        _ if !is_supported_version => refuse(Rcode::BADVERS),
         None => refuse(Rcode::REFUSED),
         Some(block) => pipeline::run(shared, snapshot, block, &query, received, out, missed),
     };
@@ -112,43 +112,43 @@ pub(crate) fn handle(
             let hooks = block.map_or_else(|| routing.unrouted(), |block| block.hooks());
             outcome.report(hooks, tallies, &query, received, out);
             if outcome.rcode.is_none() {
-                return Step::Silent;
+                return HandleResult::NoResponse;
             }
             if let Some(signing) = &mut signing {
                 signing.sign(out);
             }
-            Step::Respond
+            HandleResult::Respond
         }
         Err(pending) if let Some(signing) = signing => {
             // A lane signs nothing.
             *missed = None;
-            Step::Resolve(pending.signed(signing))
+            HandleResult::Resolve(pending.signed(signing))
         }
-        Err(pending) => Step::Resolve(pending),
+        Err(pending) => HandleResult::Resolve(pending),
     }
 }
 
 /// Goes on where the short way has led a message of a batch. What it has answered
 /// is in the buffer.
-pub(crate) fn go_on<'m>(
-    batch: &Batch<'_>,
-    short_way: ShortWay<'_>,
-    received: impl FnOnce() -> Received<'m>,
+pub(crate) fn continue_after_fast_path<'m>(
+    batch: &FastPathContext<'_>,
+    fast_path: FastPathResult<'_>,
+    received: impl FnOnce() -> ReceivedMessage<'m>,
     out: &mut Vec<u8>,
     missed: &mut Option<Question>,
-    tallies: &mut Tallies,
-) -> Step {
-    let Batch {
+    tallies: &mut WorkerMetrics,
+) -> HandleResult {
+    let FastPathContext {
         shared,
         routing,
         snapshot,
     } = *batch;
-    match short_way {
-        ShortWay::Response => Step::Respond,
-        ShortWay::Upstreams(block) => {
+    match fast_path {
+        FastPathResult::Response => HandleResult::Respond,
+        FastPathResult::Upstreams(block) => {
             forward(shared, snapshot, block, &received(), out, missed, tallies)
         }
-        ShortWay::None => {
+        FastPathResult::Fallback => {
             let tallies = Some(tallies);
             handle(shared, routing, snapshot, &received(), out, missed, tallies)
         }
@@ -158,54 +158,56 @@ pub(crate) fn go_on<'m>(
 /// Handles an ordinary query that the short way has found to be for the
 /// upstreams of a block: answers from the cache, or has them asked.
 fn forward(
-    shared: &Shared,
-    snapshot: &Snapshot,
-    block: &Arc<Block>,
-    received: &Received<'_>,
+    shared: &ServerState,
+    snapshot: &TableSnapshot,
+    block: &Arc<RuntimeBlock>,
+    received: &ReceivedMessage<'_>,
     out: &mut Vec<u8>,
     missed: &mut Option<Question>,
-    tallies: &mut Tallies,
-) -> Step {
+    tallies: &mut WorkerMetrics,
+) -> HandleResult {
     // It is large, and stays where it is read.
     let query = Query::read(received.message);
     let (Ok(query), Some(resolver)) = (&query, block.resolver()) else {
         // An ordinary query is a query: neither is so.
         shared.families.malformed.inc();
-        return Step::Silent;
+        return HandleResult::NoResponse;
     };
-    let stages = Stages::new(shared, snapshot, block, query, received, pipeline::run);
+    let stages = StageRunner::new(shared, snapshot, block, query, received, pipeline::run);
     match stages.forward(resolver, out, missed) {
         Ok(outcome) => {
             outcome.report(block.hooks(), Some(tallies), query, received, out);
-            Step::Respond
+            HandleResult::Respond
         }
-        Err(pending) => Step::Resolve(pending),
+        Err(pending) => HandleResult::Resolve(pending),
     }
 }
 
 /// Handles a query again whose name a source may have by now.
-pub(crate) fn again(
-    shared: &Shared,
-    block: &Arc<Block>,
-    received: &Received<'_>,
+pub(crate) fn retry(
+    shared: &ServerState,
+    block: &Arc<RuntimeBlock>,
+    received: &ReceivedMessage<'_>,
     out: &mut Vec<u8>,
-) -> Step {
+) -> HandleResult {
     let query = Query::read(received.message);
     let Ok(query) = &query else {
         // It has been read before.
-        return Step::Silent;
+        return HandleResult::NoResponse;
     };
-    let received = &Received {
-        looked_at: now(),
+    let received = &ReceivedMessage {
+        snapshot_time: now(),
         ..*received
     };
     let snapshot = shared.table.load();
     match pipeline::run(shared, &snapshot, block, query, received, out, &mut None) {
         Ok(outcome) => {
             outcome.report(block.hooks(), None, query, received, out);
-            outcome.rcode.map_or(Step::Silent, |_| Step::Respond)
+            outcome
+                .rcode
+                .map_or(HandleResult::NoResponse, |_| HandleResult::Respond)
         }
-        Err(pending) => Step::Resolve(pending),
+        Err(pending) => HandleResult::Resolve(pending),
     }
 }
 

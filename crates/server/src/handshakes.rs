@@ -11,9 +11,9 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 /// The handshakes of all listeners.
-pub(crate) struct Handshakes {
+pub(crate) struct HandshakeLimiter {
     /// Places for those that are made at a time.
-    places: Semaphore,
+    permits: Semaphore,
     /// The same for each client, by the hash of its address.
     clients: [Semaphore; BUCKETS],
     /// Keeps clients from choosing whom they share places with.
@@ -21,35 +21,38 @@ pub(crate) struct Handshakes {
 }
 
 /// How long a client has for a handshake, with its wait for a place.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(5);
+pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
 // === impl Handshakes ===
 
-impl Handshakes {
+impl HandshakeLimiter {
     /// None yet.
     pub(crate) fn new() -> Self {
         Self {
-            places: Semaphore::new(MAX),
+            permits: Semaphore::new(MAX_HANDSHAKES),
             clients: [const { Semaphore::const_new(MAX_PER_CLIENT) }; BUCKETS],
             hasher: RandomState::new(),
         }
     }
 
     /// Begins a handshake once it has a place. A client that is slow goes on without the place.
-    pub(crate) async fn make<T>(&self, client: IpAddr, handshake: impl Future<Output = T>) -> T {
+    pub(crate) async fn run<T>(&self, client: IpAddr, handshake: impl Future<Output = T>) -> T {
         let mut handshake = pin!(handshake);
         // Neither is ever closed.
-        let places = (self.of(client).acquire().await, self.places.acquire().await);
-        let made = timeout(TURN, &mut handshake).await;
-        drop(places);
-        match made {
-            Ok(made) => made,
+        let permits = (
+            self.client_semaphore(client).acquire().await,
+            self.permits.acquire().await,
+        );
+        let result = timeout(PERMIT_HOLD_TIME, &mut handshake).await;
+        drop(permits);
+        match result {
+            Ok(result) => result,
             Err(_) => handshake.await,
         }
     }
 
     /// The places of a client.
-    fn of(&self, client: IpAddr) -> &Semaphore {
+    fn client_semaphore(&self, client: IpAddr) -> &Semaphore {
         let client = match client {
             IpAddr::V4(_) => client,
             // A host has a network of 64 bits to choose from (RFC 8981).
@@ -61,7 +64,7 @@ impl Handshakes {
 }
 
 /// Most handshakes at a time: each takes a signature.
-const MAX: usize = 32;
+const MAX_HANDSHAKES: usize = 32;
 
 /// Most of them of one client.
 const MAX_PER_CLIENT: usize = 8;
@@ -70,7 +73,7 @@ const MAX_PER_CLIENT: usize = 8;
 const BUCKETS: usize = 64;
 
 /// How long a handshake keeps its place.
-const TURN: Duration = Duration::from_millis(100);
+const PERMIT_HOLD_TIME: Duration = Duration::from_millis(100);
 
 #[cfg(test)]
 mod tests {
@@ -85,23 +88,27 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn stalled_handshakes_hold_their_own_client_up_for_a_turn() {
-        let handshakes = Arc::new(Handshakes::new());
+    async fn stalled_handshakes_briefly_delay_only_their_own_client() {
+        let handshakes = Arc::new(HandshakeLimiter::new());
         let in_network = |last: u16| IpAddr::from([0x2001, 0xdb8, 0, 0, 0, 0, 0, last]);
         let mut stalled = JoinSet::new();
         for last in (1..).take(MAX_PER_CLIENT) {
             let handshakes = Arc::clone(&handshakes);
-            stalled.spawn(async move { handshakes.make(in_network(last), pending::<()>()).await });
+            stalled.spawn(async move { handshakes.run(in_network(last), pending::<()>()).await });
         }
         yield_now().await;
         let mut others = (0..=255).map(|last| IpAddr::from([192, 0, 2, last]));
-        let other =
-            others.find(|it| !std::ptr::eq(handshakes.of(*it), handshakes.of(in_network(0))));
+        let other = others.find(|it| {
+            !std::ptr::eq(
+                handshakes.client_semaphore(*it),
+                handshakes.client_semaphore(in_network(0)),
+            )
+        });
 
         let start = Instant::now();
-        handshakes.make(other.unwrap(), ready(())).await;
+        handshakes.run(other.unwrap(), ready(())).await;
         assert_eq!(start.elapsed(), Duration::ZERO);
-        handshakes.make(in_network(0), ready(())).await;
-        assert_eq!(start.elapsed(), TURN);
+        handshakes.run(in_network(0), ready(())).await;
+        assert_eq!(start.elapsed(), PERMIT_HOLD_TIME);
     }
 }

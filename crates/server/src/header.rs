@@ -2,45 +2,45 @@
 
 use std::sync::Arc;
 
+use portolan_proto::DecodedReply;
 use portolan_proto::Flags;
-use portolan_proto::Reply;
 
-use crate::Finisher;
-use crate::Guard;
-use crate::Request;
-use crate::Revert;
-use crate::Rewritten;
-use crate::Verdict;
+use crate::DnsRequest;
+use crate::FilterVerdict;
+use crate::QueryFilter;
+use crate::ResponseFilter;
+use crate::ResponseRewriter;
+use crate::RewrittenQuery;
 
 /// Sets and clears flags: as a guard those of queries, as a finisher those of
 /// responses.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Header {
+pub struct HeaderFlagsFilter {
     /// Flags that are set.
     pub set: u16,
     /// Flags that are cleared.
     pub clear: u16,
 }
 
-impl Header {
+impl HeaderFlagsFilter {
     /// The flags in place of these.
-    fn change(self, flags: Flags) -> Flags {
+    fn apply(self, flags: Flags) -> Flags {
         Flags(flags.0 & !self.clear | self.set)
     }
 }
 
-impl Guard for Header {
+impl QueryFilter for HeaderFlagsFilter {
     fn plugin(&self) -> &'static str {
         "header"
     }
 
-    fn judge(&self, request: &Request<'_>) -> Verdict {
+    fn check(&self, request: &DnsRequest<'_>) -> FilterVerdict {
         let query = request.query;
-        let flags = self.change(query.flags);
+        let flags = self.apply(query.flags);
         if flags == query.flags {
-            return Verdict::Pass;
+            return FilterVerdict::Pass;
         }
-        Verdict::Ask(Rewritten {
+        FilterVerdict::Rewrite(RewrittenQuery {
             flags,
             question: query.question.to_vec(),
             options: None,
@@ -49,13 +49,13 @@ impl Guard for Header {
     }
 }
 
-impl Revert for Header {
+impl ResponseRewriter for HeaderFlagsFilter {
     /// The response has the flags of the client's query by itself.
-    fn revert(&self, _: &mut Reply) {}
+    fn revert(&self, _: &mut DecodedReply) {}
 }
 
-impl Finisher for Header {
+impl ResponseFilter for HeaderFlagsFilter {
     fn flags(&self, flags: Flags) -> Flags {
-        self.change(flags)
+        self.apply(flags)
     }
 }

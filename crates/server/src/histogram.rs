@@ -18,7 +18,7 @@ use prometheus::proto;
 
 /// What is measured, and how finely.
 #[derive(Debug)]
-pub(crate) struct Scale {
+pub(crate) struct HistogramScale {
     /// Upper bounds of the buckets, in order, [`MOST`] at most; there is one
     /// more for all above.
     pub(crate) bounds: &'static [u64],
@@ -28,45 +28,45 @@ pub(crate) struct Scale {
 
 /// A histogram that several threads add to.
 #[derive(Clone, Debug)]
-pub(crate) struct Histogram(Arc<Inner>);
+pub(crate) struct IntHistogram(Arc<HistogramCounters>);
 
 /// What clones of a histogram share.
 #[derive(Debug)]
-struct Inner {
+struct HistogramCounters {
     /// Its scale.
-    scale: &'static Scale,
+    scale: &'static HistogramScale,
     /// Its labels.
     labels: Vec<proto::LabelPair>,
     /// How many values are in each bucket.
-    counts: [AtomicU64; MOST + 1],
+    counts: [AtomicU64; MAX_BOUNDS + 1],
     /// All values together.
     sum: AtomicU64,
 }
 
 /// Histograms by the values of their labels.
-pub(crate) type HistogramVec = MetricVec<Builder>;
+pub(crate) type IntHistogramVec = MetricVec<IntHistogramBuilder>;
 
 /// Makes the histograms of a family.
 #[derive(Clone, Debug)]
-pub(crate) struct Builder(&'static Scale);
+pub(crate) struct IntHistogramBuilder(&'static HistogramScale);
 
 /// What one thread has counted and not yet added.
 #[derive(Clone, Debug)]
-pub(crate) struct Share {
+pub(crate) struct LocalHistogram {
     /// The scale of the histogram.
-    scale: &'static Scale,
+    scale: &'static HistogramScale,
     /// How many values are in each bucket.
-    counts: [u64; MOST + 1],
+    counts: [u64; MAX_BOUNDS + 1],
     /// All values together.
     sum: u64,
 }
 
 /// Most bounds that a scale has.
-const MOST: usize = 16;
+const MAX_BOUNDS: usize = 16;
 
 // === impl Scale ===
 
-impl Scale {
+impl HistogramScale {
     /// The bucket of a value. Most values are in the first ones.
     #[inline]
     fn bucket(&self, value: u64) -> usize {
@@ -86,17 +86,17 @@ impl Scale {
 
 // === impl Histogram ===
 
-impl Histogram {
+impl IntHistogram {
     /// Counts a value.
     pub(crate) fn observe(&self, value: u64) {
         self.add(self.0.scale.bucket(value), 1, value);
     }
 
     /// Nothing yet, to be counted by one thread.
-    pub(crate) fn share(&self) -> Share {
-        Share {
+    pub(crate) fn local(&self) -> LocalHistogram {
+        LocalHistogram {
             scale: self.0.scale,
-            counts: [0; MOST + 1],
+            counts: [0; MAX_BOUNDS + 1],
             sum: 0,
         }
     }
@@ -110,9 +110,9 @@ impl Histogram {
     }
 }
 
-impl Metric for Histogram {
+impl Metric for IntHistogram {
     fn metric(&self) -> proto::Metric {
-        let Inner { scale, counts, .. } = &*self.0;
+        let HistogramCounters { scale, counts, .. } = &*self.0;
         let mut so_far = 0;
         let mut below = |counter: &AtomicU64| {
             so_far += counter.load(Ordering::Relaxed);
@@ -138,18 +138,21 @@ impl Metric for Histogram {
 
 // === impl Builder ===
 
-impl Builder {
+impl IntHistogramBuilder {
     /// A family of histograms of one scale.
-    pub(crate) fn family(scale: &'static Scale, opts: Opts) -> prometheus::Result<HistogramVec> {
+    pub(crate) fn family(
+        scale: &'static HistogramScale,
+        opts: Opts,
+    ) -> prometheus::Result<IntHistogramVec> {
         MetricVec::create(proto::MetricType::HISTOGRAM, Self(scale), opts)
     }
 }
 
-impl MetricVecBuilder for Builder {
-    type M = Histogram;
+impl MetricVecBuilder for IntHistogramBuilder {
+    type M = IntHistogram;
     type P = Opts;
 
-    fn build<V: AsRef<str>>(&self, opts: &Opts, values: &[V]) -> prometheus::Result<Histogram> {
+    fn build<V: AsRef<str>>(&self, opts: &Opts, values: &[V]) -> prometheus::Result<IntHistogram> {
         let names = opts.describe()?.variable_labels;
         let labels = names.into_iter().zip(values).map(|(name, value)| {
             let mut label = proto::LabelPair::default();
@@ -159,10 +162,10 @@ impl MetricVecBuilder for Builder {
         });
         let mut labels: Vec<_> = labels.collect();
         labels.sort_by(|left, right| left.name().cmp(right.name()));
-        Ok(Histogram(Arc::new(Inner {
+        Ok(IntHistogram(Arc::new(HistogramCounters {
             scale: self.0,
             labels,
-            counts: [const { AtomicU64::new(0) }; MOST + 1],
+            counts: [const { AtomicU64::new(0) }; MAX_BOUNDS + 1],
             sum: AtomicU64::new(0),
         })))
     }
@@ -170,7 +173,7 @@ impl MetricVecBuilder for Builder {
 
 // === impl Share ===
 
-impl Share {
+impl LocalHistogram {
     /// Counts so many values that are equal.
     #[inline]
     pub(crate) fn observe(&mut self, value: u64, count: u64) {
@@ -181,7 +184,7 @@ impl Share {
     }
 
     /// Adds all that was counted to a histogram of the same scale.
-    pub(crate) fn flush(&mut self, histogram: &Histogram) {
+    pub(crate) fn flush(&mut self, histogram: &IntHistogram) {
         let mut sum = std::mem::take(&mut self.sum);
         for (bucket, count) in self.counts.iter_mut().enumerate() {
             if *count > 0 {
@@ -200,13 +203,13 @@ mod tests {
     use super::*;
 
     /// Tenths of something.
-    static TENTHS: Scale = Scale {
+    static TENTHS: HistogramScale = HistogramScale {
         bounds: &[0, 5, 10],
         per_unit: 10.0,
     };
 
     #[test]
-    fn what_is_exposed_is_what_prometheus_would_expose() {
+    fn the_output_matches_that_of_a_prometheus_histogram() {
         let values = [0_u32, 1, 5, 6, 10, 11, 10_000];
         let registry = Registry::new();
         let opts = prometheus::HistogramOpts::new("tenths", "Help.").buckets(vec![0.0, 0.5, 1.0]);
@@ -218,26 +221,26 @@ mod tests {
         }
         family.with_label_values(&["other", ""]);
         let expected = text(&registry);
-        for is_shared in [false, true] {
+        for is_local in [false, true] {
             let registry = Registry::new();
             let opts =
                 Opts::new("tenths", "Help.").variable_labels(vec!["b".to_owned(), "a".to_owned()]);
-            let family = Builder::family(&TENTHS, opts).unwrap();
+            let family = IntHistogramBuilder::family(&TENTHS, opts).unwrap();
             registry.register(Box::new(family.clone())).unwrap();
             let histogram = family.with_label_values(&["x", "y"]);
-            let mut share = histogram.share();
+            let mut local = histogram.local();
             for value in values.map(u64::from) {
-                if is_shared {
-                    share.observe(value, 1);
+                if is_local {
+                    local.observe(value, 1);
                 } else {
                     histogram.observe(value);
                 }
             }
             // The second time there is nothing to add.
-            share.flush(&histogram);
-            share.flush(&histogram);
+            local.flush(&histogram);
+            local.flush(&histogram);
             family.with_label_values(&["other", ""]);
-            assert_eq!(text(&registry), expected, "{is_shared}");
+            assert_eq!(text(&registry), expected, "{is_local}");
         }
         assert!(expected.contains(r#"tenths_bucket{a="y",b="x",le="+Inf"} 7"#));
     }
@@ -245,17 +248,17 @@ mod tests {
     #[test]
     fn equal_values_are_counted_together() {
         let opts = Opts::new("tenths", "Help.");
-        let family = Builder::family(&TENTHS, opts).unwrap();
+        let family = IntHistogramBuilder::family(&TENTHS, opts).unwrap();
         let histogram = family.with_label_values::<&str>(&[]);
-        let mut share = histogram.share();
-        share.observe(7, 3);
-        share.observe(2, 4);
-        share.flush(&histogram);
+        let mut local = histogram.local();
+        local.observe(7, 3);
+        local.observe(2, 4);
+        local.flush(&histogram);
         let metric = histogram.metric();
-        let shown = metric.get_histogram();
-        assert_eq!(shown.get_sample_count(), 7);
-        assert!((shown.get_sample_sum() - 2.9).abs() < 1e-9);
-        let counts = shown.get_bucket().iter();
+        let exposed = metric.get_histogram();
+        assert_eq!(exposed.get_sample_count(), 7);
+        assert!((exposed.get_sample_sum() - 2.9).abs() < 1e-9);
+        let counts = exposed.get_bucket().iter();
         let counts: Vec<u64> = counts.map(proto::Bucket::cumulative_count).collect();
         assert_eq!(counts, [0, 4, 7]);
     }

@@ -25,35 +25,35 @@ use tokio::time::sleep;
 use tokio::time::sleep_until;
 use tokio_util::io::InspectReader;
 
-use self::activity::Activity;
+use self::activity::HttpActivity;
 use crate::clock::now;
-use crate::connection::Connection;
-use crate::connection::Stream;
+use crate::connection::ByteStream;
+use crate::connection::ClientConnection;
 
 /// A connection of HTTP.
-struct Session {
+struct HttpSession {
     /// The connection.
-    connection: Connection,
+    connection: ClientConnection,
     /// What has happened on it.
-    activity: Mutex<Activity>,
+    activity: Mutex<HttpActivity>,
 }
 
 /// A request, which counts as open until it is dropped.
-struct OpenRequest(Arc<Session>);
+struct OpenRequest(Arc<HttpSession>);
 
 /// Answers requests until the client is done, silent or slow.
 pub(crate) fn serve(
-    connection: Connection,
-    stream: impl Stream + 'static,
+    connection: ClientConnection,
+    stream: impl ByteStream + 'static,
 ) -> Pin<Box<dyn Future<Output = ()> + Send>> {
     Box::pin(run(connection, stream))
 }
 
 /// What [`serve`] boxes.
-async fn run(connection: Connection, stream: impl Stream + 'static) {
-    let session = Arc::new(Session {
+async fn run(connection: ClientConnection, stream: impl ByteStream + 'static) {
+    let session = Arc::new(HttpSession {
         connection,
-        activity: Mutex::new(Activity::new(now())),
+        activity: Mutex::new(HttpActivity::new(now())),
     });
     let reading = Arc::clone(&session);
     let stream = InspectReader::new(stream, move |octets| reading.activity().read(octets, now()));
@@ -69,7 +69,7 @@ async fn run(connection: Connection, stream: impl Stream + 'static) {
         // The deadline follows what the connection has just done.
         biased;
         _ = &mut http => return,
-        () = session.expired() => if session.activity().has_begun() || connection.unsent() > 0 {
+        () = session.expired() => if session.activity().has_partial_head() || connection.unsent() > 0 {
             return;
         },
         () = connection.close.cancelled() => {}
@@ -83,7 +83,7 @@ async fn run(connection: Connection, stream: impl Stream + 'static) {
 
 // === impl Session ===
 
-impl Session {
+impl HttpSession {
     /// Waits until the connection has taken too long.
     async fn expired(&self) {
         let mut timer = pin!(sleep_until(self.deadline().into()));
@@ -122,7 +122,7 @@ impl Session {
     }
 
     /// What has happened. A panic elsewhere leaves it as good as it was.
-    fn activity(&self) -> MutexGuard<'_, Activity> {
+    fn activity(&self) -> MutexGuard<'_, HttpActivity> {
         self.activity.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -131,7 +131,7 @@ impl Session {
 
 impl OpenRequest {
     /// Counts one.
-    fn begin(session: &Arc<Session>) -> Self {
+    fn begin(session: &Arc<HttpSession>) -> Self {
         session.activity().begin();
         Self(Arc::clone(session))
     }
@@ -144,8 +144,8 @@ impl Drop for OpenRequest {
 }
 
 /// HTTP within our bounds.
-fn builder() -> Builder<executor::Eager> {
-    let mut builder = Builder::new(executor::Eager);
+fn builder() -> Builder<executor::EagerExecutor> {
+    let mut builder = Builder::new(executor::EagerExecutor);
     builder.http1().max_buf_size(MAX_HEAD.into());
     builder
         .http2()

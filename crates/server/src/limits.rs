@@ -7,7 +7,7 @@ use crate::Transport;
 
 /// Bounds on clients, and how long they may take.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Limits {
+pub struct ClientLimits {
     /// Queries that wait for an upstream, over all listeners. One more takes the
     /// place of the one that has waited longest, if that is longer than
     /// `pending_grace`; else it is answered SERVFAIL. Half of the places are
@@ -62,7 +62,7 @@ pub struct Limits {
 
 /// What the connections of a listener may take; `None` is as [`Limits`] have it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Timeouts {
+pub struct TimeoutOverrides {
     /// In place of [`Limits::read`].
     pub read: Option<Duration>,
     /// In place of [`Limits::write`].
@@ -75,11 +75,11 @@ pub struct Timeouts {
 
 // === impl Limits ===
 
-impl Default for Limits {
+impl Default for ClientLimits {
     fn default() -> Self {
         Self {
-            pending: PENDING,
-            pending_per_client: PENDING / 2,
+            pending: DEFAULT_MAX_PENDING,
+            pending_per_client: DEFAULT_MAX_PENDING / 2,
             pending_grace: Duration::from_millis(500),
             connections: 1024,
             connections_per_client: 256,
@@ -97,7 +97,7 @@ impl Default for Limits {
     }
 }
 
-impl Limits {
+impl ClientLimits {
     /// The defaults under a limit of `descriptors` open files: a quarter of
     /// them is for connections of clients. As many queries may wait, because
     /// each needs no more than two sockets when descriptors are scarce.
@@ -116,7 +116,7 @@ impl Limits {
     }
 
     /// These with what a listener has in their place.
-    pub(crate) fn with(self, timeouts: Timeouts, transport: Transport) -> Self {
+    pub(crate) fn with_overrides(self, timeouts: TimeoutOverrides, transport: Transport) -> Self {
         let idle = if transport.is_encrypted() {
             self.encrypted_idle
         } else {
@@ -150,7 +150,7 @@ impl Limits {
 /// Queries that may wait as a rule. What one takes in this process grows with
 /// every upstream that says nothing, to some 10 kB; all together are to take no
 /// more than 10 MB.
-const PENDING: usize = 1024;
+const DEFAULT_MAX_PENDING: usize = 1024;
 
 /// What a query takes that waits for upstreams which say nothing: a socket for
 /// each attempt, their part of the kernel included.
@@ -167,8 +167,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn little_memory_bounds_what_waits() {
-        let default = Limits::default();
+    fn little_memory_lowers_the_limits() {
+        let default = ClientLimits::default();
         assert_eq!(default.within_memory(u64::MAX), default);
         assert_eq!(default.within_memory(1 << 30), default);
         let small = default.within_memory(50 << 20);
@@ -182,7 +182,7 @@ mod tests {
     #[test]
     fn few_descriptors_limit_waiting_queries() {
         for (descriptors, expected) in [(0, (4, 2)), (1024, (256, 128)), (4096, (1024, 512))] {
-            let limits = Limits::within_descriptors(descriptors).within_memory(u64::MAX);
+            let limits = ClientLimits::within_descriptors(descriptors).within_memory(u64::MAX);
             assert_eq!((limits.pending, limits.pending_per_client), expected);
         }
     }
@@ -196,7 +196,7 @@ mod tests {
             (4096, 1024, 256),
             (u64::MAX, 1024, 256),
         ] {
-            let limits = Limits::within_descriptors(descriptors);
+            let limits = ClientLimits::within_descriptors(descriptors);
             assert_eq!(limits.connections, connections, "{descriptors}");
             assert_eq!(limits.connections_per_client, per_client, "{descriptors}");
         }

@@ -30,12 +30,12 @@ pub struct ListenAddr {
     /// The port, of UDP and TCP alike.
     pub port: u16,
     /// What is spoken there.
-    pub scheme: Scheme,
+    pub scheme: ListenScheme,
 }
 
 /// What a listener speaks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub enum Scheme {
+pub enum ListenScheme {
     /// DNS over UDP and TCP.
     Dns,
     /// DNS over HTTPS.
@@ -80,7 +80,7 @@ pub struct SocketOptions {
 
 /// The open sockets of a listener.
 #[derive(Debug)]
-pub(crate) struct Sockets {
+pub(crate) struct ListenerSockets {
     /// One for each UDP worker, or the one for QUIC.
     pub(crate) udp: Vec<UdpSocket>,
     /// For connections.
@@ -91,7 +91,7 @@ pub(crate) struct Sockets {
 const BACKLOG: i32 = 512;
 
 /// How often a UDP worker looks up from its socket.
-const UDP_WAKE: Duration = Duration::from_millis(100);
+const UDP_WAKE_INTERVAL: Duration = Duration::from_millis(100);
 
 // === impl SocketOptions ===
 
@@ -108,7 +108,7 @@ impl Default for SocketOptions {
 
 // === impl Scheme ===
 
-impl Scheme {
+impl ListenScheme {
     /// As a key of a server block spells it.
     pub fn as_str(self) -> &'static str {
         match self {
@@ -128,7 +128,7 @@ impl Scheme {
     }
 
     /// What it is called in a handshake (ALPN), the best first.
-    pub(crate) fn protocols(self) -> &'static [&'static str] {
+    pub(crate) fn alpn_protocols(self) -> &'static [&'static str] {
         match self {
             Self::Dns => &[],
             Self::Https => &["h2", "http/1.1"],
@@ -158,16 +158,16 @@ impl ListenAddr {
         options: SocketOptions,
         workers: usize,
         exclusive: bool,
-    ) -> Result<Sockets, BindError> {
+    ) -> Result<ListenerSockets, BindError> {
         // SO_REUSEPORT lets a second server of the same user take half of the
         // traffic without a word, so what comes first does not ask for it.
         let workers = match self.scheme {
-            Scheme::Quic => {
+            ListenScheme::Quic => {
                 let udp = vec![self.open_udp(options, !exclusive)?];
-                return Ok(Sockets { udp, tcp: None });
+                return Ok(ListenerSockets { udp, tcp: None });
             }
-            Scheme::Https | Scheme::Tls => 0,
-            Scheme::Dns => options.count.map_or(workers, NonZeroUsize::get),
+            ListenScheme::Https | ListenScheme::Tls => 0,
+            ListenScheme::Dns => options.count.map_or(workers, NonZeroUsize::get),
         };
         let mut udp = Vec::new();
         for worker in 0..workers {
@@ -182,7 +182,7 @@ impl ListenAddr {
         let tcp = self.open(Transport::Tcp, true)?;
         tcp.listen(BACKLOG)
             .map_err(|source| self.error(Transport::Tcp, source))?;
-        Ok(Sockets {
+        Ok(ListenerSockets {
             udp,
             tcp: Some(tcp.into()),
         })
@@ -214,7 +214,7 @@ impl ListenAddr {
                 let both = self.open_on(IpAddr::V6(Ipv6Addr::UNSPECIFIED), transport, shared);
                 match both {
                     // A host without IPv6 still has the other family.
-                    Err(error) if no_ipv6(&error) => {
+                    Err(error) if is_ipv6_unavailable(&error) => {
                         self.open_on(IpAddr::V4(Ipv4Addr::UNSPECIFIED), transport, shared)
                     }
                     other => other,
@@ -292,7 +292,7 @@ impl fmt::Display for ListenAddr {
 
 /// Sets what a UDP worker needs of its socket.
 fn prepare_udp(socket: &Socket, ip: IpAddr) -> io::Result<()> {
-    socket.set_read_timeout(Some(UDP_WAKE))?;
+    socket.set_read_timeout(Some(UDP_WAKE_INTERVAL))?;
     // The address a query was sent to is the one its response leaves from
     // (RFC 5625 §5), also where a host has several. A socket on one address
     // need not be told, which saves the kernel and us the work.
@@ -308,7 +308,7 @@ fn prepare_udp(socket: &Socket, ip: IpAddr) -> io::Result<()> {
 }
 
 /// Whether the error says that the host has no IPv6.
-fn no_ipv6(error: &io::Error) -> bool {
+fn is_ipv6_unavailable(error: &io::Error) -> bool {
     matches!(
         error.raw_os_error(),
         Some(nix::libc::EAFNOSUPPORT | nix::libc::EADDRNOTAVAIL)
@@ -320,8 +320,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn workers_share_a_port_that_nobody_else_can_have() {
-        let addr = free();
+    fn workers_share_a_port_that_other_servers_cannot_bind() {
+        let addr = free_addr();
         let sockets = addr.bind(SocketOptions::default(), 2, true).unwrap();
         for exclusive in [true, false] {
             let other = Socket::new(Domain::IPV4, Type::DGRAM, None).unwrap();
@@ -346,32 +346,32 @@ mod tests {
                 .send_to(b"q", (Ipv4Addr::LOCALHOST, addr.port))
                 .unwrap();
         }
-        let counts: Vec<usize> = sockets.udp.iter().map(count).collect();
+        let counts: Vec<usize> = sockets.udp.iter().map(count_datagrams).collect();
         assert_eq!(counts.iter().sum::<usize>(), clients.len(), "{counts:?}");
         assert!(counts.iter().all(|count| *count > 0), "{counts:?}");
     }
 
     #[test]
-    fn what_arrives_before_the_last_socket_is_open_is_kept() {
-        let addr = free();
+    fn datagrams_received_before_the_last_socket_opens_are_kept() {
+        let addr = free_addr();
         let first = addr.open_udp(SocketOptions::default(), false).unwrap();
         let client = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         client
             .send_to(b"q", (Ipv4Addr::LOCALHOST, addr.port))
             .unwrap();
         let _second = addr.open_udp(SocketOptions::default(), true).unwrap();
-        assert_eq!(count(&first), 1);
+        assert_eq!(count_datagrams(&first), 1);
     }
 
     #[test]
-    fn sockets_are_as_many_and_as_large_as_is_wanted() {
+    fn socket_count_and_buffer_sizes_follow_the_options() {
         let options = SocketOptions {
             count: NonZeroUsize::new(3),
             receive_buffer: 40_000,
             send_buffer: Some(30_000),
             segmentation: true,
         };
-        let sockets = free().bind(options, 1, true).unwrap();
+        let sockets = free_addr().bind(options, 1, true).unwrap();
         assert_eq!(sockets.udp.len(), 3);
         for socket in sockets.udp {
             let socket = Socket::from(socket);
@@ -379,25 +379,25 @@ mod tests {
             assert_eq!(socket.recv_buffer_size().unwrap(), 80_000);
             assert_eq!(socket.send_buffer_size().unwrap(), 60_000);
         }
-        let sockets = free().bind(SocketOptions::default(), 2, true).unwrap();
+        let sockets = free_addr().bind(SocketOptions::default(), 2, true).unwrap();
         assert_eq!(sockets.udp.len(), 2);
     }
 
     /// How many datagrams wait at a socket.
-    fn count(socket: &UdpSocket) -> usize {
+    fn count_datagrams(socket: &UdpSocket) -> usize {
         socket.set_nonblocking(true).unwrap();
         let mut octets = [0; 16];
         std::iter::from_fn(|| socket.recv(&mut octets).ok()).count()
     }
 
     /// A loopback address with a port that is free.
-    fn free() -> ListenAddr {
+    fn free_addr() -> ListenAddr {
         let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         ListenAddr {
             ip: Some(IpAddr::V4(Ipv4Addr::LOCALHOST)),
             scope: 0,
             port: socket.local_addr().unwrap().port(),
-            scheme: Scheme::Dns,
+            scheme: ListenScheme::Dns,
         }
     }
 }

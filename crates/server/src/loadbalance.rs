@@ -12,24 +12,24 @@ use portolan_proto::Rcode;
 use portolan_proto::rotated;
 use rand::RngExt as _;
 
-use crate::Finisher;
-use crate::Request;
-use crate::rotation::Rotation;
+use crate::DnsRequest;
+use crate::ResponseFilter;
+use crate::rotation::RotationCounters;
 
 /// How the addresses of an answer are ordered.
 #[derive(Debug, Default)]
-pub struct LoadBalance {
+pub struct LoadBalanceFilter {
     /// Weights by name; without them the order rotates.
-    weights: Option<Arc<ArcSwap<Weights>>>,
+    weights: Option<Arc<ArcSwap<AddressWeights>>>,
     /// Addresses in these ranges come first.
     prefer: Vec<IpNet>,
     /// Which address is first in which answer.
-    rotation: Rotation,
+    rotation: RotationCounters,
 }
 
 /// Weights of addresses, by name: one `weighted` file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Weights(BTreeMap<Name, BTreeMap<IpAddr, u8>>);
+pub struct AddressWeights(BTreeMap<Name, BTreeMap<IpAddr, u8>>);
 
 /// Why a text holds no weights.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -45,14 +45,14 @@ pub struct WeightsError {
 
 // === impl LoadBalance ===
 
-impl LoadBalance {
+impl LoadBalanceFilter {
     /// An order by weights, if there are any, else by turns; addresses in the ranges
     /// of `prefer` come first.
-    pub fn new(weights: Option<Arc<ArcSwap<Weights>>>, prefer: Vec<IpNet>) -> Self {
+    pub fn new(weights: Option<Arc<ArcSwap<AddressWeights>>>, prefer: Vec<IpNet>) -> Self {
         Self {
             weights,
             prefer,
-            rotation: Rotation::default(),
+            rotation: RotationCounters::default(),
         }
     }
 
@@ -80,12 +80,12 @@ impl LoadBalance {
     }
 }
 
-impl Finisher for LoadBalance {
-    fn finish(&self, request: &Request<'_>, response: &mut Message) {
+impl ResponseFilter for LoadBalanceFilter {
+    fn finish(&self, request: &DnsRequest<'_>, response: &mut Message) {
         if response.rcode() == Rcode::NOERROR {
             let turn = self
                 .rotation
-                .turn(&request.query.qname, request.query.qtype);
+                .next_offset(&request.query.qname, request.query.qtype);
             response.reorder_addresses(|owner, addresses| self.order(owner, addresses, turn));
         }
     }
@@ -97,7 +97,7 @@ impl Finisher for LoadBalance {
 
 // === impl Weights ===
 
-impl Weights {
+impl AddressWeights {
     /// Reads a file of weights: a name on a line of its own, then a line of
     /// address and weight (1 to 255) for each address that is not to weigh 1.
     ///
@@ -160,8 +160,8 @@ impl Weights {
 #[cfg(test)]
 mod tests {
     use portolan_proto::Class;
+    use portolan_proto::DecodedReply;
     use portolan_proto::Query;
-    use portolan_proto::Reply;
     use portolan_proto::ReplyRecord;
     use portolan_proto::Rtype;
     use portolan_proto::Section;
@@ -181,7 +181,7 @@ mod tests {
     #[test]
     fn the_order_rotates_without_weights() {
         let owner = "a.example".parse().unwrap();
-        let plain = LoadBalance::default();
+        let plain = LoadBalanceFilter::default();
         assert_eq!(plain.order(&owner, &addresses(), 0), [0, 1, 2]);
         assert_eq!(plain.order(&owner, &addresses(), 1), [1, 2, 0]);
     }
@@ -190,18 +190,18 @@ mod tests {
     fn preferred_ranges_come_first() {
         let owner = "a.example".parse().unwrap();
         let prefer = vec!["198.51.100.0/24".parse().unwrap()];
-        let balance = LoadBalance::new(None, prefer);
+        let balance = LoadBalanceFilter::new(None, prefer);
         assert_eq!(balance.order(&owner, &addresses(), 0), [2, 0, 1]);
         assert_eq!(balance.order(&owner, &addresses(), 1), [2, 1, 0]);
     }
 
     #[test]
-    fn addresses_take_turns_in_positive_answers() {
+    fn addresses_rotate_in_positive_answers() {
         let octets = query("x.test", Rtype::A);
         let received = received(&octets, Transport::Udp);
         let query = Query::read(&octets).unwrap();
         let request = received.request(&query);
-        let balance = LoadBalance::default();
+        let balance = LoadBalanceFilter::default();
         for (rcode, firsts) in [(Rcode::NOERROR, [1, 2, 3, 1]), (Rcode::SERVFAIL, [1; 4])] {
             let records = [1, 2, 3].map(|last| ReplyRecord {
                 section: Section::Answer,
@@ -211,10 +211,10 @@ mod tests {
                 ttl: 60,
                 rdata: vec![192, 0, 2, last],
             });
-            let reply = Reply {
+            let reply = DecodedReply {
                 rcode,
                 records: records.to_vec(),
-                ..Reply::default()
+                ..DecodedReply::default()
             };
             let message = reply.to_message(query.question).unwrap();
             let first = |_| {
@@ -230,7 +230,7 @@ mod tests {
     #[test]
     fn weights_choose_in_proportion() {
         let text = "# shares\na.example\n192.0.2.1 3\n198.51.100.1 2 # third\n\n";
-        let weights = Weights::parse(text).unwrap();
+        let weights = AddressWeights::parse(text).unwrap();
         let owner = "A.example.".parse().unwrap();
         let chosen: Vec<_> = (0..6)
             .map(|n| weights.choose(&owner, &addresses(), n).unwrap())
@@ -250,7 +250,11 @@ mod tests {
             ("a.example\nx 1", 2),
             ("a b c", 1),
         ] {
-            assert_eq!(Weights::parse(text).unwrap_err().line, line, "{text}");
+            assert_eq!(
+                AddressWeights::parse(text).unwrap_err().line,
+                line,
+                "{text}"
+            );
         }
     }
 }

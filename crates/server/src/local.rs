@@ -8,14 +8,14 @@ use portolan_proto::Rcode;
 use portolan_proto::Rrset;
 use portolan_proto::RrsetRef;
 use portolan_proto::Rtype;
-use portolan_table::Holdings;
 use portolan_table::LayerId;
-use portolan_table::Lookup;
+use portolan_table::LayerLookup;
 use portolan_table::MAX_CHAIN;
-use portolan_table::Snapshot;
+use portolan_table::NameEntries;
+use portolan_table::TableSnapshot;
 
-use crate::Networks;
-use crate::networks::are_addresses;
+use crate::ClientNetworks;
+use crate::networks::is_address_type;
 
 /// One layer of the table as a stage of a block.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,7 +32,7 @@ pub struct LocalLayer {
     /// other than HTTPS and SVCB but in the `hosts` directive.
     pub fallthrough_unsupported: bool,
     /// What is done about an unknown name that does not go on.
-    pub unknown: UnknownAction,
+    pub unknown: UnknownNameAction,
     /// The layer is that of the `hosts` directive, which is as CoreDNS has it:
     /// PTR queries come here whatever `zones` says, and unknown ones go on
     /// whatever `fallthrough` says.
@@ -43,7 +43,7 @@ pub struct LocalLayer {
     /// Seconds for which a negative answer may be cached.
     pub negative_ttl: u32,
     /// Networks that there are, if clients get the addresses of their own alone.
-    pub networks: Option<Networks>,
+    pub networks: Option<ClientNetworks>,
 }
 
 /// Which names go on to the next stage when they are unknown.
@@ -58,7 +58,7 @@ pub enum Fallthrough {
 
 /// What is done about a name that no local layer knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum UnknownAction {
+pub enum UnknownNameAction {
     /// No response at all.
     Drop,
     /// NXDOMAIN with a SOA.
@@ -73,7 +73,7 @@ pub enum UnknownAction {
 
 /// What the local layers say about a question.
 #[derive(Debug)]
-pub(crate) enum Local<'a> {
+pub(crate) enum LocalLookup<'a> {
     /// The name is known: a chain of CNAMEs, then what it ends in.
     Known {
         /// The layer that knows the first name.
@@ -81,7 +81,7 @@ pub(crate) enum Local<'a> {
         /// CNAMEs on the way, first one first.
         chain: Vec<RrsetRef<'a>>,
         /// What the chain ends in.
-        end: End<'a>,
+        end: ChainEnd<'a>,
     },
     /// The name is unknown, and a layer decides what that means.
     Unknown {
@@ -97,7 +97,7 @@ pub(crate) enum Local<'a> {
 
 /// End of a chain of CNAMEs.
 #[derive(Debug)]
-pub(crate) enum End<'a> {
+pub(crate) enum ChainEnd<'a> {
     /// The records asked for.
     Answer(RrsetRef<'a>),
     /// The name has no records of that type.
@@ -105,14 +105,14 @@ pub(crate) enum End<'a> {
     /// QTYPE is ANY.
     Any,
     /// The last CNAME points to a name that is not local.
-    Outside(Name),
+    External(Name),
     /// The chain does not end.
     Loop,
 }
 
 // === impl Local ===
 
-impl Local<'_> {
+impl LocalLookup<'_> {
     /// The directive that knows the name.
     pub(crate) fn plugin(&self) -> Option<&'static str> {
         match self {
@@ -144,37 +144,39 @@ impl LocalLayer {
 
     /// Whether any client gets all of a set.
     #[inline]
-    pub(crate) fn gives_all(&self, set: RrsetRef<'_>) -> bool {
+    pub(crate) fn serves_whole_set(&self, set: RrsetRef<'_>) -> bool {
         self.networks.is_none() || set.len() == 1
     }
 
     /// The addresses that a client gets of a set, if that is not all.
-    pub(crate) fn own(&self, client: IpAddr, set: RrsetRef<'_>) -> Option<Rrset> {
+    pub(crate) fn addresses_for_client(&self, client: IpAddr, set: RrsetRef<'_>) -> Option<Rrset> {
         let networks = self.networks.as_ref()?;
-        are_addresses(set.rtype()).then(|| networks.own(client, set))?
+        is_address_type(set.rtype()).then(|| networks.select_for_client(client, set))?
     }
 
     /// The code of the answer about an unknown name, if there is to be one
     /// with a SOA. `exists` is as in [`Local::Unknown`].
-    pub(crate) fn denial(&self, exists: bool) -> Option<Rcode> {
+    pub(crate) fn negative_rcode(&self, exists: bool) -> Option<Rcode> {
         match self.unknown {
             // RFC 8020 §2: NXDOMAIN would deny the name's other types, and the
             // names below it, as well.
-            UnknownAction::NxDomain if exists => Some(Rcode::NOERROR),
-            UnknownAction::NxDomain => Some(Rcode::NXDOMAIN),
-            UnknownAction::NoData => Some(Rcode::NOERROR),
-            UnknownAction::Drop | UnknownAction::Refused | UnknownAction::ServFail => None,
+            UnknownNameAction::NxDomain if exists => Some(Rcode::NOERROR),
+            UnknownNameAction::NxDomain => Some(Rcode::NXDOMAIN),
+            UnknownNameAction::NoData => Some(Rcode::NOERROR),
+            UnknownNameAction::Drop | UnknownNameAction::Refused | UnknownNameAction::ServFail => {
+                None
+            }
         }
     }
 
     /// Whether an unknown name goes on to the next stage.
-    fn passes(&self, qname: &Qname, qtype: Rtype) -> bool {
+    fn falls_through(&self, qname: &Qname, qtype: Rtype) -> bool {
         self.fallthrough.covers(qname) || self.is_hosts && qtype == Rtype::PTR
     }
 
     /// Whether a known name goes on to the next stage, for it has no records of
     /// the type.
-    fn passes_known(&self, qname: &Qname, qtype: Rtype) -> bool {
+    fn missing_type_falls_through(&self, qname: &Qname, qtype: Rtype) -> bool {
         let stays = match qtype {
             Rtype::A | Rtype::AAAA | Rtype::PTR => true,
             // What others say of the services of a name is about addresses that
@@ -191,78 +193,78 @@ impl LocalLayer {
 /// decided after all of them, by the first that does not let it pass.
 pub(crate) fn look_up<'a>(
     layers: &'a [LocalLayer],
-    snapshot: &'a Snapshot,
-    find: impl Fn() -> Holdings<'a>,
+    snapshot: &'a TableSnapshot,
+    find: impl Fn() -> NameEntries<'a>,
     qname: &Qname,
     qtype: Rtype,
-) -> Local<'a> {
-    let mut holdings = None;
+) -> LocalLookup<'a> {
+    let mut entries = None;
     let mut decider: Option<&LocalLayer> = None;
     let mut exists = false;
     for layer in layers.iter().filter(|layer| layer.serves(qname, qtype)) {
-        let holdings = *holdings.get_or_insert_with(&find);
-        if gives_way(layers, layer, holdings) {
+        let entries = *entries.get_or_insert_with(&find);
+        if yields_to_derived(layers, layer, entries) {
             continue;
         }
-        match snapshot.lookup_in(holdings, layer.layer, qname.as_wire(), qtype) {
-            Lookup::Answer(set) => {
-                return Local::Known {
+        match snapshot.lookup_in(entries, layer.layer, qname.as_wire(), qtype) {
+            LayerLookup::Answer(set) => {
+                return LocalLookup::Known {
                     layer,
                     chain: Vec::new(),
-                    end: End::Answer(set),
+                    end: ChainEnd::Answer(set),
                 };
             }
-            Lookup::Cname(set) => {
+            LayerLookup::Cname(set) => {
                 let (chain, end) = chase(layers, snapshot, set, qtype);
-                return Local::Known { layer, chain, end };
+                return LocalLookup::Known { layer, chain, end };
             }
-            Lookup::Any => {
-                return Local::Known {
+            LayerLookup::Any => {
+                return LocalLookup::Known {
                     layer,
                     chain: Vec::new(),
-                    end: End::Any,
+                    end: ChainEnd::Any,
                 };
             }
-            Lookup::NoData => {
-                if layer.passes_known(qname, qtype) {
+            LayerLookup::NoData => {
+                if layer.missing_type_falls_through(qname, qtype) {
                     exists = true;
                     continue;
                 }
-                return Local::Known {
+                return LocalLookup::Known {
                     layer,
                     chain: Vec::new(),
-                    end: End::NoData,
+                    end: ChainEnd::NoData,
                 };
             }
-            Lookup::EmptyNonTerminal => exists = true,
-            Lookup::Unknown => {}
+            LayerLookup::EmptyNonTerminal => exists = true,
+            LayerLookup::Unknown => {}
         }
-        if decider.is_none() && !layer.passes(qname, qtype) {
+        if decider.is_none() && !layer.falls_through(qname, qtype) {
             decider = Some(layer);
         }
     }
     if matches!(qtype, Rtype::HTTPS | Rtype::SVCB)
-        && let Some(layer) = layer_of_service(layers, snapshot, qname, qtype)
+        && let Some(layer) = service_host_layer(layers, snapshot, qname, qtype)
     {
-        return Local::Known {
+        return LocalLookup::Known {
             layer,
             chain: Vec::new(),
-            end: End::NoData,
+            end: ChainEnd::NoData,
         };
     }
     match decider {
-        Some(layer) => Local::Unknown { layer, exists },
-        None => Local::Next,
+        Some(layer) => LocalLookup::Unknown { layer, exists },
+        None => LocalLookup::Next,
     }
 }
 
 /// Whether a layer has at most a wildcard for a name that the layer of derived names
 /// has itself.
 #[inline]
-fn gives_way(layers: &[LocalLayer], layer: &LocalLayer, holdings: Holdings<'_>) -> bool {
+fn yields_to_derived(layers: &[LocalLayer], layer: &LocalLayer, entries: NameEntries<'_>) -> bool {
     let derived = layers.last().filter(|last| last.is_derived);
     derived.is_some_and(|last| {
-        last.layer != layer.layer && holdings.has(last.layer) && !holdings.has(layer.layer)
+        last.layer != layer.layer && entries.has(last.layer) && !entries.has(layer.layer)
     })
 }
 
@@ -272,20 +274,20 @@ fn gives_way(layers: &[LocalLayer], layer: &LocalLayer, holdings: Holdings<'_>) 
 /// That is the layer which let it pass because `hosts` does so unasked. Where
 /// the operator asked for it, or has no other action than to fail, the chain
 /// of stages has a gap that is to be told.
-pub(crate) fn stranded<'a>(
+pub(crate) fn unhandled_fallthrough<'a>(
     layers: &'a [LocalLayer],
-    snapshot: &Snapshot,
+    snapshot: &TableSnapshot,
     qname: &Qname,
     qtype: Rtype,
 ) -> Option<(&'a LocalLayer, bool)> {
-    let asked = || layers.iter().filter(|layer| layer.serves(qname, qtype));
-    let layer = asked().find(|layer| {
-        let unasked = layer.passes(qname, qtype) && !layer.fallthrough.covers(qname);
-        unasked && layer.unknown != UnknownAction::ServFail
+    let consulted = || layers.iter().filter(|layer| layer.serves(qname, qtype));
+    let layer = consulted().find(|layer| {
+        let is_implicit = layer.falls_through(qname, qtype) && !layer.fallthrough.covers(qname);
+        is_implicit && layer.unknown != UnknownNameAction::ServFail
     })?;
-    let exists = asked().any(|layer| {
+    let exists = consulted().any(|layer| {
         let found = snapshot.lookup(layer.layer, qname.as_wire(), qtype);
-        !matches!(found, Lookup::Unknown)
+        !matches!(found, LayerLookup::Unknown)
     });
     Some((layer, exists))
 }
@@ -294,9 +296,9 @@ pub(crate) fn stranded<'a>(
 /// browsers do: `_8123._https.nas.example` (RFC 9460 §2.3, §9.1). Its address is
 /// served here, so that nobody else has anything to say about it, unless the
 /// layer lets that type of its names pass.
-fn layer_of_service<'a>(
+fn service_host_layer<'a>(
     layers: &'a [LocalLayer],
-    snapshot: &Snapshot,
+    snapshot: &TableSnapshot,
     qname: &Qname,
     qtype: Rtype,
 ) -> Option<&'a LocalLayer> {
@@ -309,45 +311,47 @@ fn layer_of_service<'a>(
     }
     layers.iter().find(|layer| {
         let knows = || !is_unknown(&snapshot.lookup(layer.layer, name, qtype));
-        layer.serves(qname, qtype) && !layer.passes_known(qname, qtype) && knows()
+        layer.serves(qname, qtype) && !layer.missing_type_falls_through(qname, qtype) && knows()
     })
 }
 
 /// Whether a layer has nothing to say about a name.
-fn is_unknown(found: &Lookup<'_>) -> bool {
-    matches!(found, Lookup::Unknown | Lookup::EmptyNonTerminal)
+fn is_unknown(found: &LayerLookup<'_>) -> bool {
+    matches!(found, LayerLookup::Unknown | LayerLookup::EmptyNonTerminal)
 }
 
 /// Follows a CNAME through the layers of one snapshot.
 pub(crate) fn chase<'a>(
     layers: &[LocalLayer],
-    snapshot: &'a Snapshot,
+    snapshot: &'a TableSnapshot,
     first: RrsetRef<'a>,
     qtype: Rtype,
-) -> (Vec<RrsetRef<'a>>, End<'a>) {
+) -> (Vec<RrsetRef<'a>>, ChainEnd<'a>) {
     let mut chain = vec![first];
     let mut last = first;
     while chain.len() <= MAX_CHAIN {
         let Some(target) = last.target() else {
-            return (chain, End::NoData);
+            return (chain, ChainEnd::NoData);
         };
-        let holdings = snapshot.find(target.as_wire());
+        let entries = snapshot.find(target.as_wire());
         let found = layers
             .iter()
-            .filter(|layer| layer.serves(&target, qtype) && !gives_way(layers, layer, holdings))
-            .map(|layer| snapshot.lookup_in(holdings, layer.layer, target.as_wire(), qtype))
+            .filter(|layer| {
+                layer.serves(&target, qtype) && !yields_to_derived(layers, layer, entries)
+            })
+            .map(|layer| snapshot.lookup_in(entries, layer.layer, target.as_wire(), qtype))
             .find(|found| !is_unknown(found));
         match found {
-            Some(Lookup::Answer(set)) => return (chain, End::Answer(set)),
-            Some(Lookup::Cname(set)) => {
+            Some(LayerLookup::Answer(set)) => return (chain, ChainEnd::Answer(set)),
+            Some(LayerLookup::Cname(set)) => {
                 chain.push(set);
                 last = set;
             }
-            Some(_) => return (chain, End::NoData),
-            None => return (chain, End::Outside(target.to_name())),
+            Some(_) => return (chain, ChainEnd::NoData),
+            None => return (chain, ChainEnd::External(target.to_name())),
         }
     }
-    (chain, End::Loop)
+    (chain, ChainEnd::Loop)
 }
 
 #[cfg(test)]

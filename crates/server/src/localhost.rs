@@ -4,23 +4,23 @@ use std::net::Ipv4Addr;
 use std::net::Ipv6Addr;
 
 use portolan_proto::Class;
+use portolan_proto::DecodedReply;
 use portolan_proto::Flags;
 use portolan_proto::Name;
 use portolan_proto::Qname;
 use portolan_proto::Rcode;
 use portolan_proto::Rdata;
-use portolan_proto::Reply;
 use portolan_proto::ReplyRecord;
 use portolan_proto::Rtype;
 use portolan_proto::Section;
 
-use crate::Request;
-use crate::Said;
+use crate::DnsRequest;
 use crate::Stage;
+use crate::StageResult;
 
 /// Answers for `localhost` and for the reverse zones 0, 127 and 255 (RFC 6303).
 #[derive(Debug)]
-pub struct Localhost {
+pub struct LocalhostStage {
     /// `localhost.`
     localhost: Name,
     /// The reverse zones.
@@ -33,7 +33,7 @@ pub struct Localhost {
 }
 
 /// What is known of a name.
-enum Known {
+enum LocalhostName {
     /// It is this host.
     Host,
     /// It is the reverse name of 127.0.0.1.
@@ -41,12 +41,12 @@ enum Known {
     /// It is the apex of a reverse zone.
     Apex,
     /// It does not exist.
-    Nothing,
+    Nonexistent,
 }
 
 // === impl Localhost ===
 
-impl Localhost {
+impl LocalhostStage {
     /// Answers for `localhost` with any domain behind it as well, if `has_prefix`.
     pub fn new(has_prefix: bool) -> Self {
         let reverse = |labels: &[&str]| {
@@ -67,54 +67,59 @@ impl Localhost {
     }
 
     /// What is known of a name, and the zone that it is in; `None` for those of others.
-    fn look_up(&self, qname: &Qname) -> Option<(Known, Name)> {
+    fn look_up(&self, qname: &Qname) -> Option<(LocalhostName, Name)> {
         let name = qname.to_name();
         if qname.is_within(&self.localhost) {
-            return Some((Known::Host, self.localhost.clone()));
+            return Some((LocalhostName::Host, self.localhost.clone()));
         }
         if self.has_prefix && name.as_wire().starts_with(b"\x09localhost") {
-            return Some((Known::Host, name));
+            return Some((LocalhostName::Host, name));
         }
         let zone = self.zones.iter().find(|zone| qname.is_within(zone))?;
         let known = if name == self.loopback {
-            Known::Loopback
+            LocalhostName::Loopback
         } else if name == *zone {
-            Known::Apex
+            LocalhostName::Apex
         } else {
-            Known::Nothing
+            LocalhostName::Nonexistent
         };
         Some((known, zone.clone()))
     }
 }
 
-impl Stage for Localhost {
+impl Stage for LocalhostStage {
     fn plugin(&self) -> &'static str {
         "local"
     }
 
-    fn answer(&self, request: &Request<'_>) -> Said {
+    fn answer(&self, request: &DnsRequest<'_>) -> StageResult {
         let query = request.query;
         let found = self.look_up(&query.qname);
         let Some((known, zone)) = found.filter(|_| query.qclass == Class::IN) else {
-            return Said::Next;
+            return StageResult::Next;
         };
         let rdata = match (&known, query.qtype) {
-            (Known::Host, Rtype::A) => Some(wire(&Rdata::A(Ipv4Addr::LOCALHOST))),
-            (Known::Host, Rtype::AAAA) => Some(wire(&Rdata::Aaaa(Ipv6Addr::LOCALHOST))),
-            (Known::Loopback, Rtype::PTR) | (Known::Host | Known::Apex, Rtype::NS) => {
-                Some(LOCALHOST.to_vec())
+            (LocalhostName::Host, Rtype::A) => Some(wire(&Rdata::A(Ipv4Addr::LOCALHOST))),
+            (LocalhostName::Host, Rtype::AAAA) => Some(wire(&Rdata::Aaaa(Ipv6Addr::LOCALHOST))),
+            (LocalhostName::Loopback, Rtype::PTR)
+            | (LocalhostName::Host | LocalhostName::Apex, Rtype::NS) => Some(LOCALHOST.to_vec()),
+            (LocalhostName::Host | LocalhostName::Apex, Rtype::SOA)
+                if query.qname.to_name() == zone =>
+            {
+                Some(soa())
             }
-            (Known::Host | Known::Apex, Rtype::SOA) if query.qname.to_name() == zone => Some(soa()),
             _ => None,
         };
         let (section, owner, rtype, rdata) = match rdata {
             Some(rdata) => (Section::Answer, query.qname.to_name(), query.qtype, rdata),
             None => (Section::Authority, zone, Rtype::SOA, soa()),
         };
-        let reply = Reply {
+        let reply = DecodedReply {
             rcode: match known {
-                Known::Nothing => Rcode::NXDOMAIN,
-                Known::Host | Known::Loopback | Known::Apex => Rcode::NOERROR,
+                LocalhostName::Nonexistent => Rcode::NXDOMAIN,
+                LocalhostName::Host | LocalhostName::Loopback | LocalhostName::Apex => {
+                    Rcode::NOERROR
+                }
             },
             flags: Flags::default(),
             records: vec![ReplyRecord {
@@ -126,7 +131,7 @@ impl Stage for Localhost {
                 rdata,
             }],
         };
-        Said::Reply(reply, None)
+        StageResult::Reply(reply, None)
     }
 }
 
@@ -162,19 +167,23 @@ mod tests {
     use crate::testing::received;
 
     /// The code, and section, type and owner of the record, of an answer.
-    fn ask(name: &str, qtype: Rtype, has_prefix: bool) -> Option<(Rcode, Section, Rtype, String)> {
+    fn query_stage(
+        name: &str,
+        qtype: Rtype,
+        has_prefix: bool,
+    ) -> Option<(Rcode, Section, Rtype, String)> {
         let octets = query(name, qtype);
         let received = received(&octets, Transport::Udp);
         let query = Query::read(&octets).unwrap();
-        match Localhost::new(has_prefix).answer(&received.request(&query)) {
-            Said::Reply(reply, None) => {
+        match LocalhostStage::new(has_prefix).answer(&received.request(&query)) {
+            StageResult::Reply(reply, None) => {
                 let [record] = &reply.records[..] else {
                     panic!("{reply:?}");
                 };
                 let owner = record.owner.to_string();
                 Some((reply.rcode, record.section, record.rtype, owner))
             }
-            Said::Next => None,
+            StageResult::Next => None,
             other => panic!("{other:?}"),
         }
     }
@@ -216,11 +225,11 @@ mod tests {
                 (found, Answer, "0.in-addr.arpa."),
             ),
         ] {
-            let (rcode, section, _, owner) = ask(name, qtype, true).expect(name);
+            let (rcode, section, _, owner) = query_stage(name, qtype, true).expect(name);
             assert_eq!((rcode, section, &*owner), expected, "{name} {qtype}");
         }
-        assert_eq!(ask("mylocalhost", Rtype::A, true), None);
-        assert_eq!(ask("128.in-addr.arpa", Rtype::PTR, true), None);
-        assert_eq!(ask("localhost.lan", Rtype::A, false), None);
+        assert_eq!(query_stage("mylocalhost", Rtype::A, true), None);
+        assert_eq!(query_stage("128.in-addr.arpa", Rtype::PTR, true), None);
+        assert_eq!(query_stage("localhost.lan", Rtype::A, false), None);
     }
 }

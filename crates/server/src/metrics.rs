@@ -16,12 +16,12 @@ use prometheus::IntGauge;
 use prometheus::Opts;
 use prometheus::Registry;
 
-use crate::Event;
+use crate::QueryEvent;
 use crate::Transport;
 use crate::histogram;
-use crate::histogram::Histogram;
-use crate::histogram::HistogramVec;
-use crate::histogram::Scale;
+use crate::histogram::HistogramScale;
+use crate::histogram::IntHistogram;
+use crate::histogram::IntHistogramVec;
 
 use acl::AclFamilies;
 use listeners::ListenerFamilies;
@@ -32,11 +32,11 @@ pub struct Families {
     /// `coredns_dns_requests_total`
     requests: IntCounterVec,
     /// `coredns_dns_request_duration_seconds`
-    duration: HistogramVec,
+    duration: IntHistogramVec,
     /// `coredns_dns_request_size_bytes`
-    request_size: HistogramVec,
+    request_size: IntHistogramVec,
     /// `coredns_dns_response_size_bytes`
-    response_size: HistogramVec,
+    response_size: IntHistogramVec,
     /// `coredns_dns_do_requests_total`
     dnssec_ok: IntCounterVec,
     /// `coredns_dns_responses_total`
@@ -77,16 +77,16 @@ pub struct BlockMetrics {
     /// Values of the labels `server`, `zone` and `view`.
     labels: [String; 3],
     /// Time to answer.
-    duration: Histogram,
+    duration: IntHistogram,
     /// Sizes by transport.
-    sizes: [OnceLock<(Histogram, Histogram)>; Transport::COUNT],
+    sizes: [OnceLock<(IntHistogram, IntHistogram)>; Transport::COUNT],
     /// Queries with DO.
     dnssec_ok: IntCounter,
     /// Requests by transport, family and type.
-    requests: [OnceLock<IntCounter>; 2 * Transport::COUNT * TYPES],
+    requests: [OnceLock<IntCounter>; 2 * Transport::COUNT * TYPE_COUNT],
     /// Responses by code and directive, in the order in which they were first
     /// needed.
-    responses: [OnceLock<ResponseCounter>; RESPONSES],
+    responses: [OnceLock<ResponseCounter>; MAX_CACHED_COUNTERS],
 }
 
 /// Counts the responses of one code and one directive.
@@ -101,20 +101,20 @@ struct ResponseCounter {
 }
 
 /// Values of the label `type`; the last stands for all others.
-const TYPE_NAMES: [&str; TYPES] = [
+const TYPE_NAMES: [&str; TYPE_COUNT] = [
     "A", "AAAA", "CNAME", "DNSKEY", "DS", "MX", "NSEC", "NSEC3", "NS", "PTR", "RRSIG", "SOA",
     "SRV", "TXT", "HTTPS", "SVCB", "IXFR", "AXFR", "ANY", "other",
 ];
 
 /// How many values the label `type` has.
-pub(crate) const TYPES: usize = 20;
+pub(crate) const TYPE_COUNT: usize = 20;
 
 /// Pairs of code and directive whose counter is kept at hand. Others have to
 /// be looked up in the family each time.
-const RESPONSES: usize = 16;
+const MAX_CACHED_COUNTERS: usize = 16;
 
 /// Octets of a message.
-static SIZES: Scale = Scale {
+static SIZE_SCALE: HistogramScale = HistogramScale {
     bounds: &[
         0, 100, 200, 300, 400, 511, 1023, 2047, 4095, 8291, 16_000, 32_000, 48_000, 64_000,
     ],
@@ -122,7 +122,7 @@ static SIZES: Scale = Scale {
 };
 
 /// Nanoseconds; seconds are exposed. Each bound is twice the one before.
-static TIMES: Scale = Scale {
+static DURATION_SCALE: HistogramScale = HistogramScale {
     bounds: &{
         let mut bounds = [250_000; 16];
         let mut at = 1;
@@ -155,19 +155,19 @@ impl Families {
                 &["server", "zone", "view", "proto", "family", "type"],
             )?,
             duration: histograms(
-                &TIMES,
+                &DURATION_SCALE,
                 "coredns_dns_request_duration_seconds",
                 "Time each request took, by zone.",
                 &block,
             )?,
             request_size: histograms(
-                &SIZES,
+                &SIZE_SCALE,
                 "coredns_dns_request_size_bytes",
                 "Size of requests in bytes.",
                 &sized,
             )?,
             response_size: histograms(
-                &SIZES,
+                &SIZE_SCALE,
                 "coredns_dns_response_size_bytes",
                 "Size of responses in bytes.",
                 &sized,
@@ -272,11 +272,11 @@ impl Families {
             duration: self.duration.with_label_values(&values),
             sizes: [const { OnceLock::new() }; Transport::COUNT],
             dnssec_ok: self.dnssec_ok.with_label_values(&values),
-            requests: [const { OnceLock::new() }; 2 * Transport::COUNT * TYPES],
-            responses: [const { OnceLock::new() }; RESPONSES],
+            requests: [const { OnceLock::new() }; 2 * Transport::COUNT * TYPE_COUNT],
+            responses: [const { OnceLock::new() }; MAX_CACHED_COUNTERS],
             labels,
         };
-        metrics.requests_of(Transport::Udp, false, 0);
+        metrics.request_counter(Transport::Udp, false, 0);
         Arc::new(metrics)
     }
 }
@@ -285,12 +285,12 @@ impl Families {
 
 impl BlockMetrics {
     /// Counts one query and what became of it.
-    pub(crate) fn observe(&self, event: &Event<'_>) {
+    pub(crate) fn observe(&self, event: &QueryEvent<'_>) {
         let v6 = matches!(event.client.ip(), IpAddr::V6(_));
-        self.requests_of(event.transport, v6, type_index(event.query.qtype))
+        self.request_counter(event.transport, v6, type_index(event.query.qtype))
             .inc();
         self.duration.observe(nanoseconds(event.duration));
-        let (request_size, response_size) = self.sizes_of(event.transport);
+        let (request_size, response_size) = self.size_histograms(event.transport);
         request_size.observe(octets(event.query.size));
         response_size.observe(octets(event.response.len()));
         if event.query.dnssec_ok() {
@@ -305,7 +305,7 @@ impl BlockMetrics {
     }
 
     /// Time to answer.
-    pub(crate) fn duration(&self) -> &Histogram {
+    pub(crate) fn duration(&self) -> &IntHistogram {
         &self.duration
     }
 
@@ -347,20 +347,25 @@ impl BlockMetrics {
     }
 
     /// The request counter of a transport, family and type.
-    pub(crate) fn requests_of(&self, transport: Transport, v6: bool, rtype: usize) -> &IntCounter {
+    pub(crate) fn request_counter(
+        &self,
+        transport: Transport,
+        v6: bool,
+        rtype: usize,
+    ) -> &IntCounter {
         let class = transport as usize * 2 + usize::from(v6);
-        let index = class * TYPES + rtype.min(TYPES - 1);
+        let index = class * TYPE_COUNT + rtype.min(TYPE_COUNT - 1);
         self.requests[index].get_or_init(|| {
             let [server, zone, view] = &self.labels;
             let family = if v6 { "2" } else { "1" };
-            let name = TYPE_NAMES[rtype.min(TYPES - 1)];
+            let name = TYPE_NAMES[rtype.min(TYPE_COUNT - 1)];
             let labels = [server, zone, view, transport.as_str(), family, name];
             self.families.requests.with_label_values(&labels)
         })
     }
 
     /// The size histograms of a transport: requests, responses.
-    pub(crate) fn sizes_of(&self, transport: Transport) -> &(Histogram, Histogram) {
+    pub(crate) fn size_histograms(&self, transport: Transport) -> &(IntHistogram, IntHistogram) {
         self.sizes[transport as usize].get_or_init(|| {
             let [server, zone, view] = &self.labels;
             let labels = [server, zone, view, transport.as_str()];
@@ -374,13 +379,13 @@ impl BlockMetrics {
 
 /// A family of histograms.
 fn histograms(
-    scale: &'static Scale,
+    scale: &'static HistogramScale,
     name: &str,
     help: &str,
     labels: &[&str],
-) -> prometheus::Result<HistogramVec> {
+) -> prometheus::Result<IntHistogramVec> {
     let labels = labels.iter().map(|label| (*label).to_owned()).collect();
-    histogram::Builder::family(scale, Opts::new(name, help).variable_labels(labels))
+    histogram::IntHistogramBuilder::family(scale, Opts::new(name, help).variable_labels(labels))
 }
 
 /// A time as [`TIMES`] has it.
@@ -404,7 +409,7 @@ pub(crate) fn type_index(rtype: Rtype) -> usize {
         other => other
             .mnemonic()
             .and_then(|name| TYPE_NAMES.iter().position(|known| *known == name))
-            .unwrap_or(TYPES - 1),
+            .unwrap_or(TYPE_COUNT - 1),
     }
 }
 
@@ -422,7 +427,7 @@ mod tests {
             .iter()
             .flat_map(|rcode| plugins.map(|plugin| (*rcode, plugin)))
             .collect();
-        assert!(pairs.len() > RESPONSES);
+        assert!(pairs.len() > MAX_CACHED_COUNTERS);
         for round in 1..=2 {
             for (rcode, plugin) in &pairs {
                 metrics.count_responses(rcode, plugin, 1);

@@ -5,16 +5,16 @@ use portolan_proto::Rcode;
 use portolan_proto::Rtype;
 use portolan_proto::Section;
 
-use crate::Finisher;
-use crate::Request;
+use crate::DnsRequest;
+use crate::ResponseFilter;
 
 /// Leaves the authority and additional sections out of responses that have an answer.
 /// Denials and delegations are in these sections, and stay whole.
 #[derive(Clone, Copy, Debug)]
-pub struct Minimal;
+pub struct MinimalResponseFilter;
 
-impl Finisher for Minimal {
-    fn finish(&self, request: &Request<'_>, response: &mut Message) {
+impl ResponseFilter for MinimalResponseFilter {
+    fn finish(&self, request: &DnsRequest<'_>, response: &mut Message) {
         let mut records = response.records();
         let has_answer = records.any(|record| record.section == Section::Answer);
         drop(records);
@@ -34,9 +34,9 @@ impl Finisher for Minimal {
 #[cfg(test)]
 mod tests {
     use portolan_proto::Class;
+    use portolan_proto::DecodedReply;
     use portolan_proto::Flags;
     use portolan_proto::Query;
-    use portolan_proto::Reply;
     use portolan_proto::ReplyRecord;
     use portolan_proto::Rtype;
 
@@ -47,7 +47,7 @@ mod tests {
     use crate::testing::received;
 
     /// The sections that are left of a response with records in these.
-    fn left(rcode: Rcode, sections: &[Section]) -> Vec<Section> {
+    fn remaining_sections(rcode: Rcode, sections: &[Section]) -> Vec<Section> {
         let octets = query("a.test", Rtype::A);
         let received = received(&octets, Transport::Udp);
         let query = Query::read(&octets).unwrap();
@@ -59,13 +59,13 @@ mod tests {
             ttl: 5,
             rdata: vec![192, 0, 2, 1],
         });
-        let reply = Reply {
+        let reply = DecodedReply {
             rcode,
             flags: Flags::default(),
             records: records.collect(),
         };
         let mut message = reply.to_message(query.question).unwrap();
-        Minimal.finish(&received.request(&query), &mut message);
+        MinimalResponseFilter.finish(&received.request(&query), &mut message);
         let read = Message::parse(message.wire().to_vec()).unwrap();
         read.records().map(|record| record.section).collect()
     }
@@ -74,9 +74,9 @@ mod tests {
     fn only_a_response_with_an_answer_loses_its_other_sections() {
         use Section::{Additional, Answer, Authority};
         let all = [Answer, Answer, Authority, Additional];
-        assert_eq!(left(Rcode::NOERROR, &all), [Answer, Answer]);
-        assert_eq!(left(Rcode::NXDOMAIN, &all), all);
+        assert_eq!(remaining_sections(Rcode::NOERROR, &all), [Answer, Answer]);
+        assert_eq!(remaining_sections(Rcode::NXDOMAIN, &all), all);
         let referral = [Authority, Additional];
-        assert_eq!(left(Rcode::NOERROR, &referral), referral);
+        assert_eq!(remaining_sections(Rcode::NOERROR, &referral), referral);
     }
 }

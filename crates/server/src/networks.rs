@@ -11,8 +11,8 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use ipnet::IpNet;
+use portolan_proto::DecodedReply;
 use portolan_proto::Rdata;
-use portolan_proto::Reply;
 use portolan_proto::ReplyRecord;
 use portolan_proto::Rrset;
 use portolan_proto::RrsetRef;
@@ -21,12 +21,12 @@ use portolan_proto::Section;
 
 /// Networks, each with hosts that reach one another.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Networks {
+pub enum ClientNetworks {
     /// These.
-    Written(Vec<IpNet>),
+    Configured(Vec<IpNet>),
     /// Those of this host, those of overlays that many use, and around each client the
     /// smallest that is common.
-    Known(HostNetworks),
+    Detected(HostNetworks),
 }
 
 /// The networks that this host is in, as they change. Clones are the same.
@@ -54,12 +54,12 @@ impl Eq for HostNetworks {}
 
 // === impl Networks ===
 
-impl Networks {
+impl ClientNetworks {
     /// The addresses of a set that are in the network of a client; `None` if that is all
     /// of them, or none.
-    pub(crate) fn own(&self, client: IpAddr, set: RrsetRef<'_>) -> Option<Rrset> {
+    pub(crate) fn select_for_client(&self, client: IpAddr, set: RrsetRef<'_>) -> Option<Rrset> {
         let addresses: Vec<IpAddr> = set.rdata().filter_map(address).collect();
-        let is_own = |address: &&IpAddr| self.has_both(client, **address);
+        let is_own = |address: &&IpAddr| self.share_network(client, **address);
         let own: Vec<Rdata> = addresses.iter().filter(is_own).map(rdata).collect();
         if own.is_empty() || own.len() == set.len() {
             return None;
@@ -69,10 +69,10 @@ impl Networks {
 
     /// Leaves out the addresses of an answer that are in another network than a client, if
     /// there is one in its own.
-    pub(crate) fn keep_own(&self, client: IpAddr, reply: &mut Reply) {
+    pub(crate) fn retain_for_client(&self, client: IpAddr, reply: &mut DecodedReply) {
         let is_own = |record: &ReplyRecord| {
-            let address = address_of(record)?;
-            Some(self.has_both(client, address))
+            let address = answer_address(record)?;
+            Some(self.share_network(client, address))
         };
         if reply
             .records
@@ -84,11 +84,11 @@ impl Networks {
     }
 
     /// Whether two addresses are in one network.
-    fn has_both(&self, one: IpAddr, other: IpAddr) -> bool {
+    fn share_network(&self, one: IpAddr, other: IpAddr) -> bool {
         let has_both = |network: &IpNet| network.contains(&one) && network.contains(&other);
         match self {
-            Self::Written(networks) => networks.iter().any(has_both),
-            Self::Known(HostNetworks(networks)) => {
+            Self::Configured(networks) => networks.iter().any(has_both),
+            Self::Detected(HostNetworks(networks)) => {
                 let prefix = if one.is_ipv4() { 24 } else { 64 };
                 let around = IpNet::new(one, prefix);
                 around.is_ok_and(|network| has_both(&network))
@@ -100,8 +100,8 @@ impl Networks {
 }
 
 /// The address that a record of an answer says.
-fn address_of(record: &ReplyRecord) -> Option<IpAddr> {
-    let is_one = record.section == Section::Answer && are_addresses(record.rtype);
+fn answer_address(record: &ReplyRecord) -> Option<IpAddr> {
+    let is_one = record.section == Section::Answer && is_address_type(record.rtype);
     is_one.then(|| address(&record.rdata))?
 }
 
@@ -120,7 +120,7 @@ fn rdata(address: &IpAddr) -> Rdata {
 }
 
 /// Whether records of a type are addresses.
-pub(crate) fn are_addresses(rtype: Rtype) -> bool {
+pub(crate) fn is_address_type(rtype: Rtype) -> bool {
     matches!(rtype, Rtype::A | Rtype::AAAA)
 }
 
@@ -141,38 +141,52 @@ mod tests {
     fn a_client_gets_the_addresses_of_its_own_network() {
         let host = HostNetworks::default();
         host.set(vec!["10.1.0.0/16".parse().unwrap()]);
-        let known = Networks::Known(host.clone());
-        let written = Networks::Written(vec!["192.168.0.0/16".parse().unwrap()]);
+        let detected = ClientNetworks::Detected(host.clone());
+        let configured = ClientNetworks::Configured(vec!["192.168.0.0/16".parse().unwrap()]);
         let addresses = ["192.168.1.10", "100.70.1.2", "10.1.2.3", "10.8.0.1"];
         for (networks, client, expected) in [
-            (&known, "192.168.1.77", &["192.168.1.10"][..]),
-            (&known, "100.101.102.103", &["100.70.1.2"]),
-            (&known, "10.1.200.1", &["10.1.2.3"]),
-            (&known, "10.8.0.9", &["10.8.0.1"]),
+            (&detected, "192.168.1.77", &["192.168.1.10"][..]),
+            (&detected, "100.101.102.103", &["100.70.1.2"]),
+            (&detected, "10.1.200.1", &["10.1.2.3"]),
+            (&detected, "10.8.0.9", &["10.8.0.1"]),
             // It may reach any.
-            (&known, "192.168.2.77", &addresses),
-            (&known, "127.0.0.1", &addresses),
-            (&known, "fd00::1", &addresses),
-            (&written, "192.168.2.77", &["192.168.1.10"]),
-            (&written, "100.101.102.103", &addresses),
+            (&detected, "192.168.2.77", &addresses),
+            (&detected, "127.0.0.1", &addresses),
+            (&detected, "fd00::1", &addresses),
+            (&configured, "192.168.2.77", &["192.168.1.10"]),
+            (&configured, "100.101.102.103", &addresses),
         ] {
-            assert_eq!(own(networks, client, &addresses), expected, "{client}");
+            assert_eq!(
+                selected_addresses(networks, client, &addresses),
+                expected,
+                "{client}"
+            );
         }
         host.set(Vec::new());
-        assert_eq!(own(&known, "10.1.200.1", &addresses), addresses);
+        assert_eq!(
+            selected_addresses(&detected, "10.1.200.1", &addresses),
+            addresses
+        );
         let addresses = ["2001:db8::1", "fd7a:115c:a1e0::7"];
         let client = "fd7a:115c:a1e0:1::8";
-        assert_eq!(own(&known, client, &addresses), ["fd7a:115c:a1e0::7"]);
+        assert_eq!(
+            selected_addresses(&detected, client, &addresses),
+            ["fd7a:115c:a1e0::7"]
+        );
     }
 
     /// The addresses that a client gets.
-    fn own(networks: &Networks, client: &str, addresses: &[&str]) -> Vec<String> {
+    fn selected_addresses(
+        networks: &ClientNetworks,
+        client: &str,
+        addresses: &[&str],
+    ) -> Vec<String> {
         let records: Vec<Rdata> = addresses
             .iter()
             .map(|a| rdata(&a.parse().unwrap()))
             .collect();
         let set = Rrset::encode(&records, 60).unwrap();
-        let own = networks.own(client.parse().unwrap(), set.borrowed());
+        let own = networks.select_for_client(client.parse().unwrap(), set.borrowed());
         let own = own.unwrap_or(set);
         let found = own.borrowed().rdata().filter_map(address);
         found.map(|address| address.to_string()).collect()

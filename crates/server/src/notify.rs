@@ -6,8 +6,8 @@ use std::net::IpAddr;
 use portolan_proto::Name;
 
 /// A directive that has copies of zones, and hears that one may have changed.
-pub trait Notified: fmt::Debug + Send + Sync {
+pub trait NotifyHandler: fmt::Debug + Send + Sync {
     /// Handles a NOTIFY for a zone, and returns whether it came from one of the zone's primaries.
     /// Must not block.
-    fn notified(&self, apex: &Name, from: IpAddr) -> bool;
+    fn on_notify(&self, apex: &Name, from: IpAddr) -> bool;
 }

@@ -9,15 +9,15 @@ use portolan_proto::Flags;
 use portolan_proto::Query;
 use portolan_proto::Rcode;
 
-use crate::Event;
-use crate::Hooks;
-use crate::received::Received;
-use crate::tally::Count;
-use crate::tally::Tallies;
+use crate::BlockHooks;
+use crate::QueryEvent;
+use crate::received::ReceivedMessage;
+use crate::tally::QuerySample;
+use crate::tally::WorkerMetrics;
 
 /// One decision of a block: who answered, with which code.
 #[derive(Debug)]
-pub(crate) struct Outcome {
+pub(crate) struct QueryOutcome {
     /// Directive that answered.
     pub(crate) plugin: &'static str,
     /// Code of the response, which is in the buffer; `None` for silence.
@@ -30,7 +30,7 @@ pub(crate) struct Outcome {
 
 // === impl Outcome ===
 
-impl Outcome {
+impl QueryOutcome {
     /// A response that is no error.
     pub(crate) fn answered(plugin: &'static str, rcode: Rcode) -> Self {
         Self {
@@ -42,7 +42,7 @@ impl Outcome {
     }
 
     /// The same, with something for the error log.
-    pub(crate) fn because(self, error: impl Into<Cow<'static, str>>) -> Self {
+    pub(crate) fn with_error(self, error: impl Into<Cow<'static, str>>) -> Self {
         Self {
             error: Some(error.into()),
             ..self
@@ -52,10 +52,10 @@ impl Outcome {
     /// Tells metrics and logs.
     pub(crate) fn report(
         &self,
-        hooks: &Hooks,
-        tallies: Option<&mut Tallies>,
+        hooks: &BlockHooks,
+        tallies: Option<&mut WorkerMetrics>,
         query: &Query<'_>,
-        received: &Received<'_>,
+        received: &ReceivedMessage<'_>,
         out: &[u8],
     ) {
         let response = self.rcode.map_or(&[][..], |_| out);
@@ -71,17 +71,17 @@ impl Outcome {
 /// Describes a query and its response. How long it took is not said yet.
 pub(crate) fn event<'a>(
     query: &'a Query<'a>,
-    received: &Received<'a>,
+    received: &ReceivedMessage<'a>,
     plugin: &'static str,
     rcode: Option<Rcode>,
     response: &'a [u8],
     upstream: Option<&'a str>,
-) -> Event<'a> {
+) -> QueryEvent<'a> {
     let flags = match response.get(2..4) {
         Some([high, low]) => u16::from_be_bytes([*high, *low]),
         _ => 0,
     };
-    Event {
+    QueryEvent {
         query,
         message: received.message,
         client: received.client,
@@ -99,13 +99,13 @@ pub(crate) fn event<'a>(
 /// Hands an event to what watches the block: to the metrics at once, or with
 /// the other tallies of a worker.
 pub(crate) fn observe(
-    hooks: &Hooks,
-    event: &Event<'_>,
+    hooks: &BlockHooks,
+    event: &QueryEvent<'_>,
     error: Option<&str>,
-    tallies: Option<&mut Tallies>,
+    tallies: Option<&mut WorkerMetrics>,
 ) {
     match (&hooks.metrics, tallies) {
-        (Some(metrics), Some(tallies)) => tallies.observe(metrics, Count::of(event)),
+        (Some(metrics), Some(tallies)) => tallies.observe(metrics, QuerySample::from_event(event)),
         (Some(metrics), None) => metrics.observe(event),
         (None, _) => {}
     }

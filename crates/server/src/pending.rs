@@ -18,20 +18,20 @@ use portolan_proto::Rrset;
 use smallvec::SmallVec;
 use tokio::time::sleep_until;
 
-use crate::Block;
-use crate::Revert;
+use crate::ResponseRewriter;
+use crate::RuntimeBlock;
 use crate::Transport;
-use crate::awaited::Awaited;
-use crate::received::Received;
-use crate::tsig::Signing;
+use crate::received::ReceivedMessage;
+use crate::tsig::ResponseSigner;
+use crate::wait_condition::WaitCondition;
 
 /// A query, copied out of the buffer it was read into.
 #[derive(Debug)]
-pub(crate) struct Pending {
+pub(crate) struct PendingQuery {
     /// The block it belongs to.
-    block: Arc<Block>,
+    block: Arc<RuntimeBlock>,
     /// The message.
-    message: SmallVec<[u8; MESSAGE]>,
+    message: SmallVec<[u8; INLINE_MESSAGE_SIZE]>,
     /// Octets of its question.
     question_len: usize,
     /// Who sent it.
@@ -55,37 +55,37 @@ pub(crate) struct Pending {
     /// The name to ask for, if it is not the query's own.
     target: Option<Name>,
     /// What it waits for before it begins anew.
-    awaited: Option<Awaited>,
+    condition: Option<WaitCondition>,
     /// What was sent, if another question is asked in place of it: the last is what the
     /// client sent, each before it what took its place.
-    sent: Vec<Sent>,
+    originals: Vec<OriginalQuery>,
     /// What signs the response.
-    signing: Option<Box<Signing>>,
+    signing: Option<Box<ResponseSigner>>,
     /// A response that there is already, and comes after a while.
-    late: Option<Box<(Message, Duration)>>,
+    delayed: Option<Box<(Message, Duration)>>,
     /// Whether a finisher may ask another question because of the response.
-    leads_on: bool,
+    may_follow_up: bool,
 }
 
 /// What was sent to a block, where another question is asked in place of it.
 #[derive(Clone, Debug)]
-pub(crate) struct Sent {
+pub(crate) struct OriginalQuery {
     /// The block.
-    pub(crate) block: Arc<Block>,
+    pub(crate) block: Arc<RuntimeBlock>,
     /// The message.
     pub(crate) message: Vec<u8>,
     /// What makes the response one to its question.
-    pub(crate) reverts: Vec<Arc<dyn Revert>>,
+    pub(crate) reverts: Vec<Arc<dyn ResponseRewriter>>,
 }
 
 // === impl Pending ===
 
-impl Pending {
+impl PendingQuery {
     /// Copies a query.
     pub(crate) fn new(
-        block: Arc<Block>,
+        block: Arc<RuntimeBlock>,
         query: &Query<'_>,
-        received: &Received<'_>,
+        received: &ReceivedMessage<'_>,
         plugin: &'static str,
         chain: Vec<Rrset>,
         target: Option<&Name>,
@@ -104,90 +104,98 @@ impl Pending {
             plugin,
             chain,
             target: target.cloned(),
-            awaited: None,
-            sent: Vec::new(),
+            condition: None,
+            originals: Vec::new(),
             signing: None,
-            late: None,
-            leads_on: false,
+            delayed: None,
+            may_follow_up: false,
         }
     }
 
     /// The same, whose response is to be signed.
-    pub(crate) fn signed(mut self: Box<Self>, signing: Signing) -> Box<Self> {
+    pub(crate) fn signed(mut self: Box<Self>, signing: ResponseSigner) -> Box<Self> {
         self.signing = Some(Box::new(signing));
         self
     }
 
     /// What signs the response, for whoever sends it.
-    pub(crate) fn take_signing(&mut self) -> Option<Box<Signing>> {
+    pub(crate) fn take_signing(&mut self) -> Option<Box<ResponseSigner>> {
         self.signing.take()
     }
 
     /// The same with a response that there is already, and comes after a while.
-    pub(crate) fn late(mut self: Box<Self>, response: Message, after: Duration) -> Box<Self> {
-        self.late = Some(Box::new((response, after)));
+    pub(crate) fn with_delayed_response(
+        mut self: Box<Self>,
+        response: Message,
+        after: Duration,
+    ) -> Box<Self> {
+        self.delayed = Some(Box::new((response, after)));
         self
     }
 
     /// The same, where a finisher may ask another question because of the response.
-    pub(crate) fn leading_on(mut self: Box<Self>) -> Box<Self> {
-        self.leads_on = true;
+    pub(crate) fn with_follow_up(mut self: Box<Self>) -> Box<Self> {
+        self.may_follow_up = true;
         self
     }
 
     /// The same, in place of what the block that it comes from was sent.
-    pub(crate) fn in_place_of(mut self: Box<Self>, mut sent: Sent) -> Box<Self> {
+    pub(crate) fn in_place_of(mut self: Box<Self>, mut sent: OriginalQuery) -> Box<Self> {
         // Its stages may have been led on: then there are records to put back as well.
-        if let Some(led) = self.sent.pop() {
+        if let Some(led) = self.originals.pop() {
             sent.reverts.extend(led.reverts);
         }
-        self.sent.push(sent);
+        self.originals.push(sent);
         self
     }
 
     /// The same, led to by what a stage has said to `sent`.
-    pub(crate) fn led_by(mut self: Box<Self>, plugin: &'static str, sent: Sent) -> Box<Self> {
+    pub(crate) fn chased_from(
+        mut self: Box<Self>,
+        plugin: &'static str,
+        sent: OriginalQuery,
+    ) -> Box<Self> {
         self.plugin = plugin;
-        if self.sent.is_empty() && !self.block.finishers().is_empty() {
-            self.sent.push(Sent {
+        if self.originals.is_empty() && !self.block.response_filters().is_empty() {
+            self.originals.push(OriginalQuery {
                 block: Arc::clone(&self.block),
                 message: self.message.to_vec(),
                 reverts: Vec::new(),
             });
         }
-        self.sent.push(sent);
+        self.originals.push(sent);
         self
     }
 
     /// What it waits for before it begins anew, if anything.
-    pub(crate) fn awaited(&self) -> Option<Awaited> {
-        self.awaited.clone()
+    pub(crate) fn wait_condition(&self) -> Option<WaitCondition> {
+        self.condition.clone()
     }
 
     /// The same, which begins anew once something has come.
-    pub(crate) fn early(mut self: Box<Self>, awaited: Awaited) -> Box<Self> {
-        self.awaited = Some(awaited);
+    pub(crate) fn retry_after(mut self: Box<Self>, condition: WaitCondition) -> Box<Self> {
+        self.condition = Some(condition);
         self
     }
 
     /// Ends once the client has waited for as long as its block lets it.
-    pub(crate) async fn run_out(&self) {
-        match self.origin().0.patience() {
-            Some(patience) => sleep_until((self.received_at + patience).into()).await,
+    pub(crate) async fn timed_out(&self) {
+        match self.origin().0.query_timeout() {
+            Some(timeout) => sleep_until((self.received_at + timeout).into()).await,
             None => std::future::pending().await,
         }
     }
 
     /// The block that the client has asked, and its message.
-    fn origin(&self) -> (&Arc<Block>, &[u8]) {
-        match self.sent.last() {
+    fn origin(&self) -> (&Arc<RuntimeBlock>, &[u8]) {
+        match self.originals.last() {
             Some(sent) => (&sent.block, &sent.message),
             None => (&self.block, &self.message),
         }
     }
 
     /// The block it belongs to.
-    pub(crate) fn block(&self) -> &Arc<Block> {
+    pub(crate) fn block(&self) -> &Arc<RuntimeBlock> {
         &self.block
     }
 
@@ -203,8 +211,8 @@ impl Pending {
 
     /// How many of the places for queries that wait it takes: one, and one more
     /// for each 4 KiB of its message.
-    pub(crate) fn places(&self) -> usize {
-        places(self.message.len())
+    pub(crate) fn permits(&self) -> usize {
+        permits_for_size(self.message.len())
     }
 
     /// When it was read.
@@ -224,15 +232,15 @@ impl Pending {
     }
 
     /// Where the query came from.
-    pub(crate) fn received(&self) -> Received<'_> {
-        Received {
+    pub(crate) fn received(&self) -> ReceivedMessage<'_> {
+        ReceivedMessage {
             message: &self.message,
             client: self.client,
             local: self.local,
             transport: self.transport,
             tcp_idle: self.tcp_idle,
             now: self.received_at,
-            looked_at: self.received_at,
+            snapshot_time: self.received_at,
             aliases: self.aliases,
             is_signed: self.is_signed,
         }
@@ -240,24 +248,24 @@ impl Pending {
 }
 
 /// Places of a query with a message of so many octets.
-fn places(octets: usize) -> usize {
-    octets / OCTETS_PER_PLACE + 1
+fn permits_for_size(octets: usize) -> usize {
+    octets / OCTETS_PER_PERMIT + 1
 }
 
 /// Octets that most queries fit.
-const MESSAGE: usize = 80;
+const INLINE_MESSAGE_SIZE: usize = 80;
 
 /// A message of so many octets takes a second place.
-const OCTETS_PER_PLACE: usize = 4 << 10;
+const OCTETS_PER_PERMIT: usize = 4 << 10;
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn a_long_query_takes_the_places_of_many() {
-        assert_eq!(places(40), 1);
-        assert_eq!(places(4_096), 2);
-        assert_eq!(places(65_535), 16);
+    fn a_long_query_needs_several_permits() {
+        assert_eq!(permits_for_size(40), 1);
+        assert_eq!(permits_for_size(4_096), 2);
+        assert_eq!(permits_for_size(65_535), 16);
     }
 }

@@ -4,87 +4,87 @@ use std::mem;
 use std::sync::Arc;
 
 use portolan_forward::Question;
+use portolan_proto::DecodedReply;
 use portolan_proto::Ede;
 use portolan_proto::Flags;
 use portolan_proto::Message;
 use portolan_proto::Query;
 use portolan_proto::Rcode;
-use portolan_proto::Reply;
-use portolan_proto::ResponseHead;
+use portolan_proto::ResponseHeader;
 use portolan_proto::ResponseWriter;
 use portolan_proto::append_options;
-use portolan_table::Snapshot;
+use portolan_table::TableSnapshot;
 
-use crate::Block;
-use crate::Guard;
-use crate::Request;
-use crate::Revert;
-use crate::Rewritten;
-use crate::Verdict;
+use crate::DnsRequest;
+use crate::FilterVerdict;
+use crate::QueryFilter;
+use crate::ResponseRewriter;
+use crate::RewrittenQuery;
+use crate::RuntimeBlock;
 use crate::aliases::with_question;
-use crate::outcome::Outcome;
-use crate::pending::Pending;
-use crate::pending::Sent;
-use crate::received::Received;
-use crate::received::Shared;
-use crate::received::frame;
-use crate::stages::Stages;
+use crate::outcome::QueryOutcome;
+use crate::pending::OriginalQuery;
+use crate::pending::PendingQuery;
+use crate::received::ReceivedMessage;
+use crate::received::ServerState;
+use crate::received::response_params;
+use crate::stages::StageRunner;
 use crate::writer;
-use crate::writer::FLAGS_AT;
-use crate::writer::Frame;
+use crate::writer::FLAGS_RANGE;
+use crate::writer::ResponseParams;
 use crate::writer::write_flags;
 
 mod follow_up;
 
-pub(crate) use follow_up::after;
+pub(crate) use follow_up::follow_up_after_upstream;
 
 /// A query on its way through a block.
 #[derive(Clone, Copy)]
-struct Passage<'a> {
+struct QueryContext<'a> {
     /// What all listeners share.
-    shared: &'a Shared,
+    shared: &'a ServerState,
     /// The record table.
-    snapshot: &'a Snapshot,
+    snapshot: &'a TableSnapshot,
     /// The block.
-    block: &'a Arc<Block>,
+    block: &'a Arc<RuntimeBlock>,
     /// The query.
     query: &'a Query<'a>,
     /// Where it came from.
-    received: &'a Received<'a>,
+    received: &'a ReceivedMessage<'a>,
 }
 
 /// A question that is asked in place of the client's.
-struct Changed {
+struct RewriteChain {
     /// The query that is asked.
     message: Vec<u8>,
     /// What makes its response one to the client's question, the first change
     /// first.
-    reverts: Vec<Arc<dyn Revert>>,
+    reverts: Vec<Arc<dyn ResponseRewriter>>,
 }
 
 /// Sends a query through a block.
 pub(crate) fn run(
-    shared: &Shared,
-    snapshot: &Snapshot,
-    block: &Arc<Block>,
+    shared: &ServerState,
+    snapshot: &TableSnapshot,
+    block: &Arc<RuntimeBlock>,
     query: &Query<'_>,
-    received: &Received<'_>,
+    received: &ReceivedMessage<'_>,
     out: &mut Vec<u8>,
     missed: &mut Option<Question>,
-) -> Result<Outcome, Box<Pending>> {
-    if block.guards().is_empty() && !block.changes_responses() {
-        return Stages::new(shared, snapshot, block, query, received, run).run(out, missed);
+) -> Result<QueryOutcome, Box<PendingQuery>> {
+    if block.query_filters().is_empty() && !block.changes_responses() {
+        return StageRunner::new(shared, snapshot, block, query, received, run).run(out, missed);
     }
-    let passage = Passage {
+    let context = QueryContext {
         shared,
         snapshot,
         block,
         query,
         received,
     };
-    let passed = passage.pass(None, out, missed);
-    if passage.may_follow_up() {
-        passage.follow_up(passed, out, missed)
+    let passed = context.process(None, out, missed);
+    if context.may_follow_up() {
+        context.follow_up(passed, out, missed)
     } else {
         passed
     }
@@ -92,14 +92,14 @@ pub(crate) fn run(
 
 // === impl Passage ===
 
-impl Passage<'_> {
+impl QueryContext<'_> {
     /// Sends the query through guards, stages and finishers, or what is asked in place of it.
-    fn pass(
+    fn process(
         self,
-        changed: Option<Changed>,
+        changed: Option<RewriteChain>,
         out: &mut Vec<u8>,
         missed: &mut Option<Question>,
-    ) -> Result<Outcome, Box<Pending>> {
+    ) -> Result<QueryOutcome, Box<PendingQuery>> {
         let Self {
             shared,
             snapshot,
@@ -107,48 +107,54 @@ impl Passage<'_> {
             query,
             received,
         } = self;
-        let frame = frame(Some(block), query, received);
+        let params = response_params(Some(block), query, received);
         let request = received.request(query);
-        let changed = match admit(block.guards(), &request, received.message, changed) {
-            Ok(changed) => changed,
-            Err(refusal) => return Ok(refuse(query, &frame, refusal, out)),
-        };
+        let changed =
+            match apply_query_filters(block.query_filters(), &request, received.message, changed) {
+                Ok(changed) => changed,
+                Err(refusal) => return Ok(refuse(query, &params, refusal, out)),
+            };
         let message = changed.as_ref().map_or(received.message, |c| &c.message);
         let result = match Query::read(message) {
             Ok(query) => {
-                let received = Received {
+                let received = ReceivedMessage {
                     message,
                     ..*received
                 };
                 let reverts = changed.as_ref().map_or(&[][..], |changed| &changed.reverts);
-                let stages = Stages::new(shared, snapshot, block, &query, &received, run);
-                stages.in_place(reverts).run(out, missed)
+                let stages = StageRunner::new(shared, snapshot, block, &query, &received, run);
+                stages.with_rewriters(reverts).run(out, missed)
             }
             Err(_) => {
-                let outcome = Outcome::answered("", Rcode::SERVFAIL);
-                return Ok(refuse(query, &frame, outcome.because(DOES_NOT_FIT), out));
+                let outcome = QueryOutcome::answered("", Rcode::SERVFAIL);
+                return Ok(refuse(
+                    query,
+                    &params,
+                    outcome.with_error(REWRITE_FAILED),
+                    out,
+                ));
             }
         };
         let reverts = changed.map(|changed| changed.reverts);
         match result {
             Ok(outcome) if outcome.rcode.is_none() => Ok(outcome),
             Ok(outcome) => {
-                let frame = frame.with_any_ede(outcome.ede.as_ref());
+                let params = params.with_optional_ede(outcome.ede.as_ref());
                 let reverts = reverts.unwrap_or_default();
-                let rcode = finish(block, &reverts, query, received, &frame, out);
-                Ok(Outcome {
+                let rcode = finish(block, &reverts, query, received, &params, out);
+                Ok(QueryOutcome {
                     rcode: Some(rcode),
                     ..outcome
                 })
             }
             // It begins anew once it is known more.
-            Err(pending) if let Some(awaited) = pending.awaited() => {
+            Err(pending) if let Some(condition) = pending.wait_condition() => {
                 let block = Arc::clone(block);
-                let pending = Pending::new(block, query, received, "", Vec::new(), None);
-                Err(Box::new(pending).early(awaited))
+                let pending = PendingQuery::new(block, query, received, "", Vec::new(), None);
+                Err(Box::new(pending).retry_after(condition))
             }
             Err(pending) => Err(match reverts {
-                Some(reverts) => pending.in_place_of(Sent {
+                Some(reverts) => pending.in_place_of(OriginalQuery {
                     block: Arc::clone(block),
                     message: received.message.to_vec(),
                     reverts,
@@ -161,14 +167,14 @@ impl Passage<'_> {
 
 /// Whether the guards let a question pass that no stage answers. The error is in the
 /// buffer, as the client is told.
-pub(crate) fn pass(
-    block: &Block,
+pub(crate) fn check_query_filters(
+    block: &RuntimeBlock,
     query: &Query<'_>,
-    received: &Received<'_>,
+    received: &ReceivedMessage<'_>,
     out: &mut Vec<u8>,
-) -> Result<(), Outcome> {
-    match admit(
-        block.guards(),
+) -> Result<(), QueryOutcome> {
+    match apply_query_filters(
+        block.query_filters(),
         &received.request(query),
         received.message,
         None,
@@ -176,65 +182,70 @@ pub(crate) fn pass(
         // Another question would be answered with another zone.
         Ok(_) => Ok(()),
         Err(refusal) => {
-            let frame = frame(Some(block), query, received);
-            Err(refuse(query, &frame, refusal, out))
+            let params = response_params(Some(block), query, received);
+            Err(refuse(query, &params, refusal, out))
         }
     }
 }
 
 /// Writes the response of a guard, if there is one.
-fn refuse(query: &Query<'_>, frame: &Frame<'_>, refusal: Outcome, out: &mut Vec<u8>) -> Outcome {
+fn refuse(
+    query: &Query<'_>,
+    params: &ResponseParams<'_>,
+    refusal: QueryOutcome,
+    out: &mut Vec<u8>,
+) -> QueryOutcome {
     if let Some(rcode) = refusal.rcode {
-        let frame = frame.with_any_ede(refusal.ede.as_ref());
-        writer::empty(out, query, &frame, rcode, false);
+        let params = params.with_optional_ede(refusal.ede.as_ref());
+        writer::empty(out, query, &params, rcode, false);
     }
     refusal
 }
 
 /// Asks the guards one after another, each about what those before it have made of
 /// the question, which may be `changed` already. The error is what the client is told.
-fn admit(
-    guards: &[Arc<dyn Guard>],
-    request: &Request<'_>,
+fn apply_query_filters(
+    filters: &[Arc<dyn QueryFilter>],
+    request: &DnsRequest<'_>,
     message: &[u8],
-    mut changed: Option<Changed>,
-) -> Result<Option<Changed>, Outcome> {
-    for guard in guards {
+    mut changed: Option<RewriteChain>,
+) -> Result<Option<RewriteChain>, QueryOutcome> {
+    for filter in filters {
         let query = Query::read(changed.as_ref().map_or(message, |c| &c.message));
-        let refusal = |rcode| Outcome::answered(guard.plugin(), rcode);
+        let refusal = |rcode| QueryOutcome::answered(filter.plugin(), rcode);
         let Ok(query) = &query else {
-            return Err(refusal(Rcode::SERVFAIL).because(DOES_NOT_FIT));
+            return Err(refusal(Rcode::SERVFAIL).with_error(REWRITE_FAILED));
         };
-        match guard.judge(&Request { query, ..*request }) {
-            Verdict::Pass => {}
-            Verdict::Drop => {
-                return Err(Outcome {
+        match filter.check(&DnsRequest { query, ..*request }) {
+            FilterVerdict::Pass => {}
+            FilterVerdict::Drop => {
+                return Err(QueryOutcome {
                     rcode: None,
                     ..refusal(Rcode::NOERROR)
                 });
             }
-            Verdict::Deny { rcode, ede } => {
-                return Err(Outcome {
+            FilterVerdict::Deny { rcode, ede } => {
+                return Err(QueryOutcome {
                     ede: Some((ede, "".into())),
                     ..refusal(rcode)
                 });
             }
-            Verdict::Fail(why) => return Err(refusal(Rcode::SERVFAIL).because(why)),
-            Verdict::Ask(Rewritten {
+            FilterVerdict::Fail(why) => return Err(refusal(Rcode::SERVFAIL).with_error(why)),
+            FilterVerdict::Rewrite(RewrittenQuery {
                 flags,
                 question,
                 options,
                 revert,
             }) => {
-                let asked = changed.as_ref().map_or(message, |c| &c.message);
+                let current = changed.as_ref().map_or(message, |c| &c.message);
                 let mut message = match options {
-                    None => with_question(asked, query, &question),
+                    None => with_question(current, query, &question),
                     Some(options) => with_options(query, &question, &options),
                 };
                 write_flags(&mut message, flags);
                 let mut reverts = changed.take().map_or_else(Vec::new, |c| c.reverts);
                 reverts.push(revert);
-                changed = Some(Changed { message, reverts });
+                changed = Some(RewriteChain { message, reverts });
             }
         }
     }
@@ -257,11 +268,11 @@ fn with_options(query: &Query<'_>, question: &[u8], options: &[u8]) -> Vec<u8> {
 /// to its own question, changed by the finishers, and as long as it takes. Gives the
 /// code.
 pub(crate) fn finish(
-    block: &Block,
-    reverts: &[Arc<dyn Revert>],
+    block: &RuntimeBlock,
+    reverts: &[Arc<dyn ResponseRewriter>],
     query: &Query<'_>,
-    received: &Received<'_>,
-    frame: &Frame<'_>,
+    received: &ReceivedMessage<'_>,
+    params: &ResponseParams<'_>,
     out: &mut Vec<u8>,
 ) -> Rcode {
     let request = &received.request(query);
@@ -274,7 +285,7 @@ pub(crate) fn finish(
         if reverts.is_empty() {
             return Some(message);
         }
-        let mut reply = Reply::of(&message);
+        let mut reply = DecodedReply::from_message(&message);
         for revert in reverts.iter().rev() {
             revert.revert(&mut reply);
         }
@@ -282,27 +293,27 @@ pub(crate) fn finish(
         reply.to_message(query.question).and_then(filtered)
     });
     let Some(mut message) = reverted else {
-        writer::empty(out, request.query, frame, Rcode::SERVFAIL, false);
+        writer::empty(out, request.query, params, Rcode::SERVFAIL, false);
         return Rcode::SERVFAIL;
     };
-    for finisher in block.finishers() {
-        finisher.finish(request, &mut message);
+    for filter in block.response_filters() {
+        filter.finish(request, &mut message);
     }
     let flags = message.flags();
-    let head = ResponseHead {
+    let head = ResponseHeader {
         rcode: message.rcode(),
         authoritative: flags.has(Flags::AUTHORITATIVE),
         recursion_available: flags.has(Flags::RECURSION_AVAILABLE),
         authentic_data: flags.has(Flags::AUTHENTIC_DATA),
     };
-    let ede = message.ede().filter(|_| frame.ede.is_none());
-    let frame = ede.map_or(*frame, |ede: Ede| frame.with_ede(ede, ""));
-    let (limit, edns) = (frame.limit, frame.edns());
+    let ede = message.ede().filter(|_| params.ede.is_none());
+    let params = ede.map_or(*params, |ede: Ede| params.with_ede(ede, ""));
+    let (limit, edns) = (params.limit, params.edns());
     ResponseWriter::relay(out, request.query, head, &message, limit, &edns);
-    if let Some([f0, f1]) = out.get(FLAGS_AT) {
+    if let Some([f0, f1]) = out.get(FLAGS_RANGE) {
         let flags = Flags(u16::from_be_bytes([*f0, *f1]));
-        let finishers = block.finishers().iter();
-        let changed = finishers.fold(flags, |flags, finisher| finisher.flags(flags));
+        let filters = block.response_filters().iter();
+        let changed = filters.fold(flags, |flags, filter| filter.flags(flags));
         write_flags(out, changed);
     }
     head.rcode
@@ -310,7 +321,7 @@ pub(crate) fn finish(
 
 /// Why a changed question is not asked: records behind it may point into the one
 /// that the client has sent.
-const DOES_NOT_FIT: &str =
+const REWRITE_FAILED: &str =
     "cannot change the question, because other records in the query may refer to it";
 
 #[cfg(test)]

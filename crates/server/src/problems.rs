@@ -2,12 +2,13 @@
 
 use std::io;
 
-use portolan_problems::{Kind, Problem};
+use portolan_problems::{Problem, ProblemKind};
 
 use crate::ListenAddr;
 
-const LISTENER_FAILED: Kind = Kind::critical("listener_failed");
-pub(crate) const SOCKET_OPTIONS_PENDING: Kind = Kind::notice("socket_options_pending");
+const LISTENER_FAILED: ProblemKind = ProblemKind::critical("listener_failed");
+pub(crate) const SOCKET_OPTIONS_PENDING: ProblemKind =
+    ProblemKind::notice("socket_options_pending");
 
 /// A part of a listener, such as `TCP`, has stopped permanently.
 pub(crate) fn listener_failed(addr: ListenAddr, part: &str, error: &io::Error) -> Problem {

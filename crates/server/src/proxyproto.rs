@@ -5,16 +5,16 @@ mod header;
 use std::net::IpAddr;
 use std::net::SocketAddr;
 
-use portolan_forward::Clients;
+use portolan_forward::AllowedClients;
 
-use self::header::Header;
+use self::header::ParsedProxyHeader;
 use crate::Families;
 
 /// Who may tell the addresses of clients.
 #[derive(Clone, Debug)]
-pub struct Proxies {
+pub struct TrustedProxies {
     /// Those that are believed.
-    pub allowed: Clients,
+    pub allowed: AllowedClients,
     /// What is done with a header of anybody else.
     pub others: ProxyPolicy,
 }
@@ -34,7 +34,7 @@ pub enum ProxyPolicy {
 
 /// What the first octets of a connection or a datagram come to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Opening {
+pub(crate) enum ProxyCheck {
     /// What follows is served.
     Accepted {
         /// Octets of the header; 0 without one.
@@ -50,35 +50,36 @@ pub(crate) enum Opening {
 
 // === impl Proxies ===
 
-impl Proxies {
+impl TrustedProxies {
     /// Judges the first octets from `sender`, and counts a header that is not believed.
-    pub(crate) fn open(&self, sender: IpAddr, octets: &[u8], families: &Families) -> Opening {
-        let policy = if self.allowed.contain(sender) {
+    pub(crate) fn check(&self, sender: IpAddr, octets: &[u8], families: &Families) -> ProxyCheck {
+        let policy = if self.allowed.contains(sender) {
             ProxyPolicy::Use
         } else {
             self.others
         };
-        let of_sender = |length| Opening::Accepted {
+        let from_sender = |length| ProxyCheck::Accepted {
             length,
             client: None,
         };
-        let disbelieved = match (Header::read(octets), policy) {
-            (_, ProxyPolicy::Skip) | (Header::Absent, _) => return of_sender(0),
-            (Header::Incomplete, _) => return Opening::Incomplete,
-            (Header::Whole { length, client }, ProxyPolicy::Use) => {
-                return Opening::Accepted { length, client };
+        let untrusted = match (ParsedProxyHeader::read(octets), policy) {
+            (_, ProxyPolicy::Skip) | (ParsedProxyHeader::Absent, _) => return from_sender(0),
+            (ParsedProxyHeader::Incomplete, _) => return ProxyCheck::Incomplete,
+            (ParsedProxyHeader::Complete { length, client }, ProxyPolicy::Use) => {
+                return ProxyCheck::Accepted { length, client };
             }
-            (Header::Whole { length, .. }, ProxyPolicy::Ignore) => of_sender(length),
-            (Header::Whole { .. }, ProxyPolicy::Reject) | (Header::Malformed, _) => {
-                Opening::Refused
+            (ParsedProxyHeader::Complete { length, .. }, ProxyPolicy::Ignore) => {
+                from_sender(length)
             }
+            (ParsedProxyHeader::Complete { .. }, ProxyPolicy::Reject)
+            | (ParsedProxyHeader::Malformed, _) => ProxyCheck::Refused,
         };
         families.listeners.headers_refused.inc();
-        disbelieved
+        untrusted
     }
 }
 
 /// Whether a datagram begins as a PROXY header does.
 pub(crate) fn has_header(datagram: &[u8]) -> bool {
-    Header::read(datagram) != Header::Absent
+    ParsedProxyHeader::read(datagram) != ParsedProxyHeader::Absent
 }

@@ -2,36 +2,36 @@
 
 use std::sync::Arc;
 
-use portolan_forward::Unfinished;
+use portolan_forward::UnfinishedQuery;
 use tokio::runtime::EnterGuard;
 use tokio::runtime::Handle;
 use tokio_util::task::TaskTracker;
 
-use crate::Limits;
-use crate::pending::Pending;
-use crate::places::Full;
-use crate::places::Places;
-use crate::received::Shared;
+use crate::ClientLimits;
+use crate::limiter::LimitExceeded;
+use crate::limiter::QueryLimiter;
+use crate::pending::PendingQuery;
+use crate::received::ServerState;
 
 /// Queries that wait for upstreams.
-pub(crate) struct Queries {
+pub(crate) struct QueryRunner {
     /// The query runtime.
     runtime: Handle,
     /// Their tasks.
     tasks: TaskTracker,
     /// How many may wait.
-    places: Arc<Places>,
+    limiter: Arc<QueryLimiter>,
 }
 
 // === impl Queries ===
 
-impl Queries {
+impl QueryRunner {
     /// Queries that wait on `runtime`, as many as the limits let.
-    pub(crate) fn new(runtime: Handle, limits: &Limits) -> Self {
+    pub(crate) fn new(runtime: Handle, limits: &ClientLimits) -> Self {
         Self {
             runtime,
             tasks: TaskTracker::new(),
-            places: Arc::new(Places::new(limits)),
+            limiter: Arc::new(QueryLimiter::new(limits)),
         }
     }
 
@@ -47,7 +47,7 @@ impl Queries {
 
     /// Runs a task that belongs to no query, and waits for what comes of it; `None` if it
     /// breaks off.
-    pub(crate) async fn run_aside<T: Send + 'static>(
+    pub(crate) async fn run_untracked<T: Send + 'static>(
         &self,
         task: impl Future<Output = T> + Send + 'static,
     ) -> Option<T> {
@@ -70,9 +70,9 @@ impl Queries {
     /// another one wants its place.
     pub(crate) fn spawn(
         &self,
-        shared: &Arc<Shared>,
-        mut pending: Box<Pending>,
-        begun: Option<Box<Unfinished>>,
+        shared: &Arc<ServerState>,
+        mut pending: Box<PendingQuery>,
+        started: Option<Box<UnfinishedQuery>>,
         respond: impl FnOnce(&[u8]) + Send + 'static,
     ) {
         let mut signing = pending.take_signing();
@@ -81,12 +81,12 @@ impl Queries {
                 signing.sign(response);
             }
         };
-        let (client, size, now) = (pending.client(), pending.places(), pending.received_at());
-        let mut place = match self.places.enter(client, size, now) {
-            Ok(place) => place,
-            Err(full) => {
+        let (client, size, now) = (pending.client(), pending.permits(), pending.received_at());
+        let mut permit = match self.limiter.try_acquire(client, size, now) {
+            Ok(permit) => permit,
+            Err(limit) => {
                 let mut out = Vec::new();
-                reject(shared, &pending, full, &mut out);
+                reject(shared, &pending, limit, &mut out);
                 sign(&mut out);
                 respond(&out);
                 return;
@@ -94,21 +94,21 @@ impl Queries {
         };
         let shared = Arc::clone(shared);
         let task = async move {
-            let waiting = Waiting::new(&shared, 1);
+            let waiting = PendingGaugeGuard::new(&shared, 1);
             let mut out = Vec::new();
-            let is_displaced = tokio::select! {
+            let is_evicted = tokio::select! {
                 biased;
-                () = pending.finish(&shared, begun, &mut out) => None,
-                () = place.is_wanted() => Some(true),
-                () = pending.run_out() => Some(false),
+                () = pending.finish(&shared, started, &mut out) => None,
+                () = permit.evicted() => Some(true),
+                () = pending.timed_out() => Some(false),
             };
-            match is_displaced {
+            match is_evicted {
                 None => {}
-                Some(true) => reject(&shared, &pending, Full::Everybody, &mut out),
-                Some(false) => pending.reject(RAN_OUT, &mut out),
+                Some(true) => reject(&shared, &pending, LimitExceeded::Total, &mut out),
+                Some(false) => pending.reject(TIMEOUT_MESSAGE, &mut out),
             }
             drop(waiting);
-            drop(place);
+            drop(permit);
             let_others_finish(&out).await;
             if !out.is_empty() {
                 sign(&mut out);
@@ -123,36 +123,36 @@ impl Queries {
 /// finds more to do than for one. A large response does not wait for that, as
 /// no bound counts it before it is handed on: a thousand would wait at a time.
 async fn let_others_finish(response: &[u8]) {
-    if response.len() < LARGE {
+    if response.len() < LARGE_RESPONSE_SIZE {
         tokio::task::yield_now().await;
     }
 }
 
 /// Octets of a response that is large.
-const LARGE: usize = 4096;
+const LARGE_RESPONSE_SIZE: usize = 4096;
 
 /// Why a query is not answered whose client has waited for as long as it may.
-const RAN_OUT: &str = "the query exceeded the timeout set by 'cancel'";
+const TIMEOUT_MESSAGE: &str = "the query exceeded the timeout set by 'cancel'";
 
 /// Refuses to let a query wait, or to let it wait longer.
-fn reject(shared: &Shared, pending: &Pending, full: Full, out: &mut Vec<u8>) {
+fn reject(shared: &ServerState, pending: &PendingQuery, limit: LimitExceeded, out: &mut Vec<u8>) {
     shared.families.pending_rejected.inc();
-    pending.reject(full.as_str(), out);
+    pending.reject(limit.as_str(), out);
 }
 
 // === Waiting ===
 
 /// Counts queries for as long as they wait.
-pub(crate) struct Waiting {
+pub(crate) struct PendingGaugeGuard {
     /// All that wait.
     gauge: prometheus::IntGauge,
     /// How many of these.
     count: i64,
 }
 
-impl Waiting {
+impl PendingGaugeGuard {
     /// So many begin to wait.
-    pub(crate) fn new(shared: &Shared, count: usize) -> Self {
+    pub(crate) fn new(shared: &ServerState, count: usize) -> Self {
         let mut waiting = Self {
             gauge: shared.families.pending.clone(),
             count: 0,
@@ -171,7 +171,7 @@ impl Waiting {
     }
 }
 
-impl Drop for Waiting {
+impl Drop for PendingGaugeGuard {
     fn drop(&mut self) {
         self.set(0);
     }
@@ -183,7 +183,10 @@ mod tests {
 
     #[tokio::test]
     async fn a_large_response_does_not_wait_for_others() {
-        for (octets, waits) in [(LARGE - 1, true), (LARGE, false)] {
+        for (octets, waits) in [
+            (LARGE_RESPONSE_SIZE - 1, true),
+            (LARGE_RESPONSE_SIZE, false),
+        ] {
             let response = vec![0; octets];
             let waited = tokio::select! {
                 biased;

@@ -11,7 +11,7 @@ use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_problems::Reporter;
+use portolan_problems::ProblemReporter;
 use quinn::Endpoint;
 use quinn::EndpointConfig;
 use quinn::Incoming;
@@ -22,32 +22,32 @@ use quinn::crypto::rustls::QuicServerConfig;
 use tokio::time::timeout;
 use tokio_util::task::TaskTracker;
 
-use self::socket::Socket;
-use self::stream::Code;
+use self::socket::ProxyAwareSocket;
+use self::stream::DoqErrorCode;
+use crate::ListenScheme;
 use crate::ListenerSettings;
-use crate::Scheme;
-use crate::connection::Connection;
-use crate::connection::Listening;
+use crate::connection::ClientConnection;
+use crate::connection::ListenerContext;
 use crate::problems;
 
 /// Accepts connections until told to stop.
-pub(crate) async fn listen(listening: Arc<Listening>, socket: Arc<UdpSocket>) {
-    if let Err(error) = accept_all(&listening, &socket).await {
-        let reporter = Reporter::new();
-        reporter.raise(problems::listener_failed(listening.addr, "QUIC", &error));
-        listening.stop.cancelled().await;
+pub(crate) async fn listen(listener: Arc<ListenerContext>, socket: Arc<UdpSocket>) {
+    if let Err(error) = accept_all(&listener, &socket).await {
+        let reporter = ProblemReporter::new();
+        reporter.raise(problems::listener_failed(listener.addr, "QUIC", &error));
+        listener.stop.cancelled().await;
     }
 }
 
 /// Opens the endpoint, and serves each connection in a task of its own.
-async fn accept_all(listening: &Arc<Listening>, socket: &UdpSocket) -> io::Result<()> {
+async fn accept_all(listener: &Arc<ListenerContext>, socket: &UdpSocket) -> io::Result<()> {
     let bound = socket.local_addr()?;
-    let socket = Arc::new(Socket::new(socket, Arc::clone(listening))?);
+    let socket = Arc::new(ProxyAwareSocket::new(socket, Arc::clone(listener))?);
     let mut config =
-        ServerConfig::with_crypto(crypto(listening.routing.load().settings(), bound.ip())?);
+        ServerConfig::with_crypto(crypto(listener.routing.load().settings(), bound.ip())?);
     config
         .max_incoming(MAX_INCOMING)
-        .incoming_buffer_size_total(INCOMING_OCTETS)
+        .incoming_buffer_size_total(MAX_INCOMING_OCTETS)
         // What a client may do goes by its address.
         .migration(false);
     let endpoint = Endpoint::new_with_abstract_socket(
@@ -57,7 +57,7 @@ async fn accept_all(listening: &Arc<Listening>, socket: &UdpSocket) -> io::Resul
         Arc::new(TokioRuntime),
     )?;
     let connections = TaskTracker::new();
-    while let Some(Some(incoming)) = listening.stop.run_until_cancelled(endpoint.accept()).await {
+    while let Some(Some(incoming)) = listener.stop.run_until_cancelled(endpoint.accept()).await {
         // RFC 9000 §8.1.2: a forged address takes no place, and costs no signature.
         if !incoming.remote_address_validated() {
             drop(incoming.retry());
@@ -68,7 +68,7 @@ async fn accept_all(listening: &Arc<Listening>, socket: &UdpSocket) -> io::Resul
             incoming.local_ip().unwrap_or_else(|| bound.ip()),
             bound.port(),
         );
-        let mut connection = Connection::open(listening, sender, local);
+        let mut connection = ClientConnection::open(listener, sender, local);
         connection.admit(socket.client_of(sender));
         connections.spawn(serve(
             Arc::new(connection),
@@ -78,22 +78,26 @@ async fn accept_all(listening: &Arc<Listening>, socket: &UdpSocket) -> io::Resul
     }
     connections.close();
     connections.wait().await;
-    endpoint.close(Code::NoError.into(), b"");
+    endpoint.close(DoqErrorCode::NoError.into(), b"");
     drop(timeout(LINGER, endpoint.wait_idle()).await);
     Ok(())
 }
 
 /// Answers the streams of a connection until the client is done or silent.
-async fn serve(connection: Arc<Connection>, incoming: Box<Incoming>, mut config: ServerConfig) {
+async fn serve(
+    connection: Arc<ClientConnection>,
+    incoming: Box<Incoming>,
+    mut config: ServerConfig,
+) {
     let handshake = Box::pin(async {
         config.crypto = crypto(&connection.settings, connection.local.ip())?;
         config.transport = Arc::new(transport(&connection));
         Ok(incoming.accept_with(Arc::new(config))?.await?)
     });
     let handshake = connection
-        .listening
+        .listener
         .handshakes
-        .make(connection.client.ip(), handshake);
+        .run(connection.client.ip(), handshake);
     let Some(quic) = connection.handshake(handshake).await else {
         return;
     };
@@ -113,11 +117,11 @@ async fn serve(connection: Arc<Connection>, incoming: Box<Incoming>, mut config:
     connection.close.run_until_cancelled(accepting).await;
     streams.close();
     connection.finish(streams.wait()).await;
-    let is_evicted = connection.close.is_cancelled() && !connection.listening.stop.is_cancelled();
+    let is_evicted = connection.close.is_cancelled() && !connection.listener.stop.is_cancelled();
     let code = if is_evicted {
-        Code::ExcessiveLoad
+        DoqErrorCode::ExcessiveLoad
     } else {
-        Code::NoError
+        DoqErrorCode::NoError
     };
     quic.close(code.into(), b"");
 }
@@ -128,16 +132,18 @@ fn crypto(settings: &ListenerSettings, address: IpAddr) -> io::Result<Arc<QuicSe
         .tls
         .as_ref()
         .ok_or_else(|| io::Error::other("QUIC requires TLS"))?;
-    let crypto = tls.config(address, Scheme::Quic.protocols()).try_into();
+    let crypto = tls
+        .config(address, ListenScheme::Quic.alpn_protocols())
+        .try_into();
     crypto.map(Arc::new).map_err(io::Error::other)
 }
 
 /// QUIC within our bounds.
-fn transport(connection: &Connection) -> TransportConfig {
+fn transport(connection: &ClientConnection) -> TransportConfig {
     let streams = connection
         .settings
         .max_streams
-        .map_or(STREAMS, NonZeroU32::get);
+        .map_or(DEFAULT_MAX_STREAMS, NonZeroU32::get);
     let mut transport = TransportConfig::default();
     transport
         .max_concurrent_bidi_streams(streams.into())
@@ -155,10 +161,10 @@ fn transport(connection: &Connection) -> TransportConfig {
 const MAX_INCOMING: usize = 256;
 
 /// Most octets that these have sent.
-const INCOMING_OCTETS: u64 = 1 << 20;
+const MAX_INCOMING_OCTETS: u64 = 1 << 20;
 
 /// Streams of a connection at a time, by default.
-const STREAMS: u32 = 256;
+const DEFAULT_MAX_STREAMS: u32 = 256;
 
 /// Octets that a client may send before they are read.
 const RECEIVE_WINDOW: u32 = 16 << 10;

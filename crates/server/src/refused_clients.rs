@@ -16,11 +16,11 @@ use portolan_proto::Qname;
 
 /// The clients that were refused and logged lately.
 #[derive(Debug, Default)]
-pub struct RefusedClients(Mutex<Logged>);
+pub struct RefusedClientLog(Mutex<LoggedClients>);
 
 /// The clients of one period.
 #[derive(Debug, Default)]
-struct Logged {
+struct LoggedClients {
     /// Their networks.
     networks: BTreeSet<IpAddr>,
     /// When the period began.
@@ -37,12 +37,12 @@ const PERIOD: Duration = Duration::from_hours(24);
 
 // === impl RefusedClients ===
 
-impl RefusedClients {
+impl RefusedClientLog {
     /// Logs nobody.
     pub(crate) fn silent() -> Self {
-        Self(Mutex::new(Logged {
+        Self(Mutex::new(LoggedClients {
             is_silent: true,
-            ..Logged::default()
+            ..LoggedClients::default()
         }))
     }
 
@@ -71,7 +71,7 @@ impl RefusedClients {
 
 // === impl Logged ===
 
-impl Logged {
+impl LoggedClients {
     /// Adds a client; whether it is new and there is room for it.
     fn add(&mut self, client: IpAddr, now: Instant) -> bool {
         let since = *self.since.get_or_insert(now);
@@ -99,7 +99,7 @@ mod tests {
     #[test]
     fn a_few_clients_a_day_are_logged_once_each() {
         let start = crate::clock::now();
-        let mut logged = Logged::default();
+        let mut logged = LoggedClients::default();
         for (client, is_new) in [
             ("203.0.113.7", true),
             ("::ffff:203.0.113.7", false),

@@ -1,19 +1,19 @@
 //! Responses from upstreams, passed on.
 
-use portolan_forward::Kept;
+use portolan_forward::CacheHit;
 use portolan_proto::Ede;
 use portolan_proto::Flags;
 use portolan_proto::Message;
 use portolan_proto::Query;
 use portolan_proto::Rcode;
-use portolan_proto::ResponseHead;
+use portolan_proto::ResponseHeader;
 use portolan_proto::ResponseWriter;
 use portolan_proto::Rrset;
 use portolan_proto::RrsetRef;
 use portolan_proto::Section;
 
-use crate::writer::Frame;
-use crate::writer::fit;
+use crate::writer::ResponseParams;
+use crate::writer::truncate_to_limit;
 use crate::writer::write_chain;
 
 /// Writes what an upstream said, under the id and the question of the client.
@@ -21,47 +21,47 @@ use crate::writer::write_chain;
 pub(crate) fn write(
     out: &mut Vec<u8>,
     query: &Query<'_>,
-    frame: &Frame<'_>,
+    params: &ResponseParams<'_>,
     message: &Message,
     ede: Option<Ede>,
 ) -> Rcode {
-    let frame = ede.map_or(*frame, |ede| frame.with_ede(ede, ""));
+    let params = ede.map_or(*params, |ede| params.with_ede(ede, ""));
     let head = head(query, message);
-    ResponseWriter::relay(out, query, head, message, frame.limit, &frame.edns());
+    ResponseWriter::relay(out, query, head, message, params.limit, &params.edns());
     head.rcode
 }
 
 /// Writes what the cache has, as [`write()`] does, without a copy of its own.
 /// No TTL exceeds `max_ttl`. Gives the code of the response.
-pub(crate) fn write_kept(
+pub(crate) fn write_cached(
     out: &mut Vec<u8>,
     query: &Query<'_>,
-    frame: &Frame<'_>,
-    kept: &Kept,
+    params: &ResponseParams<'_>,
+    hit: &CacheHit,
     max_ttl: u32,
 ) -> Rcode {
-    let message = kept.message();
-    let frame = kept.ede().map_or(*frame, |ede| frame.with_ede(ede, ""));
+    let message = hit.message();
+    let params = hit.ede().map_or(*params, |ede| params.with_ede(ede, ""));
     let head = head(query, message);
-    let (limit, message) = (frame.limit, (message, |ttl| kept.ttl(ttl).min(max_ttl)));
-    ResponseWriter::relay_kept(out, query, head, message, limit, &frame.edns());
+    let (limit, message) = (params.limit, (message, |ttl| hit.ttl(ttl).min(max_ttl)));
+    ResponseWriter::relay_cached(out, query, head, message, limit, &params.edns());
     head.rcode
 }
 
 /// Writes local CNAMEs and what an upstream says about the name they lead
 /// to. Gives the code of the response: that of the last name (RFC 6604 §3).
-pub(crate) fn write_after(
+pub(crate) fn write_after_cnames(
     out: &mut Vec<u8>,
     query: &Query<'_>,
-    frame: &Frame<'_>,
+    params: &ResponseParams<'_>,
     chain: &[Rrset],
     message: &Message,
     ede: Option<Ede>,
 ) -> Rcode {
     let rcode = representable(message.rcode(), query);
-    let frame = ede.map_or(*frame, |ede| frame.with_ede(ede, ""));
-    let edns = frame.edns();
-    let head = frame.head(rcode, true);
+    let params = ede.map_or(*params, |ede| params.with_ede(ede, ""));
+    let edns = params.edns();
+    let head = params.head(rcode, true);
     let mut writer = ResponseWriter::new(out, query, head, usize::MAX, &edns);
     let chain: Vec<RrsetRef<'_>> = chain.iter().map(Rrset::borrowed).collect();
     write_chain(&mut writer, &chain);
@@ -77,16 +77,16 @@ pub(crate) fn write_after(
         }
     }
     writer.finish(query, rcode, &edns);
-    fit(out, query, &frame, head);
+    truncate_to_limit(out, query, &params, head);
     rcode
 }
 
 /// The head of a response that passes a message on. RA is the upstream's (RFC
 /// 5625 §4.1), but for an upstream that answers with authority: this server
 /// resolves other names, too.
-fn head(query: &Query<'_>, message: &Message) -> ResponseHead {
+fn head(query: &Query<'_>, message: &Message) -> ResponseHeader {
     let authoritative = message.flags().has(Flags::AUTHORITATIVE);
-    ResponseHead {
+    ResponseHeader {
         rcode: representable(message.rcode(), query),
         authoritative,
         recursion_available: authoritative || message.flags().has(Flags::RECURSION_AVAILABLE),
@@ -118,11 +118,11 @@ mod tests {
     use super::*;
     use crate::testing::cname;
     use crate::testing::query;
-    use crate::testing::query_of;
+    use crate::testing::query_with;
 
     /// A frame of `limit` octets.
-    fn frame(limit: usize) -> Frame<'static> {
-        Frame {
+    fn params_with_limit(limit: usize) -> ResponseParams<'static> {
+        ResponseParams {
             nsid: None,
             compact_ok: false,
             limit,
@@ -152,12 +152,12 @@ mod tests {
     }
 
     #[test]
-    fn what_the_upstream_says_passes_under_our_id_and_question() {
+    fn a_relayed_response_has_the_clients_id_and_question() {
         let octets = query("X.test", Rtype::A);
         let query = Query::read(&octets).unwrap();
         let upstream = message("x.test", Flags::AUTHORITATIVE, &[crate::testing::a(1)]);
         let mut out = Vec::new();
-        let rcode = write(&mut out, &query, &frame(512), &upstream, None);
+        let rcode = write(&mut out, &query, &params_with_limit(512), &upstream, None);
         assert_eq!(rcode, Rcode::NOERROR);
         assert_eq!(out[12..octets.len()], octets[12..]);
         let response = Message::parse(out).unwrap();
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn an_upstream_that_did_not_resolve_says_so() {
+    fn ra_is_copied_unless_the_upstream_is_authoritative() {
         let octets = query("x.test", Rtype::A);
         let query = Query::read(&octets).unwrap();
         let resolves = Flags::RECURSION_AVAILABLE;
@@ -183,20 +183,20 @@ mod tests {
         ] {
             let mut out = Vec::new();
             let upstream = message("x.test", flags, &[]);
-            write(&mut out, &query, &frame(512), &upstream, None);
+            write(&mut out, &query, &params_with_limit(512), &upstream, None);
             let flags = Message::parse(out).unwrap().flags();
             assert_eq!(flags.has(resolves), expected);
         }
     }
 
     #[test]
-    fn ad_is_for_those_who_asked() {
+    fn ad_is_set_only_on_request() {
         let plain = query("x.test", Rtype::A);
         let mut wanting = plain.clone();
         wanting[3] |= 0x20;
-        let secure = query_of("x.test", Rtype::A, Class::IN, &opt(true));
-        let edns = query_of("x.test", Rtype::A, Class::IN, &opt(false));
-        for (octets, says, expected) in [
+        let secure = query_with("x.test", Rtype::A, Class::IN, &opt(true));
+        let edns = query_with("x.test", Rtype::A, Class::IN, &opt(false));
+        for (octets, upstream_ad, expected) in [
             (&plain, true, false),
             (&edns, true, false),
             (&wanting, true, true),
@@ -204,9 +204,17 @@ mod tests {
             (&secure, false, false),
         ] {
             let query = Query::read(octets).unwrap();
-            let upstream = message("x.test", if says { Flags::AUTHENTIC_DATA } else { 0 }, &[]);
+            let upstream = message(
+                "x.test",
+                if upstream_ad {
+                    Flags::AUTHENTIC_DATA
+                } else {
+                    0
+                },
+                &[],
+            );
             let mut out = Vec::new();
-            write(&mut out, &query, &frame(512), &upstream, None);
+            write(&mut out, &query, &params_with_limit(512), &upstream, None);
             let flags = Message::parse(out).unwrap().flags();
             assert_eq!(flags.has(Flags::AUTHENTIC_DATA), expected);
         }
@@ -232,7 +240,14 @@ mod tests {
         ] {
             let records = upstream.records().count();
             let mut out = Vec::new();
-            let given = write_after(&mut out, &query, &frame(512), &chain, &upstream, None);
+            let given = write_after_cnames(
+                &mut out,
+                &query,
+                &params_with_limit(512),
+                &chain,
+                &upstream,
+                None,
+            );
             let response = Message::parse(out).unwrap();
             assert_eq!((given, response.rcode()), (rcode, rcode));
             assert_eq!(response.flags().has(Flags::TRUNCATED), truncated);
@@ -265,7 +280,14 @@ mod tests {
             let addresses: Vec<Rdata> = (1..=addresses).map(crate::testing::a).collect();
             let upstream = message(target, 0, &addresses);
             let mut out = Vec::new();
-            write_after(&mut out, &query, &frame(512), &chain, &upstream, None);
+            write_after_cnames(
+                &mut out,
+                &query,
+                &params_with_limit(512),
+                &chain,
+                &upstream,
+                None,
+            );
             // 26 octets of header and question, 37 of the alias, 16 of an address.
             assert_eq!(out.len(), 26 + 37 + 16 * fitting);
             let response = Message::parse(out).unwrap();
@@ -279,14 +301,21 @@ mod tests {
     fn an_extended_error_goes_to_clients_with_edns() {
         let chain = [Rrset::encode([&cname("host.example")], 60).unwrap()];
         for (opt, expected) in [(opt(false), Some(Ede::STALE_ANSWER)), (Vec::new(), None)] {
-            let octets = query_of("www.test", Rtype::A, Class::IN, &opt);
+            let octets = query_with("www.test", Rtype::A, Class::IN, &opt);
             let query = Query::read(&octets).unwrap();
             let (mut plain, mut chained) = (Vec::new(), Vec::new());
             let ede = Some(Ede::STALE_ANSWER);
             let upstream = message("www.test", 0, &[]);
-            write(&mut plain, &query, &frame(512), &upstream, ede);
+            write(&mut plain, &query, &params_with_limit(512), &upstream, ede);
             let upstream = message("host.example", 0, &[]);
-            write_after(&mut chained, &query, &frame(512), &chain, &upstream, ede);
+            write_after_cnames(
+                &mut chained,
+                &query,
+                &params_with_limit(512),
+                &chain,
+                &upstream,
+                ede,
+            );
             for out in [plain, chained] {
                 assert_eq!(Message::parse(out).unwrap().ede(), expected);
             }

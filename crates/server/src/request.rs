@@ -8,7 +8,7 @@ use crate::Transport;
 
 /// What guards, stages and finishers are told of a query.
 #[derive(Clone, Copy, Debug)]
-pub struct Request<'a> {
+pub struct DnsRequest<'a> {
     /// The query.
     pub query: &'a Query<'a>,
     /// Who asks.

@@ -4,54 +4,54 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use portolan_table::RecordTable;
 use portolan_table::SnapshotGuard;
-use portolan_table::Table;
 
 use crate::Families;
-use crate::Routing;
+use crate::ListenerRouting;
 use crate::Transport;
 use crate::clock::now;
-use crate::fast::AHEAD;
-use crate::fast::Ahead;
-use crate::fast::Batch;
-use crate::fast::Scratch;
-use crate::fast::ShortWay;
-use crate::fast::for_each;
+use crate::fast::FastPathContext;
+use crate::fast::FastPathResult;
+use crate::fast::MAX_PARSED_BATCH;
+use crate::fast::ParsedBatch;
+use crate::fast::WorkerScratch;
+use crate::fast::for_each_catching_panics;
 use crate::handle;
-use crate::handle::Step;
-use crate::heard::Heard;
+use crate::handle::HandleResult;
 use crate::outcome;
-use crate::received::Received;
-use crate::received::Shared;
-use crate::rotation::Rotation;
+use crate::received::ReceivedMessage;
+use crate::received::ServerState;
+use crate::rotation::RotationCounters;
+use crate::top_names::TopNames;
 
 /// Answers messages as a UDP worker does, but for receiving and sending: what
 /// benches measure.
-pub struct Responder {
+pub struct BatchResponder {
     /// What all listeners share.
-    shared: Shared,
+    shared: ServerState,
     /// Which block answers.
-    routing: Routing,
+    routing: ListenerRouting,
     /// What is at hand.
-    scratch: Scratch,
+    scratch: WorkerScratch,
     /// The response in hand.
     out: Vec<u8>,
 }
 
 // === impl Responder ===
 
-impl Responder {
+impl BatchResponder {
     /// Answers from a table.
-    pub fn new(table: Arc<Table>, families: Families, routing: Routing) -> Self {
+    pub fn new(table: Arc<RecordTable>, families: Families, routing: ListenerRouting) -> Self {
         Self {
-            shared: Shared {
+            shared: ServerState {
                 table,
                 families,
-                rotation: Rotation::default(),
-                heard: Heard::default(),
+                rotation: RotationCounters::default(),
+                top_names: TopNames::default(),
             },
             routing,
-            scratch: Scratch::default(),
+            scratch: WorkerScratch::default(),
             out: Vec::with_capacity(4096),
         }
     }
@@ -68,39 +68,41 @@ impl Responder {
         let now = now();
         let (scratch, out) = (&mut self.scratch, &mut self.out);
         let (shared, routing) = (&self.shared, &self.routing);
-        let batch = Batch {
+        let batch = FastPathContext {
             shared,
             routing,
             snapshot: &snapshot,
         };
-        for messages in messages.chunks(AHEAD) {
-            let mut ahead = Ahead::default();
-            batch.read(messages.iter().copied(), &mut scratch.qnames, &mut ahead);
-            let Scratch {
+        for messages in messages.chunks(MAX_PARSED_BATCH) {
+            let mut parsed = ParsedBatch::default();
+            batch.read(messages.iter().copied(), &mut scratch.qnames, &mut parsed);
+            let WorkerScratch {
                 qnames,
                 missed,
                 tallies,
                 ..
             } = scratch;
-            let read = ahead.queries(qnames);
-            for_each(messages.iter().zip(read), |(message, read)| {
+            let read = parsed.queries(qnames);
+            for_each_catching_panics(messages.iter().zip(read), |(message, read)| {
                 out.clear();
-                let short_way = read.map_or(ShortWay::None, |read| {
+                let fast_path = read.map_or(FastPathResult::Fallback, |read| {
                     batch.answer(read, message.len(), client.ip(), tallies, out)
                 });
-                let received = || Received {
+                let received = || ReceivedMessage {
                     message,
                     client,
                     local: client,
                     transport: Transport::Udp,
                     tcp_idle: 0,
                     now,
-                    looked_at: now,
+                    snapshot_time: now,
                     aliases: 0,
                     is_signed: false,
                 };
-                let step = handle::go_on(&batch, short_way, received, out, missed, tallies);
-                if let Step::Respond = step {
+                let step = handle::continue_after_fast_path(
+                    &batch, fast_path, received, out, missed, tallies,
+                );
+                if let HandleResult::Respond = step {
                     respond(out);
                 }
             });
@@ -111,7 +113,7 @@ impl Responder {
     }
 }
 
-impl fmt::Debug for Responder {
+impl fmt::Debug for BatchResponder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Responder")
             .field("routing", &self.routing)

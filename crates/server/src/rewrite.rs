@@ -8,24 +8,24 @@ use std::str::FromStr as _;
 use std::sync::Arc;
 
 use portolan_proto::Class;
+use portolan_proto::DecodedReply;
 use portolan_proto::Name;
 use portolan_proto::Rcode;
-use portolan_proto::Reply;
 use portolan_proto::Rtype;
 use regex::Regex;
 
-use crate::Guard;
-use crate::Request;
-use crate::Revert;
-use crate::Rewritten;
-use crate::Verdict;
+use crate::DnsRequest;
+use crate::FilterVerdict;
+use crate::QueryFilter;
+use crate::ResponseRewriter;
+use crate::RewrittenQuery;
 
-use options::Options;
+use options::EdnsOptionList;
 pub use options::{OptionAction, OptionData, OptionRewrite};
 
 /// The rules of a server block.
 #[derive(Debug)]
-pub struct Rewrite {
+pub struct RewriteFilter {
     /// The rules, in the order of the text.
     pub rules: Vec<RewriteRule>,
 }
@@ -69,9 +69,9 @@ pub struct NameRewrite {
     /// Whether names in the answer are put back as they were.
     pub reverts: bool,
     /// What is done to the owners of the answer.
-    pub owners: Vec<Substitution>,
+    pub owners: Vec<NameSubstitution>,
     /// What is done to the names that the records of the answer point to.
-    pub targets: Vec<Substitution>,
+    pub targets: Vec<NameSubstitution>,
 }
 
 /// Has aliases point to another name than the answer says.
@@ -100,7 +100,7 @@ pub enum NameMatch {
 
 /// A name in place of those that a pattern finds something in.
 #[derive(Clone, Debug)]
-pub struct Substitution {
+pub struct NameSubstitution {
     /// The pattern.
     pub pattern: Regex,
     /// The name, with `{N}` for what its groups have found.
@@ -118,24 +118,24 @@ pub struct TtlRange {
 
 /// What makes the response one to the question before.
 #[derive(Debug, Default)]
-struct Undo {
+struct ResponseChanges {
     /// What is done to the response, from the last one on.
-    changes: Vec<Change>,
+    changes: Vec<ResponseChange>,
     /// Which aliases point to other names, the first rule first.
     aliases: Vec<AliasRewrite>,
 }
 
 /// One thing that is done to a response.
 #[derive(Debug)]
-enum Change {
+enum ResponseChange {
     /// A name is put in place of another, as owner and as target.
     Name(String, String),
     /// An end of names is put in place of another.
     Suffix(String, String),
     /// Owners are changed.
-    Owners(Substitution),
+    Owners(NameSubstitution),
     /// Targets are changed.
-    Targets(Substitution),
+    Targets(NameSubstitution),
     /// TTLs are put into a range.
     Ttl(TtlRange),
     /// A code is put in place of another.
@@ -144,23 +144,23 @@ enum Change {
 
 // === impl Rewrite ===
 
-impl Guard for Rewrite {
+impl QueryFilter for RewriteFilter {
     fn plugin(&self) -> &'static str {
         "rewrite"
     }
 
-    fn judge(&self, request: &Request<'_>) -> Verdict {
+    fn check(&self, request: &DnsRequest<'_>) -> FilterVerdict {
         let query = request.query;
         let mut name = query.qname.to_string();
         let (mut qtype, mut qclass) = (query.qtype, query.qclass);
-        let mut undo = Undo::default();
-        let mut options: Option<Options> = None;
-        let mut is_followed = false;
+        let mut undo = ResponseChanges::default();
+        let mut options: Option<EdnsOptionList> = None;
+        let mut any_applied = false;
         for rule in &self.rules {
             let applies = match &rule.step {
                 RewriteStep::Name(rewrite) => match rewrite.from.replace(&name, &rewrite.to) {
                     Some(other) => {
-                        undo.name(rewrite, &name, &other);
+                        undo.push_name_changes(rewrite, &name, &other);
                         name = other;
                         true
                     }
@@ -169,33 +169,36 @@ impl Guard for Rewrite {
                 RewriteStep::Type(from, to) => replace(&mut qtype, *from, *to),
                 RewriteStep::Class(from, to) => replace(&mut qclass, *from, *to),
                 RewriteStep::Ttl(names, range) => {
-                    names.fits(&name) && undo.push(Change::Ttl(*range))
+                    names.matches(&name) && undo.push(ResponseChange::Ttl(*range))
                 }
                 RewriteStep::Alias(rule) => {
                     undo.aliases.push(rule.clone());
                     true
                 }
                 RewriteStep::Option(rule) => {
-                    let options = options.get_or_insert_with(|| Options::of(request));
-                    options.change(rule, &name, request)
+                    let options =
+                        options.get_or_insert_with(|| EdnsOptionList::from_request(request));
+                    options.apply(rule, &name, request)
                 }
                 RewriteStep::Rcode(names, from, to) => {
-                    names.fits(&name) && undo.push(Change::Rcode(*from, *to))
+                    names.matches(&name) && undo.push(ResponseChange::Rcode(*from, *to))
                 }
             };
-            is_followed |= applies;
+            any_applied |= applies;
             if applies && !rule.continues {
                 break;
             }
         }
-        if !is_followed {
-            return Verdict::Pass;
+        if !any_applied {
+            return FilterVerdict::Pass;
         }
         let Ok(qname) = Name::from_str(&name) else {
-            return Verdict::Fail(format!("a rewrite rule produced the invalid name {name:?}"));
+            return FilterVerdict::Fail(format!(
+                "a rewrite rule produced the invalid name {name:?}"
+            ));
         };
         let (t, c) = (qtype.0.to_be_bytes(), qclass.0.to_be_bytes());
-        Verdict::Ask(Rewritten {
+        FilterVerdict::Rewrite(RewrittenQuery {
             flags: request.query.flags,
             question: [qname.as_wire(), &t, &c].concat(),
             options: options.map(|options| options.to_wire()),
@@ -214,18 +217,18 @@ impl Guard for Rewrite {
 
 /// Puts a value in place of another; whether it was that.
 fn replace<T: PartialEq>(value: &mut T, from: T, to: T) -> bool {
-    let is_it = *value == from;
-    if is_it {
+    let is_match = *value == from;
+    if is_match {
         *value = to;
     }
-    is_it
+    is_match
 }
 
 // === impl NameMatch ===
 
 impl NameMatch {
     /// Whether a name is one of these.
-    fn fits(&self, name: &str) -> bool {
+    fn matches(&self, name: &str) -> bool {
         match self {
             Self::Exact(text) => name == text,
             Self::Prefix(text) => name.starts_with(text),
@@ -242,14 +245,14 @@ impl NameMatch {
             Self::Prefix(text) => Some([to, name.strip_prefix(text)?].concat()),
             Self::Suffix(text) => Some([name.strip_suffix(text)?, to].concat()),
             Self::Substring(text) => name.contains(text).then(|| name.replace(text, to)),
-            Self::Pattern(pattern) => fill(pattern, to, name),
+            Self::Pattern(pattern) => expand_template(pattern, to, name),
         }
     }
 }
 
 /// The text `to`, with what the groups of a pattern find in a name in place of
 /// `{N}`; `None` if the pattern finds nothing.
-fn fill(pattern: &Regex, to: &str, name: &str) -> Option<String> {
+fn expand_template(pattern: &Regex, to: &str, name: &str) -> Option<String> {
     let captures = pattern.captures(name)?;
     let mut filled = to.to_owned();
     for (number, group) in captures.iter().enumerate() {
@@ -264,51 +267,51 @@ fn fill(pattern: &Regex, to: &str, name: &str) -> Option<String> {
 
 // === impl Undo ===
 
-impl Undo {
+impl ResponseChanges {
     /// Notes a change.
-    fn push(&mut self, change: Change) -> bool {
+    fn push(&mut self, change: ResponseChange) -> bool {
         self.changes.push(change);
         true
     }
 
     /// Notes what a rewritten name has to become again.
-    fn name(&mut self, rewrite: &NameRewrite, before: &str, after: &str) {
+    fn push_name_changes(&mut self, rewrite: &NameRewrite, before: &str, after: &str) {
         // They are undone from the last one on.
         let targets = rewrite.targets.iter().rev().cloned();
-        self.changes.extend(targets.map(Change::Targets));
+        self.changes.extend(targets.map(ResponseChange::Targets));
         let owners = rewrite.owners.iter().rev().cloned();
-        self.changes.extend(owners.map(Change::Owners));
+        self.changes.extend(owners.map(ResponseChange::Owners));
         if rewrite.reverts {
             self.changes.push(match &rewrite.from {
-                NameMatch::Suffix(text) => Change::Suffix(rewrite.to.clone(), text.clone()),
-                _ => Change::Name(after.to_owned(), before.to_owned()),
+                NameMatch::Suffix(text) => ResponseChange::Suffix(rewrite.to.clone(), text.clone()),
+                _ => ResponseChange::Name(after.to_owned(), before.to_owned()),
             });
         }
     }
 }
 
-impl Revert for Undo {
-    fn revert(&self, reply: &mut Reply) {
+impl ResponseRewriter for ResponseChanges {
+    fn revert(&self, reply: &mut DecodedReply) {
         for change in self.changes.iter().rev() {
             match change {
-                Change::Name(from, to) => {
+                ResponseChange::Name(from, to) => {
                     names::change_all(reply, |name| (name == from).then(|| to.clone()));
                 }
-                Change::Suffix(from, to) => names::change_all(reply, |name| {
+                ResponseChange::Suffix(from, to) => names::change_all(reply, |name| {
                     Some([name.strip_suffix(&**from)?, &**to].concat())
                 }),
-                Change::Owners(Substitution { pattern, to }) => {
-                    names::change_owners(reply, |name| fill(pattern, to, name));
+                ResponseChange::Owners(NameSubstitution { pattern, to }) => {
+                    names::change_owners(reply, |name| expand_template(pattern, to, name));
                 }
-                Change::Targets(Substitution { pattern, to }) => {
-                    names::change_targets(reply, |name| fill(pattern, to, name));
+                ResponseChange::Targets(NameSubstitution { pattern, to }) => {
+                    names::change_targets(reply, |name| expand_template(pattern, to, name));
                 }
-                Change::Ttl(range) => {
+                ResponseChange::Ttl(range) => {
                     for record in &mut reply.records {
                         record.ttl = record.ttl.min(range.max).max(range.min);
                     }
                 }
-                Change::Rcode(from, to) => {
+                ResponseChange::Rcode(from, to) => {
                     replace(&mut reply.rcode, *from, *to);
                 }
             }

@@ -12,23 +12,23 @@ use portolan_proto::Rtype;
 /// in turn, and of two addresses the same one would always be first. Names
 /// share [`COUNTS`] counts by hash.
 #[derive(Debug)]
-pub(crate) struct Rotation([AtomicUsize; COUNTS]);
+pub(crate) struct RotationCounters([AtomicUsize; COUNTER_COUNT]);
 
 // === impl Rotation ===
 
-impl Rotation {
+impl RotationCounters {
     /// How many answers to this question there were before, more or less.
-    pub(crate) fn turn(&self, qname: &Qname, qtype: Rtype) -> usize {
-        let index = hash(qname, qtype) % COUNTS;
+    pub(crate) fn next_offset(&self, qname: &Qname, qtype: Rtype) -> usize {
+        let index = hash(qname, qtype) % COUNTER_COUNT;
         self.0
             .get(index)
             .map_or(0, |count| count.fetch_add(1, Ordering::Relaxed))
     }
 }
 
-impl Default for Rotation {
+impl Default for RotationCounters {
     fn default() -> Self {
-        Self([const { AtomicUsize::new(0) }; COUNTS])
+        Self([const { AtomicUsize::new(0) }; COUNTER_COUNT])
     }
 }
 
@@ -45,7 +45,7 @@ fn hash(qname: &Qname, qtype: Rtype) -> usize {
 }
 
 /// How many counts there are.
-const COUNTS: usize = 256;
+const COUNTER_COUNT: usize = 256;
 
 #[cfg(test)]
 mod tests {
@@ -53,9 +53,9 @@ mod tests {
     use crate::testing::name;
 
     #[test]
-    fn the_turn_is_counted_for_each_name_and_type() {
-        let rotation = Rotation::default();
-        let turn = |text, qtype| rotation.turn(&Qname::from(&name(text)), qtype);
+    fn each_name_and_type_has_its_own_counter() {
+        let rotation = RotationCounters::default();
+        let turn = |text, qtype| rotation.next_offset(&Qname::from(&name(text)), qtype);
         let turns: Vec<usize> = (0..4)
             .map(|_| {
                 turn("a.example", Rtype::AAAA);
@@ -68,8 +68,8 @@ mod tests {
 
     #[test]
     fn case_makes_no_difference() {
-        let rotation = Rotation::default();
-        let turn = |text| rotation.turn(&Qname::from(&name(text)), Rtype::A);
+        let rotation = RotationCounters::default();
+        let turn = |text| rotation.next_offset(&Qname::from(&name(text)), Rtype::A);
         assert_eq!([turn("a.example"), turn("A.eXample")], [0, 1]);
     }
 }

@@ -8,24 +8,24 @@ use portolan_proto::Name;
 use portolan_proto::Qname;
 use portolan_proto::Rtype;
 
-use crate::Block;
-use crate::Hooks;
+use crate::BlockHooks;
+use crate::DnsRequest;
 use crate::ListenerSettings;
-use crate::Request;
+use crate::RuntimeBlock;
 use crate::SocketOptions;
-use crate::block::Routes;
+use crate::block::ZoneRoutes;
 use crate::block::access::AccessRules;
-use crate::block::closest;
-use crate::block::of_query;
+use crate::block::closest_route;
+use crate::block::route_query;
 use crate::metrics::BlockMetrics;
 
 /// The zones of one listener and the blocks that serve them.
 #[derive(Debug)]
-pub struct Routing {
+pub struct ListenerRouting {
     /// Longest zone first, so that the first match is the closest.
-    zones: Arc<Routes>,
+    zones: Arc<ZoneRoutes>,
     /// What watches the queries that belong to no block: metrics, perhaps.
-    unrouted: Hooks,
+    unrouted: BlockHooks,
     /// The sockets of the listener.
     sockets: SocketOptions,
     /// What it does before a query reaches a block.
@@ -36,23 +36,23 @@ pub struct Routing {
 
 // === impl Routing ===
 
-impl Routing {
+impl ListenerRouting {
     /// Routes each zone to its block. `unrouted` counts the queries that
     /// belong to none.
     pub fn new(
-        zones: impl IntoIterator<Item = (Name, Arc<Block>)>,
+        zones: impl IntoIterator<Item = (Name, Arc<RuntimeBlock>)>,
         unrouted: Option<Arc<BlockMetrics>>,
     ) -> Self {
         let mut zones: Vec<_> = zones.into_iter().collect();
         zones.sort_by_key(|(zone, _)| std::cmp::Reverse(zone.label_count()));
-        let unrouted = Hooks {
+        let unrouted = BlockHooks {
             metrics: unrouted,
-            ..Hooks::default()
+            ..BlockHooks::default()
         };
-        let zones: Arc<Routes> = zones.into();
-        let access = AccessRules::of(&zones);
+        let zones: Arc<ZoneRoutes> = zones.into();
+        let access = AccessRules::from_routes(&zones);
         for (_, block) in zones.iter() {
-            block.meet(&zones, access.as_ref());
+            block.attach_to_listener(&zones, access.as_ref());
         }
         Self {
             zones,
@@ -64,7 +64,7 @@ impl Routing {
     }
 
     /// The same, on other sockets than the default ones.
-    pub fn on(self, sockets: SocketOptions) -> Self {
+    pub fn with_sockets(self, sockets: SocketOptions) -> Self {
         Self { sockets, ..self }
     }
 
@@ -84,34 +84,38 @@ impl Routing {
     }
 
     /// The zones and their blocks.
-    pub(crate) fn zones(&self) -> &Routes {
+    pub(crate) fn zones(&self) -> &ZoneRoutes {
         &self.zones
     }
 
     /// The zone that is closest to the name of a query, and the first of its blocks whose
     /// view takes the query. A DS query belongs to the parent side of a zone cut (RFC 4035
     /// §3.1.4.1), so it goes to the shortest zone but the root.
-    pub(crate) fn find(&self, request: &Request<'_>) -> Option<(&Name, &Arc<Block>)> {
-        of_query(&self.zones, request)
+    pub(crate) fn find(&self, request: &DnsRequest<'_>) -> Option<(&Name, &Arc<RuntimeBlock>)> {
+        route_query(&self.zones, request)
     }
 
     /// The same whatever the views say. A block without one that is found so is the right
     /// one: none with a view comes before it.
     #[inline]
-    pub(crate) fn find_first(&self, qname: &Qname, qtype: Rtype) -> Option<(&Name, &Arc<Block>)> {
-        closest(&self.zones, qname, qtype, |_| true)
+    pub(crate) fn find_ignoring_views(
+        &self,
+        qname: &Qname,
+        qtype: Rtype,
+    ) -> Option<(&Name, &Arc<RuntimeBlock>)> {
+        closest_route(&self.zones, qname, qtype, |_| true)
     }
 
     /// Whether the sources of all blocks have loaded: as long as one has not, the
     /// short way is closed.
     #[inline]
     pub(crate) fn has_started(&self) -> bool {
-        self.has_started.load(Ordering::Relaxed) || self.notice_start()
+        self.has_started.load(Ordering::Relaxed) || self.update_started()
     }
 
     /// Notes whether the sources of all blocks have loaded.
     #[cold]
-    fn notice_start(&self) -> bool {
+    fn update_started(&self) -> bool {
         let has_started = self
             .zones
             .iter()
@@ -121,7 +125,7 @@ impl Routing {
     }
 
     /// What watches a query that belongs to no block.
-    pub(crate) fn unrouted(&self) -> &Hooks {
+    pub(crate) fn unrouted(&self) -> &BlockHooks {
         &self.unrouted
     }
 }
@@ -132,21 +136,21 @@ mod tests {
     use portolan_proto::Query;
 
     use super::*;
-    use crate::BlockParts;
+    use crate::BlockComponents;
     use crate::Transport;
-    use crate::View;
+    use crate::ViewConditions;
     use crate::testing::block;
     use crate::testing::name;
     use crate::testing::query;
 
     /// The zone that is found among `zones`.
-    fn found(zones: &[&str], qname: &str, qtype: Rtype) -> Option<String> {
+    fn routed_zone(zones: &[&str], qname: &str, qtype: Rtype) -> Option<String> {
         let zones = zones
             .iter()
-            .map(|zone| (name(zone), Arc::new(Block::new(block(Vec::new())))));
-        let routing = Routing::new(zones, None);
+            .map(|zone| (name(zone), Arc::new(RuntimeBlock::new(block(Vec::new())))));
+        let routing = ListenerRouting::new(zones, None);
         routing
-            .find_first(&(&name(qname)).into(), qtype)
+            .find_ignoring_views(&(&name(qname)).into(), qtype)
             .map(|(zone, _)| zone.to_string())
     }
 
@@ -162,7 +166,7 @@ mod tests {
             (".", "."),
         ] {
             assert_eq!(
-                found(&zones, qname, Rtype::A).as_deref(),
+                routed_zone(&zones, qname, Rtype::A).as_deref(),
                 Some(zone),
                 "{qname}"
             );
@@ -170,10 +174,13 @@ mod tests {
     }
 
     #[test]
-    fn a_name_outside_all_zones_is_nobodys() {
-        assert_eq!(found(&["example.org"], "example.net", Rtype::A), None);
-        assert_eq!(found(&["example.org"], "example.net", Rtype::DS), None);
-        assert_eq!(found(&[], "example.net", Rtype::A), None);
+    fn a_name_outside_all_zones_has_no_route() {
+        assert_eq!(routed_zone(&["example.org"], "example.net", Rtype::A), None);
+        assert_eq!(
+            routed_zone(&["example.org"], "example.net", Rtype::DS),
+            None
+        );
+        assert_eq!(routed_zone(&[], "example.net", Rtype::A), None);
     }
 
     #[test]
@@ -184,7 +191,7 @@ mod tests {
             (&[".", "a.example.org"], "a.example.org."),
             (&[".", "example.net"], "."),
         ] {
-            let found = found(zones, "a.example.org", Rtype::DS);
+            let found = routed_zone(zones, "a.example.org", Rtype::DS);
             assert_eq!(found.as_deref(), Some(zone), "{zones:?}");
         }
     }
@@ -192,19 +199,19 @@ mod tests {
     #[test]
     fn of_equal_zones_the_first_answers() {
         let (first, second) = (
-            Arc::new(Block::new(block(Vec::new()))),
-            Arc::new(Block::new(block(Vec::new()))),
+            Arc::new(RuntimeBlock::new(block(Vec::new()))),
+            Arc::new(RuntimeBlock::new(block(Vec::new()))),
         );
         let zones = [(Name::root(), Arc::clone(&first)), (Name::root(), second)];
-        let routing = Routing::new(zones, None);
+        let routing = ListenerRouting::new(zones, None);
         let (_, block) = routing
-            .find_first(&(&Name::root()).into(), Rtype::A)
+            .find_ignoring_views(&(&Name::root()).into(), Rtype::A)
             .unwrap();
         assert!(Arc::ptr_eq(block, &first));
     }
 
     #[test]
-    fn views_are_asked_in_the_order_of_the_file() {
+    fn views_are_evaluated_in_configuration_order() {
         let blocks: [(&str, &[&str]); 5] = [
             ("example.org", &["proto() == 'tcp'"]),
             (
@@ -218,14 +225,14 @@ mod tests {
         let blocks = blocks.map(|(zone, conditions)| {
             let conditions = conditions.iter();
             let conditions = conditions.map(|text| Expression::parse(text).unwrap());
-            let view = View(conditions.collect());
-            let parts = BlockParts {
+            let view = ViewConditions(conditions.collect());
+            let parts = BlockComponents {
                 view,
                 ..block(Vec::new())
             };
-            (name(zone), Arc::new(Block::new(parts)))
+            (name(zone), Arc::new(RuntimeBlock::new(parts)))
         });
-        let routing = Routing::new(blocks.clone(), None);
+        let routing = ListenerRouting::new(blocks.clone(), None);
         for (client, qtype, transport, expected) in [
             ("192.0.2.7:53", Rtype::A, Transport::Tcp, 0),
             ("192.0.2.7:53", Rtype::A, Transport::Udp, 1),
@@ -236,7 +243,7 @@ mod tests {
         ] {
             let message = query("www.example.org", qtype);
             let query = Query::read(&message).unwrap();
-            let request = Request {
+            let request = DnsRequest {
                 query: &query,
                 client: client.parse().unwrap(),
                 local: "192.0.2.1:53".parse().unwrap(),
@@ -248,8 +255,8 @@ mod tests {
                 .position(|(_, block)| Arc::ptr_eq(block, found));
             assert_eq!(found, Some(expected), "{client} {qtype} {transport:?}");
             // Whoever does not ask the views finds no block that answers in short.
-            let (_, first) = routing.find_first(&query.qname, qtype).unwrap();
-            assert!(!first.has_short_way(&query.qname));
+            let (_, first) = routing.find_ignoring_views(&query.qname, qtype).unwrap();
+            assert!(!first.allows_fast_path(&query.qname));
         }
     }
 }

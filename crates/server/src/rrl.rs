@@ -16,18 +16,18 @@ use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
 use ipnet::IpNet;
-use portolan_forward::Clients;
-use portolan_problems::{Kind, Problem, Reporter};
+use portolan_forward::AllowedClients;
+use portolan_problems::{Problem, ProblemKind, ProblemReporter};
 use portolan_proto::{Flags, HEADER_LEN, Message, Name, Query, is_private};
 
-use self::accounts::Accounts;
-use self::category::Category;
-use self::cookie::{Cookie, Secret};
+use self::accounts::RateAccounts;
+use self::category::ResponseCategory;
+use self::cookie::{CookieSecret, ResponseCookie};
 use crate::Families;
-use crate::block::{Routes, of_query};
-use crate::received::{Received, frame};
+use crate::block::{ZoneRoutes, route_query};
+use crate::received::{ReceivedMessage, response_params};
 
-const RATE_LIMITED: Kind = Kind::info("rate_limited");
+const RATE_LIMITED: ProblemKind = ProblemKind::info("rate_limited");
 
 /// The time after the last limited response at which the problem clears.
 const PROBLEM_LIFETIME: Duration = Duration::from_secs(30);
@@ -36,7 +36,7 @@ const PROBLEM_LIFETIME: Duration = Duration::from_secs(30);
 const REPORT_SECONDS: u64 = 10;
 
 /// The secret lasts as long as the process, so that cookies stay valid across reloads.
-static SECRET: LazyLock<Secret> = LazyLock::new(|| Secret::new(rand::random()));
+static SECRET: LazyLock<CookieSecret> = LazyLock::new(|| CookieSecret::new(rand::random()));
 
 /// The limits for some zones. Each rate is the time between two responses; `None` is unlimited.
 #[derive(Clone, Debug)]
@@ -68,26 +68,26 @@ pub struct RateLimits {
 /// The rate limiter of one listener.
 #[derive(Debug)]
 pub struct RateLimiter {
-    local: Clients,
+    local: AllowedClients,
     /// The limits by zone, longest zone first.
     zones: Vec<(Name, Arc<RateLimits>)>,
     default: Arc<RateLimits>,
-    accounts: Accounts,
+    accounts: RateAccounts,
     families: Families,
-    problems: Reporter,
+    problems: ProblemReporter,
     /// The second, by the clock of `accounts`, from which the problem may be raised again.
     next_report: AtomicU64,
 }
 
 /// What has to be done to the response to one remote query, which may be written much later.
-pub(crate) struct Admission {
+pub(crate) struct RateLimitTicket {
     limiter: Arc<RateLimiter>,
     limits: Arc<RateLimits>,
     network: IpNet,
     /// The zone of the server block. Denials within it share an account.
     zone: Option<Name>,
     /// The cookie for the response, if the query had one.
-    cookie: Option<Cookie>,
+    cookie: Option<ResponseCookie>,
     /// Whether the cookie has an invalid length, which calls for FORMERR (RFC 7873 §5.2.2).
     pub(crate) is_malformed: bool,
     max_size: usize,
@@ -98,7 +98,7 @@ pub(crate) struct Admission {
 impl RateLimiter {
     /// Creates a limiter for all clients but `local`. Of equal zones, the first applies.
     pub fn new(
-        local: Clients,
+        local: AllowedClients,
         mut zones: Vec<(Name, Arc<RateLimits>)>,
         default: Arc<RateLimits>,
         table_size: usize,
@@ -109,9 +109,9 @@ impl RateLimiter {
             local,
             zones,
             default,
-            accounts: Accounts::new(table_size, crate::clock::now()),
+            accounts: RateAccounts::new(table_size, crate::clock::now()),
             families,
-            problems: Reporter::new(),
+            problems: ProblemReporter::new(),
             next_report: AtomicU64::new(0),
         }
     }
@@ -119,15 +119,15 @@ impl RateLimiter {
     /// Returns whether the limits apply to a client.
     #[inline]
     pub(crate) fn is_remote(&self, client: IpAddr) -> bool {
-        !is_private(client) && !self.local.contain(client)
+        !is_private(client) && !self.local.contains(client)
     }
 
     /// Checks the cookie and the request rate of a remote query. `None` means to drop it.
     pub(crate) fn admit(
         self: &Arc<Self>,
-        routes: &Routes,
-        received: &Received<'_>,
-    ) -> Option<Admission> {
+        routes: &ZoneRoutes,
+        received: &ReceivedMessage<'_>,
+    ) -> Option<RateLimitTicket> {
         let client = received.client.ip().to_canonical();
         let query = Query::read(received.message).ok();
         let query = query.as_ref();
@@ -157,16 +157,18 @@ impl RateLimiter {
                 return None;
             }
         }
-        let route = query.and_then(|query| of_query(routes, &received.request(query)));
+        let route = query.and_then(|query| route_query(routes, &received.request(query)));
         let block = route.map(|(_, block)| &**block);
-        Some(Admission {
+        Some(RateLimitTicket {
             limiter: Arc::clone(self),
             limits: Arc::clone(limits),
             network,
             zone: route.map(|(zone, _)| zone.clone()),
             cookie,
             is_malformed,
-            max_size: query.map_or(usize::MAX, |query| frame(block, query, received).limit),
+            max_size: query.map_or(usize::MAX, |query| {
+                response_params(block, query, received).limit
+            }),
         })
     }
 
@@ -199,7 +201,7 @@ impl RateLimiter {
 
 // === impl Admission ===
 
-impl Admission {
+impl RateLimitTicket {
     /// Applies the limits to a response and adds the cookie. Returns whether to send it.
     pub(crate) fn finish(&self, response: &mut Vec<u8>, now: Instant) -> bool {
         // Every response of this server can be parsed, except one that is only a header.
@@ -229,11 +231,11 @@ impl Admission {
 
     fn is_within_limits(&self, response: Option<&Message>, now: Instant) -> bool {
         let (limiter, limits) = (&self.limiter, &self.limits);
-        let category = response.map_or(Category::Error, Category::of);
+        let category = response.map_or(ResponseCategory::Error, ResponseCategory::from_response);
         let Some(rate) = category.rate(limits) else {
             return true;
         };
-        let debit = |key: category::Key<'_>| {
+        let debit = |key: category::AccountKey<'_>| {
             let account = (self.network, category, key);
             limiter.accounts.debit(&account, rate, limits.window, now)
         };

@@ -13,35 +13,35 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use portolan_problems::Reporter;
+use portolan_problems::ProblemReporter;
 use portolan_proto::Name;
-use portolan_table::Table;
+use portolan_table::RecordTable;
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
 use crate::BindError;
+use crate::ClientLimits;
 use crate::Families;
-use crate::Inquiry;
-use crate::Limits;
 use crate::ListenAddr;
-use crate::Routing;
-use crate::Scheme;
+use crate::ListenScheme;
+use crate::ListenerRouting;
+use crate::QueryTrace;
 use crate::SocketOptions;
-use crate::Trace;
+use crate::TraceRequest;
 use crate::clock::now;
-use crate::connection::Listening;
-use crate::connections::Connections;
-use crate::handshakes::Handshakes;
-use crate::heard::Heard;
-use crate::listen::Sockets;
+use crate::connection::ListenerContext;
+use crate::connections::ConnectionRegistry;
+use crate::handshakes::HandshakeLimiter;
+use crate::listen::ListenerSockets;
 use crate::problems;
-use crate::queries::Queries;
+use crate::queries::QueryRunner;
 use crate::quic;
-use crate::received::Shared;
-use crate::rotation::Rotation;
+use crate::received::ServerState;
+use crate::rotation::RotationCounters;
 use crate::tcp;
+use crate::top_names::TopNames;
 use crate::trace;
-use crate::udp::Worker;
+use crate::udp::UdpWorker;
 
 /// The running server: its listeners, and what they share.
 ///
@@ -50,37 +50,37 @@ use crate::udp::Worker;
 /// that stays is not touched, so that no query is lost.
 pub struct Server {
     /// What all listeners share.
-    shared: Arc<Shared>,
+    shared: Arc<ServerState>,
     /// Where queries wait for upstreams.
-    queries: Arc<Queries>,
+    queries: Arc<QueryRunner>,
     /// Open TCP connections.
-    connections: Arc<Connections>,
+    connections: Arc<ConnectionRegistry>,
     /// TLS handshakes.
-    handshakes: Arc<Handshakes>,
+    handshakes: Arc<HandshakeLimiter>,
     /// Bounds on clients.
-    limits: Limits,
+    limits: ClientLimits,
     /// UDP workers of each listener that is not told how many it has.
     workers: usize,
     /// The listeners.
-    listeners: Mutex<BTreeMap<ListenAddr, Listener>>,
+    listeners: Mutex<BTreeMap<ListenAddr, ActiveListener>>,
     /// Ports and sockets of listeners that have ended. A socket is closed once
     /// its worker has looked up and the last query from it is answered.
-    ended: Mutex<Vec<(u16, Weak<UdpSocket>)>>,
+    stopped: Mutex<Vec<(u16, Weak<UdpSocket>)>>,
 }
 
 /// Sockets that are open and not yet served.
 #[derive(Debug)]
-pub struct Prepared {
+pub struct PreparedListeners {
     /// Sockets of new listeners.
-    opened: BTreeMap<ListenAddr, Sockets>,
+    opened: BTreeMap<ListenAddr, ListenerSockets>,
     /// All listeners and what they route.
-    routings: BTreeMap<ListenAddr, Routing>,
+    routings: BTreeMap<ListenAddr, ListenerRouting>,
 }
 
 /// One listener at work.
-struct Listener {
+struct ActiveListener {
     /// Which block answers.
-    routing: Arc<ArcSwap<Routing>>,
+    routing: Arc<ArcSwap<ListenerRouting>>,
     /// Ends the listener.
     stop: CancellationToken,
     /// As what its sockets were opened.
@@ -89,7 +89,7 @@ struct Listener {
     sockets: Vec<Arc<UdpSocket>>,
     /// Its UDP workers.
     workers: Vec<JoinHandle<()>>,
-    reporter: Reporter,
+    reporter: ProblemReporter,
 }
 
 // === impl Server ===
@@ -98,25 +98,25 @@ impl Server {
     /// A server without listeners, whose queries wait on `runtime`.
     pub fn new(
         runtime: Handle,
-        table: Arc<Table>,
+        table: Arc<RecordTable>,
         families: Families,
-        limits: Limits,
+        limits: ClientLimits,
         workers: usize,
     ) -> Self {
         Self {
-            connections: Arc::new(Connections::new(limits, families.clone())),
-            shared: Arc::new(Shared {
+            connections: Arc::new(ConnectionRegistry::new(limits, families.clone())),
+            shared: Arc::new(ServerState {
                 table,
                 families,
-                rotation: Rotation::default(),
-                heard: Heard::default(),
+                rotation: RotationCounters::default(),
+                top_names: TopNames::default(),
             }),
-            queries: Arc::new(Queries::new(runtime, &limits)),
-            handshakes: Arc::new(Handshakes::new()),
+            queries: Arc::new(QueryRunner::new(runtime, &limits)),
+            handshakes: Arc::new(HandshakeLimiter::new()),
             limits,
             workers: workers.max(1),
             listeners: Mutex::default(),
-            ended: Mutex::default(),
+            stopped: Mutex::default(),
         }
     }
 
@@ -126,10 +126,13 @@ impl Server {
     ///
     /// [`BindError`] for the first that cannot be opened; those that could
     /// are closed again.
-    pub fn prepare(&self, routings: BTreeMap<ListenAddr, Routing>) -> Result<Prepared, BindError> {
+    pub fn prepare(
+        &self,
+        routings: BTreeMap<ListenAddr, ListenerRouting>,
+    ) -> Result<PreparedListeners, BindError> {
         let current: BTreeSet<ListenAddr> = self.lock().keys().copied().collect();
         let mut opened = BTreeMap::new();
-        let is_new = |(addr, _): &(&ListenAddr, &Routing)| !current.contains(addr);
+        let is_new = |(addr, _): &(&ListenAddr, &ListenerRouting)| !current.contains(addr);
         for (addr, routing) in routings.iter().filter(is_new) {
             // Where this process holds the port already, it is no stranger.
             let exclusive =
@@ -139,28 +142,28 @@ impl Server {
                 addr.bind(routing.sockets(), self.workers, exclusive)?,
             );
         }
-        Ok(Prepared { opened, routings })
+        Ok(PreparedListeners { opened, routings })
     }
 
     /// Serves the prepared listeners from now on and ends all others.
-    pub fn commit(&self, prepared: Prepared) {
-        let Prepared {
+    pub fn commit(&self, prepared: PreparedListeners) {
+        let PreparedListeners {
             mut opened,
             routings,
         } = prepared;
         let mut listeners = self.lock();
-        let mut ended = self.ended.lock().unwrap_or_else(PoisonError::into_inner);
-        ended.retain(|(_, socket)| socket.strong_count() > 0);
+        let mut stopped = self.stopped.lock().unwrap_or_else(PoisonError::into_inner);
+        stopped.retain(|(_, socket)| socket.strong_count() > 0);
         listeners.retain(|addr, listener| {
             let stays = routings.contains_key(addr);
             if !stays {
-                listener.end();
+                listener.shut_down();
                 let sockets = listener.sockets.iter().map(Arc::downgrade);
-                ended.extend(sockets.map(|socket| (addr.port, socket)));
+                stopped.extend(sockets.map(|socket| (addr.port, socket)));
             }
             stays
         });
-        drop(ended);
+        drop(stopped);
         for (addr, routing) in routings {
             match (listeners.get(&addr), opened.remove(&addr)) {
                 (Some(listener), _) => {
@@ -181,7 +184,7 @@ impl Server {
 
     /// How a question would be answered at a listener, the first one if none is named;
     /// `None` if that is not there. Nobody notices.
-    pub fn trace(&self, inquiry: &Inquiry, to: Option<ListenAddr>) -> Option<Trace> {
+    pub fn trace(&self, request: &TraceRequest, to: Option<ListenAddr>) -> Option<QueryTrace> {
         let (listener, routing) = {
             let listeners = self.lock();
             let mut listeners = listeners.iter();
@@ -192,14 +195,14 @@ impl Server {
             &self.shared.table,
             &routing,
             listener,
-            inquiry,
+            request,
         ))
     }
 
     /// The same once the upstreams have been asked that it ends with, as those of a client
     /// would be.
-    pub async fn resolve(&self, trace: Trace) -> Option<Trace> {
-        self.queries.run_aside(trace.resolve()).await
+    pub async fn resolve(&self, trace: QueryTrace) -> Option<QueryTrace> {
+        self.queries.run_untracked(trace.resolve()).await
     }
 
     /// Where queries are answered.
@@ -208,14 +211,14 @@ impl Server {
     }
 
     /// The record table.
-    pub fn table(&self) -> &Arc<Table> {
+    pub fn table(&self) -> &Arc<RecordTable> {
         &self.shared.table
     }
 
     /// The names that clients ask for most over UDP, and how often each was noted since somebody
     /// watches. Whoever calls this watches for a few seconds more.
     pub fn watch_names(&self, limit: usize) -> Vec<(Name, u64)> {
-        self.shared.heard.watch(now(), limit)
+        self.shared.top_names.watch(now(), limit)
     }
 
     /// Ends all listeners: what has been read is answered, for `grace` at
@@ -224,7 +227,7 @@ impl Server {
         let listeners = std::mem::take(&mut *self.lock());
         let mut workers = Vec::new();
         for listener in listeners.into_values() {
-            listener.end();
+            listener.shut_down();
             workers.extend(listener.workers);
         }
         let joined = tokio::task::spawn_blocking(move || {
@@ -240,12 +243,17 @@ impl Server {
     }
 
     /// Starts the workers of a listener.
-    fn start(&self, addr: ListenAddr, sockets: Sockets, routing: Routing) -> Listener {
+    fn start(
+        &self,
+        addr: ListenAddr,
+        sockets: ListenerSockets,
+        routing: ListenerRouting,
+    ) -> ActiveListener {
         let options = routing.sockets();
         let routing = Arc::new(ArcSwap::from_pointee(routing));
         let stop = CancellationToken::new();
-        let reporter = Reporter::new();
-        let listening = Arc::new(Listening {
+        let reporter = ProblemReporter::new();
+        let context = Arc::new(ListenerContext {
             addr,
             label: addr.label(),
             routing: Arc::clone(&routing),
@@ -256,11 +264,11 @@ impl Server {
             limits: self.limits,
             stop: stop.clone(),
         });
-        let (udp, workers) = if addr.scheme == Scheme::Quic {
+        let (udp, workers) = if addr.scheme == ListenScheme::Quic {
             let udp: Vec<_> = sockets.udp.into_iter().map(Arc::new).collect();
             for socket in &udp {
                 self.queries
-                    .run(quic::listen(Arc::clone(&listening), Arc::clone(socket)));
+                    .run(quic::listen(Arc::clone(&context), Arc::clone(socket)));
             }
             (udp, Vec::new())
         } else {
@@ -278,9 +286,9 @@ impl Server {
             (0..).zip(sockets.udp).filter_map(start).unzip()
         };
         if let Some(socket) = sockets.tcp {
-            self.queries.run(tcp::listen(listening, socket));
+            self.queries.run(tcp::listen(context, socket));
         }
-        Listener {
+        ActiveListener {
             routing,
             stop,
             options,
@@ -298,12 +306,12 @@ impl Server {
         addr: ListenAddr,
         index: usize,
         socket: UdpSocket,
-        routing: &Arc<ArcSwap<Routing>>,
+        routing: &Arc<ArcSwap<ListenerRouting>>,
         stop: &CancellationToken,
     ) -> std::io::Result<(Arc<UdpSocket>, JoinHandle<()>)> {
         let bound = socket.local_addr()?;
         let socket = Arc::new(socket);
-        let worker = Worker {
+        let worker = UdpWorker {
             bound,
             segments: routing.load().sockets().segmentation,
             socket: Arc::clone(&socket),
@@ -318,14 +326,14 @@ impl Server {
 
     /// Whether a listener on `port` has ended and still has a socket.
     fn is_closing(&self, port: u16) -> bool {
-        let ended = self.ended.lock().unwrap_or_else(PoisonError::into_inner);
-        ended
+        let stopped = self.stopped.lock().unwrap_or_else(PoisonError::into_inner);
+        stopped
             .iter()
             .any(|(other, socket)| *other == port && socket.strong_count() > 0)
     }
 
     /// The listeners. A panic elsewhere leaves the map as good as it was.
-    fn lock(&self) -> std::sync::MutexGuard<'_, BTreeMap<ListenAddr, Listener>> {
+    fn lock(&self) -> std::sync::MutexGuard<'_, BTreeMap<ListenAddr, ActiveListener>> {
         self.listeners
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
@@ -342,9 +350,9 @@ impl fmt::Debug for Server {
 
 // === impl Listener ===
 
-impl Listener {
+impl ActiveListener {
     /// Ends the listener as soon as what has arrived is answered.
-    fn end(&self) {
+    fn shut_down(&self) {
         self.stop.cancel();
         for socket in &self.sockets {
             // A worker looks up when it finds nothing to read. Where clients

@@ -5,20 +5,20 @@ use std::sync::Arc;
 
 use portolan_certificates::ServerTls;
 
-use crate::Proxies;
 use crate::RateLimiter;
-use crate::Timeouts;
+use crate::TimeoutOverrides;
+use crate::TrustedProxies;
 
 /// What a listener does before a query reaches a block. A reload changes it for the
 /// connections that are opened afterwards.
 #[derive(Clone, Debug, Default)]
 pub struct ListenerSettings {
     /// What its connections may take.
-    pub timeouts: Timeouts,
+    pub timeouts: TimeoutOverrides,
     /// How they are encrypted; `None` for plain DNS, and where a proxy ends TLS.
     pub tls: Option<Arc<ServerTls>>,
     /// Proxies that tell who their clients are.
-    pub proxies: Option<Proxies>,
+    pub proxies: Option<TrustedProxies>,
     /// Limits the responses to remote clients over UDP.
     pub rate_limiter: Option<Arc<RateLimiter>>,
     /// Most connections; `None` for as many as all listeners may have together.

@@ -6,7 +6,7 @@ use std::panic::catch_unwind;
 use std::sync::mpsc;
 use std::thread;
 
-use portolan_zone::dnssec::Missing;
+use portolan_zone::dnssec::MissingSignatures;
 use portolan_zone::dnssec::SignError;
 use tokio_util::sync::CancellationToken;
 use tokio_util::sync::DropGuard;
@@ -15,13 +15,13 @@ use crate::clock::signature_time;
 
 /// The queue of the signing thread, which ends with the last clone.
 #[derive(Clone, Debug)]
-pub struct SigningQueue(mpsc::SyncSender<(Vec<Missing>, DropGuard)>);
+pub struct SigningQueue(mpsc::SyncSender<(Vec<MissingSignatures>, DropGuard)>);
 
 /// The signatures that one response lacks.
 #[derive(Debug)]
 pub struct SigningJob {
     /// The RRsets.
-    pub(crate) missing: Vec<Missing>,
+    pub(crate) missing: Vec<MissingSignatures>,
     /// Where they are signed.
     pub(crate) queue: SigningQueue,
 }
@@ -35,7 +35,7 @@ impl SigningQueue {
     ///
     /// The system starts no thread.
     pub fn start() -> io::Result<Self> {
-        let (sender, jobs) = mpsc::sync_channel::<(Vec<Missing>, DropGuard)>(MAX_WAITING);
+        let (sender, jobs) = mpsc::sync_channel::<(Vec<MissingSignatures>, DropGuard)>(MAX_WAITING);
         let work = move || {
             for (missing, _done) in jobs {
                 // The query looks again, and reports it if there are still none.
@@ -67,7 +67,7 @@ impl SigningJob {
 }
 
 /// Makes signatures.
-fn sign(missing: &[Missing]) -> Result<(), SignError> {
+fn sign(missing: &[MissingSignatures]) -> Result<(), SignError> {
     missing
         .iter()
         .try_for_each(|set| set.sign(signature_time()))

@@ -7,12 +7,12 @@
 use std::fmt;
 use std::time::Duration;
 
+use portolan_proto::DecodedReply;
 use portolan_proto::Ede;
 use portolan_proto::Name;
 use portolan_proto::Qname;
-use portolan_proto::Reply;
 
-use crate::Request;
+use crate::DnsRequest;
 use crate::SigningJob;
 
 /// A directive that answers by itself.
@@ -22,17 +22,17 @@ pub trait Stage: fmt::Debug + Send + Sync {
 
     /// Whether it passes on every question of class IN and a type other than ANY. Then
     /// these may be answered without asking it.
-    fn passes_ordinary(&self) -> bool {
+    fn allows_fast_path(&self) -> bool {
         false
     }
 
     /// Tells the few names that it has to be asked about, although it passes ordinary questions.
-    fn exception(&self) -> Option<fn(&Qname) -> bool> {
+    fn fast_path_exception(&self) -> Option<fn(&Qname) -> bool> {
         None
     }
 
     /// Whether the addresses in its answers take turns to be first, as those of local names.
-    fn turns_addresses(&self) -> bool {
+    fn rotates_addresses(&self) -> bool {
         false
     }
 
@@ -42,25 +42,25 @@ pub trait Stage: fmt::Debug + Send + Sync {
     }
 
     /// What it says to a question.
-    fn answer(&self, request: &Request<'_>) -> Said;
+    fn answer(&self, request: &DnsRequest<'_>) -> StageResult;
 }
 
 /// What a stage says to a question.
 #[derive(Debug)]
-pub enum Said {
+pub enum StageResult {
     /// Nothing: the next stage is asked.
     Next,
     /// A response, and an extended error for clients with EDNS. An alias at its end is
     /// followed.
-    Reply(Reply, Option<(Ede, String)>),
+    Reply(DecodedReply, Option<(Ede, String)>),
     /// A response that comes after a while.
-    Late(Reply, Duration),
+    Delayed(DecodedReply, Duration),
     /// That there is no response.
-    Silent,
+    NoResponse,
     /// A response for the case that no later stage has the name.
-    Denied(Reply),
+    Denied(DecodedReply),
     /// A response that leads on to another name.
-    Onward(Onward),
+    Chase(Chase),
     /// That it is to be asked again once signatures are made.
     Unsigned(SigningJob),
     /// That it failed, and why.
@@ -69,18 +69,18 @@ pub enum Said {
 
 /// A response that does not end the search. Whoever may not go on gets it as it is.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Onward {
+pub struct Chase {
     /// The response.
-    pub reply: Reply,
+    pub reply: DecodedReply,
     /// The name to go on with.
     pub target: Name,
     /// What leads there.
-    pub way: Way,
+    pub kind: ChaseKind,
 }
 
 /// What leads from one name to another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Way {
+pub enum ChaseKind {
     /// The aliases in the response. Any stage may have their target.
     Alias,
     /// The delegation in the response: upstreams know what is below it.

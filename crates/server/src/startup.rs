@@ -19,11 +19,11 @@ use tokio_util::sync::CancellationToken;
 
 /// How far the sources of a block have come. Clones are the same.
 #[derive(Clone, Debug)]
-pub struct Startup(Arc<Progress>);
+pub struct StartupProgress(Arc<StartupState>);
 
 /// What the clones share.
 #[derive(Debug)]
-struct Progress {
+struct StartupState {
     /// One of the stages below.
     stage: AtomicU8,
     /// Until when unknown names wait, whoever is late to say that it is over.
@@ -47,14 +47,14 @@ const OVER: u8 = 2;
 const MAX_TTL: u32 = 5;
 
 /// How often a query that waits looks whether its name is known by now.
-const LOOK: Duration = Duration::from_millis(50);
+const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
 // === impl Startup ===
 
-impl Startup {
+impl StartupProgress {
     /// Sources that have not reported yet, and are waited for `until` then.
     pub fn begin(until: Instant) -> Self {
-        Self::at(WAITING, until)
+        Self::with_stage(WAITING, until)
     }
 
     /// All sources have reported, or had their time.
@@ -92,7 +92,7 @@ impl Startup {
     /// Waits until it is worth to look for a name again.
     pub(crate) async fn progress(&self) {
         // Late or not, there is another look.
-        drop(timeout(LOOK, self.0.reported.cancelled()).await);
+        drop(timeout(RETRY_INTERVAL, self.0.reported.cancelled()).await);
     }
 
     /// Shortens the TTLs of a response, unless everything is known.
@@ -113,8 +113,8 @@ impl Startup {
     }
 
     /// Sources that have come so far.
-    fn at(stage: u8, until: Instant) -> Self {
-        Self(Arc::new(Progress {
+    fn with_stage(stage: u8, until: Instant) -> Self {
+        Self(Arc::new(StartupState {
             stage: AtomicU8::new(stage),
             until,
             reported: CancellationToken::new(),
@@ -123,10 +123,10 @@ impl Startup {
     }
 }
 
-impl Default for Startup {
+impl Default for StartupProgress {
     /// Everything is known.
     fn default() -> Self {
-        Self::at(OVER, Instant::now())
+        Self::with_stage(OVER, Instant::now())
     }
 }
 
@@ -135,8 +135,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_ttl_is_longer_than_a_few_seconds_until_everything_is_known() {
-        let startup = Startup::begin(Instant::now());
+    fn ttls_are_capped_until_startup_is_over() {
+        let startup = StartupProgress::begin(Instant::now());
         for (stage, ttls) in [
             (WAITING, [5, 3, 300]),
             (PARTIAL, [5, 3, 300]),
@@ -149,21 +149,27 @@ mod tests {
             }
             let mut response = response();
             startup.shorten_ttls(&mut response);
-            assert_eq!(read(&response), ttls, "{stage}");
+            assert_eq!(read_ttls(&response), ttls, "{stage}");
         }
     }
 
     #[tokio::test(start_paused = true)]
-    async fn who_waits_goes_on_as_soon_as_all_have_reported() {
+    async fn waiting_ends_as_soon_as_all_sources_have_reported() {
         let start = Instant::now();
-        let startup = Startup::begin(start + LOOK * 5);
+        let startup = StartupProgress::begin(start + RETRY_INTERVAL * 5);
         startup.progress().await;
-        assert_eq!((start.elapsed(), startup.is_waiting()), (LOOK, true));
+        assert_eq!(
+            (start.elapsed(), startup.is_waiting()),
+            (RETRY_INTERVAL, true)
+        );
         startup.report();
         startup.progress().await;
-        assert_eq!((start.elapsed(), startup.is_waiting()), (LOOK, false));
-        let late = Startup::begin(start + LOOK * 5);
-        tokio::time::sleep(LOOK * 4).await;
+        assert_eq!(
+            (start.elapsed(), startup.is_waiting()),
+            (RETRY_INTERVAL, false)
+        );
+        let late = StartupProgress::begin(start + RETRY_INTERVAL * 5);
+        tokio::time::sleep(RETRY_INTERVAL * 4).await;
         assert!(!late.is_waiting(), "nobody said that it is over");
         // No step is taken back.
         startup.finish();
@@ -189,7 +195,7 @@ mod tests {
     }
 
     /// The TTLs of such a response.
-    fn read(message: &[u8]) -> [u32; 3] {
+    fn read_ttls(message: &[u8]) -> [u32; 3] {
         let at = |end: usize| {
             let ttl = &message[message.len() - end..][..4];
             u32::from_be_bytes(ttl.try_into().unwrap())

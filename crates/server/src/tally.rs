@@ -11,29 +11,29 @@ use std::time::Duration;
 use portolan_proto::Rcode;
 use portolan_proto::Rtype;
 
-use crate::Event;
+use crate::QueryEvent;
 use crate::Transport;
-use crate::histogram::Share;
+use crate::histogram::LocalHistogram;
 use crate::metrics::BlockMetrics;
-use crate::metrics::TYPES;
+use crate::metrics::TYPE_COUNT;
 use crate::metrics::nanoseconds;
 use crate::metrics::octets;
 use crate::metrics::type_index;
 
 /// The counts of one worker, by block.
 #[derive(Default)]
-pub(crate) struct Tallies(Vec<Tally>);
+pub(crate) struct WorkerMetrics(Vec<BlockTally>);
 
 /// The counts of one worker for one block.
-struct Tally {
+struct BlockTally {
     /// What they are added to.
     metrics: Arc<BlockMetrics>,
     /// Time to answer.
-    duration: Share,
+    duration: LocalHistogram,
     /// Sizes of requests.
-    request_size: Share,
+    request_size: LocalHistogram,
     /// Sizes of responses.
-    response_size: Share,
+    response_size: LocalHistogram,
     /// Whether there were any queries since the last batch.
     has_any: bool,
     /// Those that took as long as the batch.
@@ -41,7 +41,7 @@ struct Tally {
     /// Queries with DO.
     dnssec_ok: u64,
     /// Requests by family and type.
-    requests: [u64; 2 * TYPES],
+    requests: [u64; 2 * TYPE_COUNT],
     /// A bit for each of them that is not zero.
     requested: u64,
     /// Responses that are like one another: their code, directive and number.
@@ -52,13 +52,13 @@ struct Tally {
 
 /// Batches without a query after which a block is let go of: it may be of a
 /// configuration that is no more.
-const IDLE: u32 = 1024;
+const MAX_IDLE_BATCHES: u32 = 1024;
 
-const _: () = assert!(2 * TYPES <= u64::BITS as usize, "each has a bit");
+const _: () = assert!(2 * TYPE_COUNT <= u64::BITS as usize, "each has a bit");
 
 /// What is counted of a query.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Count {
+pub(crate) struct QuerySample {
     /// Whether it came by IPv6.
     pub(crate) v6: bool,
     /// Type asked for.
@@ -79,13 +79,13 @@ pub(crate) struct Count {
 
 // === impl Tallies ===
 
-impl Tallies {
+impl WorkerMetrics {
     /// Counts one query over UDP and what became of it.
     #[inline]
-    pub(crate) fn observe(&mut self, metrics: &Arc<BlockMetrics>, count: Count) {
-        let is_same = |tally: &Tally| Arc::ptr_eq(&tally.metrics, metrics);
+    pub(crate) fn observe(&mut self, metrics: &Arc<BlockMetrics>, count: QuerySample) {
+        let is_same = |tally: &BlockTally| Arc::ptr_eq(&tally.metrics, metrics);
         let index = self.0.iter().position(is_same).unwrap_or_else(|| {
-            self.0.push(Tally::new(Arc::clone(metrics)));
+            self.0.push(BlockTally::new(Arc::clone(metrics)));
             self.0.len() - 1
         });
         if let Some(tally) = self.0.get_mut(index) {
@@ -98,7 +98,7 @@ impl Tallies {
     pub(crate) fn flush(&mut self, duration: Duration) {
         self.0.retain_mut(|tally| {
             tally.flush(duration);
-            tally.idle < IDLE
+            tally.idle < MAX_IDLE_BATCHES
         });
     }
 
@@ -110,9 +110,9 @@ impl Tallies {
 
 // === impl Count ===
 
-impl Count {
+impl QuerySample {
     /// What is counted of a query that is told in full.
-    pub(crate) fn of(event: &Event<'_>) -> Self {
+    pub(crate) fn from_event(event: &QueryEvent<'_>) -> Self {
         Self {
             v6: event.client.is_ipv6(),
             qtype: event.query.qtype,
@@ -128,18 +128,18 @@ impl Count {
 
 // === impl Tally ===
 
-impl Tally {
+impl BlockTally {
     /// Nothing, for a block.
     fn new(metrics: Arc<BlockMetrics>) -> Self {
-        let (request_size, response_size) = metrics.sizes_of(Transport::Udp);
+        let (request_size, response_size) = metrics.size_histograms(Transport::Udp);
         Self {
-            duration: metrics.duration().share(),
-            request_size: request_size.share(),
-            response_size: response_size.share(),
+            duration: metrics.duration().local(),
+            request_size: request_size.local(),
+            response_size: response_size.local(),
             has_any: false,
             queries: 0,
             dnssec_ok: 0,
-            requests: [0; 2 * TYPES],
+            requests: [0; 2 * TYPE_COUNT],
             requested: 0,
             responses: None,
             idle: 0,
@@ -149,14 +149,15 @@ impl Tally {
 
     /// Counts one query.
     #[inline]
-    fn observe(&mut self, count: Count) {
+    fn observe(&mut self, count: QuerySample) {
         self.has_any = true;
         match count.duration {
             Some(duration) => self.duration.observe(nanoseconds(duration), 1),
             None => self.queries += 1,
         }
         self.dnssec_ok += u64::from(count.dnssec_ok);
-        let index = usize::from(count.v6) * TYPES + type_index(count.qtype).min(TYPES - 1);
+        let index =
+            usize::from(count.v6) * TYPE_COUNT + type_index(count.qtype).min(TYPE_COUNT - 1);
         self.requests[index] += 1;
         self.requested |= 1 << index;
         self.request_size.observe(octets(count.request), 1);
@@ -186,7 +187,7 @@ impl Tally {
         self.idle = 0;
         let queries = std::mem::take(&mut self.queries);
         self.duration.observe(nanoseconds(duration), queries);
-        let (request_size, response_size) = self.metrics.sizes_of(Transport::Udp);
+        let (request_size, response_size) = self.metrics.size_histograms(Transport::Udp);
         self.duration.flush(self.metrics.duration());
         self.request_size.flush(request_size);
         self.response_size.flush(response_size);
@@ -198,8 +199,8 @@ impl Tally {
         while self.requested != 0 {
             let index = self.requested.trailing_zeros() as usize;
             self.requested &= !(1 << index);
-            let (v6, rtype) = (index >= TYPES, index % TYPES);
-            let counter = self.metrics.requests_of(Transport::Udp, v6, rtype);
+            let (v6, rtype) = (index >= TYPE_COUNT, index % TYPE_COUNT);
+            let counter = self.metrics.request_counter(Transport::Udp, v6, rtype);
             counter.inc_by(std::mem::take(&mut self.requests[index]));
         }
     }
@@ -227,7 +228,7 @@ mod tests {
     use crate::testing::received;
 
     #[test]
-    fn counts_are_those_of_each_query_for_itself() {
+    fn batched_counts_equal_individually_recorded_ones() {
         let kinds = [
             ("a.test", Rtype::A, Some(Rcode::NOERROR), "hosts"),
             ("b.test", Rtype::A, Some(Rcode::NOERROR), "hosts"),
@@ -242,7 +243,7 @@ mod tests {
             let registry = Registry::new();
             let families = Families::register(&registry).unwrap();
             let metrics = families.block("dns://:54", ".", "");
-            let mut tallies = Tallies::default();
+            let mut tallies = WorkerMetrics::default();
             for _ in 0..3 {
                 for (name, qtype, rcode, plugin) in kinds {
                     let message = query(name, qtype);
@@ -251,7 +252,7 @@ mod tests {
                     let mut event = outcome::event(&read, &received, plugin, rcode, &message, None);
                     event.duration = duration;
                     if is_tallied {
-                        tallies.observe(&metrics, Count::of(&event));
+                        tallies.observe(&metrics, QuerySample::from_event(&event));
                     } else {
                         metrics.observe(&event);
                     }
@@ -271,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn blocks_that_are_gone_are_let_go_of() {
+    fn tallies_of_removed_blocks_are_dropped() {
         let families = Families::register(&Registry::new()).unwrap();
         let metrics = ["dns://:54", "dns://:55"].map(|server| families.block(server, ".", ""));
         let message = query("a.test", Rtype::A);
@@ -279,10 +280,10 @@ mod tests {
         let received = received(&message, Transport::Udp);
         let event = outcome::event(&read, &received, "", Some(Rcode::NOERROR), &[], None);
         // Each worker holds them, so that none is the last to do so.
-        let mut workers = [Tallies::default(), Tallies::default()];
+        let mut workers = [WorkerMetrics::default(), WorkerMetrics::default()];
         for tallies in &mut workers {
             for metrics in &metrics {
-                tallies.observe(metrics, Count::of(&event));
+                tallies.observe(metrics, QuerySample::from_event(&event));
             }
             tallies.flush(Duration::ZERO);
         }
@@ -290,8 +291,8 @@ mod tests {
         let weak = Arc::downgrade(&gone);
         drop(gone);
         for tallies in &mut workers {
-            for _ in 0..IDLE {
-                tallies.observe(&kept, Count::of(&event));
+            for _ in 0..MAX_IDLE_BATCHES {
+                tallies.observe(&kept, QuerySample::from_event(&event));
                 tallies.flush(Duration::ZERO);
             }
         }

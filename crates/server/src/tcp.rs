@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_certificates::ServerTls;
-use portolan_problems::Reporter;
+use portolan_problems::ProblemReporter;
 use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpListener;
 use tokio::net::TcpStream;
@@ -20,36 +20,36 @@ use tokio::time::timeout;
 use tokio_rustls::LazyConfigAcceptor;
 use tokio_rustls::rustls::server::Acceptor;
 
-use crate::Scheme;
-use crate::connection::Connection;
-use crate::connection::Listening;
-use crate::connection::Stream;
+use crate::ListenScheme;
+use crate::connection::ByteStream;
+use crate::connection::ClientConnection;
+use crate::connection::ListenerContext;
 use crate::handshakes;
 use crate::https;
 use crate::problems;
-use crate::proxyproto::Opening;
+use crate::proxyproto::ProxyCheck;
 
 /// Accepts connections until told to stop.
-pub(crate) async fn listen(listening: Arc<Listening>, socket: std::net::TcpListener) {
-    let reporter = Reporter::new();
+pub(crate) async fn listen(listener: Arc<ListenerContext>, socket: std::net::TcpListener) {
+    let reporter = ProblemReporter::new();
     let socket = match TcpListener::from_std(socket) {
         Ok(socket) => socket,
         Err(error) => {
-            let problem = problems::listener_failed(listening.addr, "TCP", &error);
+            let problem = problems::listener_failed(listener.addr, "TCP", &error);
             reporter.raise_with(problem, |problem| {
                 let (problem, hint) = (problem.kind.code, &problem.remedy);
                 tracing::error!(%error, problem, hint, "cannot listen for TCP connections");
             });
-            return listening.stop.cancelled().await;
+            return listener.stop.cancelled().await;
         }
     };
-    while let Some(accepted) = listening.stop.run_until_cancelled(socket.accept()).await {
+    while let Some(accepted) = listener.stop.run_until_cancelled(socket.accept()).await {
         match accepted {
-            Ok((stream, client)) => open(&listening, stream, client),
-            Err(error) if is_about_one_connection(&error) => {}
+            Ok((stream, client)) => open(&listener, stream, client),
+            Err(error) if is_connection_error(&error) => {}
             Err(error) => {
                 // One connection that gets through is no sign of recovery.
-                let problem = problems::cannot_accept(listening.addr, &error);
+                let problem = problems::cannot_accept(listener.addr, &error);
                 reporter.raise(problem.with_lifetime(20 * ACCEPT_PAUSE));
                 sleep(ACCEPT_PAUSE).await;
             }
@@ -58,27 +58,27 @@ pub(crate) async fn listen(listening: Arc<Listening>, socket: std::net::TcpListe
 }
 
 /// Serves a new connection, in a task of its own.
-fn open(listening: &Arc<Listening>, stream: TcpStream, client: SocketAddr) {
+fn open(listener: &Arc<ListenerContext>, stream: TcpStream, client: SocketAddr) {
     let Ok(local) = stream.local_addr() else {
         return;
     };
     // Answers are small and complete: waiting to fill a segment only
     // delays them.
     drop(stream.set_nodelay(true));
-    let connection = Connection::open(listening, client, local);
-    listening.queries.tasks().spawn(serve(connection, stream));
+    let connection = ClientConnection::open(listener, client, local);
+    listener.queries.tasks().spawn(serve(connection, stream));
 }
 
 /// Serves a client; `None` if it does not get as far as to ask. What plain connections do not
 /// need is boxed, or each of them would have room for it.
-async fn serve(mut connection: Connection, stream: TcpStream) -> Option<()> {
-    let (told, mut stream) = read_proxy_header(&connection, stream).await?;
-    connection.admit(told);
+async fn serve(mut connection: ClientConnection, stream: TcpStream) -> Option<()> {
+    let (proxied_client, mut stream) = read_proxy_header(&connection, stream).await?;
+    connection.admit(proxied_client);
     if let Some(tls) = &connection.settings.tls {
-        let handshake = Box::pin(encrypt(&connection, tls, stream));
+        let handshake = Box::pin(accept_tls(&connection, tls, stream));
         stream = connection.handshake(handshake).await?;
     }
-    if connection.listening.addr.scheme == Scheme::Https {
+    if connection.listener.addr.scheme == ListenScheme::Https {
         https::serve(connection, stream).await;
     } else {
         messages::serve(&connection, stream).await;
@@ -89,24 +89,24 @@ async fn serve(mut connection: Connection, stream: TcpStream) -> Option<()> {
 /// The client that a proxy tells of, if any, and the stream behind its header. `None` if the
 /// connection is to be closed.
 async fn read_proxy_header(
-    connection: &Connection,
+    connection: &ClientConnection,
     mut stream: TcpStream,
-) -> Option<(Option<SocketAddr>, Box<dyn Stream>)> {
+) -> Option<(Option<SocketAddr>, Box<dyn ByteStream>)> {
     let Some(proxies) = &connection.settings.proxies else {
         return Some((None, Box::new(stream)));
     };
-    let families = &connection.listening.shared.families;
+    let families = &connection.listener.shared.families;
     let mut octets = Vec::new();
-    let patience = match connection.settings.tls {
-        Some(_) => handshakes::PATIENCE,
+    let header_timeout = match connection.settings.tls {
+        Some(_) => handshakes::HANDSHAKE_TIMEOUT,
         None => connection.limits.idle,
     };
-    let reading = timeout(patience, async {
+    let reading = timeout(header_timeout, async {
         loop {
-            match proxies.open(connection.client.ip(), &octets, families) {
-                Opening::Accepted { length, client } => return Some((length, client)),
-                Opening::Incomplete if stream.read_buf(&mut octets).await.ok()? > 0 => {}
-                Opening::Incomplete | Opening::Refused => return None,
+            match proxies.check(connection.client.ip(), &octets, families) {
+                ProxyCheck::Accepted { length, client } => return Some((length, client)),
+                ProxyCheck::Incomplete if stream.read_buf(&mut octets).await.ok()? > 0 => {}
+                ProxyCheck::Incomplete | ProxyCheck::Refused => return None,
             }
         }
     });
@@ -121,26 +121,26 @@ async fn read_proxy_header(
 }
 
 /// Makes the TLS handshake.
-async fn encrypt(
-    connection: &Connection,
+async fn accept_tls(
+    connection: &ClientConnection,
     tls: &ServerTls,
-    stream: Box<dyn Stream>,
-) -> io::Result<Box<dyn Stream>> {
-    let listening = &connection.listening;
+    stream: Box<dyn ByteStream>,
+) -> io::Result<Box<dyn ByteStream>> {
+    let listener = &connection.listener;
     // A client that says nothing takes no place from others.
-    let greeted = LazyConfigAcceptor::new(Acceptor::default(), stream).await?;
-    let config = tls.config(connection.local.ip(), listening.addr.scheme.protocols());
-    let handshake = async { greeted.into_stream(config).await };
-    let mut stream = listening
+    let hello = LazyConfigAcceptor::new(Acceptor::default(), stream).await?;
+    let config = tls.config(connection.local.ip(), listener.addr.scheme.alpn_protocols());
+    let handshake = async { hello.into_stream(config).await };
+    let mut stream = listener
         .handshakes
-        .make(connection.client.ip(), handshake)
+        .run(connection.client.ip(), handshake)
         .await?;
-    stream.get_mut().1.set_buffer_limit(Some(TLS_BUFFER));
+    stream.get_mut().1.set_buffer_limit(Some(TLS_BUFFER_LIMIT));
     Ok(Box::new(stream))
 }
 
 /// Whether an accept error concerns just the connection that was not opened.
-fn is_about_one_connection(error: &io::Error) -> bool {
+fn is_connection_error(error: &io::Error) -> bool {
     matches!(
         error.kind(),
         io::ErrorKind::ConnectionAborted
@@ -155,7 +155,7 @@ fn is_about_one_connection(error: &io::Error) -> bool {
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// Most octets that TLS holds back for a slow client. No other bound counts them.
-const TLS_BUFFER: usize = 8 << 10;
+const TLS_BUFFER_LIMIT: usize = 8 << 10;
 
 #[cfg(test)]
 mod tests {
@@ -163,9 +163,9 @@ mod tests {
 
     #[test]
     fn errors_of_one_connection_do_not_make_the_listener_wait() {
-        assert!(is_about_one_connection(
+        assert!(is_connection_error(
             &io::ErrorKind::ConnectionAborted.into()
         ));
-        assert!(!is_about_one_connection(&io::Error::from_raw_os_error(24)));
+        assert!(!is_connection_error(&io::Error::from_raw_os_error(24)));
     }
 }

@@ -3,24 +3,24 @@
 use std::collections::BTreeMap;
 
 use portolan_gotemplate::Template;
-use portolan_gotemplate::Value;
+use portolan_gotemplate::TemplateValue;
 use portolan_proto::Class;
+use portolan_proto::DecodedReply;
 use portolan_proto::Ede;
 use portolan_proto::Flags;
 use portolan_proto::Name;
 use portolan_proto::Query;
 use portolan_proto::Rcode;
-use portolan_proto::Reply;
 use portolan_proto::ReplyRecord;
 use portolan_proto::Rtype;
 use portolan_proto::Section;
 use portolan_zone::read_record;
 use regex::Regex;
 
+use crate::DnsRequest;
 use crate::Fallthrough;
-use crate::Request;
-use crate::Said;
 use crate::Stage;
+use crate::StageResult;
 
 /// One `template` directive.
 #[derive(Debug)]
@@ -52,39 +52,39 @@ impl Stage for TemplateStage {
         "template"
     }
 
-    fn answer(&self, request: &Request<'_>) -> Said {
+    fn answer(&self, request: &DnsRequest<'_>) -> StageResult {
         let query = request.query;
         let is_other = self.qclass.is_some_and(|class| class != query.qclass)
             || self.qtype.is_some_and(|qtype| qtype != query.qtype);
         let within = self.zones.iter().filter(|zone| query.qname.is_within(zone));
         let Some(zone) = within.max_by_key(|z| z.label_count()).filter(|_| !is_other) else {
-            return Said::Next;
+            return StageResult::Next;
         };
         let name = query.qname.to_string();
         let Some(groups) = self.groups(&name) else {
             return if self.fallthrough.covers(&query.qname) {
-                Said::Next
+                StageResult::Next
             } else {
-                Said::Failed("no pattern of this template matches".to_owned())
+                StageResult::Failed("no pattern of this template matches".to_owned())
             };
         };
         match self.records(request, zone, name, groups) {
             Ok(records) => {
-                let reply = Reply {
+                let reply = DecodedReply {
                     rcode: self.rcode,
                     flags: Flags(Flags::AUTHORITATIVE),
                     records,
                 };
-                Said::Reply(reply, self.ede.clone())
+                StageResult::Reply(reply, self.ede.clone())
             }
-            Err(why) => Said::Failed(why),
+            Err(why) => StageResult::Failed(why),
         }
     }
 }
 
 impl TemplateStage {
     /// What the first pattern that matches has found, by number and by name.
-    fn groups(&self, name: &str) -> Option<Groups> {
+    fn groups(&self, name: &str) -> Option<CaptureGroups> {
         if self.patterns.is_empty() {
             return Some(vec![("0".to_owned(), name.to_owned())]);
         }
@@ -104,10 +104,10 @@ impl TemplateStage {
     /// The records for a question.
     fn records(
         &self,
-        request: &Request<'_>,
+        request: &DnsRequest<'_>,
         zone: &Name,
         name: String,
-        groups: Groups,
+        groups: CaptureGroups,
     ) -> Result<Vec<ReplyRecord>, String> {
         let data = data(request, zone, name, groups, &self.view);
         let data = data.ok_or("the question is too large")?;
@@ -123,28 +123,28 @@ impl TemplateStage {
             }
             let text = &rendered.text;
             let record = read_record(text, *section, request.query.qclass);
-            records.push(record.map_err(|fault| format!("{fault} in the record {text:?}"))?);
+            records.push(record.map_err(|error| format!("{error} in the record {text:?}"))?);
         }
         Ok(records)
     }
 }
 
 /// What a pattern has found, by number and by name.
-type Groups = Vec<(String, String)>;
+type CaptureGroups = Vec<(String, String)>;
 
 /// What `.` stands for.
 fn data(
-    request: &Request<'_>,
+    request: &DnsRequest<'_>,
     zone: &Name,
     name: String,
-    groups: Groups,
+    groups: CaptureGroups,
     view: &str,
-) -> Option<Value> {
+) -> Option<TemplateValue> {
     let query = request.query;
     let is_number = |(key, _): &&(String, String)| key.parse::<usize>().is_ok();
     let numbered = groups.iter().filter(is_number);
     let numbered = numbered.map(|(_, text)| text.as_str().into()).collect();
-    let question = [("Name", as_typed(query).into())];
+    let question = [("Name", original_case_name(query).into())];
     let question = question.map(|(key, value)| (key.to_owned(), value));
     let message = [("Id", i64::from(query.id).into())];
     let message = message.map(|(key, value)| (key.to_owned(), value));
@@ -152,26 +152,26 @@ fn data(
         .iter()
         .map(|(key, text)| (key.clone(), text.as_str().into()));
     let metadata = [("view/name".to_owned(), view.into())];
-    let entries: [(&str, Value); 10] = [
+    let entries: [(&str, TemplateValue); 10] = [
         ("Zone", zone.to_string().into()),
         ("Name", name.into()),
         ("Class", query.qclass.to_string().into()),
         ("Type", query.qtype.to_string().into()),
-        ("Match", Value::list(numbered)?),
-        ("Group", Value::map(groups.collect())?),
-        ("Question", Value::map(BTreeMap::from(question))?),
-        ("Message", Value::map(BTreeMap::from(message))?),
-        ("Meta", Value::map(BTreeMap::from(metadata))?),
+        ("Match", TemplateValue::list(numbered)?),
+        ("Group", TemplateValue::map(groups.collect())?),
+        ("Question", TemplateValue::map(BTreeMap::from(question))?),
+        ("Message", TemplateValue::map(BTreeMap::from(message))?),
+        ("Meta", TemplateValue::map(BTreeMap::from(metadata))?),
         (
             "Remote",
             request.client.ip().to_canonical().to_string().into(),
         ),
     ];
-    Value::map(entries.map(|(key, value)| (key.to_owned(), value)).into())
+    TemplateValue::map(entries.map(|(key, value)| (key.to_owned(), value)).into())
 }
 
 /// The name of a question in the case that the client has written.
-fn as_typed(query: &Query<'_>) -> String {
+fn original_case_name(query: &Query<'_>) -> String {
     let mut text = query.qname.to_string();
     let mut typed = query.question.iter().copied();
     let mut labels = Vec::new();

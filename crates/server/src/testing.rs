@@ -12,44 +12,44 @@ use portolan_proto::Query;
 use portolan_proto::Rcode;
 use portolan_proto::Rdata;
 use portolan_proto::Rtype;
-use portolan_table::Builder;
-use portolan_table::Change;
 use portolan_table::LayerId;
 use portolan_table::LayerOptions;
-use portolan_table::Row;
-use portolan_table::Source;
-use portolan_table::Table;
+use portolan_table::RecordRow;
+use portolan_table::RecordSource;
+use portolan_table::RecordTable;
+use portolan_table::SourceChange;
+use portolan_table::TableBuilder;
 use prometheus::Registry;
 
-use crate::Block;
-use crate::BlockParts;
+use crate::BlockComponents;
 use crate::ErrorLog;
 use crate::Fallthrough;
 use crate::Families;
+use crate::ListenerRouting;
 use crate::LocalLayer;
-use crate::Routing;
+use crate::RuntimeBlock;
 use crate::Transport;
-use crate::UnknownAction;
+use crate::UnknownNameAction;
 use crate::clock::now;
 use crate::handle;
-use crate::handle::Step;
-use crate::heard::Heard;
-use crate::received::Received;
-use crate::received::Shared;
-use crate::rotation::Rotation;
+use crate::handle::HandleResult;
+use crate::received::ReceivedMessage;
+use crate::received::ServerState;
+use crate::rotation::RotationCounters;
+use crate::top_names::TopNames;
 
 /// An error log that keeps what it is told.
 #[derive(Debug, Default)]
-pub(crate) struct Errors(Mutex<Vec<String>>);
+pub(crate) struct RecordingErrorLog(Mutex<Vec<String>>);
 
 /// A query as a stub resolver sends it: RD set, no EDNS, id 7, the name in
 /// the case given.
 pub(crate) fn query(name: &str, qtype: Rtype) -> Vec<u8> {
-    query_of(name, qtype, Class::IN, &[])
+    query_with(name, qtype, Class::IN, &[])
 }
 
 /// A query in a class, with an OPT if `opt` has its octets from the type on.
-pub(crate) fn query_of(name: &str, qtype: Rtype, class: Class, opt: &[u8]) -> Vec<u8> {
+pub(crate) fn query_with(name: &str, qtype: Rtype, class: Class, opt: &[u8]) -> Vec<u8> {
     let mut out = b"\0\x07\x01\0\0\x01\0\0\0\0\0".to_vec();
     out.push(u8::from(!opt.is_empty()));
     for label in name.split('.').filter(|label| !label.is_empty()) {
@@ -82,22 +82,22 @@ pub(crate) fn cname(target: &str) -> Rdata {
 }
 
 /// A table of rows: layer, owner, data.
-pub(crate) fn table(rows: &[(u16, &str, Rdata)]) -> Arc<Table> {
-    let table = Arc::new(Table::new());
-    let mut builder = Builder::new(Arc::clone(&table));
+pub(crate) fn table(rows: &[(u16, &str, Rdata)]) -> Arc<RecordTable> {
+    let table = Arc::new(RecordTable::new());
+    let mut builder = TableBuilder::new(Arc::clone(&table));
     for layer in 0..=rows.iter().map(|row| row.0).max().unwrap_or(0) {
         builder.add_layer(LayerId(layer), LayerOptions::default());
         let of_layer = rows.iter().filter(|row| row.0 == layer);
         let rows = of_layer
-            .map(|(_, owner, rdata)| Row {
+            .map(|(_, owner, rdata)| RecordRow {
                 owner: name(owner),
                 rdata: rdata.clone(),
                 ttl: 60,
             })
             .collect();
-        builder.apply(Change {
+        builder.apply(SourceChange {
             layer: LayerId(layer),
-            source: Source::Inline,
+            source: RecordSource::Inline,
             rows,
         });
     }
@@ -113,7 +113,7 @@ pub(crate) fn layer(id: u16) -> LocalLayer {
         zones: vec![Name::root()],
         fallthrough: Fallthrough::Never,
         fallthrough_unsupported: false,
-        unknown: UnknownAction::NxDomain,
+        unknown: UnknownNameAction::NxDomain,
         is_hosts: false,
         is_derived: false,
         negative_ttl: 30,
@@ -122,46 +122,50 @@ pub(crate) fn layer(id: u16) -> LocalLayer {
 }
 
 /// A block of local layers alone.
-pub(crate) fn block(local: Vec<LocalLayer>) -> BlockParts {
-    BlockParts {
+pub(crate) fn block(local: Vec<LocalLayer>) -> BlockComponents {
+    BlockComponents {
         local,
-        ..BlockParts::default()
+        ..BlockComponents::default()
     }
 }
 
 /// Routes every name to one block.
-pub(crate) fn routing(parts: BlockParts) -> Routing {
-    Routing::new([(Name::root(), Arc::new(Block::new(parts)))], None)
+pub(crate) fn routing(parts: BlockComponents) -> ListenerRouting {
+    ListenerRouting::new([(Name::root(), Arc::new(RuntimeBlock::new(parts)))], None)
 }
 
 /// What listeners share, around a table.
-pub(crate) fn shared(table: Arc<Table>) -> Shared {
+pub(crate) fn shared(table: Arc<RecordTable>) -> ServerState {
     let families = Families::register(&Registry::new()).unwrap();
-    Shared {
+    ServerState {
         table,
         families,
-        rotation: Rotation::default(),
-        heard: Heard::default(),
+        rotation: RotationCounters::default(),
+        top_names: TopNames::default(),
     }
 }
 
 /// A message from 127.0.0.1 port 4000.
-pub(crate) fn received(message: &[u8], transport: Transport) -> Received<'_> {
-    Received {
+pub(crate) fn received(message: &[u8], transport: Transport) -> ReceivedMessage<'_> {
+    ReceivedMessage {
         message,
         client: SocketAddr::from((Ipv4Addr::LOCALHOST, 4000)),
         local: SocketAddr::from((Ipv4Addr::LOCALHOST, 54)),
         transport,
         tcp_idle: 100,
         now: now(),
-        looked_at: now(),
+        snapshot_time: now(),
         aliases: 0,
         is_signed: false,
     }
 }
 
 /// The octets of the response to a message; `None` for silence.
-pub(crate) fn answer(shared: &Shared, routing: &Routing, message: &[u8]) -> Option<Vec<u8>> {
+pub(crate) fn answer(
+    shared: &ServerState,
+    routing: &ListenerRouting,
+    message: &[u8],
+) -> Option<Vec<u8>> {
     let mut out = Vec::new();
     match handle::handle(
         shared,
@@ -172,29 +176,34 @@ pub(crate) fn answer(shared: &Shared, routing: &Routing, message: &[u8]) -> Opti
         &mut None,
         None,
     ) {
-        Step::Respond => Some(out),
-        Step::Silent => None,
-        Step::Transfer(sending) => panic!("a transfer: {sending:?}"),
-        Step::Resolve(pending) => panic!("an upstream is to be asked: {pending:?}"),
+        HandleResult::Respond => Some(out),
+        HandleResult::NoResponse => None,
+        HandleResult::Transfer(sending) => panic!("a transfer: {sending:?}"),
+        HandleResult::Resolve(pending) => panic!("an upstream is to be asked: {pending:?}"),
     }
 }
 
 /// The response to a query for a name and a type.
-pub(crate) fn ask(shared: &Shared, routing: &Routing, name: &str, qtype: Rtype) -> Option<Message> {
+pub(crate) fn run_query(
+    shared: &ServerState,
+    routing: &ListenerRouting,
+    name: &str,
+    qtype: Rtype,
+) -> Option<Message> {
     let octets = answer(shared, routing, &query(name, qtype))?;
     Some(Message::parse(octets).unwrap())
 }
 
 // === impl Errors ===
 
-impl Errors {
+impl RecordingErrorLog {
     /// What it was told.
     pub(crate) fn lines(&self) -> Vec<String> {
         self.0.lock().unwrap().clone()
     }
 }
 
-impl ErrorLog for Errors {
+impl ErrorLog for RecordingErrorLog {
     fn report(&self, query: &Query<'_>, rcode: Rcode, reason: &str) {
         self.0.lock().unwrap().push(format!(
             "{} {}: {rcode}: {reason}",

@@ -8,16 +8,16 @@ use portolan_proto::Name;
 use portolan_proto::Opcode;
 use portolan_proto::Query;
 use portolan_proto::Rtype;
-use portolan_tsig::Keys;
-use portolan_tsig::Refusal;
-use portolan_tsig::Signer;
+use portolan_tsig::RejectedRequest;
+use portolan_tsig::TsigKeyring;
+use portolan_tsig::TsigSigner;
 use portolan_tsig::unix_seconds;
 
 /// What a block does about signatures. Without it they mean nothing.
 #[derive(Debug, Default)]
-pub struct Tsig {
+pub struct TsigPolicy {
     /// The keys.
-    pub keys: Arc<Keys>,
+    pub keys: Arc<TsigKeyring>,
     /// What it is about.
     pub zones: Vec<Name>,
     /// Types of questions that have to be signed; `None` for all.
@@ -28,39 +28,39 @@ pub struct Tsig {
 
 /// Signs the response to a signed query.
 #[derive(Debug)]
-pub(crate) struct Signing {
+pub(crate) struct ResponseSigner {
     /// What signs it.
-    signer: Signer,
+    signer: TsigSigner,
     /// Most octets of the response.
     limit: usize,
 }
 
 /// Why a message is not answered as it wants.
 #[derive(Debug)]
-pub(crate) enum Unsigned {
+pub(crate) enum TsigRejection {
     /// It has to be signed.
     Missing,
     /// Its signature does not hold.
-    Refused(Box<Refusal>),
+    Refused(Box<RejectedRequest>),
 }
 
 // === impl Tsig ===
 
-impl Tsig {
+impl TsigPolicy {
     /// Verifies a message. `None` if it is not signed, and need not be.
     pub(crate) fn verify(
         &self,
         query: &Query<'_>,
         message: &[u8],
         limit: usize,
-    ) -> Result<Option<Signing>, Unsigned> {
+    ) -> Result<Option<ResponseSigner>, TsigRejection> {
         if !self.covers(query) {
             return Ok(None);
         }
         let signer = self.keys.verify(message, unix_seconds());
-        match signer.map_err(Unsigned::Refused)? {
-            Some(signer) => Ok(Some(Signing { signer, limit })),
-            None if self.requires(query) => Err(Unsigned::Missing),
+        match signer.map_err(TsigRejection::Refused)? {
+            Some(signer) => Ok(Some(ResponseSigner { signer, limit })),
+            None if self.requires(query) => Err(TsigRejection::Missing),
             None => Ok(None),
         }
     }
@@ -95,7 +95,7 @@ impl Tsig {
 
 // === impl Signing ===
 
-impl Signing {
+impl ResponseSigner {
     /// Name of the key.
     pub(crate) fn key(&self) -> &Name {
         self.signer.key()
@@ -103,13 +103,13 @@ impl Signing {
 
     /// Octets that a message has to leave free.
     pub(crate) fn room(&self) -> usize {
-        self.signer.room()
+        self.signer.max_overhead()
     }
 
     /// Signs a response, or the next message of one.
     pub(crate) fn sign(&mut self, message: &mut Vec<u8>) {
-        if message.len() + self.signer.room() > self.limit {
-            cut(message);
+        if message.len() + self.signer.max_overhead() > self.limit {
+            truncate_to_question(message);
         }
         self.signer.sign(message, unix_seconds());
     }
@@ -117,7 +117,7 @@ impl Signing {
 
 /// Leaves nothing of a response but its question, and sets TC: the client comes over TCP
 /// (RFC 8945 §5.3).
-fn cut(message: &mut Vec<u8>) {
+fn truncate_to_question(message: &mut Vec<u8>) {
     let question = message.get(HEADER_LEN..).unwrap_or_default();
     let mut end = 0;
     while let Some(length @ 1..) = question.get(end) {
@@ -137,10 +137,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_leaves_no_room_for_a_signature_is_cut() {
+    fn a_response_without_room_for_a_signature_is_truncated() {
         let mut message =
             b"\0\x07\x85\x83\0\x01\0\x02\0\x03\0\x01\x01a\x02bc\0\0\x01\0\x01rest".to_vec();
-        cut(&mut message);
+        truncate_to_question(&mut message);
         let expected = b"\0\x07\x87\x80\0\x01\0\0\0\0\0\0\x01a\x02bc\0\0\x01\0\x01";
         assert_eq!(message, expected);
     }

@@ -4,7 +4,7 @@
 //! it. Only the caches of clients and routers need the limit.
 
 use portolan_proto::{Message, Qname, Rcode, Rtype, Section};
-use portolan_table::{History, Snapshot};
+use portolan_table::{NameHistory, TableSnapshot};
 
 use crate::LocalLayer;
 
@@ -16,13 +16,13 @@ use crate::LocalLayer;
 #[inline]
 pub(crate) fn ttl_limit(
     layers: &[LocalLayer],
-    snapshot: &Snapshot,
+    snapshot: &TableSnapshot,
     (qname, qtype): (&Qname, Rtype),
     response: &Message,
 ) -> u32 {
     let name = qname.as_wire();
     let expects_names = || layers.iter().any(|layer| !layer.is_hosts);
-    let may_return = |history: &History| {
+    let may_return = |history: &NameHistory| {
         history.was_local(name)
             || is_denial(response) && expects_names() && history.is_next_to_local(name)
     };

@@ -19,50 +19,50 @@ use std::time::Duration;
 use std::time::Instant;
 
 use arc_swap::ArcSwap;
-use inbox::Inbox;
-use inbox::Query;
+use inbox::QueryDatagram;
+use inbox::ReceiveBatch;
 use nix::errno::Errno;
 use nix::sys::socket::SockaddrIn;
 use nix::sys::socket::SockaddrIn6;
 use nix::sys::socket::setsockopt;
 use nix::sys::socket::sockopt;
-use outbox::Outbox;
-use peer::Peer;
-use portolan_datagram::Control;
-use portolan_datagram::Local;
+use outbox::SendBatch;
+use peer::PeerAddr;
+use portolan_datagram::LocalAddress;
+use portolan_datagram::SendControl;
 use portolan_datagram::send_one;
-use portolan_forward::Arrival;
-use portolan_forward::Asks;
-use portolan_forward::Lane;
+use portolan_forward::InlineForwarder;
+use portolan_forward::InlineOutcome;
+use portolan_forward::InlineRequest;
 use portolan_forward::Question;
 use portolan_forward::Resolver;
-use portolan_forward::Unfinished;
+use portolan_forward::UnfinishedQuery;
 use remote::RemoteQuery;
 use tokio_util::sync::CancellationToken;
 
-use crate::Proxies;
-use crate::Routing;
+use crate::ListenerRouting;
 use crate::Transport;
+use crate::TrustedProxies;
 use crate::clock::now;
-use crate::fast::AHEAD;
-use crate::fast::Ahead;
-use crate::fast::Batch;
-use crate::fast::Scratch;
-use crate::fast::ShortWay;
-use crate::fast::for_each;
+use crate::fast::FastPathContext;
+use crate::fast::FastPathResult;
+use crate::fast::MAX_PARSED_BATCH;
+use crate::fast::ParsedBatch;
+use crate::fast::WorkerScratch;
+use crate::fast::for_each_catching_panics;
 use crate::handle;
-use crate::handle::Step;
+use crate::handle::HandleResult;
 use crate::outcome;
-use crate::pending::Pending;
-use crate::proxyproto::Opening;
+use crate::pending::PendingQuery;
+use crate::proxyproto::ProxyCheck;
 use crate::proxyproto::has_header;
-use crate::queries::Queries;
-use crate::queries::Waiting;
-use crate::received::Received;
-use crate::received::Shared;
+use crate::queries::PendingGaugeGuard;
+use crate::queries::QueryRunner;
+use crate::received::ReceivedMessage;
+use crate::received::ServerState;
 
 /// Reads one socket and answers what it reads.
-pub(crate) struct Worker {
+pub(crate) struct UdpWorker {
     /// The socket.
     pub(crate) socket: Arc<UdpSocket>,
     /// Where the socket is bound.
@@ -70,41 +70,41 @@ pub(crate) struct Worker {
     /// Whether the kernel may put datagrams together and cut them up.
     pub(crate) segments: bool,
     /// Which block answers.
-    pub(crate) routing: Arc<ArcSwap<Routing>>,
+    pub(crate) routing: Arc<ArcSwap<ListenerRouting>>,
     /// What all listeners share.
-    pub(crate) shared: Arc<Shared>,
+    pub(crate) shared: Arc<ServerState>,
     /// Where queries wait for upstreams.
-    pub(crate) queries: Arc<Queries>,
+    pub(crate) queries: Arc<QueryRunner>,
     /// Ends the worker, once the socket is drained.
     pub(crate) stop: CancellationToken,
 }
 
 /// What goes out: responses, and questions to upstreams.
-struct Outgoing<P> {
+struct WorkerOutput<P> {
     /// Responses.
-    outbox: Outbox<P>,
+    outbox: SendBatch<P>,
     /// Questions.
-    lane: Lane<ForwardedQuery<P>>,
+    forwarder: InlineForwarder<ForwardedQuery<P>>,
     /// Counts them.
-    waiting: Waiting,
+    waiting: PendingGaugeGuard,
     /// Whether no more questions are asked here.
-    is_ending: bool,
+    is_stopping: bool,
 }
 
 /// A query whose question is under way.
 struct ForwardedQuery<P> {
     /// The query. The lane has room for it: boxes that come and go by the hundred make musl map
     /// and unmap pages.
-    pending: Pending,
+    pending: PendingQuery,
     /// Who sent it.
     peer: P,
     /// The address it was sent to.
-    local: Option<Local>,
+    local: Option<LocalAddress>,
 }
 
 // === impl ForwardedQuery ===
 
-impl<P> Asks for ForwardedQuery<P> {
+impl<P> InlineRequest for ForwardedQuery<P> {
     fn resolver(&self) -> Option<&Resolver> {
         self.pending.resolver()
     }
@@ -120,7 +120,7 @@ impl<P> Asks for ForwardedQuery<P> {
 
 // === impl Worker ===
 
-impl Worker {
+impl UdpWorker {
     /// Answers until told to stop.
     pub(crate) fn run(self) {
         match self.bound {
@@ -130,59 +130,59 @@ impl Worker {
     }
 
     /// Answers clients of one family.
-    fn serve<P: Peer>(&self) {
+    fn serve<P: PeerAddr>(&self) {
         // Cache hits may start a refresh on the query runtime.
         let _runtime = self.queries.enter();
         // A kernel without it hands over each datagram by itself.
         let gro = sockopt::UdpGroSegment;
         let coalesced = self.segments && setsockopt(&self.socket, gro, &true).is_ok();
-        let mut inbox = Inbox::<P>::new(coalesced);
-        let mut scratch = Scratch::default();
-        let mut outgoing = Outgoing::<P> {
-            outbox: Outbox::new(self.segments),
-            lane: Lane::new(),
-            waiting: Waiting::new(&self.shared, 0),
-            is_ending: false,
+        let mut inbox = ReceiveBatch::<P>::new(coalesced);
+        let mut scratch = WorkerScratch::default();
+        let mut outgoing = WorkerOutput::<P> {
+            outbox: SendBatch::new(self.segments),
+            forwarder: InlineForwarder::new(),
+            waiting: PendingGaugeGuard::new(&self.shared, 0),
+            is_stopping: false,
         };
-        for turn in (0..TURNS).cycle() {
+        for turn in (0..CLEANUP_INTERVAL_BATCHES).cycle() {
             // Where nobody waits for an upstream, there is nothing else to do.
-            let waits = outgoing.lane.is_idle();
-            let received = inbox.receive(&self.socket, waits);
+            let may_block = outgoing.forwarder.is_idle();
+            let received = inbox.receive(&self.socket, may_block);
             match received {
                 Ok(()) => self.answer_all(&inbox, &mut outgoing, &mut scratch),
-                Err(Errno::EAGAIN) if waits && self.stop.is_cancelled() => return,
+                Err(Errno::EAGAIN) if may_block && self.stop.is_cancelled() => return,
                 // A wake-up, a signal, or an ICMP error about an earlier
                 // response: the socket is as good as before.
                 Err(_) => {}
             }
-            if !outgoing.lane.is_idle() {
-                self.pass_on(&mut outgoing, received.is_err(), &mut scratch);
+            if !outgoing.forwarder.is_idle() {
+                self.relay_answers(&mut outgoing, received.is_err(), &mut scratch);
             }
-            outgoing.waiting.set(outgoing.lane.waiting());
+            outgoing.waiting.set(outgoing.forwarder.waiting());
             if received.is_err() || turn == 0 {
-                outgoing.lane.tidy();
+                outgoing.forwarder.sweep_idle();
             }
         }
     }
 
     /// Answers a batch.
-    fn answer_all<P: Peer>(
+    fn answer_all<P: PeerAddr>(
         &self,
-        inbox: &Inbox<P>,
-        outgoing: &mut Outgoing<P>,
-        scratch: &mut Scratch,
+        inbox: &ReceiveBatch<P>,
+        outgoing: &mut WorkerOutput<P>,
+        scratch: &mut WorkerScratch,
     ) {
         let now = now();
-        if self.shared.heard.is_watched()
+        if self.shared.top_names.is_watched()
             && let Some(first) = inbox.queries().first()
         {
-            self.shared.heard.note(inbox.octets(first), now);
+            self.shared.top_names.sample(inbox.octets(first), now);
         }
         let routing = self.routing.load();
         // Looked at first: what is known once all have started is in the table then.
         let has_started = routing.has_started();
         let snapshot = self.shared.table.load();
-        let batch = Batch {
+        let batch = FastPathContext {
             shared: &self.shared,
             routing: &routing,
             snapshot: &snapshot,
@@ -195,18 +195,18 @@ impl Worker {
             self.answer_proxied(&batch, proxies, inbox, now, outgoing, scratch);
             direct = &[];
         }
-        for queries in direct.chunks(AHEAD) {
+        for queries in direct.chunks(MAX_PARSED_BATCH) {
             let messages = queries.iter().map(|query| inbox.octets(query));
-            let mut ahead = Ahead::default();
-            batch.read(messages, &mut scratch.qnames, &mut ahead);
-            let Scratch {
+            let mut parsed = ParsedBatch::default();
+            batch.read(messages, &mut scratch.qnames, &mut parsed);
+            let WorkerScratch {
                 qnames,
                 response,
                 missed,
                 tallies,
             } = scratch;
-            let read = ahead.queries(qnames);
-            for_each(queries.iter().zip(read), |(query, read)| {
+            let read = parsed.queries(qnames);
+            for_each_catching_panics(queries.iter().zip(read), |(query, read)| {
                 let (client, message) = (query.peer.ip(), inbox.octets(query));
                 if let Some(limiter) = limiter.filter(|it| it.is_remote(client)) {
                     let query = RemoteQuery {
@@ -217,26 +217,30 @@ impl Worker {
                     self.answer_remote(&batch, limiter, query, (response, tallies), outgoing);
                     return self.flush_if_full(&mut outgoing.outbox);
                 }
-                let mut short_way = ShortWay::None;
+                let mut fast_path = FastPathResult::Fallback;
                 if let Some(read) = read.filter(|_| has_started) {
                     outgoing.outbox.write(query.peer, query.local, |out| {
-                        short_way = batch.answer(read, message.len(), client, tallies, out);
-                        matches!(short_way, ShortWay::Response)
+                        fast_path = batch.answer(read, message.len(), client, tallies, out);
+                        matches!(fast_path, FastPathResult::Response)
                     });
                 }
-                if matches!(short_way, ShortWay::Response) {
+                if matches!(fast_path, FastPathResult::Response) {
                     // It is in the outbox.
                     return self.flush_if_full(&mut outgoing.outbox);
                 }
                 let received = || self.received(query, message, now);
-                let step = handle::go_on(&batch, short_way, received, response, missed, tallies);
+                let step = handle::continue_after_fast_path(
+                    &batch, fast_path, received, response, missed, tallies,
+                );
                 match step {
-                    Step::Respond => outgoing.outbox.push(response, query.peer, query.local),
-                    Step::Resolve(pending) => {
+                    HandleResult::Respond => {
+                        outgoing.outbox.push(response, query.peer, query.local)
+                    }
+                    HandleResult::Resolve(pending) => {
                         self.resolve(*pending, missed.as_ref(), query, outgoing);
                     }
                     // There is none over UDP.
-                    Step::Silent | Step::Transfer(_) => {}
+                    HandleResult::NoResponse | HandleResult::Transfer(_) => {}
                 }
                 self.flush_if_full(&mut outgoing.outbox);
             });
@@ -250,25 +254,25 @@ impl Worker {
     /// Answers a batch in which there are headers of proxies, without the short way. Responses
     /// go to the senders.
     #[cold]
-    fn answer_proxied<P: Peer>(
+    fn answer_proxied<P: PeerAddr>(
         &self,
-        batch: &Batch<'_>,
-        proxies: &Proxies,
-        inbox: &Inbox<P>,
+        batch: &FastPathContext<'_>,
+        proxies: &TrustedProxies,
+        inbox: &ReceiveBatch<P>,
         now: Instant,
-        outgoing: &mut Outgoing<P>,
-        scratch: &mut Scratch,
+        outgoing: &mut WorkerOutput<P>,
+        scratch: &mut WorkerScratch,
     ) {
-        let Scratch {
+        let WorkerScratch {
             response,
             missed,
             tallies,
             ..
         } = scratch;
-        for_each(inbox.queries().iter(), |query| {
+        for_each_catching_panics(inbox.queries().iter(), |query| {
             let octets = inbox.octets(query);
-            let opening = proxies.open(query.peer.ip(), octets, &self.shared.families);
-            let Opening::Accepted { length, client } = opening else {
+            let checked = proxies.check(query.peer.ip(), octets, &self.shared.families);
+            let ProxyCheck::Accepted { length, client } = checked else {
                 return self.shared.families.malformed.inc();
             };
             let mut received = self.received(query, octets.get(length..).unwrap_or_default(), now);
@@ -283,17 +287,19 @@ impl Worker {
                 self.answer_remote(batch, limiter, query, (response, tallies), outgoing);
                 return self.flush_if_full(&mut outgoing.outbox);
             }
-            match handle::go_on(
+            match handle::continue_after_fast_path(
                 batch,
-                ShortWay::None,
+                FastPathResult::Fallback,
                 || received,
                 response,
                 missed,
                 tallies,
             ) {
-                Step::Respond => outgoing.outbox.push(response, query.peer, query.local),
-                Step::Resolve(pending) => self.resolve(*pending, missed.as_ref(), query, outgoing),
-                Step::Silent | Step::Transfer(_) => {}
+                HandleResult::Respond => outgoing.outbox.push(response, query.peer, query.local),
+                HandleResult::Resolve(pending) => {
+                    self.resolve(*pending, missed.as_ref(), query, outgoing)
+                }
+                HandleResult::NoResponse | HandleResult::Transfer(_) => {}
             }
             self.flush_if_full(&mut outgoing.outbox);
         });
@@ -301,7 +307,7 @@ impl Worker {
 
     /// Sends the responses, if there is no room for another one.
     #[inline]
-    fn flush_if_full<P: Peer>(&self, outbox: &mut Outbox<P>) {
+    fn flush_if_full<P: PeerAddr>(&self, outbox: &mut SendBatch<P>) {
         if outbox.is_full() {
             self.flush(outbox);
         }
@@ -309,20 +315,25 @@ impl Worker {
 
     /// Passes on what upstreams have answered; if it `waits`, it does so for the
     /// next answer or query.
-    fn pass_on<P: Peer>(&self, outgoing: &mut Outgoing<P>, waits: bool, scratch: &mut Scratch) {
-        let Outgoing {
+    fn relay_answers<P: PeerAddr>(
+        &self,
+        outgoing: &mut WorkerOutput<P>,
+        may_block: bool,
+        scratch: &mut WorkerScratch,
+    ) {
+        let WorkerOutput {
             outbox,
-            lane,
-            is_ending,
+            forwarder,
+            is_stopping,
             ..
         } = outgoing;
-        let Scratch {
+        let WorkerScratch {
             response, tallies, ..
         } = scratch;
-        *is_ending = self.stop.is_cancelled();
-        for_each(std::iter::once(()), |()| {
+        *is_stopping = self.stop.is_cancelled();
+        for_each_catching_panics(std::iter::once(()), |()| {
             let each = |forwarded: ForwardedQuery<P>, arrival| match arrival {
-                Arrival::Answer { answer, at } => {
+                InlineOutcome::Answer { answer, at } => {
                     response.clear();
                     let tallies = Some(&mut *tallies);
                     forwarded
@@ -333,12 +344,12 @@ impl Worker {
                         self.flush(outbox);
                     }
                 }
-                Arrival::Unfinished(begun) => self.wait(forwarded, Some(begun)),
+                InlineOutcome::Unfinished(started) => self.hand_off(forwarded, Some(started)),
             };
-            if *is_ending {
-                lane.leave_all(each);
+            if *is_stopping {
+                forwarder.hand_over_all(each);
             } else {
-                lane.poll(waits.then(|| self.socket.as_fd()), each);
+                forwarder.poll(may_block.then(|| self.socket.as_fd()), each);
             }
         });
         if tallies.has_any() {
@@ -348,59 +359,65 @@ impl Worker {
     }
 
     /// What there is to know about a query.
-    fn received<'a, P: Peer>(
+    fn received<'a, P: PeerAddr>(
         &self,
-        query: &Query<P>,
+        query: &QueryDatagram<P>,
         message: &'a [u8],
         now: Instant,
-    ) -> Received<'a> {
+    ) -> ReceivedMessage<'a> {
         let ip = query
             .local
             .map_or_else(|| self.bound.ip(), |local| local.ip);
-        Received {
+        ReceivedMessage {
             message,
             client: SocketAddr::new(query.peer.ip(), query.peer.to_std().port()),
             local: SocketAddr::new(ip.to_canonical(), self.bound.port()),
             transport: Transport::Udp,
             tcp_idle: 0,
             now,
-            looked_at: now,
+            snapshot_time: now,
             aliases: 0,
             is_signed: false,
         }
     }
 
     /// Has an upstream asked.
-    fn resolve<P: Peer>(
+    fn resolve<P: PeerAddr>(
         &self,
-        pending: Pending,
+        pending: PendingQuery,
         missed: Option<&Question>,
-        query: &Query<P>,
-        outgoing: &mut Outgoing<P>,
+        query: &QueryDatagram<P>,
+        outgoing: &mut WorkerOutput<P>,
     ) {
         let forwarded = ForwardedQuery {
             pending,
             peer: query.peer,
             local: query.local,
         };
-        let left = match missed {
-            Some(question) if !outgoing.is_ending => outgoing.lane.ask(question, forwarded),
+        let declined = match missed {
+            Some(question) if !outgoing.is_stopping => {
+                outgoing.forwarder.forward(question, forwarded)
+            }
             _ => Err(forwarded),
         };
-        if let Err(forwarded) = left {
-            self.wait(forwarded, None);
+        if let Err(forwarded) = declined {
+            self.hand_off(forwarded, None);
         }
     }
 
     /// Hands a query to the query runtime, and what of it has `begun`.
-    fn wait<P: Peer>(&self, forwarded: ForwardedQuery<P>, begun: Option<Box<Unfinished>>) {
+    fn hand_off<P: PeerAddr>(
+        &self,
+        forwarded: ForwardedQuery<P>,
+        started: Option<Box<UnfinishedQuery>>,
+    ) {
         let respond = self.sender(forwarded.peer.to_std(), forwarded.local);
         self.queries
-            .spawn(&self.shared, Box::new(forwarded.pending), begun, respond);
+            .spawn(&self.shared, Box::new(forwarded.pending), started, respond);
     }
 
     /// Returns a function that sends one response from another thread.
-    fn sender(&self, peer: SocketAddr, local: Option<Local>) -> impl FnOnce(&[u8]) + use<> {
+    fn sender(&self, peer: SocketAddr, local: Option<LocalAddress>) -> impl FnOnce(&[u8]) + use<> {
         let socket = Arc::clone(&self.socket);
         let errors = self.shared.families.send_errors.clone();
         move |response| {
@@ -411,7 +428,7 @@ impl Worker {
     }
 
     /// Sends the responses.
-    fn flush<P: Peer>(&self, outbox: &mut Outbox<P>) {
+    fn flush<P: PeerAddr>(&self, outbox: &mut SendBatch<P>) {
         let lost = outbox.flush(&self.socket);
         if lost > 0 {
             self.shared.families.send_errors.inc_by(lost);
@@ -421,11 +438,16 @@ impl Worker {
 
 /// Batches between two looks for sockets that are not to be used again. There is
 /// another one whenever there is nothing to do.
-const TURNS: u32 = 1024;
+const CLEANUP_INTERVAL_BATCHES: u32 = 1024;
 
 /// Sends one response. Says whether the kernel took it.
-fn send(socket: &UdpSocket, response: &[u8], peer: SocketAddr, local: Option<Local>) -> bool {
-    let control = Control { local, segment: 0 };
+fn send(
+    socket: &UdpSocket,
+    response: &[u8],
+    peer: SocketAddr,
+    local: Option<LocalAddress>,
+) -> bool {
+    let control = SendControl { local, segment: 0 };
     match peer {
         SocketAddr::V4(v4) => send_one(socket, response, &SockaddrIn::from(v4), control),
         SocketAddr::V6(v6) => send_one(socket, response, &SockaddrIn6::from(v6), control),

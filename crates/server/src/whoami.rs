@@ -3,32 +3,32 @@
 use std::net::IpAddr;
 
 use portolan_proto::Class;
+use portolan_proto::DecodedReply;
 use portolan_proto::Flags;
 use portolan_proto::Name;
 use portolan_proto::Rcode;
-use portolan_proto::Reply;
 use portolan_proto::ReplyRecord;
 use portolan_proto::Rtype;
 use portolan_proto::Section;
 
-use crate::Request;
-use crate::Said;
+use crate::DnsRequest;
 use crate::Stage;
+use crate::StageResult;
 use crate::Transport;
 
 /// Answers any question with the address and the port of the client, in the
 /// additional section, with TTL 0.
 #[derive(Clone, Copy, Debug)]
-pub struct Whoami;
+pub struct WhoamiStage;
 
 // === impl Whoami ===
 
-impl Stage for Whoami {
+impl Stage for WhoamiStage {
     fn plugin(&self) -> &'static str {
         "whoami"
     }
 
-    fn answer(&self, request: &Request<'_>) -> Said {
+    fn answer(&self, request: &DnsRequest<'_>) -> StageResult {
         let qname = request.query.qname.to_name();
         let (rtype, address) = match request.client.ip() {
             IpAddr::V4(v4) => (Rtype::A, v4.octets().to_vec()),
@@ -49,12 +49,12 @@ impl Stage for Whoami {
             let [p0, p1] = request.client.port().to_be_bytes();
             records.push(record(service, Rtype::SRV, vec![0, 0, 0, 0, p0, p1, 0]));
         }
-        let reply = Reply {
+        let reply = DecodedReply {
             rcode: Rcode::NOERROR,
             flags: Flags(Flags::AUTHORITATIVE),
             records,
         };
-        Said::Reply(reply, None)
+        StageResult::Reply(reply, None)
     }
 }
 

@@ -4,14 +4,14 @@ use portolan_proto::Ede;
 use portolan_proto::EdnsReply;
 use portolan_proto::Flags;
 use portolan_proto::Message;
+use portolan_proto::NegativeSoa;
 use portolan_proto::Qname;
 use portolan_proto::Query;
 use portolan_proto::Rcode;
-use portolan_proto::ResponseHead;
+use portolan_proto::ResponseHeader;
 use portolan_proto::ResponseWriter;
 use portolan_proto::RrsetRef;
 use portolan_proto::Section;
-use portolan_proto::Soa;
 
 use crate::local::LocalLayer;
 
@@ -20,14 +20,14 @@ use crate::local::LocalLayer;
 pub(crate) const UDP_PAYLOAD: u16 = 1232;
 
 /// Where the flags stand in a message (RFC 1035 §4.1.1).
-pub(crate) const FLAGS_AT: std::ops::Range<usize> = 2..4;
+pub(crate) const FLAGS_RANGE: std::ops::Range<usize> = 2..4;
 
 /// The limit of a response that is cut last.
-pub(crate) const UNCUT: usize = u16::MAX as usize;
+pub(crate) const NO_SIZE_LIMIT: usize = u16::MAX as usize;
 
 /// What a response has beyond its records.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Frame<'a> {
+pub(crate) struct ResponseParams<'a> {
     /// Most octets of the response.
     pub(crate) limit: usize,
     /// Whether names are resolved elsewhere, too.
@@ -44,7 +44,7 @@ pub(crate) struct Frame<'a> {
 
 /// The start of a negative answer's SOA.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Negative {
+pub(crate) struct NegativeSoaParams {
     /// Octets of the absent name before the apex.
     pub(crate) apex_offset: u16,
     /// Octets of the apex.
@@ -57,7 +57,7 @@ pub(crate) struct Negative {
 
 // === impl Frame ===
 
-impl<'a> Frame<'a> {
+impl<'a> ResponseParams<'a> {
     /// The same with an extended error.
     pub(crate) fn with_ede(self, ede: Ede, text: &'a str) -> Self {
         Self {
@@ -67,7 +67,7 @@ impl<'a> Frame<'a> {
     }
 
     /// The same with an extended error, if there is one.
-    pub(crate) fn with_any_ede(self, ede: Option<&'a (Ede, impl AsRef<str>)>) -> Self {
+    pub(crate) fn with_optional_ede(self, ede: Option<&'a (Ede, impl AsRef<str>)>) -> Self {
         ede.map_or(self, |(ede, text)| self.with_ede(*ede, text.as_ref()))
     }
 
@@ -83,22 +83,22 @@ impl<'a> Frame<'a> {
     }
 
     /// Head of a response.
-    pub(crate) fn head(&self, rcode: Rcode, authoritative: bool) -> ResponseHead {
-        ResponseHead {
+    pub(crate) fn head(&self, rcode: Rcode, authoritative: bool) -> ResponseHeader {
+        ResponseHeader {
             authoritative,
             recursion_available: self.recursion_available,
-            ..ResponseHead::new(rcode)
+            ..ResponseHeader::new(rcode)
         }
     }
 }
 
 // === impl Negative ===
 
-impl Negative {
+impl NegativeSoaParams {
     /// What a layer says about a name that is absent. The SOA is owned by the
     /// zone; in the root zone by the name itself, so that the answer covers
     /// just that name.
-    pub(crate) fn about(absent: &Qname, layer: &LocalLayer, serial: u32) -> Self {
+    pub(crate) fn for_name(absent: &Qname, layer: &LocalLayer, serial: u32) -> Self {
         let length = absent.as_wire().len();
         let zone = layer
             .zones
@@ -116,8 +116,8 @@ impl Negative {
     }
 
     /// The SOA; the absent name stands at `name`.
-    pub(crate) fn soa(self, name: u16) -> Soa {
-        Soa {
+    pub(crate) fn soa(self, name: u16) -> NegativeSoa {
+        NegativeSoa {
             apex: name.saturating_add(self.apex_offset),
             apex_length: self.apex_length,
             serial: self.serial,
@@ -127,16 +127,21 @@ impl Negative {
 }
 
 /// Cuts a response that was written whole to what the client takes.
-pub(crate) fn fit(out: &mut Vec<u8>, query: &Query<'_>, frame: &Frame<'_>, head: ResponseHead) {
-    if out.len() <= frame.limit {
+pub(crate) fn truncate_to_limit(
+    out: &mut Vec<u8>,
+    query: &Query<'_>,
+    params: &ResponseParams<'_>,
+    head: ResponseHeader,
+) {
+    if out.len() <= params.limit {
         return;
     }
-    let edns = frame.edns();
+    let edns = params.edns();
     match Message::parse(std::mem::take(out)) {
-        Ok(message) => ResponseWriter::relay(out, query, head, &message, frame.limit, &edns),
+        Ok(message) => ResponseWriter::relay(out, query, head, &message, params.limit, &edns),
         // We have written it: it can be read.
         Err(_) => {
-            let mut writer = ResponseWriter::new(out, query, head, frame.limit, &edns);
+            let mut writer = ResponseWriter::new(out, query, head, params.limit, &edns);
             writer.truncate();
             writer.finish(query, head.rcode, &edns);
         }
@@ -147,17 +152,17 @@ pub(crate) fn fit(out: &mut Vec<u8>, query: &Query<'_>, frame: &Frame<'_>, head:
 pub(crate) fn positive(
     out: &mut Vec<u8>,
     query: &Query<'_>,
-    frame: &Frame<'_>,
+    params: &ResponseParams<'_>,
     chain: &[RrsetRef<'_>],
     end: Option<RrsetRef<'_>>,
     rotation: usize,
 ) {
-    let edns = frame.edns();
-    let head = frame.head(Rcode::NOERROR, true);
+    let edns = params.edns();
+    let head = params.head(Rcode::NOERROR, true);
     // Aliases may take the place of the address that they lead to: which fit is
     // seen when all are there.
     let limit = if chain.is_empty() {
-        frame.limit
+        params.limit
     } else {
         usize::MAX
     };
@@ -169,7 +174,7 @@ pub(crate) fn positive(
         }
     }
     writer.finish(query, Rcode::NOERROR, &edns);
-    fit(out, query, frame, head);
+    truncate_to_limit(out, query, params, head);
 }
 
 /// Writes CNAMEs, each owned by the target of the one before. Gives where the
@@ -188,14 +193,14 @@ pub(crate) fn write_chain(writer: &mut ResponseWriter<'_>, chain: &[RrsetRef<'_>
 pub(crate) fn negative(
     out: &mut Vec<u8>,
     query: &Query<'_>,
-    frame: &Frame<'_>,
+    params: &ResponseParams<'_>,
     rcode: Rcode,
     chain: &[RrsetRef<'_>],
-    negative: Negative,
+    negative: NegativeSoaParams,
 ) {
-    let edns = frame.edns();
-    let head = frame.head(rcode, true);
-    let mut writer = ResponseWriter::new(out, query, head, frame.limit, &edns);
+    let edns = params.edns();
+    let head = params.head(rcode, true);
+    let mut writer = ResponseWriter::new(out, query, head, params.limit, &edns);
     if let Some(owner) = write_chain(&mut writer, chain) {
         writer.soa(negative.soa(owner));
     }
@@ -206,29 +211,29 @@ pub(crate) fn negative(
 pub(crate) fn empty(
     out: &mut Vec<u8>,
     query: &Query<'_>,
-    frame: &Frame<'_>,
+    params: &ResponseParams<'_>,
     rcode: Rcode,
     authoritative: bool,
 ) {
-    let edns = frame.edns();
-    let head = frame.head(rcode, authoritative);
-    ResponseWriter::new(out, query, head, frame.limit, &edns).finish(query, rcode, &edns);
+    let edns = params.edns();
+    let head = params.head(rcode, authoritative);
+    ResponseWriter::new(out, query, head, params.limit, &edns).finish(query, rcode, &edns);
 }
 
 /// Writes the one HINFO that answers ANY (RFC 8482 §4.2).
-pub(crate) fn any(out: &mut Vec<u8>, query: &Query<'_>, frame: &Frame<'_>) {
+pub(crate) fn any(out: &mut Vec<u8>, query: &Query<'_>, params: &ResponseParams<'_>) {
     // Type HINFO, class IN, 3,600 seconds, 9 octets: CPU "RFC8482", no OS.
     const RECORD: &[u8] = b"\x00\x0d\x00\x01\x00\x00\x0e\x10\x00\x09\x07RFC8482\x00";
-    let edns = frame.edns();
-    let head = frame.head(Rcode::NOERROR, true);
-    let mut writer = ResponseWriter::new(out, query, head, frame.limit, &edns);
+    let edns = params.edns();
+    let head = params.head(Rcode::NOERROR, true);
+    let mut writer = ResponseWriter::new(out, query, head, params.limit, &edns);
     writer.record(Section::Answer, ResponseWriter::QNAME, RECORD);
     writer.finish(query, Rcode::NOERROR, &edns);
 }
 
 /// Puts other flags into a message.
 pub(crate) fn write_flags(message: &mut [u8], flags: Flags) {
-    if let Some(octets) = message.get_mut(FLAGS_AT) {
+    if let Some(octets) = message.get_mut(FLAGS_RANGE) {
         octets.copy_from_slice(&flags.0.to_be_bytes());
     }
 }

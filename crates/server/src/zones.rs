@@ -3,33 +3,33 @@
 use std::sync::Arc;
 
 use portolan_proto::Class;
+use portolan_proto::DecodedReply;
 use portolan_proto::Ede;
 use portolan_proto::HEADER_LEN;
 use portolan_proto::Name;
 use portolan_proto::Qname;
 use portolan_proto::Query;
 use portolan_proto::Rcode;
-use portolan_proto::Reply;
 use portolan_proto::ReplyRecord;
 use portolan_proto::Rtype;
 use portolan_proto::Section;
-use portolan_zone::Answer;
-use portolan_zone::End;
-use portolan_zone::dnssec::Unsigned;
+use portolan_zone::LookupOutcome;
+use portolan_zone::ZoneAnswer;
+use portolan_zone::dnssec::UnsignedRrset;
 use portolan_zone::dnssec::add_signatures;
 use prometheus::IntCounter;
 
+use crate::Chase;
+use crate::ChaseKind;
+use crate::ClientNetworks;
+use crate::DnsRequest;
 use crate::Fallthrough;
-use crate::Finisher;
-use crate::Networks;
-use crate::Onward;
-use crate::Request;
-use crate::Said;
+use crate::ResponseFilter;
 use crate::ServedZones;
 use crate::SigningJob;
 use crate::SigningQueue;
 use crate::Stage;
-use crate::Way;
+use crate::StageResult;
 use crate::clock::signature_time;
 
 /// Answers from zones, which may change while it does.
@@ -38,7 +38,7 @@ pub struct ZoneStage {
     /// The directive that the zones are of.
     plugin: &'static str,
     /// What chooses among the addresses of pools.
-    chooser: Option<Arc<dyn Finisher>>,
+    selector: Option<Arc<dyn ResponseFilter>>,
     /// The zones.
     zones: ServedZones,
     /// By apex, which names that do not exist go on.
@@ -55,7 +55,7 @@ pub struct ZoneSigning {
     /// Where signatures are made.
     pub queue: SigningQueue,
     /// The networks that the block tells clients apart by, if it does.
-    pub networks: Option<Networks>,
+    pub networks: Option<ClientNetworks>,
     /// Counts RRsets whose signatures were kept.
     pub hits: IntCounter,
     /// Counts RRsets whose signatures were not.
@@ -74,7 +74,7 @@ impl ZoneStage {
     ) -> Self {
         Self {
             plugin,
-            chooser: None,
+            selector: None,
             zones,
             fallthrough,
             signing: None,
@@ -93,12 +93,12 @@ impl ZoneStage {
 
     /// The same with what it takes to sign.
     #[must_use]
-    pub fn signing(self, signing: Option<ZoneSigning>) -> Self {
+    pub fn with_signing(self, signing: Option<ZoneSigning>) -> Self {
         Self { signing, ..self }
     }
 
     /// Whether a name goes on that a response denies.
-    fn passes(&self, reply: &Reply, request: &Request<'_>) -> bool {
+    fn falls_through(&self, reply: &DecodedReply, request: &DnsRequest<'_>) -> bool {
         // A denial has the SOA of its zone (RFC 2308 §3).
         let mut records = reply.records.iter();
         let soa = records.find(|record| record.rtype == Rtype::SOA);
@@ -109,8 +109,8 @@ impl ZoneStage {
 
     /// The same with what chooses among the addresses of pools.
     #[must_use]
-    pub fn choosing(self, chooser: Option<Arc<dyn Finisher>>) -> Self {
-        Self { chooser, ..self }
+    pub fn with_selector(self, selector: Option<Arc<dyn ResponseFilter>>) -> Self {
+        Self { selector, ..self }
     }
 }
 
@@ -119,12 +119,12 @@ impl Stage for ZoneStage {
         self.plugin
     }
 
-    fn turns_addresses(&self) -> bool {
+    fn rotates_addresses(&self) -> bool {
         true
     }
 
     fn denies_compactly(&self, qname: &Qname) -> bool {
-        let zones = self.zones.now();
+        let zones = self.zones.current();
         let zone = zones
             .apex_of(&qname.to_name())
             .and_then(|apex| zones.zone(apex));
@@ -132,62 +132,70 @@ impl Stage for ZoneStage {
             .is_some_and(|signer| signer.is_compact())
     }
 
-    fn answer(&self, request: &Request<'_>) -> Said {
+    fn answer(&self, request: &DnsRequest<'_>) -> StageResult {
         let query = request.query;
         if query.qclass != Class::IN {
-            return Said::Next;
+            return StageResult::Next;
         }
-        let zones = self.zones.now();
+        let zones = self.zones.current();
         let qname = query.qname.to_name();
         let mut answer = zones.answer(&qname, query.qtype, query.dnssec_ok());
-        if let (Some(chooser), Some(answer)) = (&self.chooser, &mut answer) {
+        if let (Some(selector), Some(answer)) = (&self.selector, &mut answer) {
             // What is signed is chosen among the addresses that the client may get.
             if let Some(networks) = self.signing.as_ref().and_then(|it| it.networks.as_ref()) {
-                networks.keep_own(request.client.ip(), &mut answer.reply);
+                networks.retain_for_client(request.client.ip(), &mut answer.reply);
             }
-            chooser.choose(request, answer);
+            selector.select_records(request, answer);
         }
-        let Some(Answer {
+        let Some(ZoneAnswer {
             mut reply,
-            end,
+            outcome,
             unsigned,
         }) = answer
         else {
-            return Said::Next;
+            return StageResult::Next;
         };
         if let Some(signing) = self.signing.as_ref().filter(|_| !unsigned.is_empty())
-            && let Some(said) = signing.sign(&mut reply, unsigned, request)
+            && let Some(result) = signing.sign(&mut reply, unsigned, request)
         {
-            return said;
+            return result;
         }
         // A query with DO would need the signatures of the NS records, too.
         let adds_name_servers = self.adds_name_servers && !query.dnssec_ok();
-        let (target, way) = match end {
-            End::Found if adds_name_servers && reply.rcode == Rcode::NOERROR => {
-                accompany(&mut reply, query, zones.name_servers(&qname));
-                return Said::Reply(reply, None);
+        let (target, kind) = match outcome {
+            LookupOutcome::Found if adds_name_servers && reply.rcode == Rcode::NOERROR => {
+                add_name_servers(&mut reply, query, zones.name_servers(&qname));
+                return StageResult::Reply(reply, None);
             }
-            End::CompactDenial if !query.compact_ok() => {
+            LookupOutcome::CompactDenial if !query.compact_ok() => {
                 reply.rcode = Rcode::NOERROR;
-                return Said::Reply(reply, None);
+                return StageResult::Reply(reply, None);
             }
-            End::InvalidType => {
-                return Said::Reply(reply, Some((Ede::INVALID_QUERY_TYPE, String::new())));
+            LookupOutcome::InvalidType => {
+                return StageResult::Reply(reply, Some((Ede::INVALID_QUERY_TYPE, String::new())));
             }
             // The name that an alias leads to may be one of another stage.
-            End::Denied { .. } if let Some(target) = missing_target(&reply) => (target, Way::Alias),
-            End::Denied { passes: true } if self.passes(&reply, request) => {
-                return Said::Denied(reply);
+            LookupOutcome::Denied { .. } if let Some(target) = missing_target(&reply) => {
+                (target, ChaseKind::Alias)
             }
-            End::Outside { target } => (target, Way::Alias),
-            End::Referral { target } => (target, Way::Referral),
-            End::Loop => return Said::Failed("the CNAME chain loops or is too long".to_owned()),
-            End::Absent(absence) => {
-                return Said::Reply(reply, Some((absence.into(), String::new())));
+            LookupOutcome::Denied { passes: true } if self.falls_through(&reply, request) => {
+                return StageResult::Denied(reply);
             }
-            _ => return Said::Reply(reply, None),
+            LookupOutcome::Outside { target } => (target, ChaseKind::Alias),
+            LookupOutcome::Referral { target } => (target, ChaseKind::Referral),
+            LookupOutcome::Loop => {
+                return StageResult::Failed("the CNAME chain loops or is too long".to_owned());
+            }
+            LookupOutcome::Absent(reason) => {
+                return StageResult::Reply(reply, Some((reason.into(), String::new())));
+            }
+            _ => return StageResult::Reply(reply, None),
         };
-        Said::Onward(Onward { reply, target, way })
+        StageResult::Chase(Chase {
+            reply,
+            target,
+            kind,
+        })
     }
 }
 
@@ -197,13 +205,13 @@ impl ZoneSigning {
     /// Adds the signatures to a response, or gives what is said in its place.
     fn sign(
         &self,
-        reply: &mut Reply,
-        unsigned: Vec<Unsigned>,
-        request: &Request<'_>,
-    ) -> Option<Said> {
+        reply: &mut DecodedReply,
+        unsigned: Vec<UnsignedRrset>,
+        request: &DnsRequest<'_>,
+    ) -> Option<StageResult> {
         // A signature covers exactly the addresses that the client gets.
         if let Some(networks) = &self.networks {
-            networks.keep_own(request.client.ip(), reply);
+            networks.retain_for_client(request.client.ip(), reply);
         }
         let count = unsigned.len();
         match add_signatures(reply, unsigned, signature_time()) {
@@ -214,16 +222,20 @@ impl ZoneSigning {
             Ok(missing) => {
                 self.misses.inc_by(missing.len() as u64);
                 let queue = self.queue.clone();
-                Some(Said::Unsigned(SigningJob { missing, queue }))
+                Some(StageResult::Unsigned(SigningJob { missing, queue }))
             }
-            Err(error) => Some(Said::Failed(format!("cannot sign: {error}"))),
+            Err(error) => Some(StageResult::Failed(format!("cannot sign: {error}"))),
         }
     }
 }
 
 /// Gives an answer the company that it has from CoreDNS: no additional data but addresses, and the
 /// NS records of its zone (RFC 1034 §6.2) if they cannot cause truncation.
-fn accompany(reply: &mut Reply, query: &Query<'_>, servers: impl Iterator<Item = ReplyRecord>) {
+fn add_name_servers(
+    reply: &mut DecodedReply,
+    query: &Query<'_>,
+    servers: impl Iterator<Item = ReplyRecord>,
+) {
     let records = &mut reply.records;
     records.retain(|it| it.section != Section::Additional || it.rtype != query.qtype);
     // DS records may be of the zone above, and ANY has one short record (RFC 8482 §4.2).
@@ -233,14 +245,14 @@ fn accompany(reply: &mut Reply, query: &Query<'_>, servers: impl Iterator<Item =
     let count = records.len();
     records.extend(servers);
     let octets: usize = records.iter().map(ReplyRecord::wire_len).sum();
-    if query.question.len() + octets > SURE_ROOM {
+    if query.question.len() + octets > GUARANTEED_SPACE {
         records.truncate(count);
     }
 }
 
 /// The name that aliases in a response lead to, if the zone lacks it. One that is signed
 /// has nothing but its own names.
-fn missing_target(reply: &Reply) -> Option<Name> {
+fn missing_target(reply: &DecodedReply) -> Option<Name> {
     let is_signed = reply.records.iter().any(|r| r.rtype == Rtype::RRSIG);
     if is_signed || reply.rcode != Rcode::NXDOMAIN {
         return None;
@@ -256,4 +268,4 @@ fn missing_target(reply: &Reply) -> Option<Name> {
 }
 
 /// Octets for question and records that every client takes: 512 less the header and an OPT.
-const SURE_ROOM: usize = 512 - HEADER_LEN - 11;
+const GUARANTEED_SPACE: usize = 512 - HEADER_LEN - 11;

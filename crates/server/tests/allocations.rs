@@ -14,34 +14,34 @@ use std::net::UdpSocket;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_forward::Cache;
 use portolan_forward::CacheConfig;
 use portolan_forward::CacheLabels;
-use portolan_forward::Config;
-use portolan_forward::Context;
-use portolan_forward::Forward;
+use portolan_forward::ForwardConfig;
+use portolan_forward::ForwardContext;
+use portolan_forward::ForwardStanza;
 use portolan_forward::Resolver;
+use portolan_forward::ResponseCache;
 use portolan_forward::UpstreamConfig;
 use portolan_proto::Name;
 use portolan_proto::Rdata;
-use portolan_server::Block;
-use portolan_server::BlockParts;
+use portolan_server::BlockComponents;
+use portolan_server::BlockHooks;
+use portolan_server::ClientLimits;
 use portolan_server::Fallthrough;
 use portolan_server::Families;
-use portolan_server::Hooks;
-use portolan_server::Limits;
 use portolan_server::ListenAddr;
+use portolan_server::ListenerRouting;
 use portolan_server::LocalLayer;
-use portolan_server::Routing;
+use portolan_server::RuntimeBlock;
 use portolan_server::Server;
-use portolan_server::UnknownAction;
-use portolan_table::Builder;
-use portolan_table::Change;
+use portolan_server::UnknownNameAction;
 use portolan_table::LayerId;
 use portolan_table::LayerOptions;
-use portolan_table::Row;
-use portolan_table::Source;
-use portolan_table::Table;
+use portolan_table::RecordRow;
+use portolan_table::RecordSource;
+use portolan_table::RecordTable;
+use portolan_table::SourceChange;
+use portolan_table::TableBuilder;
 use portolan_testkit::process::free_port;
 use portolan_testkit::upstream::FakeUpstream;
 use prometheus::Registry;
@@ -56,7 +56,7 @@ use tokio_util::task::TaskTracker;
 static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
 
 #[test]
-fn an_ordinary_query_allocates_nothing() {
+fn a_simple_query_allocates_nothing() {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(1)
         .enable_all()
@@ -64,7 +64,7 @@ fn an_ordinary_query_allocates_nothing() {
         .unwrap();
     let registry = Registry::new();
     let families = Families::register(&registry).unwrap();
-    let limits = Limits::default();
+    let limits = ClientLimits::default();
     let server = Server::new(
         runtime.handle().clone(),
         table(),
@@ -171,57 +171,57 @@ fn listener(ip: Option<IpAddr>, port: u16) -> ListenAddr {
         ip,
         scope: 0,
         port,
-        scheme: portolan_server::Scheme::Dns,
+        scheme: portolan_server::ListenScheme::Dns,
     }
 }
 
 /// A resolver with a cache that asks one upstream.
 async fn resolver(upstream: &FakeUpstream) -> Resolver {
-    let families =
-        portolan_forward::Families::register(&Registry::new()).expect("the registry is empty");
-    let context = Context::new(TaskTracker::new(), CancellationToken::new(), families);
-    let config = Config {
+    let families = portolan_forward::ForwardFamilies::register(&Registry::new())
+        .expect("the registry is empty");
+    let context = ForwardContext::new(TaskTracker::new(), CancellationToken::new(), families);
+    let config = ForwardConfig {
         upstreams: vec![UpstreamConfig::Addr(upstream.addr())],
-        ..Config::default()
+        ..ForwardConfig::default()
     };
-    let stanza = Forward::build(config, &context).await;
+    let stanza = ForwardStanza::build(config, &context).await;
     let stanza = stanza.expect("the upstream has an address");
-    let cache = Cache::new(CacheConfig::default(), &CacheLabels::default(), &context);
+    let cache = ResponseCache::new(CacheConfig::default(), &CacheLabels::default(), &context);
     Resolver::new(Some(cache), vec![stanza], &context)
 }
 
 /// One block for all names, with metrics: those of one zone are local.
-fn routing(families: &Families, resolver: &Resolver, port: u16) -> Routing {
+fn routing(families: &Families, resolver: &Resolver, port: u16) -> ListenerRouting {
     let layer = LocalLayer {
         layer: LAYER,
         plugin: "hosts",
         zones: vec!["test".parse().expect("a name")],
         fallthrough: Fallthrough::Never,
         fallthrough_unsupported: false,
-        unknown: UnknownAction::NxDomain,
+        unknown: UnknownNameAction::NxDomain,
         is_hosts: false,
         is_derived: false,
         negative_ttl: 5,
         networks: None,
     };
-    let block = BlockParts {
+    let block = BlockComponents {
         local: vec![layer],
         resolver: Some(resolver.clone()),
-        hooks: Hooks {
+        hooks: BlockHooks {
             metrics: Some(families.block(&format!("dns://:{port}"), ".", "")),
-            ..Hooks::default()
+            ..BlockHooks::default()
         },
-        ..BlockParts::default()
+        ..BlockComponents::default()
     };
-    Routing::new([(Name::root(), Arc::new(Block::new(block)))], None)
+    ListenerRouting::new([(Name::root(), Arc::new(RuntimeBlock::new(block)))], None)
 }
 
 /// A table of a few names.
-fn table() -> Arc<Table> {
-    let table = Arc::new(Table::new());
-    let mut builder = Builder::new(Arc::clone(&table));
+fn table() -> Arc<RecordTable> {
+    let table = Arc::new(RecordTable::new());
+    let mut builder = TableBuilder::new(Arc::clone(&table));
     builder.add_layer(LAYER, LayerOptions::default());
-    let row = |owner: &str, address: &str| Row {
+    let row = |owner: &str, address: &str| RecordRow {
         owner: owner.parse().expect("the names here are names"),
         rdata: match address.parse().expect("the addresses here are addresses") {
             IpAddr::V4(v4) => Rdata::A(v4),
@@ -229,9 +229,9 @@ fn table() -> Arc<Table> {
         },
         ttl: 60,
     };
-    builder.apply(Change {
+    builder.apply(SourceChange {
         layer: LAYER,
-        source: Source::Inline,
+        source: RecordSource::Inline,
         rows: vec![
             row("a.test", "192.0.2.1"),
             row("a.test", "2001:db8::1"),

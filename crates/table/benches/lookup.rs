@@ -16,15 +16,15 @@ use std::time::Instant;
 use portolan_proto::Name;
 use portolan_proto::Rdata;
 use portolan_proto::Rtype;
-use portolan_table::Builder;
-use portolan_table::Change;
-use portolan_table::Holdings;
 use portolan_table::LayerId;
+use portolan_table::LayerLookup;
 use portolan_table::LayerOptions;
-use portolan_table::Lookup;
-use portolan_table::Row;
-use portolan_table::Source;
-use portolan_table::Table;
+use portolan_table::NameEntries;
+use portolan_table::RecordRow;
+use portolan_table::RecordSource;
+use portolan_table::RecordTable;
+use portolan_table::SourceChange;
+use portolan_table::TableBuilder;
 
 /// Prints the measurements.
 #[expect(
@@ -46,7 +46,8 @@ fn main() {
     println!("{}", columns.map(|column| format!("{column:>12}")).concat());
     // All tables are kept until the end, so that the memory of one is not
     // taken for the next.
-    let mut filled: BTreeMap<u32, Filled> = SIZES.iter().map(|&size| (size, fill(size))).collect();
+    let mut filled: BTreeMap<u32, FilledTable> =
+        SIZES.iter().map(|&size| (size, fill(size))).collect();
     for (size, filled) in &mut filled {
         let cells = [
             f64::from(*size),
@@ -72,11 +73,11 @@ fn main() {
 }
 
 /// A table with names.
-struct Filled {
+struct FilledTable {
     /// The table.
-    table: Arc<Table>,
+    table: Arc<RecordTable>,
     /// Its builder.
-    builder: Builder,
+    builder: TableBuilder,
     /// Memory for each name.
     bytes_per_name: f64,
     /// Milliseconds that the names took, published by the thousand.
@@ -84,18 +85,18 @@ struct Filled {
 }
 
 /// Fills a table with names of one address each, and one wildcard.
-fn fill(size: u32) -> Filled {
+fn fill(size: u32) -> FilledTable {
     let before = resident();
-    let table = Arc::new(Table::new());
-    let mut builder = Builder::new(Arc::clone(&table));
+    let table = Arc::new(RecordTable::new());
+    let mut builder = TableBuilder::new(Arc::clone(&table));
     builder.add_layer(LAYER, LayerOptions::default());
     let numbers: Vec<u32> = (0..size).collect();
     let start = now();
     for chunk in numbers.chunks(1_000) {
         let first = chunk.first().copied().unwrap_or_default();
-        builder.apply(Change {
+        builder.apply(SourceChange {
             layer: LAYER,
-            source: Source::HostsFile(format!("/etc/hosts.d/{first}").into()),
+            source: RecordSource::HostsFile(format!("/etc/hosts.d/{first}").into()),
             rows: chunk
                 .iter()
                 .map(|&number| address(host(number), number))
@@ -106,13 +107,13 @@ fn fill(size: u32) -> Filled {
     let build = nanoseconds(start.elapsed()) / 1e6;
     drop(numbers);
     let bytes_per_name = f64::from(resident().saturating_sub(before)) * 1024.0 / f64::from(size);
-    builder.apply(Change {
+    builder.apply(SourceChange {
         layer: LAYER,
-        source: Source::Inline,
+        source: RecordSource::Inline,
         rows: vec![address(name("*.wild.example.org"), 0)],
     });
     builder.publish();
-    Filled {
+    FilledTable {
         table,
         builder,
         bytes_per_name,
@@ -121,9 +122,9 @@ fn fill(size: u32) -> Filled {
 }
 
 /// Nanoseconds of one lookup.
-fn lookup(filled: &Filled, qnames: &[Name], is_expected: fn(&Lookup<'_>) -> bool) -> f64 {
+fn lookup(filled: &FilledTable, qnames: &[Name], is_expected: fn(&LayerLookup<'_>) -> bool) -> f64 {
     let snapshot = filled.table.load();
-    least(|| {
+    best_of_rounds(|| {
         let start = now();
         for qname in qnames.iter().cycle().take(LOOKUPS) {
             let found = snapshot.lookup(LAYER, black_box(qname.as_wire()), Rtype::A);
@@ -134,9 +135,9 @@ fn lookup(filled: &Filled, qnames: &[Name], is_expected: fn(&Lookup<'_>) -> bool
 }
 
 /// Nanoseconds of one lookup among those of a batch.
-fn batch(filled: &Filled, qnames: &[Name]) -> f64 {
+fn batch(filled: &FilledTable, qnames: &[Name]) -> f64 {
     let snapshot = filled.table.load();
-    least(|| {
+    best_of_rounds(|| {
         let start = now();
         let mut count = 0;
         for qnames in qnames.chunks(BATCH).cycle().take(LOOKUPS / BATCH) {
@@ -145,10 +146,10 @@ fn batch(filled: &Filled, qnames: &[Name]) -> f64 {
                 *wire = black_box(qname.as_wire());
             }
             let wires = wires.get(..qnames.len()).unwrap_or_default();
-            let mut holdings = [Holdings::default(); BATCH];
-            snapshot.find_all(wires, &mut holdings);
-            for (qname, holdings) in wires.iter().zip(holdings) {
-                let found = snapshot.lookup_in(holdings, LAYER, qname, Rtype::A);
+            let mut entries = [NameEntries::default(); BATCH];
+            snapshot.find_all(wires, &mut entries);
+            for (qname, entries) in wires.iter().zip(entries) {
+                let found = snapshot.lookup_in(entries, LAYER, qname, Rtype::A);
                 assert!(is_answer(black_box(&found)));
             }
             count += qnames.len();
@@ -158,8 +159,8 @@ fn batch(filled: &Filled, qnames: &[Name]) -> f64 {
 }
 
 /// Nanoseconds of taking the current snapshot and giving it back.
-fn load(filled: &Filled) -> f64 {
-    least(|| {
+fn load(filled: &FilledTable) -> f64 {
+    best_of_rounds(|| {
         let start = now();
         for _ in 0..LOOKUPS {
             black_box(filled.table.load().serial());
@@ -169,14 +170,14 @@ fn load(filled: &Filled) -> f64 {
 }
 
 /// Microseconds of a container that comes or goes, until readers see it.
-fn change(filled: &mut Filled) -> f64 {
-    least(|| {
+fn change(filled: &mut FilledTable) -> f64 {
+    best_of_rounds(|| {
         let start = now();
         for number in 0..CHANGES {
             for rows in [vec![address(container(number), number)], Vec::new()] {
-                filled.builder.apply(Change {
+                filled.builder.apply(SourceChange {
                     layer: LAYER,
-                    source: Source::Container {
+                    source: RecordSource::Container {
                         member: "local".into(),
                         id: number.to_string().into(),
                         name: "web".into(),
@@ -191,7 +192,7 @@ fn change(filled: &mut Filled) -> f64 {
 }
 
 /// The least of some measurements: what else the machine does only adds.
-fn least(measure: impl FnMut() -> f64) -> f64 {
+fn best_of_rounds(measure: impl FnMut() -> f64) -> f64 {
     std::iter::repeat_with(measure)
         .take(ROUNDS)
         .fold(f64::INFINITY, f64::min)
@@ -221,8 +222,8 @@ fn name(text: &str) -> Name {
 }
 
 /// A row with an address.
-fn address(owner: Name, number: u32) -> Row {
-    Row {
+fn address(owner: Name, number: u32) -> RecordRow {
+    RecordRow {
         owner,
         rdata: Rdata::A(Ipv4Addr::from(0x0a00_0000 + number)),
         ttl: 60,
@@ -230,13 +231,13 @@ fn address(owner: Name, number: u32) -> Row {
 }
 
 /// Whether a lookup found addresses.
-fn is_answer(found: &Lookup<'_>) -> bool {
-    matches!(found, Lookup::Answer(_))
+fn is_answer(found: &LayerLookup<'_>) -> bool {
+    matches!(found, LayerLookup::Answer(_))
 }
 
 /// Whether a lookup found nothing.
-fn is_unknown(found: &Lookup<'_>) -> bool {
-    matches!(found, Lookup::Unknown)
+fn is_unknown(found: &LayerLookup<'_>) -> bool {
+    matches!(found, LayerLookup::Unknown)
 }
 
 /// Memory in use, in KiB.

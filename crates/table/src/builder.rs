@@ -21,58 +21,58 @@ use std::sync::Arc;
 
 use portolan_proto::Name;
 
-use crate::Census;
-use crate::Change;
-use crate::Explanation;
-use crate::Figures;
-use crate::LayerFigures;
 use crate::LayerId;
 use crate::LayerOptions;
+use crate::LayerStats;
 use crate::NameChange;
-use crate::Snapshot;
-use crate::Source;
-use crate::Survey;
-use crate::Table;
-use crate::claim::Claims;
+use crate::NameCounts;
+use crate::RecordSource;
+use crate::RecordTable;
+use crate::RowExplanation;
+use crate::RowListing;
+use crate::SourceChange;
+use crate::TableSnapshot;
+use crate::TableStats;
+use crate::change_log::ChangeLog;
+use crate::claim::RowClaims;
 use crate::claim::claims_at;
-use crate::packed::Packed;
-use crate::snapshot::LayerView;
-use crate::survey::explain;
-use crate::turnover::Turnover;
+use crate::listing::explain;
+use crate::packed::PackedRows;
+use crate::snapshot::LayerLookupParams;
 
-use layer::Layer;
-use sources::Sources;
+use layer::LayerState;
+use sources::SourceRegistry;
 
 /// The only writer of a [`Table`].
-pub struct Builder {
+pub struct TableBuilder {
     /// Where snapshots are published.
-    table: Arc<Table>,
+    table: Arc<RecordTable>,
     /// The snapshot published last.
-    current: Arc<Snapshot>,
+    current: Arc<TableSnapshot>,
     /// The snapshot to be published next, but for its layers.
-    draft: Snapshot,
+    draft: TableSnapshot,
     /// The shards of `draft` that were written since `current`.
     written: BTreeSet<u16>,
     /// Earlier snapshots that a reader held when they were replaced, oldest
     /// first. What frees a large snapshot is not to be a query.
-    retired: Vec<Arc<Snapshot>>,
+    retired: Vec<Arc<TableSnapshot>>,
     /// The layers.
-    layers: BTreeMap<LayerId, Layer>,
+    layers: BTreeMap<LayerId, LayerState>,
     /// The sources.
-    sources: Sources,
+    sources: SourceRegistry,
     /// What sources assert from now on, until it is published.
-    pending: BTreeMap<LayerId, BTreeMap<Source, Packed>>,
+    pending: BTreeMap<LayerId, BTreeMap<RecordSource, PackedRows>>,
     /// The names that came or went last.
-    turnover: Turnover<NameChange>,
+    change_log: ChangeLog<NameChange>,
     /// How many names there are.
-    census: Census,
+    name_counts: NameCounts,
 }
 
 // === impl Builder ===
 
-impl Builder {
+impl TableBuilder {
     /// The builder of a table that has none yet.
-    pub fn new(table: Arc<Table>) -> Self {
+    pub fn new(table: Arc<RecordTable>) -> Self {
         let current = table.load_full();
         Self {
             draft: current.draft(),
@@ -81,10 +81,10 @@ impl Builder {
             written: BTreeSet::new(),
             retired: Vec::new(),
             layers: BTreeMap::new(),
-            sources: Sources::default(),
+            sources: SourceRegistry::default(),
             pending: BTreeMap::new(),
-            turnover: Turnover::default(),
-            census: Census::default(),
+            change_log: ChangeLog::default(),
+            name_counts: NameCounts::default(),
         }
     }
 
@@ -93,12 +93,12 @@ impl Builder {
         self.layers
             .entry(id)
             .and_modify(|layer| layer.options = options)
-            .or_insert_with(|| Layer::new(options));
+            .or_insert_with(|| LayerState::new(options));
     }
 
     /// Removes a layer and all its rows.
     pub fn remove_layer(&mut self, id: LayerId) {
-        let nothing = |source| (source, Packed::default());
+        let nothing = |source| (source, PackedRows::default());
         let gone = self.sources.of_layer(id).into_iter().map(nothing);
         self.pending.insert(id, gone.collect());
         self.write_pending();
@@ -110,11 +110,11 @@ impl Builder {
     /// A change to a layer that is not there is dropped, and the result is
     /// false: what a removed layer's source still had to say must not come
     /// back.
-    pub fn apply(&mut self, change: Change) -> bool {
+    pub fn apply(&mut self, change: SourceChange) -> bool {
         let is_known = self.layers.contains_key(&change.layer);
         if is_known {
             let of_layer = self.pending.entry(change.layer).or_default();
-            of_layer.insert(change.source, Packed::new(&change.rows));
+            of_layer.insert(change.source, PackedRows::new(&change.rows));
         }
         is_known
     }
@@ -124,7 +124,7 @@ impl Builder {
     pub fn publish(&mut self) -> bool {
         self.write_pending();
         let written = std::mem::take(&mut self.written);
-        let layers: Box<[LayerView]> = self
+        let layers: Box<[LayerLookupParams]> = self
             .layers
             .iter()
             .map(|(&id, layer)| layer.view(id))
@@ -155,46 +155,46 @@ impl Builder {
 
     /// The names that came or went since this was asked last, oldest first; the last
     /// [`MAX_TURNOVER`](crate::MAX_TURNOVER) of them.
-    pub fn take_turnover(&mut self) -> impl Iterator<Item = NameChange> + use<> {
-        std::mem::take(&mut self.turnover).into_iter()
+    pub fn take_name_changes(&mut self) -> impl Iterator<Item = NameChange> + use<> {
+        std::mem::take(&mut self.change_log).into_iter()
     }
 
     /// How many names there are, as published last.
-    pub fn census(&self) -> &Census {
-        &self.census
+    pub fn name_counts(&self) -> &NameCounts {
+        &self.name_counts
     }
 
     /// All that sources say, as published last.
-    pub fn survey(&self) -> Survey {
+    pub fn listing(&self) -> RowListing {
         // Not `current`: that stays when another source takes over the same records.
-        Survey::new(self.draft.draft(), self.sources.all())
+        RowListing::new(self.draft.draft(), self.sources.all())
     }
 
     /// The claims to a name in all layers.
-    pub(crate) fn claims(&self, name: &Name) -> Claims<'_> {
-        let place = self.draft.place(name.as_wire());
-        let shard = self.draft.shard(place.shard);
-        let at = shard.position(place.tag, name.as_wire());
-        at.map_or_else(|_| Claims::new(), |at| claims_at(shard, at))
+    pub(crate) fn claims(&self, name: &Name) -> RowClaims<'_> {
+        let hash_slot = self.draft.hash_slot(name.as_wire());
+        let shard = self.draft.shard(hash_slot.shard);
+        let at = shard.position(hash_slot.tag, name.as_wire());
+        at.map_or_else(|_| RowClaims::new(), |at| claims_at(shard, at))
     }
 
     /// A source by number.
-    pub(crate) fn source(&self, number: u32) -> Option<&Source> {
+    pub(crate) fn source(&self, number: u32) -> Option<&RecordSource> {
         self.sources.source(number)
     }
 
     /// All rows of a name, by layer and value, as published last. Rows of a
     /// wildcard are told of the wildcard's own
     /// name.
-    pub fn explain(&self, name: &Name) -> Vec<Explanation> {
+    pub fn explain(&self, name: &Name) -> Vec<RowExplanation> {
         explain(&self.claims(name), |number| self.source(number))
     }
 
     /// How large the table is, as published last. Costs nothing that grows with it.
-    pub fn figures(&self) -> Figures {
-        let layers = self.layers.iter().map(|(&id, layer)| layer.figures(id));
-        let layers: Vec<LayerFigures> = layers.collect();
-        Figures {
+    pub fn stats(&self) -> TableStats {
+        let layers = self.layers.iter().map(|(&id, layer)| layer.stats(id));
+        let layers: Vec<LayerStats> = layers.collect();
+        TableStats {
             names: layers.iter().map(|layer| layer.names).sum(),
             rows: layers.iter().map(|layer| layer.rows).sum(),
             hidden: layers.iter().map(|layer| layer.hidden).sum(),

@@ -9,23 +9,23 @@ use portolan_proto::Rdata;
 use smallvec::SmallVec;
 
 use crate::LayerId;
-use crate::kind::Kind;
 use crate::packed::PackedRow;
 use crate::row::DOWN;
 use crate::row::STANDBY;
 use crate::row::seconds;
-use crate::shard::Run;
-use crate::shard::Shard;
-use crate::shard::Slot;
-use crate::shard::Word;
+use crate::row_type::RowType;
+use crate::shard::EntryKind;
+use crate::shard::EntrySlice;
+use crate::shard::Provenance;
+use crate::shard::ShardView;
 
 /// A row of a name and who asserts it. Claims are ordered by layer and value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Claim<'a> {
+pub(crate) struct RowClaim<'a> {
     /// Layer of the source.
     pub(crate) layer: LayerId,
     /// Type of the value.
-    pub(crate) kind: Kind,
+    pub(crate) kind: RowType,
     /// The value in wire form.
     pub(crate) value: &'a [u8],
     /// Number of the source.
@@ -35,11 +35,11 @@ pub(crate) struct Claim<'a> {
 }
 
 /// Claims of one owner, mostly few.
-pub(crate) type Claims<'a> = SmallVec<[Claim<'a>; 4]>;
+pub(crate) type RowClaims<'a> = SmallVec<[RowClaim<'a>; 4]>;
 
 /// How much a record counts. Of the records of an owner, those of the first rank are answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Rank {
+pub(crate) enum RowPriority {
     /// It has no mark.
     Active,
     /// It fails its health check.
@@ -52,28 +52,28 @@ pub(crate) enum Rank {
 
 // === impl Claim ===
 
-impl<'a> Claim<'a> {
+impl<'a> RowClaim<'a> {
     /// The value.
     pub(crate) fn rdata(&self) -> Option<Rdata> {
         let name = || Name::from_wire(self.value).ok();
         match self.kind {
-            Kind::A => Some(Rdata::A(self.value.first_chunk::<4>().copied()?.into())),
-            Kind::Aaaa => Some(Rdata::Aaaa(self.value.first_chunk::<16>().copied()?.into())),
-            Kind::Cname => name().map(Rdata::Cname),
-            Kind::Ptr => name().map(Rdata::Ptr),
+            RowType::A => Some(Rdata::A(self.value.first_chunk::<4>().copied()?.into())),
+            RowType::Aaaa => Some(Rdata::Aaaa(self.value.first_chunk::<16>().copied()?.into())),
+            RowType::Cname => name().map(Rdata::Cname),
+            RowType::Ptr => name().map(Rdata::Ptr),
         }
     }
 
     /// How much the record counts.
-    pub(crate) fn rank(&self) -> Rank {
+    pub(crate) fn rank(&self) -> RowPriority {
         if self.ttl & STANDBY == 0 {
-            Rank::Active
-        } else if self.kind == Kind::A && self.value == [0; 4] {
-            Rank::Placeholder
+            RowPriority::Active
+        } else if self.kind == RowType::A && self.value == [0; 4] {
+            RowPriority::Placeholder
         } else if self.ttl & DOWN != 0 {
-            Rank::Down
+            RowPriority::Down
         } else {
-            Rank::Standby
+            RowPriority::Standby
         }
     }
 
@@ -99,7 +99,7 @@ impl<'a> Claim<'a> {
         let (value, rest) = rest.split_at_checked(usize::from(length))?;
         let claim = Self {
             layer: LayerId(u16::from_le_bytes([l0, l1])),
-            kind: Kind::read(kind)?,
+            kind: RowType::read(kind)?,
             value,
             source: u32::from_le_bytes([s0, s1, s2, s3]),
             ttl: u32::from_le_bytes([t0, t1, t2, t3]),
@@ -109,14 +109,14 @@ impl<'a> Claim<'a> {
 }
 
 /// The claims to a record, by layer and value.
-pub(crate) fn claims_at(shard: Shard<'_>, at: usize) -> Claims<'_> {
-    match shard.word(at) {
-        Word::Nobody => Claims::new(),
-        Word::By(source) => shown(shard.run(at), source),
-        Word::Told => {
+pub(crate) fn claims_at(shard: ShardView<'_>, at: usize) -> RowClaims<'_> {
+    match shard.provenance(at) {
+        Provenance::NoSource => RowClaims::new(),
+        Provenance::SingleSource(source) => implied_claims(shard.entries_at(at), source),
+        Provenance::PerRow => {
             let mut rest = shard.chunk(at);
             std::iter::from_fn(|| {
-                let (claim, next) = Claim::split(rest)?;
+                let (claim, next) = RowClaim::split(rest)?;
                 rest = next;
                 Some(claim)
             })
@@ -126,11 +126,11 @@ pub(crate) fn claims_at(shard: Shard<'_>, at: usize) -> Claims<'_> {
 }
 
 /// What a source asserts that asserts what the entries say.
-fn shown(run: Run<'_>, source: u32) -> Claims<'_> {
-    run.of_slot(Slot::Own)
-        .filter_map(|entry| Some((Kind::of(entry.rrset.rtype())?, entry)))
+fn implied_claims(run: EntrySlice<'_>, source: u32) -> RowClaims<'_> {
+    run.of_kind(EntryKind::Own)
+        .filter_map(|entry| Some((RowType::from_rtype(entry.rrset.rtype())?, entry)))
         .flat_map(|(kind, entry)| {
-            entry.rrset.rdata().map(move |value| Claim {
+            entry.rrset.rdata().map(move |value| RowClaim {
                 layer: entry.layer,
                 kind,
                 value,
@@ -143,35 +143,35 @@ fn shown(run: Run<'_>, source: u32) -> Claims<'_> {
 
 /// The shortest way to keep the claims to a record, which are sorted, beside
 /// its entries.
-pub(crate) fn told(claims: &[Claim<'_>], entries: &[u8]) -> (Word, Vec<u8>) {
+pub(crate) fn encode_provenance(claims: &[RowClaim<'_>], entries: &[u8]) -> (Provenance, Vec<u8>) {
     let Some(first) = claims.first() else {
-        return (Word::Nobody, Vec::new());
+        return (Provenance::NoSource, Vec::new());
     };
     if claims.iter().all(|claim| claim.source == first.source)
-        && shown(Run::new(entries), first.source)[..] == *claims
+        && implied_claims(EntrySlice::new(entries), first.source)[..] == *claims
     {
-        return (Word::By(first.source), Vec::new());
+        return (Provenance::SingleSource(first.source), Vec::new());
     }
     let mut chunk = Vec::new();
     for claim in claims {
         claim.write_to(&mut chunk);
     }
-    (Word::Told, chunk)
+    (Provenance::PerRow, chunk)
 }
 
 /// Rows of one owner, each of the source of that number, as sorted claims.
 pub(crate) fn claims_of<'a>(
     rows: impl Iterator<Item = (u32, PackedRow<'a>)>,
     layer: LayerId,
-) -> Claims<'a> {
-    let claim = |(source, row): (u32, PackedRow<'a>)| Claim {
+) -> RowClaims<'a> {
+    let claim = |(source, row): (u32, PackedRow<'a>)| RowClaim {
         layer,
         kind: row.kind,
         value: row.value,
         source,
         ttl: row.ttl,
     };
-    let mut claims: Claims<'a> = rows.map(claim).collect();
+    let mut claims: RowClaims<'a> = rows.map(claim).collect();
     claims.sort_unstable();
     claims
 }
@@ -183,11 +183,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_octet_is_read_as_the_type_that_it_was_written_for_or_none() {
-        let kinds = (0..=u8::MAX).filter_map(|octet| Some((octet, Kind::read(octet)?)));
+    fn row_types_survive_a_round_trip_through_an_octet() {
+        let kinds = (0..=u8::MAX).filter_map(|octet| Some((octet, RowType::read(octet)?)));
         let kinds: Vec<_> = kinds.collect();
         for rtype in [Rtype::A, Rtype::AAAA, Rtype::CNAME, Rtype::PTR] {
-            let kind = Kind::of(rtype).unwrap();
+            let kind = RowType::from_rtype(rtype).unwrap();
             assert_eq!(kind.rtype(), rtype);
             assert!(kinds.contains(&(kind.octet(), kind)), "{rtype}");
         }

@@ -2,16 +2,16 @@
 
 use portolan_proto::RrsetRef;
 
-use crate::Holdings;
 use crate::LayerId;
-use crate::Snapshot;
-use crate::shard::Entry;
-use crate::shard::Shard;
-use crate::shard::Slot;
+use crate::NameEntries;
+use crate::TableSnapshot;
+use crate::shard::EntryKind;
+use crate::shard::ShardEntry;
+use crate::shard::ShardView;
 
 // === impl Snapshot ===
 
-impl Snapshot {
+impl TableSnapshot {
     /// Gives `visit` the names that have other records of their own than they had in an
     /// earlier snapshot of the same table, or in none; in lower-case wire form and no
     /// particular order.
@@ -20,18 +20,21 @@ impl Snapshot {
     /// between the two, and nobody has to note changes.
     pub fn changes_since(&self, before: Option<&Self>, mut visit: impl FnMut(&[u8])) {
         for number in self.shards_since(before) {
-            let old = before.map_or_else(|| Shard::new(&[]), |before| before.shard(number));
+            let old = before.map_or_else(|| ShardView::new(&[]), |before| before.shard(number));
             let new = self.shard(number);
             for (at, owner) in new.owners() {
                 let was = old.position(new.tag(at), owner);
-                let was = was.map_or_else(|_| Holdings::default(), |at| Holdings(old.run(at)));
-                if !Holdings(new.run(at)).own().eq(was.own()) {
+                let was = was.map_or_else(
+                    |_| NameEntries::default(),
+                    |at| NameEntries(old.entries_at(at)),
+                );
+                if !NameEntries(new.entries_at(at)).own().eq(was.own()) {
                     visit(owner);
                 }
             }
             for (at, owner) in old.owners() {
                 let is_gone = new.position(old.tag(at), owner).is_err();
-                if is_gone && Holdings(old.run(at)).own().next().is_some() {
+                if is_gone && NameEntries(old.entries_at(at)).own().next().is_some() {
                     visit(owner);
                 }
             }
@@ -41,7 +44,7 @@ impl Snapshot {
 
 // === impl Holdings ===
 
-impl<'s> Holdings<'s> {
+impl<'s> NameEntries<'s> {
     /// The RRsets that a layer has for the name itself, and not for a wildcard above it.
     pub fn rrsets(self, layer: LayerId) -> impl Iterator<Item = RrsetRef<'s>> {
         let own = self.own().filter(move |entry| entry.layer == layer);
@@ -49,8 +52,8 @@ impl<'s> Holdings<'s> {
     }
 
     /// What all layers have for the name itself.
-    fn own(self) -> impl Iterator<Item = Entry<'s>> {
-        self.0.of_slot(Slot::Own)
+    fn own(self) -> impl Iterator<Item = ShardEntry<'s>> {
+        self.0.of_kind(EntryKind::Own)
     }
 }
 
@@ -63,15 +66,15 @@ mod tests {
     use portolan_proto::Rdata;
 
     use super::*;
-    use crate::Builder;
-    use crate::Change;
     use crate::LayerOptions;
-    use crate::Row;
-    use crate::Source;
-    use crate::Table;
+    use crate::RecordRow;
+    use crate::RecordSource;
+    use crate::RecordTable;
+    use crate::SourceChange;
+    use crate::TableBuilder;
 
     /// The names that differ, sorted.
-    fn changes(now: &Snapshot, before: Option<&Snapshot>) -> Vec<String> {
+    fn changes(now: &TableSnapshot, before: Option<&TableSnapshot>) -> Vec<String> {
         let mut names = Vec::new();
         now.changes_since(before, |name| {
             names.push(Name::from_wire(name).unwrap().to_string());
@@ -81,21 +84,21 @@ mod tests {
     }
 
     #[test]
-    fn names_whose_records_differ_are_told() {
-        let table = Arc::new(Table::new());
-        let mut builder = Builder::new(Arc::clone(&table));
+    fn names_whose_records_differ_are_reported() {
+        let table = Arc::new(RecordTable::new());
+        let mut builder = TableBuilder::new(Arc::clone(&table));
         for layer in [0, 1] {
             builder.add_layer(LayerId(layer), LayerOptions::default());
         }
-        let mut say = |layer, source: &str, rows: &[(&str, u8)]| {
-            let rows = rows.iter().map(|(owner, last)| Row {
+        let mut set_rows = |layer, source: &str, rows: &[(&str, u8)]| {
+            let rows = rows.iter().map(|(owner, last)| RecordRow {
                 owner: owner.parse().unwrap(),
                 rdata: Rdata::A([192, 0, 2, *last].into()),
                 ttl: 60,
             });
-            builder.apply(Change {
+            builder.apply(SourceChange {
                 layer: LayerId(layer),
-                source: Source::HostsFile(source.into()),
+                source: RecordSource::HostsFile(source.into()),
                 rows: rows.collect(),
             });
             builder.publish();
@@ -103,22 +106,22 @@ mod tests {
         };
         let many: BTreeMap<String, u8> = (0..200).map(|n| (format!("n{n}.test"), n)).collect();
         let many: Vec<(&str, u8)> = many.iter().map(|(name, last)| (&**name, *last)).collect();
-        let first = say(0, "many", &many);
+        let first = set_rows(0, "many", &many);
         assert_eq!(changes(&first, None).len(), 200);
         assert_eq!(changes(&first, Some(&first)), [""; 0]);
         // A name above that exists by those below it has no records.
-        let second = say(
+        let second = set_rows(
             0,
             "one",
             &[("a.b.test", 1), ("*.c.test", 1), ("n7.test", 7)],
         );
         assert_eq!(changes(&second, Some(&first)), ["*.c.test.", "a.b.test."]);
-        let third = say(1, "two", &[("a.b.test", 2)]);
+        let third = set_rows(1, "two", &[("a.b.test", 2)]);
         assert_eq!(changes(&third, Some(&second)), ["a.b.test."]);
         let held = third.find(b"\x01a\x01b\x04test\0");
         let last = held.rrsets(LayerId(1)).next().unwrap().rdata().next();
         assert_eq!(last, Some(&[192, 0, 2, 2][..]));
-        let fourth = say(0, "one", &[]);
+        let fourth = set_rows(0, "one", &[]);
         assert_eq!(changes(&fourth, Some(&third)), ["*.c.test.", "a.b.test."]);
         assert_eq!(changes(&fourth, Some(&first)), ["a.b.test."]);
     }

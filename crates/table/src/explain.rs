@@ -5,28 +5,28 @@ use std::fmt;
 use portolan_proto::Rdata;
 
 use crate::LayerId;
-use crate::Source;
+use crate::RecordSource;
 
 /// One row of a name, who asserts it, and whether it is answered.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Explanation {
+pub struct RowExplanation {
     /// Layer of the source.
     pub layer: LayerId,
     /// Who asserts the row.
-    pub source: Source,
+    pub source: RecordSource,
     /// Its type and value.
     pub rdata: Rdata,
     /// The TTL the source gives it.
     pub ttl: u32,
     /// Why the value is not answered, if it is not. That an earlier layer has
     /// the name is not told here: the order of layers is the caller's.
-    pub hidden: Option<Reason>,
+    pub hidden: Option<HiddenReason>,
 }
 
 /// Why a row is in no RRset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[non_exhaustive]
-pub enum Reason {
+pub enum HiddenReason {
     /// A CNAME, and the name has addresses or other data in the same layer.
     CnameBesideOtherData,
     /// A CNAME that is not the smallest of several.
@@ -43,7 +43,7 @@ pub enum Reason {
 
 // === impl Reason ===
 
-impl fmt::Display for Reason {
+impl fmt::Display for HiddenReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::CnameBesideOtherData => {

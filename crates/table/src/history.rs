@@ -27,19 +27,19 @@ const WAYS: usize = 16;
 /// The builder is the only writer, and readers take no lock. A name is added before the snapshot
 /// without it is published, so no query finds it in neither place.
 #[derive(Default)]
-pub struct History {
-    removed: RecentSet<MAX_NAMES>,
+pub struct NameHistory {
+    removed: RecentNameSet<MAX_NAMES>,
     /// The parents of removed wildcards.
-    removed_wildcards: RecentSet<MAX_DOMAINS>,
+    removed_wildcards: RecentNameSet<MAX_DOMAINS>,
     /// The parents of current and removed names.
-    parents: RecentSet<MAX_DOMAINS>,
+    parents: RecentNameSet<MAX_DOMAINS>,
 }
 
 /// A set of about `N` names that forgets the oldest. It allocates when the first name is added.
 ///
 /// Only 32-bit fingerprints are stored. A false match merely shortens a TTL.
 #[derive(Default)]
-struct RecentSet<const N: usize> {
+struct RecentNameSet<const N: usize> {
     hasher: RandomState,
     /// Each bucket is ordered newest first. Zero marks a free slot.
     buckets: OnceLock<Box<[[AtomicU32; WAYS]]>>,
@@ -47,7 +47,7 @@ struct RecentSet<const N: usize> {
 
 // === impl History ===
 
-impl History {
+impl NameHistory {
     /// Returns whether the layer has recently lost this name, or a wildcard that covered it.
     #[inline]
     pub fn was_local(&self, name: &[u8]) -> bool {
@@ -63,14 +63,14 @@ impl History {
             || self.parents.contains(name)
     }
 
-    pub(crate) fn note_added(&self, owner: &Name) {
+    pub(crate) fn record_added(&self, owner: &Name) {
         if let Some(parent) = wire::parent(owner.as_wire()) {
             self.parents.insert(parent);
         }
     }
 
-    pub(crate) fn note_removed(&self, owner: &Name) {
-        self.note_added(owner);
+    pub(crate) fn record_removed(&self, owner: &Name) {
+        self.record_added(owner);
         match wire::parent(owner.as_wire()) {
             Some(parent) if owner.is_wildcard() => self.removed_wildcards.insert(parent),
             _ => self.removed.insert(owner.as_wire()),
@@ -80,7 +80,7 @@ impl History {
 
 // === impl RecentSet ===
 
-impl<const N: usize> RecentSet<N> {
+impl<const N: usize> RecentNameSet<N> {
     #[inline]
     fn is_empty(&self) -> bool {
         self.buckets.get().is_none()
@@ -129,10 +129,10 @@ mod tests {
 
     #[test]
     fn a_removed_name_or_wildcard_is_remembered() {
-        let history = History::default();
-        history.note_added(&name("running.example.org"));
-        history.note_removed(&name("app.example.org"));
-        history.note_removed(&name("*.dev.example.org"));
+        let history = NameHistory::default();
+        history.record_added(&name("running.example.org"));
+        history.record_removed(&name("app.example.org"));
+        history.record_removed(&name("*.dev.example.org"));
         for (query, expected) in [
             ("app.example.org", true),
             ("a.dev.example.org", true),
@@ -148,9 +148,9 @@ mod tests {
 
     #[test]
     fn only_siblings_and_the_parent_are_next_to_a_name() {
-        let history = History::default();
-        history.note_added(&name("app.example.org"));
-        history.note_added(&name("nas.lan"));
+        let history = NameHistory::default();
+        history.record_added(&name("app.example.org"));
+        history.record_added(&name("nas.lan"));
         for (query, expected) in [
             ("new.example.org", true),
             ("example.org", true),
@@ -165,14 +165,14 @@ mod tests {
     }
 
     #[test]
-    fn old_names_are_forgotten_and_a_name_that_keeps_leaving_is_not() {
-        let history = History::default();
+    fn old_names_are_forgotten_unless_they_are_removed_again() {
+        let history = NameHistory::default();
         let numbered = |number: usize| name(&format!("n{number}.example.org"));
         let (regular, total) = (name("app.example.org"), 8 * MAX_NAMES);
         for number in 0..total {
-            history.note_removed(&numbered(number));
+            history.record_removed(&numbered(number));
             if number % 1_000 == 0 {
-                history.note_removed(&regular);
+                history.record_removed(&regular);
             }
         }
         let kept = |numbers: std::ops::Range<usize>| {

@@ -6,12 +6,12 @@ use portolan_proto::MAX_NAME;
 use portolan_proto::RrsetRef;
 use portolan_proto::Rtype;
 
-use crate::Holdings;
 use crate::LayerId;
-use crate::Snapshot;
+use crate::NameEntries;
+use crate::TableSnapshot;
 use crate::WildcardDepth;
-use crate::shard::Run;
-use crate::shard::Slot;
+use crate::shard::EntryKind;
+use crate::shard::EntrySlice;
 use crate::wire;
 
 /// What one layer says about a name and a type.
@@ -23,7 +23,7 @@ use crate::wire;
 /// are independent of each other, so a container named `api.shop.example` must not take
 /// `shop.example` away from a proxy that has `*.example`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Lookup<'a> {
+pub enum LayerLookup<'a> {
     /// The RRset that was asked for.
     Answer(RrsetRef<'a>),
     /// The name is an alias, and its CNAME was not what was asked for: the
@@ -41,17 +41,17 @@ pub enum Lookup<'a> {
 
 // === impl Holdings ===
 
-impl Holdings<'_> {
+impl NameEntries<'_> {
     /// Whether a layer has records of the name itself, and not of a wildcard above it.
     pub fn has(&self, layer: LayerId) -> bool {
         let mut entries = self.0.entries();
-        entries.any(|entry| entry.layer == layer && entry.slot == Slot::Own)
+        entries.any(|entry| entry.layer == layer && entry.kind == EntryKind::Own)
     }
 }
 
 // === impl Snapshot ===
 
-impl Snapshot {
+impl TableSnapshot {
     /// Looks a name up in one layer. `qname` is in lower-case wire form.
     ///
     /// Nothing is allocated. A name that exists costs one probe; one that does
@@ -59,7 +59,7 @@ impl Snapshot {
     /// otherwise about one for each doubling of its labels. Each empty
     /// non-terminal between there and the highest wildcard adds one.
     #[inline]
-    pub fn lookup(&self, layer: LayerId, qname: &[u8], qtype: Rtype) -> Lookup<'_> {
+    pub fn lookup(&self, layer: LayerId, qname: &[u8], qtype: Rtype) -> LayerLookup<'_> {
         self.lookup_in(self.find(qname), layer, qname, qtype)
     }
 
@@ -67,28 +67,28 @@ impl Snapshot {
     #[inline]
     pub fn lookup_in<'s>(
         &'s self,
-        holdings: Holdings<'s>,
+        name_entries: NameEntries<'s>,
         layer: LayerId,
         qname: &[u8],
         qtype: Rtype,
-    ) -> Lookup<'s> {
+    ) -> LayerLookup<'s> {
         let mut exists = None;
-        for entry in holdings.0.entries() {
+        for entry in name_entries.0.entries() {
             if entry.layer < layer {
                 continue;
             }
             // What the wildcard below the name holds is not the name's.
-            if entry.layer > layer || entry.slot == Slot::Wildcard {
+            if entry.layer > layer || entry.kind == EntryKind::Wildcard {
                 break;
             }
-            if entry.slot == Slot::Empty {
+            if entry.kind == EntryKind::Empty {
                 return match self.synthesize(layer, qname, qtype) {
-                    Lookup::Unknown => Lookup::EmptyNonTerminal,
+                    LayerLookup::Unknown => LayerLookup::EmptyNonTerminal,
                     found => found,
                 };
             }
             let found = answer(entry.rrset, qtype);
-            if matches!(found, Lookup::Answer(_)) {
+            if matches!(found, LayerLookup::Answer(_)) {
                 return found;
             }
             exists = Some(found);
@@ -105,8 +105,10 @@ impl Snapshot {
             for view in self.layers() {
                 for qtype in [Rtype::A, Rtype::AAAA] {
                     match self.lookup(view.id, &name, qtype) {
-                        Lookup::Answer(set) => addresses.extend(set.rdata().filter_map(address)),
-                        Lookup::Cname(set) => target = set.target(),
+                        LayerLookup::Answer(set) => {
+                            addresses.extend(set.rdata().filter_map(address))
+                        }
+                        LayerLookup::Cname(set) => target = set.target(),
                         _ => {}
                     }
                 }
@@ -119,11 +121,14 @@ impl Snapshot {
 
     /// What a wildcard says about a name that has no records of its own.
     #[inline(never)]
-    fn synthesize(&self, layer: LayerId, qname: &[u8], qtype: Rtype) -> Lookup<'_> {
-        let mut exists = Lookup::Unknown;
-        for entry in self.closest_encloser(layer, qname).of_slot(Slot::Wildcard) {
+    fn synthesize(&self, layer: LayerId, qname: &[u8], qtype: Rtype) -> LayerLookup<'_> {
+        let mut exists = LayerLookup::Unknown;
+        for entry in self
+            .closest_encloser(layer, qname)
+            .of_kind(EntryKind::Wildcard)
+        {
             exists = answer(entry.rrset, qtype);
-            if matches!(exists, Lookup::Answer(_)) {
+            if matches!(exists, LayerLookup::Answer(_)) {
                 break;
             }
         }
@@ -132,15 +137,15 @@ impl Snapshot {
 
     /// Returns the entries of the name whose wildcard, if it has one, matches `qname`: the nearest
     /// ancestor with records or a wildcard.
-    fn closest_encloser(&self, layer: LayerId, qname: &[u8]) -> Run<'_> {
+    fn closest_encloser(&self, layer: LayerId, qname: &[u8]) -> EntrySlice<'_> {
         let Some(view) = self.wildcards_of(layer) else {
-            return Run::default();
+            return EntrySlice::default();
         };
         let may_match = |name: &&[u8]| Some(name.len()) >= view.shortest_wildcard_parent;
         let Some(parent) = wire::parent(qname).filter(may_match) else {
-            return Run::default();
+            return EntrySlice::default();
         };
-        let run = self.run(layer, parent);
+        let run = self.layer_entries(layer, parent);
         if view.wildcard_depth == WildcardDepth::One {
             return run;
         }
@@ -150,8 +155,8 @@ impl Snapshot {
         };
         let above = wire::ancestors(nearest).take_while(may_match);
         std::iter::once(run)
-            .chain(above.map(|name| self.run(layer, name)))
-            .find(|run| run.entries().any(|entry| entry.slot != Slot::Empty))
+            .chain(above.map(|name| self.layer_entries(layer, name)))
+            .find(|run| run.entries().any(|entry| entry.kind != EntryKind::Empty))
             .unwrap_or_default()
     }
 
@@ -159,19 +164,19 @@ impl Snapshot {
     ///
     /// Whatever is above a name that exists exists too, so that halving finds
     /// it: a query name of 127 labels costs eight probes.
-    fn nearest_existing<'n>(&self, layer: LayerId, name: &'n [u8]) -> (&'n [u8], Run<'_>) {
+    fn nearest_existing<'n>(&self, layer: LayerId, name: &'n [u8]) -> (&'n [u8], EntrySlice<'_>) {
         let mut starts = [0u8; MAX_NAME / 2];
         let mut count = 0;
         for (start, above) in starts.iter_mut().zip(wire::ancestors(name)) {
             *start = u8::try_from(name.len() - above.len()).unwrap_or(u8::MAX);
             count += 1;
         }
-        let (mut low, mut high, mut nearest) = (0usize, count, (&[][..], Run::default()));
+        let (mut low, mut high, mut nearest) = (0usize, count, (&[][..], EntrySlice::default()));
         while low < high {
             let middle = low.midpoint(high);
             let start = starts.get(middle).copied().map_or(0, usize::from);
             let above = name.get(start..).unwrap_or_default();
-            let run = self.run(layer, above);
+            let run = self.layer_entries(layer, above);
             if run.is_empty() {
                 low = middle + 1;
             } else {
@@ -191,14 +196,14 @@ fn address(rdata: &[u8]) -> Option<IpAddr> {
 
 /// What one RRset of an owner says about a type.
 #[inline]
-fn answer(rrset: RrsetRef<'_>, qtype: Rtype) -> Lookup<'_> {
+fn answer(rrset: RrsetRef<'_>, qtype: Rtype) -> LayerLookup<'_> {
     match rrset.rtype() {
-        rtype if rtype == qtype => Lookup::Answer(rrset),
+        rtype if rtype == qtype => LayerLookup::Answer(rrset),
         // RFC 1034 §3.6.2: a CNAME stands alone and restarts the query, unless
         // CNAME or ANY is what was asked for.
-        _ if qtype == Rtype::ANY => Lookup::Any,
-        Rtype::CNAME => Lookup::Cname(rrset),
-        _ => Lookup::NoData,
+        _ if qtype == Rtype::ANY => LayerLookup::Any,
+        Rtype::CNAME => LayerLookup::Cname(rrset),
+        _ => LayerLookup::NoData,
     }
 }
 

@@ -5,32 +5,32 @@ use portolan_proto::Rrset;
 use portolan_proto::Rtype;
 use smallvec::SmallVec;
 
+use crate::HiddenReason;
 use crate::LayerId;
-use crate::Reason;
-use crate::claim::Claim;
-use crate::claim::Claims;
-use crate::claim::Rank;
-use crate::kind::Kind;
-use crate::shard::Slot;
+use crate::claim::RowClaim;
+use crate::claim::RowClaims;
+use crate::claim::RowPriority;
+use crate::row_type::RowType;
+use crate::shard::EntryKind;
 use crate::shard::write_entry;
 
 /// Merges the claims to one owner in one layer, which are sorted by value: an
 /// RRset is the union of the values of all sources, smallest value first. The
 /// RRsets are appended to `entries`. Gives how many claims are in none of
 /// them.
-pub(crate) fn merge(claims: &[Claim<'_>], layer: LayerId, entries: &mut Vec<u8>) -> usize {
-    let verdicts = judge(claims);
-    let shown: Claims<'_> = claims
+pub(crate) fn merge(claims: &[RowClaim<'_>], layer: LayerId, entries: &mut Vec<u8>) -> usize {
+    let verdicts = hidden_reasons(claims);
+    let visible: RowClaims<'_> = claims
         .iter()
         .zip(&verdicts)
         .filter(|(_, verdict)| verdict.is_none())
         .map(|(claim, _)| *claim)
         .collect();
-    for of_kind in shown.chunk_by(|left, right| left.kind == right.kind) {
-        write_entry(entries, layer, Slot::Own, |out| encode(of_kind, out));
+    for of_kind in visible.chunk_by(|left, right| left.kind == right.kind) {
+        write_entry(entries, layer, EntryKind::Own, |out| encode(of_kind, out));
     }
-    if let ([], [placeholder, ..]) = (&shown[..], claims) {
-        write_entry(entries, layer, Slot::Own, |out| {
+    if let ([], [placeholder, ..]) = (&visible[..], claims) {
+        write_entry(entries, layer, EntryKind::Own, |out| {
             Rrset::write_record(
                 out,
                 Rtype::HINFO,
@@ -39,28 +39,28 @@ pub(crate) fn merge(claims: &[Claim<'_>], layer: LayerId, entries: &mut Vec<u8>)
             );
         });
     }
-    claims.len() - shown.len()
+    claims.len() - visible.len()
 }
 
 /// Says of each claim to one owner in one layer why it is hidden, if it is.
 /// The claims are sorted by value.
-pub(crate) fn judge(claims: &[Claim<'_>]) -> SmallVec<[Option<Reason>; 4]> {
-    let is_cname = |claim: &Claim<'_>| claim.kind == Kind::Cname;
+pub(crate) fn hidden_reasons(claims: &[RowClaim<'_>]) -> SmallVec<[Option<HiddenReason>; 4]> {
+    let is_cname = |claim: &RowClaim<'_>| claim.kind == RowType::Cname;
     let best = claims
         .iter()
-        .map(Claim::rank)
-        .fold(Rank::Standby, Rank::min);
-    let counts = |claim: &&Claim<'_>| claim.rank() == best;
-    let has_other_data = !claims.iter().filter(counts).all(is_cname);
+        .map(RowClaim::rank)
+        .fold(RowPriority::Standby, RowPriority::min);
+    let is_best = |claim: &&RowClaim<'_>| claim.rank() == best;
+    let has_other_data = !claims.iter().filter(is_best).all(is_cname);
     let mut values = 0;
-    let mut before: Option<&Claim<'_>> = None;
+    let mut before: Option<&RowClaim<'_>> = None;
     let mut verdicts = SmallVec::with_capacity(claims.len());
     for claim in claims {
-        if !counts(&claim) {
+        if !is_best(&claim) {
             verdicts.push(Some(match claim.rank() {
-                Rank::Down => Reason::Down,
-                Rank::Placeholder => Reason::NoAddress,
-                Rank::Active | Rank::Standby => Reason::Standby,
+                RowPriority::Down => HiddenReason::Down,
+                RowPriority::Placeholder => HiddenReason::NoAddress,
+                RowPriority::Active | RowPriority::Standby => HiddenReason::Standby,
             }));
             continue;
         }
@@ -73,9 +73,9 @@ pub(crate) fn judge(claims: &[Claim<'_>]) -> SmallVec<[Option<Reason>; 4]> {
         verdicts.push(match is_cname(claim) {
             // RFC 2181 §10.1: nothing stands beside a CNAME. An address is
             // worth more than an alias.
-            true if has_other_data => Some(Reason::CnameBesideOtherData),
-            true if values > 1 => Some(Reason::SeveralCnames),
-            false if values > MAX_VALUES => Some(Reason::RrsetFull),
+            true if has_other_data => Some(HiddenReason::CnameBesideOtherData),
+            true if values > 1 => Some(HiddenReason::SeveralCnames),
+            false if values > MAX_VALUES => Some(HiddenReason::RrsetFull),
             _ => None,
         });
     }
@@ -83,10 +83,10 @@ pub(crate) fn judge(claims: &[Claim<'_>]) -> SmallVec<[Option<Reason>; 4]> {
 }
 
 /// Encodes claims of one owner and type, sorted by value.
-fn encode(claims: &[Claim<'_>], records: &mut Vec<u8>) {
+fn encode(claims: &[RowClaim<'_>], records: &mut Vec<u8>) {
     // RFC 2181 §5.2: the TTLs of an RRset are the same; the smallest holds for
     // whoever asserts a value.
-    let ttl = claims.iter().map(Claim::seconds).min().unwrap_or(0);
+    let ttl = claims.iter().map(RowClaim::seconds).min().unwrap_or(0);
     for same in claims.chunk_by(|left, right| left.value == right.value) {
         if let Some(claim) = same.first() {
             Rrset::write_record(records, claim.kind.rtype(), ttl, claim.value);

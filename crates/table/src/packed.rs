@@ -7,13 +7,13 @@
 use portolan_proto::Name;
 use portolan_proto::Rdata;
 
-use crate::Row;
-use crate::kind::Kind;
+use crate::RecordRow;
+use crate::row_type::RowType;
 
 /// Rows, one behind the other: length of the owner u8, length of the value u8,
 /// type u8, TTL u32, owner, value.
 #[derive(Debug, Default)]
-pub(crate) struct Packed {
+pub(crate) struct PackedRows {
     /// How many there are.
     count: usize,
     /// The rows.
@@ -26,7 +26,7 @@ pub(crate) struct PackedRow<'a> {
     /// Who the record belongs to.
     pub(crate) owner: &'a [u8],
     /// Type of the value.
-    pub(crate) kind: Kind,
+    pub(crate) kind: RowType,
     /// The value in wire form.
     pub(crate) value: &'a [u8],
     /// Its TTL in seconds.
@@ -35,15 +35,16 @@ pub(crate) struct PackedRow<'a> {
 
 // === impl Packed ===
 
-impl Packed {
+impl PackedRows {
     /// Takes rows over.
-    pub(crate) fn new(rows: &[Row]) -> Self {
-        let length = |row: &Row| HEAD + row.owner.as_wire().len() + value_length(&row.rdata);
+    pub(crate) fn new(rows: &[RecordRow]) -> Self {
+        let length =
+            |row: &RecordRow| ROW_HEADER_LEN + row.owner.as_wire().len() + value_length(&row.rdata);
         let mut octets = Vec::with_capacity(rows.iter().map(length).sum());
         for row in rows {
             let owner = row.owner.as_wire();
             octets.extend_from_slice(&[short(owner.len()), short(value_length(&row.rdata))]);
-            octets.push(Kind::of_value(&row.rdata).octet());
+            octets.push(RowType::from_rdata(&row.rdata).octet());
             octets.extend_from_slice(&row.ttl.to_le_bytes());
             octets.extend_from_slice(owner);
             row.rdata.write_to(&mut octets);
@@ -70,7 +71,7 @@ impl Packed {
         std::iter::from_fn(move || {
             let row = self.row(at)?;
             let begin = at;
-            at += u32::try_from(HEAD + row.owner.len() + row.value.len()).ok()?;
+            at += u32::try_from(ROW_HEADER_LEN + row.owner.len() + row.value.len()).ok()?;
             Some((begin, row))
         })
     }
@@ -78,11 +79,12 @@ impl Packed {
     /// The row that begins at a place.
     pub(crate) fn row(&self, at: u32) -> Option<PackedRow<'_>> {
         let octets = self.octets.get(usize::try_from(at).ok()?..)?;
-        let ([owner, value, kind, t0, t1, t2, t3], rest) = octets.split_first_chunk::<HEAD>()?;
+        let ([owner, value, kind, t0, t1, t2, t3], rest) =
+            octets.split_first_chunk::<ROW_HEADER_LEN>()?;
         let (owner, rest) = rest.split_at_checked(usize::from(*owner))?;
         Some(PackedRow {
             owner,
-            kind: Kind::read(*kind)?,
+            kind: RowType::read(*kind)?,
             value: rest.get(..usize::from(*value))?,
             ttl: u32::from_le_bytes([*t0, *t1, *t2, *t3]),
         })
@@ -93,7 +95,7 @@ impl Packed {
 
 impl PackedRow<'_> {
     /// Whether two rows say the same but for the TTL.
-    pub(crate) fn is_like(&self, other: &Self) -> bool {
+    pub(crate) fn eq_ignoring_ttl(&self, other: &Self) -> bool {
         (self.owner, self.kind, self.value) == (other.owner, other.kind, other.value)
     }
 }
@@ -113,14 +115,14 @@ fn short(length: usize) -> u8 {
 }
 
 /// Octets of a row before its owner.
-const HEAD: usize = 7;
+const ROW_HEADER_LEN: usize = 7;
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn rows_are_found_as_they_were_put_in() {
+    fn rows_survive_a_round_trip() {
         let long = format!("{}.example", ["a".repeat(60), "b".repeat(60)].join("."));
         let rows = [
             (".", Rdata::A([192, 0, 2, 1].into()), 0),
@@ -128,12 +130,12 @@ mod tests {
             ("b.example", Rdata::Aaaa("2001:db8::1".parse().unwrap()), 60),
             ("c.example", Rdata::Cname(".".parse().unwrap()), 5),
         ]
-        .map(|(owner, rdata, ttl)| Row {
+        .map(|(owner, rdata, ttl)| RecordRow {
             owner: owner.parse().unwrap(),
             rdata,
             ttl,
         });
-        let packed = Packed::new(&rows);
+        let packed = PackedRows::new(&rows);
         assert_eq!(packed.len(), rows.len());
         assert_eq!(packed.iter().count(), rows.len());
         for ((at, found), row) in packed.iter().zip(&rows) {
@@ -141,7 +143,7 @@ mod tests {
             row.rdata.write_to(&mut value);
             let expected = PackedRow {
                 owner: row.owner.as_wire(),
-                kind: Kind::of_value(&row.rdata),
+                kind: RowType::from_rdata(&row.rdata),
                 value: &value,
                 ttl: row.ttl,
             };
@@ -151,21 +153,21 @@ mod tests {
     }
 
     #[test]
-    fn rows_that_differ_in_the_ttl_are_alike() {
-        let row = |last: u8, ttl| Row {
+    fn rows_are_compared_ignoring_the_ttl() {
+        let row = |last: u8, ttl| RecordRow {
             owner: "a.example".parse().unwrap(),
             rdata: Rdata::A([192, 0, 2, last].into()),
             ttl,
         };
-        let packed = Packed::new(&[row(1, 60), row(1, 5), row(2, 60)]);
+        let packed = PackedRows::new(&[row(1, 60), row(1, 5), row(2, 60)]);
         let [first, second, third]: [PackedRow<'_>; 3] = packed
             .iter()
             .map(|(_, row)| row)
             .collect::<Vec<_>>()
             .try_into()
             .unwrap();
-        assert!(first.is_like(&second));
-        assert!(!first.is_like(&third));
+        assert!(first.eq_ignoring_ttl(&second));
+        assert!(!first.eq_ignoring_ttl(&third));
         assert!(second < first, "the smaller TTL comes first");
         assert!(first < third);
     }

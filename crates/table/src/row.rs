@@ -12,7 +12,7 @@ use portolan_proto::Rdata;
 
 /// One record that a source asserts.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Row {
+pub struct RecordRow {
     /// Who the record belongs to; a first label `*` makes it a wildcard.
     pub owner: Name,
     /// Its type and value.
@@ -46,7 +46,7 @@ pub enum WildcardDepth {
 /// Who asserts a row. A source alone changes or withdraws its rows.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[non_exhaustive]
-pub enum Source {
+pub enum RecordSource {
     /// Lines within a configuration file.
     Inline,
     /// A hosts file, by path.
@@ -87,31 +87,31 @@ pub enum Source {
         /// Number that the member gave the source.
         key: u64,
         /// What the source is, and at which member.
-        caption: Caption,
+        caption: SourceCaption,
     },
 }
 
 /// Words for people beside what tells sources apart: all are equal, so that a
 /// source that is described in other words is still the same.
 #[derive(Clone, Debug)]
-pub struct Caption(pub Arc<str>);
+pub struct SourceCaption(pub Arc<str>);
 
 /// A source's rows from now on: everything it asserted before is replaced.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Change {
+pub struct SourceChange {
     /// Layer of the source.
     pub layer: LayerId,
     /// The source.
-    pub source: Source,
+    pub source: RecordSource,
     /// All its rows; none withdraws the source.
-    pub rows: Vec<Row>,
+    pub rows: Vec<RecordRow>,
 }
 
 /// Changes that become visible together.
 #[derive(Default)]
-pub struct Batch {
+pub struct ChangeBatch {
     /// The changes.
-    pub changes: Vec<Change>,
+    pub changes: Vec<SourceChange>,
     /// Called once the changes are visible to every query that begins
     /// afterwards.
     pub published: Option<Box<dyn FnOnce() + Send>>,
@@ -119,7 +119,7 @@ pub struct Batch {
 
 // === impl Row ===
 
-impl Row {
+impl RecordRow {
     /// The record as one that counts only while no other source of the layer
     /// has a record of its owner that is not on standby.
     #[must_use]
@@ -176,7 +176,7 @@ impl Row {
 
 // === impl Source ===
 
-impl fmt::Display for Source {
+impl fmt::Display for RecordSource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Inline => f.write_str("configuration"),
@@ -199,25 +199,25 @@ impl fmt::Display for Source {
 
 // === impl Caption ===
 
-impl PartialEq for Caption {
+impl PartialEq for SourceCaption {
     fn eq(&self, _other: &Self) -> bool {
         true
     }
 }
 
-impl Eq for Caption {}
+impl Eq for SourceCaption {}
 
-impl Hash for Caption {
+impl Hash for SourceCaption {
     fn hash<H: Hasher>(&self, _state: &mut H) {}
 }
 
-impl PartialOrd for Caption {
+impl PartialOrd for SourceCaption {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl Ord for Caption {
+impl Ord for SourceCaption {
     fn cmp(&self, _other: &Self) -> Ordering {
         Ordering::Equal
     }
@@ -225,7 +225,7 @@ impl Ord for Caption {
 
 // === impl Batch ===
 
-impl fmt::Debug for Batch {
+impl fmt::Debug for ChangeBatch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Batch")
             .field("changes", &self.changes)
@@ -255,11 +255,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_source_of_another_member_is_known_by_its_number() {
-        let source = |key, caption: &str| Source::Remote {
+    fn a_remote_source_is_identified_by_its_key_not_its_caption() {
+        let source = |key, caption: &str| RecordSource::Remote {
             member: "a#1".into(),
             key,
-            caption: Caption(caption.into()),
+            caption: SourceCaption(caption.into()),
         };
         assert_eq!(source(1, "container app on a"), source(1, ""));
         assert_ne!(source(1, ""), source(2, ""));

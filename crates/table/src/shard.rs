@@ -22,7 +22,7 @@
 
 mod edit;
 
-pub(crate) use edit::Edit;
+pub(crate) use edit::ShardEdit;
 
 use portolan_proto::RrsetRef;
 use portolan_proto::are_equal;
@@ -31,26 +31,26 @@ use crate::LayerId;
 
 /// The names of one shard.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Shard<'a>(&'a [u8]);
+pub(crate) struct ShardView<'a>(&'a [u8]);
 
 /// What a name holds in all layers, or in one: entries, one behind the other.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Run<'a>(&'a [u8]);
+pub(crate) struct EntrySlice<'a>(&'a [u8]);
 
 /// One RRset, or the mark of an empty non-terminal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Entry<'a> {
+pub(crate) struct ShardEntry<'a> {
     /// Layer.
     pub(crate) layer: LayerId,
     /// What the entry is to its owner.
-    pub(crate) slot: Slot,
+    pub(crate) kind: EntryKind,
     /// The RRset; without records in [`Slot::Empty`].
     pub(crate) rrset: RrsetRef<'a>,
 }
 
 /// What an entry is to its owner. The order is that within a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Slot {
+pub(crate) enum EntryKind {
     /// The owner exists and holds no RRset: an empty non-terminal
     /// (RFC 4592 §2.2.2).
     Empty,
@@ -62,19 +62,19 @@ pub(crate) enum Slot {
 
 /// Who asserts a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Word {
+pub(crate) enum Provenance {
     /// Nobody: the name only lies above others.
-    Nobody,
+    NoSource,
     /// One source alone, in one layer, and all it says is what the entries
     /// say.
-    By(u32),
+    SingleSource(u32),
     /// The record's chunk tells.
-    Told,
+    PerRow,
 }
 
 // === impl Shard ===
 
-impl<'a> Shard<'a> {
+impl<'a> ShardView<'a> {
     /// Reads a shard; no octets are a shard without names.
     pub(crate) fn new(octets: &'a [u8]) -> Self {
         Self(octets)
@@ -82,7 +82,7 @@ impl<'a> Shard<'a> {
 
     /// What a name holds in all layers.
     #[inline]
-    pub(crate) fn find(self, tag: u16, owner: &[u8]) -> Run<'a> {
+    pub(crate) fn find(self, tag: u16, owner: &[u8]) -> EntrySlice<'a> {
         self.find_from(self.first(tag), tag, owner)
     }
 
@@ -94,14 +94,14 @@ impl<'a> Shard<'a> {
 
     /// What a name holds in all layers, if its record stands at `at` or behind.
     #[inline]
-    pub(crate) fn find_from(self, mut at: usize, tag: u16, owner: &[u8]) -> Run<'a> {
+    pub(crate) fn find_from(self, mut at: usize, tag: u16, owner: &[u8]) -> EntrySlice<'a> {
         while let Some(record) = self.of_tag_at(at, tag) {
-            if let Some(run) = run_of(record, owner) {
+            if let Some(run) = entries_if_owner(record, owner) {
                 return run;
             }
             at += 1;
         }
-        Run::default()
+        EntrySlice::default()
     }
 
     /// The record that stands somewhere, if it is one of a tag.
@@ -153,27 +153,31 @@ impl<'a> Shard<'a> {
 
     /// What the owner of a record holds in all layers.
     #[inline]
-    pub(crate) fn run(self, at: usize) -> Run<'a> {
+    pub(crate) fn entries_at(self, at: usize) -> EntrySlice<'a> {
         let record = self.record(at);
         let length = record.first().copied().map_or(0, usize::from);
-        Run(record.get(1 + length..).unwrap_or_default())
+        EntrySlice(record.get(1 + length..).unwrap_or_default())
     }
 
     /// Who asserts a record.
-    pub(crate) fn word(self, at: usize) -> Word {
-        self.words()
+    pub(crate) fn provenance(self, at: usize) -> Provenance {
+        self.provenances()
             .get(at)
-            .map_or(Word::Nobody, |word| read(*word))
+            .map_or(Provenance::NoSource, |word| read_provenance(*word))
     }
 
     /// What the chunk of a record says; nothing if it has none.
     pub(crate) fn chunk(self, at: usize) -> &'a [u8] {
-        if self.word(at) != Word::Told {
+        if self.provenance(at) != Provenance::PerRow {
             return &[];
         }
-        let before = self.words().iter().take(at);
-        let before = before.filter(|word| read(**word) == Word::Told).count();
-        Chunks(self.chunks()).nth(before).unwrap_or_default()
+        let before = self.provenances().iter().take(at);
+        let before = before
+            .filter(|word| read_provenance(**word) == Provenance::PerRow)
+            .count();
+        ClaimChunkIter(self.chunks())
+            .nth(before)
+            .unwrap_or_default()
     }
 
     /// All that look-ups read, and so all that readers can tell apart.
@@ -200,7 +204,7 @@ impl<'a> Shard<'a> {
     /// The head.
     #[inline]
     fn head(self) -> [usize; 2] {
-        match self.0.first_chunk::<HEAD>() {
+        match self.0.first_chunk::<HEADER_LEN>() {
             Some([c0, c1, c2, c3, e0, e1, e2, e3]) => {
                 [[*c0, *c1, *c2, *c3], [*e0, *e1, *e2, *e3]].map(number)
             }
@@ -210,8 +214,10 @@ impl<'a> Shard<'a> {
 
     /// The index.
     #[inline]
-    fn index(self) -> &'a [[u8; SLOT]] {
-        let octets = self.0.get(HEAD..HEAD + SLOT * self.count());
+    fn index(self) -> &'a [[u8; INDEX_SLOT_LEN]] {
+        let octets = self
+            .0
+            .get(HEADER_LEN..HEADER_LEN + INDEX_SLOT_LEN * self.count());
         octets.unwrap_or_default().as_chunks().0
     }
 
@@ -227,22 +233,22 @@ impl<'a> Shard<'a> {
     }
 
     /// The words.
-    fn words(self) -> &'a [[u8; WORD]] {
+    fn provenances(self) -> &'a [[u8; U32_LEN]] {
         let end = self.end();
-        let octets = self.0.get(end..end + WORD * self.count());
+        let octets = self.0.get(end..end + U32_LEN * self.count());
         octets.unwrap_or_default().as_chunks().0
     }
 
     /// The chunks.
     fn chunks(self) -> &'a [u8] {
-        let start = self.end() + WORD * self.count();
+        let start = self.end() + U32_LEN * self.count();
         self.0.get(start..).unwrap_or_default()
     }
 }
 
 // === impl Run ===
 
-impl<'a> Run<'a> {
+impl<'a> EntrySlice<'a> {
     /// Takes entries, one behind the other.
     pub(crate) fn new(entries: &'a [u8]) -> Self {
         Self(entries)
@@ -293,30 +299,30 @@ impl<'a> Run<'a> {
 
     /// The entries.
     #[inline]
-    pub(crate) fn entries(self) -> impl Iterator<Item = Entry<'a>> {
+    pub(crate) fn entries(self) -> impl Iterator<Item = ShardEntry<'a>> {
         let mut rest = self.0;
         std::iter::from_fn(move || {
             let (layer, length) = head(rest)?;
             let (entry, next) = rest.split_at_checked(length)?;
             rest = next;
-            Some(Entry {
+            Some(ShardEntry {
                 layer,
-                slot: Slot::read(entry.get(2).copied()?),
-                rrset: RrsetRef::from_wire(entry.get(ENTRY..)?),
+                kind: EntryKind::read(entry.get(2).copied()?),
+                rrset: RrsetRef::from_wire(entry.get(ENTRY_HEADER_LEN..)?),
             })
         })
     }
 
     /// The entries of one slot.
     #[inline]
-    pub(crate) fn of_slot(self, slot: Slot) -> impl Iterator<Item = Entry<'a>> {
-        self.entries().filter(move |entry| entry.slot == slot)
+    pub(crate) fn of_kind(self, kind: EntryKind) -> impl Iterator<Item = ShardEntry<'a>> {
+        self.entries().filter(move |entry| entry.kind == kind)
     }
 }
 
 // === impl Slot ===
 
-impl Slot {
+impl EntryKind {
     /// From an octet.
     #[inline]
     fn read(octet: u8) -> Self {
@@ -339,13 +345,13 @@ impl Slot {
 
 // === impl Word ===
 
-impl Word {
+impl Provenance {
     /// As octets.
-    fn octets(self) -> [u8; WORD] {
+    fn octets(self) -> [u8; U32_LEN] {
         match self {
-            Self::Nobody => NOBODY,
-            Self::Told => TOLD,
-            Self::By(source) => source,
+            Self::NoSource => NO_SOURCE,
+            Self::PerRow => PER_ROW,
+            Self::SingleSource(source) => source,
         }
         .to_le_bytes()
     }
@@ -353,10 +359,10 @@ impl Word {
 
 /// What a record says that its owner holds, if that is who is asked for.
 #[inline]
-pub(crate) fn run_of<'a>(record: &'a [u8], owner: &[u8]) -> Option<Run<'a>> {
+pub(crate) fn entries_if_owner<'a>(record: &'a [u8], owner: &[u8]) -> Option<EntrySlice<'a>> {
     let (length, rest) = record.split_first()?;
     let (found, entries) = rest.split_at_checked(usize::from(*length))?;
-    are_equal(found, owner).then_some(Run(entries))
+    are_equal(found, owner).then_some(EntrySlice(entries))
 }
 
 /// Reads a record, or most of it, to have it in the cache of the processor.
@@ -370,29 +376,29 @@ pub(crate) fn touch(record: &[u8]) -> u8 {
 pub(crate) fn write_entry(
     entries: &mut Vec<u8>,
     layer: LayerId,
-    slot: Slot,
+    kind: EntryKind,
     write: impl FnOnce(&mut Vec<u8>),
 ) {
     entries.extend_from_slice(&layer.0.to_le_bytes());
-    entries.extend_from_slice(&[slot.octet(), 0, 0]);
+    entries.extend_from_slice(&[kind.octet(), 0, 0]);
     let start = entries.len();
     write(entries);
     let length = u16::try_from(entries.len() - start).expect("an RRset fits a message");
-    if let Some(place) = entries.get_mut(start - 2..start) {
-        place.copy_from_slice(&length.to_le_bytes());
+    if let Some(length_field) = entries.get_mut(start - 2..start) {
+        length_field.copy_from_slice(&length.to_le_bytes());
     }
 }
 
 /// Chunks, one behind the other.
-struct Chunks<'a>(&'a [u8]);
+struct ClaimChunkIter<'a>(&'a [u8]);
 
 // === impl Chunks ===
 
-impl<'a> Iterator for Chunks<'a> {
+impl<'a> Iterator for ClaimChunkIter<'a> {
     type Item = &'a [u8];
 
     fn next(&mut self) -> Option<&'a [u8]> {
-        let (length, rest) = self.0.split_first_chunk::<WORD>()?;
+        let (length, rest) = self.0.split_first_chunk::<U32_LEN>()?;
         let (chunk, rest) = rest.split_at_checked(number(*length))?;
         self.0 = rest;
         Some(chunk)
@@ -402,9 +408,12 @@ impl<'a> Iterator for Chunks<'a> {
 /// Layer and octets of the first of some entries.
 #[inline]
 fn head(entries: &[u8]) -> Option<(LayerId, usize)> {
-    let [a0, a1, _, l0, l1] = *entries.first_chunk::<ENTRY>()?;
+    let [a0, a1, _, l0, l1] = *entries.first_chunk::<ENTRY_HEADER_LEN>()?;
     let length = usize::from(u16::from_le_bytes([l0, l1]));
-    Some((LayerId(u16::from_le_bytes([a0, a1])), ENTRY + length))
+    Some((
+        LayerId(u16::from_le_bytes([a0, a1])),
+        ENTRY_HEADER_LEN + length,
+    ))
 }
 
 /// Where a tag is in an index if tags are spread perfectly.
@@ -418,7 +427,7 @@ fn expected(tag: u16, count: usize) -> usize {
 /// Tags are spread evenly, so that one is found near where it would stand if
 /// they were spread perfectly; halving would touch more of the index.
 #[inline]
-fn first_of(index: &[[u8; SLOT]], tag: u16) -> usize {
+fn first_of(index: &[[u8; INDEX_SLOT_LEN]], tag: u16) -> usize {
     let mut at = expected(tag, index.len());
     let is_below = |at: usize| index.get(at).is_some_and(|slot| tag_of(slot) < tag);
     while is_below(at) {
@@ -432,50 +441,50 @@ fn first_of(index: &[[u8; SLOT]], tag: u16) -> usize {
 
 /// The tag in a slot of the index.
 #[inline]
-fn tag_of(slot: &[u8; SLOT]) -> u16 {
+fn tag_of(slot: &[u8; INDEX_SLOT_LEN]) -> u16 {
     let [t0, t1, ..] = *slot;
     u16::from_le_bytes([t0, t1])
 }
 
 /// Where the record of a slot of the index begins.
 #[inline]
-fn offset_of(slot: &[u8; SLOT]) -> usize {
+fn offset_of(slot: &[u8; INDEX_SLOT_LEN]) -> usize {
     let [_, _, offset @ ..] = *slot;
     number(offset)
 }
 
 /// A number.
 #[inline]
-fn number(octets: [u8; WORD]) -> usize {
+fn number(octets: [u8; U32_LEN]) -> usize {
     usize::try_from(u32::from_le_bytes(octets)).unwrap_or(usize::MAX)
 }
 
 /// A word.
-fn read(octets: [u8; WORD]) -> Word {
+fn read_provenance(octets: [u8; U32_LEN]) -> Provenance {
     match u32::from_le_bytes(octets) {
-        NOBODY => Word::Nobody,
-        TOLD => Word::Told,
-        source => Word::By(source),
+        NO_SOURCE => Provenance::NoSource,
+        PER_ROW => Provenance::PerRow,
+        source => Provenance::SingleSource(source),
     }
 }
 
 /// Octets before the index.
-const HEAD: usize = 8;
+const HEADER_LEN: usize = 8;
 
 /// Octets of a slot of the index.
-const SLOT: usize = 6;
+const INDEX_SLOT_LEN: usize = 6;
 
 /// Octets of a word.
-const WORD: usize = 4;
+const U32_LEN: usize = 4;
 
 /// Octets of an entry before its RRset.
-const ENTRY: usize = 5;
+const ENTRY_HEADER_LEN: usize = 5;
 
 /// The word of a record that nobody asserts.
-const NOBODY: u32 = u32::MAX;
+const NO_SOURCE: u32 = u32::MAX;
 
 /// The word of a record that has a chunk.
-const TOLD: u32 = u32::MAX - 1;
+const PER_ROW: u32 = u32::MAX - 1;
 
 /// Octets that come from memory together.
 const CACHE_LINE: usize = 64;

@@ -12,32 +12,32 @@ use std::sync::Arc;
 
 use foldhash::quality::RandomState;
 
-use crate::History;
 use crate::LayerId;
+use crate::NameHistory;
 use crate::WildcardDepth;
-use crate::shard::Run;
-use crate::shard::Shard;
-use crate::shard::run_of;
+use crate::shard::EntrySlice;
+use crate::shard::ShardView;
+use crate::shard::entries_if_owner;
 use crate::shard::touch;
 
 /// The table at one moment. It never changes.
-pub struct Snapshot {
+pub struct TableSnapshot {
     /// Rises with each snapshot.
     serial: u32,
     /// Keyed, because names come from the network: nobody outside can choose
     /// names that fall into one shard.
     hasher: RandomState,
     /// The layers, by id.
-    layers: Box<[LayerView]>,
+    layers: Box<[LayerLookupParams]>,
     /// The history of each layer, in the same order. Later snapshots go on adding to them.
-    histories: Box<[Arc<History>]>,
+    histories: Box<[Arc<NameHistory>]>,
     /// The shards.
-    groups: [Arc<Group>; GROUPS],
+    groups: [Arc<ShardGroup>; GROUPS],
 }
 
 /// How a layer is read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct LayerView {
+pub(crate) struct LayerLookupParams {
     /// Its id.
     pub(crate) id: LayerId,
     /// How far its wildcards reach.
@@ -49,7 +49,7 @@ pub(crate) struct LayerView {
 
 /// Where a name belongs, in every snapshot of one table.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) struct Place {
+pub(crate) struct HashSlot {
     /// Number of the shard.
     pub(crate) shard: u16,
     /// Sort key within the shard.
@@ -58,13 +58,13 @@ pub(crate) struct Place {
 
 /// What a name holds in all layers of a snapshot; at first, nothing.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Holdings<'s>(pub(crate) Run<'s>);
+pub struct NameEntries<'s>(pub(crate) EntrySlice<'s>);
 
 /// Where a name is looked for.
 #[derive(Clone, Copy, Default)]
-struct Spot<'s> {
+struct LookupCursor<'s> {
     /// Its shard.
-    shard: Shard<'s>,
+    shard: ShardView<'s>,
     /// Its sort key within the shard.
     tag: u16,
     /// Where the records with that key begin.
@@ -75,19 +75,19 @@ struct Spot<'s> {
 
 /// Some of the blocks.
 #[derive(Clone)]
-struct Group([Arc<Block>; BLOCKS]);
+struct ShardGroup([Arc<ShardBlock>; BLOCKS]);
 
 /// Some of the shards; an empty shard is none.
 #[derive(Clone)]
-struct Block([Option<Arc<[u8]>>; SHARDS]);
+struct ShardBlock([Option<Arc<[u8]>>; SHARDS]);
 
 // === impl Snapshot ===
 
-impl Snapshot {
+impl TableSnapshot {
     /// A snapshot without names and layers.
     pub(crate) fn empty() -> Self {
-        let block = Arc::new(Block([const { None }; SHARDS]));
-        let group = Arc::new(Group(std::array::from_fn(|_| Arc::clone(&block))));
+        let block = Arc::new(ShardBlock([const { None }; SHARDS]));
+        let group = Arc::new(ShardGroup(std::array::from_fn(|_| Arc::clone(&block))));
         Self {
             serial: 1,
             hasher: RandomState::default(),
@@ -105,28 +105,28 @@ impl Snapshot {
 
     /// Returns the recent names of a layer.
     #[inline]
-    pub fn history(&self, layer: LayerId) -> Option<&History> {
+    pub fn history(&self, layer: LayerId) -> Option<&NameHistory> {
         let index = self.layers.binary_search_by_key(&layer, |view| view.id);
         self.histories.get(index.ok()?).map(Arc::as_ref)
     }
 
     /// Where a name belongs. The name is in lower-case wire form.
     #[inline]
-    pub(crate) fn place(&self, name: &[u8]) -> Place {
+    pub(crate) fn hash_slot(&self, name: &[u8]) -> HashSlot {
         let mut hasher = self.hasher.build_hasher();
         hasher.write(name);
         let [s0, s1, .., t0, t1] = hasher.finish().to_be_bytes();
-        Place {
-            shard: u16::from_be_bytes([s0, s1]) % TOTAL,
+        HashSlot {
+            shard: u16::from_be_bytes([s0, s1]) % TOTAL_SHARDS,
             tag: u16::from_be_bytes([t0, t1]),
         }
     }
 
     /// What a name holds. The name is in lower-case wire form.
     #[inline]
-    pub fn find(&self, name: &[u8]) -> Holdings<'_> {
-        let place = self.place(name);
-        Holdings(self.shard(place.shard).find(place.tag, name))
+    pub fn find(&self, name: &[u8]) -> NameEntries<'_> {
+        let hash_slot = self.hash_slot(name);
+        NameEntries(self.shard(hash_slot.shard).find(hash_slot.tag, name))
     }
 
     /// What each of some names holds.
@@ -134,42 +134,42 @@ impl Snapshot {
     /// In a large table each name is waited for, twice: memory is slow. Here
     /// the names are waited for together, because nothing depends on what was
     /// read for another.
-    pub fn find_all<'s>(&'s self, names: &[&[u8]], holdings: &mut [Holdings<'s>]) {
-        if let ([name], [holdings, ..]) = (names, &mut *holdings) {
-            *holdings = self.find(name);
+    pub fn find_all<'s>(&'s self, names: &[&[u8]], found: &mut [NameEntries<'s>]) {
+        if let ([name], [found, ..]) = (names, &mut *found) {
+            *found = self.find(name);
             return;
         }
-        let holdings = holdings.chunks_mut(TOGETHER);
-        for (names, holdings) in names.chunks(TOGETHER).zip(holdings) {
+        let found = found.chunks_mut(MAX_LOOKUP_BATCH);
+        for (names, found) in names.chunks(MAX_LOOKUP_BATCH).zip(found) {
             // Each loop does one thing: the less there is between two reads, the
             // more of them are under way at once.
-            let mut places = [Place::default(); TOGETHER];
-            for (place, name) in places.iter_mut().zip(names) {
-                *place = self.place(name);
+            let mut hash_slots = [HashSlot::default(); MAX_LOOKUP_BATCH];
+            for (hash_slot, name) in hash_slots.iter_mut().zip(names) {
+                *hash_slot = self.hash_slot(name);
             }
-            let mut spots = [Spot::default(); TOGETHER];
-            for (spot, place) in spots.iter_mut().zip(&places).take(names.len()) {
-                spot.shard = self.shard(place.shard);
-                spot.tag = place.tag;
+            let mut cursors = [LookupCursor::default(); MAX_LOOKUP_BATCH];
+            for (cursor, hash_slot) in cursors.iter_mut().zip(&hash_slots).take(names.len()) {
+                cursor.shard = self.shard(hash_slot.shard);
+                cursor.tag = hash_slot.tag;
             }
             let mut touched = 0;
-            for spot in spots.iter().take(names.len()) {
-                touched ^= spot.shard.touch_head();
+            for cursor in cursors.iter().take(names.len()) {
+                touched ^= cursor.shard.touch_head();
             }
-            for spot in spots.iter_mut().take(names.len()) {
-                spot.first = spot.shard.first(spot.tag);
-                spot.record = spot.shard.of_tag_at(spot.first, spot.tag);
+            for cursor in cursors.iter_mut().take(names.len()) {
+                cursor.first = cursor.shard.first(cursor.tag);
+                cursor.record = cursor.shard.of_tag_at(cursor.first, cursor.tag);
             }
-            for spot in spots.iter().take(names.len()) {
-                touched ^= spot.record.map_or(0, touch);
+            for cursor in cursors.iter().take(names.len()) {
+                touched ^= cursor.record.map_or(0, touch);
             }
             black_box(touched);
-            for ((spot, name), holdings) in spots.iter().zip(names).zip(holdings) {
-                let run = spot.record.map(|record| run_of(record, name));
-                *holdings = Holdings(match run {
+            for ((cursor, name), found) in cursors.iter().zip(names).zip(found) {
+                let run = cursor.record.map(|record| entries_if_owner(record, name));
+                *found = NameEntries(match run {
                     Some(Some(run)) => run,
-                    Some(None) => spot.shard.find_from(spot.first + 1, spot.tag, name),
-                    None => Run::default(),
+                    Some(None) => cursor.shard.find_from(cursor.first + 1, cursor.tag, name),
+                    None => EntrySlice::default(),
                 });
             }
         }
@@ -191,8 +191,8 @@ impl Snapshot {
     pub(crate) fn next(
         &self,
         draft: &Self,
-        layers: Box<[LayerView]>,
-        histories: Box<[Arc<History>]>,
+        layers: Box<[LayerLookupParams]>,
+        histories: Box<[Arc<NameHistory>]>,
     ) -> Self {
         Self {
             serial: self.serial.wrapping_add(1),
@@ -205,19 +205,19 @@ impl Snapshot {
 
     /// What a name holds in a layer; nothing if it does not exist there.
     #[inline]
-    pub(crate) fn run(&self, layer: LayerId, name: &[u8]) -> Run<'_> {
+    pub(crate) fn layer_entries(&self, layer: LayerId, name: &[u8]) -> EntrySlice<'_> {
         self.find(name).0.of_layer(layer)
     }
 
     /// A shard.
     #[inline]
-    pub(crate) fn shard(&self, number: u16) -> Shard<'_> {
-        Shard::new(self.octets(number).map_or(&[], |octets| octets))
+    pub(crate) fn shard(&self, number: u16) -> ShardView<'_> {
+        ShardView::new(self.octets(number).map_or(&[], |octets| octets))
     }
 
     /// All shards.
-    pub(crate) fn shards(&self) -> impl Iterator<Item = Shard<'_>> {
-        (0..TOTAL).map(|number| self.shard(number))
+    pub(crate) fn shards(&self) -> impl Iterator<Item = ShardView<'_>> {
+        (0..TOTAL_SHARDS).map(|number| self.shard(number))
     }
 
     /// The octets of a shard, unless it is empty.
@@ -256,22 +256,22 @@ impl Snapshot {
     /// Replaces a shard.
     pub(crate) fn replace(&mut self, number: u16, octets: Option<Arc<[u8]>>) {
         let [group, block, shard] = indices(number);
-        let place = self
+        let entry = self
             .groups
             .get_mut(group)
             .and_then(|group| Arc::make_mut(group).0.get_mut(block))
             .and_then(|block| Arc::make_mut(block).0.get_mut(shard))
             .expect("a place is within the shards");
-        *place = octets;
+        *entry = octets;
     }
 
     /// The layers, by id.
-    pub(crate) fn layers(&self) -> &[LayerView] {
+    pub(crate) fn layers(&self) -> &[LayerLookupParams] {
         &self.layers
     }
 
     /// How to read a layer that has wildcards.
-    pub(crate) fn wildcards_of(&self, layer: LayerId) -> Option<LayerView> {
+    pub(crate) fn wildcards_of(&self, layer: LayerId) -> Option<LayerLookupParams> {
         self.layers
             .iter()
             .find(|view| view.id == layer)
@@ -323,9 +323,9 @@ const BLOCKS: usize = 16;
 const SHARDS: usize = 16;
 
 /// Shards in a snapshot.
-const TOTAL: u16 = 4096;
+const TOTAL_SHARDS: u16 = 4096;
 
-const _: () = assert!(GROUPS * BLOCKS * SHARDS == TOTAL as usize);
+const _: () = assert!(GROUPS * BLOCKS * SHARDS == TOTAL_SHARDS as usize);
 
 /// Names that are waited for together at most.
-const TOGETHER: usize = 32;
+const MAX_LOOKUP_BATCH: usize = 32;

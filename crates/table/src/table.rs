@@ -5,25 +5,25 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use arc_swap::Guard;
 
-use crate::Snapshot;
+use crate::TableSnapshot;
 
 /// The current snapshot, shared by the one [`Builder`](crate::Builder) and all
 /// readers.
-pub struct Table {
+pub struct RecordTable {
     /// The snapshot that queries are answered from.
-    current: ArcSwap<Snapshot>,
+    current: ArcSwap<TableSnapshot>,
 }
 
 /// A snapshot on loan: cheap to take, to be given back within one query.
-pub type SnapshotGuard = Guard<Arc<Snapshot>>;
+pub type SnapshotGuard = Guard<Arc<TableSnapshot>>;
 
 // === impl Table ===
 
-impl Table {
+impl RecordTable {
     /// A table without names.
     pub fn new() -> Self {
         Self {
-            current: ArcSwap::from_pointee(Snapshot::empty()),
+            current: ArcSwap::from_pointee(TableSnapshot::empty()),
         }
     }
 
@@ -33,17 +33,17 @@ impl Table {
     }
 
     /// The current snapshot, to be kept for longer than one query.
-    pub fn load_full(&self) -> Arc<Snapshot> {
+    pub fn load_full(&self) -> Arc<TableSnapshot> {
         self.current.load_full()
     }
 
     /// Makes a snapshot the current one and gives back the one before.
-    pub(crate) fn swap(&self, snapshot: Arc<Snapshot>) -> Arc<Snapshot> {
+    pub(crate) fn swap(&self, snapshot: Arc<TableSnapshot>) -> Arc<TableSnapshot> {
         self.current.swap(snapshot)
     }
 }
 
-impl Default for Table {
+impl Default for RecordTable {
     fn default() -> Self {
         Self::new()
     }

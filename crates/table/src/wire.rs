@@ -26,7 +26,7 @@ mod tests {
     }
 
     #[test]
-    fn octets_that_are_no_name_have_no_ancestors() {
+    fn malformed_names_have_no_ancestors() {
         for octets in [&b""[..], b"\x05abc", b"\x03abc", b"\xff"] {
             assert_eq!(ancestors(octets).count(), 0, "{octets:?}");
         }

@@ -7,18 +7,18 @@ use portolan_proto::{Name, Rtype};
 
 /// What an address has to do to count as up.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Check {
+pub enum HealthCheck {
     /// Accept a connection at a port, and keep it.
     Tcp(u16),
     /// Answer a GET request at a port.
-    Http(u16, Box<Http>),
+    Http(u16, Box<HttpCheck>),
     /// Answer a question with NOERROR; without a question, answer in any way.
     Dns(u16, Option<(Name, Rtype)>),
 }
 
 /// A request, and what its response has to be.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Http {
+pub struct HttpCheck {
     /// Whether it goes over TLS.
     pub is_tls: bool,
     /// Whether any certificate will do.
@@ -35,7 +35,7 @@ pub struct Http {
 
 /// How often an address is probed, and how many results it takes to change its state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Timing {
+pub struct CheckTiming {
     /// From one probe to the next.
     pub interval: Duration,
     /// How long a probe may take.
@@ -48,7 +48,7 @@ pub struct Timing {
 
 /// A mistake in a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct CheckError {
+pub struct CheckParseError {
     /// Which word is wrong or missing, from 0.
     pub word: usize,
     /// What to write there.
@@ -60,44 +60,44 @@ const MAX_TEXT: usize = 1_024;
 
 // === impl Check ===
 
-impl Check {
+impl HealthCheck {
     /// Reads the words behind `check`. Requests are for `name`, unless they say otherwise.
     ///
     /// # Errors
     ///
     /// The first mistake.
-    pub fn parse(words: &[&str], name: &Name) -> Result<Self, CheckError> {
+    pub fn parse(words: &[&str], name: &Name) -> Result<Self, CheckParseError> {
         let word = |index: usize| words.get(index).copied().unwrap_or_default();
         let port = |text: &str| {
             let port = text.parse().ok().filter(|port| *port > 0);
-            port.ok_or(CheckError {
+            port.ok_or(CheckParseError {
                 word: 1,
                 remedy: "expected a port from 1 to 65535 after the check type",
             })
         };
         match (word(0), words.len()) {
             ("tcp", ..=2) => Ok(Self::Tcp(port(word(1))?)),
-            ("tcp", _) => Err(wrong(2, "tcp takes a port and nothing else")),
+            ("tcp", _) => Err(invalid_argument(2, "tcp takes a port and nothing else")),
             ("dns", ..=2) => Ok(Self::Dns(port(word(1))?, None)),
             ("dns", ..=4) => {
                 let qname = Name::from_ascii_or_idn(word(2))
-                    .map_err(|_| wrong(2, "expected a name to query"))?;
+                    .map_err(|_| invalid_argument(2, "expected a name to query"))?;
                 let qtype = words.get(3).map_or(Ok(Rtype::A), |text| text.parse());
-                let qtype =
-                    qtype.map_err(|_| wrong(3, "expected a record type, such as A or SOA"))?;
+                let qtype = qtype
+                    .map_err(|_| invalid_argument(3, "expected a record type, such as A or SOA"))?;
                 Ok(Self::Dns(port(word(1))?, Some((qname, qtype))))
             }
-            ("dns", _) => Err(wrong(4, "dns takes a port, a name and a type")),
+            ("dns", _) => Err(invalid_argument(4, "dns takes a port, a name and a type")),
             ("http" | "https", _) => {
                 let (digits, path) = word(1).split_once('/').unwrap_or_else(|| (word(1), ""));
                 let is_plain = |octet: u8| octet.is_ascii_graphic() && !b"\"#<>`".contains(&octet);
                 if path.len() > MAX_TEXT || !path.bytes().all(is_plain) {
-                    return Err(wrong(
+                    return Err(invalid_argument(
                         1,
                         "expected a percent-encoded path of at most 1024 bytes",
                     ));
                 }
-                let mut http = Http {
+                let mut http = HttpCheck {
                     is_tls: word(0) == "https",
                     is_insecure: false,
                     host: host(name),
@@ -109,7 +109,10 @@ impl Check {
                 http.read_options(words)?;
                 Ok(Self::Http(port, Box::new(http)))
             }
-            _ => Err(wrong(0, "the check types are tcp, http, https and dns")),
+            _ => Err(invalid_argument(
+                0,
+                "the check types are tcp, http, https and dns",
+            )),
         }
     }
 
@@ -136,7 +139,7 @@ impl Check {
             Self::Tcp(_) | Self::Dns(_, None) => self.to_string(),
             Self::Dns(_, Some((qname, qtype))) => format!("{self} {qname} {}", qtype.0),
             Self::Http(_, http) => {
-                let Http {
+                let HttpCheck {
                     is_insecure,
                     host,
                     path,
@@ -151,7 +154,7 @@ impl Check {
 }
 
 /// Kind and port alone: a path may hold a secret.
-impl fmt::Display for Check {
+impl fmt::Display for HealthCheck {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.kind(), self.port())
     }
@@ -159,13 +162,13 @@ impl fmt::Display for Check {
 
 // === impl Http ===
 
-impl Http {
+impl HttpCheck {
     /// Reads what follows the kind and the port.
-    fn read_options(&mut self, words: &[&str]) -> Result<(), CheckError> {
+    fn read_options(&mut self, words: &[&str]) -> Result<(), CheckParseError> {
         let mut words = words.iter().copied().enumerate().skip(2);
         while let Some((index, option)) = words.next() {
             let mut value = || words.next().map_or("", |(_, value)| value);
-            let bad = |remedy| wrong(index + 1, remedy);
+            let bad = |remedy| invalid_argument(index + 1, remedy);
             match option {
                 "insecure" if self.is_tls => self.is_insecure = true,
                 "status" => {
@@ -186,13 +189,13 @@ impl Http {
                     }
                 }
                 _ if option.starts_with('/') => {
-                    return Err(wrong(
+                    return Err(invalid_argument(
                         index,
                         "the path must directly follow the port, as in 80/health",
                     ));
                 }
                 _ => {
-                    return Err(wrong(
+                    return Err(invalid_argument(
                         index,
                         "the options are status, host, body and, for https, insecure",
                     ));
@@ -205,7 +208,7 @@ impl Http {
 
 // === impl Timing ===
 
-impl Timing {
+impl CheckTiming {
     /// The same with a timeout, or with the default that fits its interval.
     ///
     /// # Errors
@@ -220,7 +223,7 @@ impl Timing {
     }
 }
 
-impl Default for Timing {
+impl Default for CheckTiming {
     fn default() -> Self {
         Self {
             interval: Duration::from_secs(10),
@@ -232,8 +235,8 @@ impl Default for Timing {
 }
 
 /// A mistake in a word.
-fn wrong(word: usize, remedy: &'static str) -> CheckError {
-    CheckError { word, remedy }
+fn invalid_argument(word: usize, remedy: &'static str) -> CheckParseError {
+    CheckParseError { word, remedy }
 }
 
 /// A name as HTTP has it; the parent stands for a wildcard.

@@ -11,10 +11,13 @@ mod target;
 mod votes;
 mod wan;
 
-pub use check::{Check, CheckError, Http, Timing};
+pub use check::{CheckParseError, CheckTiming, HealthCheck, HttpCheck};
 pub use pool::{
-    AddressSource, AllDown, MAX_HOST_ADDRESSES, MAX_POOL_TARGETS, Pool, PoolTarget, SHORT_TTL,
+    AddressSource, AllDownPolicy, MAX_HOST_ADDRESSES, MAX_POOL_TARGETS, PoolDefinition, PoolTarget,
+    SHORT_TTL,
 };
-pub use target::{Public, Target, alias};
-pub use votes::{Ballot, Count, MAX_VOTES, Tally};
-pub use wan::{HostAddress, PublicRecord, RecordState, WanProtocol, WanServer, WanSettings};
+pub use target::{AddressTarget, PublicAddresses, alias};
+pub use votes::{HealthBallot, MAX_VOTES, PeerVotes, VoteTally};
+pub use wan::{
+    InterfaceAddress, PublicRecord, RecordSyncState, WanProtocol, WanServer, WanSettings,
+};

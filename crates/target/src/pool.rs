@@ -6,20 +6,20 @@ use std::sync::Arc;
 
 use portolan_proto::Name;
 
-use crate::check::{Check, Timing};
-use crate::target::{Target, alias};
+use crate::check::{CheckTiming, HealthCheck};
+use crate::target::{AddressTarget, alias};
 
 /// Names, and the addresses that they may have.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Pool {
+pub struct PoolDefinition {
     /// The names; the pool is called by the first.
     pub names: Vec<Name>,
     /// The targets, by tier.
     pub targets: Vec<PoolTarget>,
     /// What each has to pass.
-    pub checks: Vec<Arc<Check>>,
+    pub checks: Vec<Arc<HealthCheck>>,
     /// How often.
-    pub timing: Timing,
+    pub timing: CheckTiming,
     /// TTL in seconds. Default 30.
     pub ttl: u32,
     /// How many addresses an answer has at most. Default all.
@@ -27,7 +27,7 @@ pub struct Pool {
     /// How many targets of one family a tier needs. Default 1.
     pub min_up: u8,
     /// What is answered when no target is up.
-    pub all_down: AllDown,
+    pub all_down: AllDownPolicy,
     /// What percentage of the votes keeps a target up; none to do without votes. Default 50.
     pub agree: Option<u8>,
 }
@@ -49,20 +49,20 @@ pub struct PoolTarget {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AddressSource {
     /// An IP address, or a word for the public address.
-    Address(Target),
+    Address(AddressTarget),
     /// A host name in lower case. It ends in a dot only if it was written with one.
     Host(Arc<str>),
 }
 
 /// What is answered when no target is up.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum AllDown {
+pub enum AllDownPolicy {
     /// The whole first tier.
     All,
     /// What was up last.
     Last,
     /// These addresses; `nodata` has none.
-    Instead(Vec<Target>),
+    Fallback(Vec<AddressTarget>),
 }
 
 /// The TTL of answers that may soon be others, in seconds.
@@ -76,18 +76,18 @@ pub const MAX_HOST_ADDRESSES: usize = 32;
 
 // === impl Pool ===
 
-impl Pool {
+impl PoolDefinition {
     /// A pool without targets.
     pub fn new(names: Vec<Name>) -> Self {
         Self {
             names,
             targets: Vec::new(),
             checks: Vec::new(),
-            timing: Timing::default(),
+            timing: CheckTiming::default(),
             ttl: 30,
             answer: None,
             min_up: 1,
-            all_down: AllDown::All,
+            all_down: AllDownPolicy::All,
             agree: Some(50),
         }
     }
@@ -113,7 +113,7 @@ impl Pool {
     }
 
     /// Whether the addresses of each answer have to be drawn.
-    pub fn draws(&self) -> bool {
+    pub fn needs_selection(&self) -> bool {
         let mut weights = self.targets.iter().map(|it| it.weight);
         let first = weights.next();
         self.answer.is_some() || weights.any(|weight| Some(weight) != first)
@@ -122,16 +122,16 @@ impl Pool {
     /// The addresses of one answer: one that is drawn by weight, and those that follow it in
     /// the list. `None` if they are not addresses of this pool. Host names match no address, so
     /// they have to be replaced by their addresses first.
-    pub fn draw(&self, addresses: &[IpAddr], random: u32) -> Option<Vec<IpAddr>> {
+    pub fn select_addresses(&self, addresses: &[IpAddr], random: u32) -> Option<Vec<IpAddr>> {
         let mut listed: Vec<(usize, IpAddr, u32)> = Vec::with_capacity(addresses.len());
         for &address in addresses {
             let fitting = self.weights().enumerate();
-            let fitting = fitting.filter_map(|(place, (target, weight))| {
-                Some((target.fit(address)?, place, weight))
+            let fitting = fitting.filter_map(|(position, (target, weight))| {
+                Some((target.match_score(address)?, position, weight))
             });
-            let (_, place, weight) = fitting.min_by_key(|(fit, ..)| !fit)?;
-            let index = listed.partition_point(|(other, ..)| *other < place);
-            listed.insert(index, (place, address, u32::from(weight)));
+            let (_, position, weight) = fitting.min_by_key(|(fit, ..)| !fit)?;
+            let index = listed.partition_point(|(other, ..)| *other < position);
+            listed.insert(index, (position, address, u32::from(weight)));
         }
         let drawn = random.checked_rem(listed.iter().map(|(.., weight)| weight).sum())?;
         let mut sum = 0;
@@ -155,16 +155,16 @@ impl Pool {
     }
 
     /// All that may be answered, with weights.
-    fn weights(&self) -> impl Iterator<Item = (Target, u8)> {
-        let instead = match &self.all_down {
-            AllDown::Instead(targets) => &targets[..],
-            AllDown::All | AllDown::Last => &[],
+    fn weights(&self) -> impl Iterator<Item = (AddressTarget, u8)> {
+        let fallback = match &self.all_down {
+            AllDownPolicy::Fallback(targets) => &targets[..],
+            AllDownPolicy::All | AllDownPolicy::Last => &[],
         };
         let listed = self
             .targets
             .iter()
             .filter_map(|it| Some((it.source.address()?, it.weight)));
-        listed.chain(instead.iter().map(|target| (*target, 1)))
+        listed.chain(fallback.iter().map(|target| (*target, 1)))
     }
 }
 
@@ -172,7 +172,7 @@ impl Pool {
 
 impl AddressSource {
     /// Returns the address, unless this is a host name.
-    pub fn address(&self) -> Option<Target> {
+    pub fn address(&self) -> Option<AddressTarget> {
         match self {
             Self::Address(target) => Some(*target),
             Self::Host(_) => None,
@@ -217,23 +217,24 @@ mod tests {
     fn the_first_address_is_drawn_by_weight_and_the_others_follow_it() {
         let address = |last: u8| IpAddr::from([192, 0, 2, last]);
         let target = |(last, weight)| PoolTarget {
-            source: AddressSource::Address(Target::Fixed(address(last))),
+            source: AddressSource::Address(AddressTarget::Fixed(address(last))),
             tier: 0,
             weight,
             is_off: false,
         };
-        let pool = Pool {
+        let pool = PoolDefinition {
             targets: [(3, 2), (4, 9), (1, 1), (2, 1)].map(target).into(),
             answer: Some(2),
-            ..Pool::new(Vec::new())
+            ..PoolDefinition::new(Vec::new())
         };
 
         for (random, drawn) in (0..).zip([[3, 1], [3, 1], [1, 2], [2, 3], [3, 1]]) {
             assert_eq!(
-                pool.draw(&[1, 2, 3].map(address), random).unwrap(),
+                pool.select_addresses(&[1, 2, 3].map(address), random)
+                    .unwrap(),
                 drawn.map(address)
             );
         }
-        assert_eq!(pool.draw(&[1, 9].map(address), 0), None);
+        assert_eq!(pool.select_addresses(&[1, 9].map(address), 0), None);
     }
 }

@@ -7,7 +7,7 @@ use portolan_proto::Name;
 
 /// What a name points to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Target {
+pub enum AddressTarget {
     /// This address.
     Fixed(IpAddr),
     /// `wan`: the public addresses of both families.
@@ -20,7 +20,7 @@ pub enum Target {
 
 /// The public addresses of this host, as far as they are known.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Public {
+pub struct PublicAddresses {
     /// That of IPv4.
     pub v4: Option<Ipv4Addr>,
     /// That of IPv6.
@@ -31,14 +31,14 @@ pub struct Public {
 
 // === impl Target ===
 
-impl Target {
+impl AddressTarget {
     /// Whether it depends on the public address.
     pub fn is_public(&self) -> bool {
         !matches!(self, Self::Fixed(_))
     }
 
     /// How well an address fits it, whatever the public address is: the higher the better.
-    pub(crate) fn fit(self, address: IpAddr) -> Option<u32> {
+    pub(crate) fn match_score(self, address: IpAddr) -> Option<u32> {
         match (self, address) {
             (Self::Fixed(own), _) => (own == address).then_some(u32::MAX),
             (Self::Wan, _) | (Self::Wan4, IpAddr::V4(_)) | (Self::Wan6(None), IpAddr::V6(_)) => {
@@ -53,7 +53,7 @@ impl Target {
     }
 }
 
-impl FromStr for Target {
+impl FromStr for AddressTarget {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
@@ -72,18 +72,18 @@ impl FromStr for Target {
 
 // === impl Public ===
 
-impl Public {
+impl PublicAddresses {
     /// The addresses that targets stand for now, each once.
-    pub fn resolve(&self, targets: &[Target]) -> Vec<IpAddr> {
+    pub fn resolve(&self, targets: &[AddressTarget]) -> Vec<IpAddr> {
         let (v4, v6) = (self.v4.map(IpAddr::V4), self.v6.map(IpAddr::V6));
         let mut addresses = Vec::new();
         for target in targets {
             let found = match *target {
-                Target::Fixed(address) => [Some(address), None],
-                Target::Wan => [v4, v6],
-                Target::Wan4 => [v4, None],
-                Target::Wan6(None) => [v6, None],
-                Target::Wan6(Some(host)) => [self.with_host(host).map(IpAddr::V6), None],
+                AddressTarget::Fixed(address) => [Some(address), None],
+                AddressTarget::Wan => [v4, v6],
+                AddressTarget::Wan4 => [v4, None],
+                AddressTarget::Wan6(None) => [v6, None],
+                AddressTarget::Wan6(Some(host)) => [self.with_host(host).map(IpAddr::V6), None],
             };
             for address in found.into_iter().flatten() {
                 if !addresses.contains(&address) {
@@ -129,8 +129,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn words_stand_for_the_addresses_that_are_known() {
-        let public = Public {
+    fn wan_keywords_resolve_to_the_known_addresses() {
+        let public = PublicAddresses {
             v4: None,
             v6: "2001:db8:0:1ff::9".parse().ok(),
             prefix: 56,

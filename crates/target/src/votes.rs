@@ -4,20 +4,20 @@ use std::collections::BTreeMap;
 
 /// Whether one member sees each target up, once it knows. A target goes by a digest of its
 /// pool, its checks and its address.
-pub type Ballot = BTreeMap<u64, Option<bool>>;
+pub type HealthBallot = BTreeMap<u64, Option<bool>>;
 
 /// What the other members say of the targets of this one.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Count {
+pub struct PeerVotes {
     /// The votes of those that do not abstain.
-    others: BTreeMap<u64, Tally>,
+    others: BTreeMap<u64, VoteTally>,
     /// Whether this member abstains.
     pub abstains: bool,
 }
 
 /// The votes on one target.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Tally {
+pub struct VoteTally {
     /// How many see it up.
     pub up: u16,
     /// How many see it down.
@@ -32,11 +32,11 @@ const MIN_TO_ABSTAIN: usize = 4;
 
 // === impl Count ===
 
-impl Count {
+impl PeerVotes {
     /// Counts the ballots of the other members.
-    pub fn of(own: &Ballot, others: &[&Ballot]) -> Self {
-        let everybody = [others, &[own]].concat();
-        let all = tallies(own, &everybody);
+    pub fn from_ballots(own: &HealthBallot, others: &[&HealthBallot]) -> Self {
+        let all_ballots = [others, &[own]].concat();
+        let all = tallies(own, &all_ballots);
         let mut voters = others.to_vec();
         voters.retain(|ballot| !abstains(ballot, &all));
         Self {
@@ -47,9 +47,9 @@ impl Count {
 
     /// The votes that count for a target. A member that abstains goes by what it sees itself
     /// only where nobody else votes.
-    pub fn tally(&self, target: u64, own: Option<bool>) -> Tally {
+    pub fn tally(&self, target: u64, own: Option<bool>) -> VoteTally {
         let mut tally = self.others.get(&target).copied().unwrap_or_default();
-        if let Some(is_up) = own.filter(|_| !self.abstains || tally == Tally::default()) {
+        if let Some(is_up) = own.filter(|_| !self.abstains || tally == VoteTally::default()) {
             tally.add(is_up);
         }
         tally
@@ -58,7 +58,7 @@ impl Count {
 
 // === impl Tally ===
 
-impl Tally {
+impl VoteTally {
     /// Whether at least `percent` of the votes say that it is up, if there are any.
     pub fn is_up(self, percent: u8) -> Option<bool> {
         let all = u32::from(self.up) + u32::from(self.down);
@@ -73,8 +73,8 @@ impl Tally {
 }
 
 /// The votes of some ballots on the targets of `own`.
-fn tallies(own: &Ballot, ballots: &[&Ballot]) -> BTreeMap<u64, Tally> {
-    let mut tallies: BTreeMap<u64, Tally> = BTreeMap::new();
+fn tallies(own: &HealthBallot, ballots: &[&HealthBallot]) -> BTreeMap<u64, VoteTally> {
+    let mut tallies: BTreeMap<u64, VoteTally> = BTreeMap::new();
     for (target, vote) in ballots.iter().copied().flatten() {
         if let Some(is_up) = vote.filter(|_| own.contains_key(target)) {
             tallies.entry(*target).or_default().add(is_up);
@@ -84,7 +84,7 @@ fn tallies(own: &Ballot, ballots: &[&Ballot]) -> BTreeMap<u64, Tally> {
 }
 
 /// Whether a member sees most of the targets down that most other members see up.
-fn abstains(ballot: &Ballot, all: &BTreeMap<u64, Tally>) -> bool {
+fn abstains(ballot: &HealthBallot, all: &BTreeMap<u64, VoteTally>) -> bool {
     let (mut alive, mut missed) = (0, 0);
     for (target, vote) in ballot {
         if let (Some(is_up), Some(tally)) = (*vote, all.get(target))
@@ -102,7 +102,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn p12_one_member_that_is_cut_off_withdraws_nothing() {
+    fn one_isolated_member_withdraws_no_target() {
         assert_eq!(outcome(&["-", "+", "+"], 50), ("+".into(), false));
         assert_eq!(outcome(&["-", "+"], 50), ("+".into(), false));
         assert_eq!(
@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn p13_what_one_member_of_three_reaches_is_down() {
+    fn a_target_reached_by_one_member_of_three_is_down() {
         assert_eq!(
             outcome(&["+++++", "----+", "----+"], 50),
             ("----+".into(), false)
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn members_that_all_abstain_go_by_what_they_see() {
+    fn members_use_their_own_results_if_all_abstain() {
         assert_eq!(
             outcome(&["++++----", "----++++"], 50),
             ("++++----".into(), true)
@@ -135,9 +135,9 @@ mod tests {
     /// What the first member makes of each target, and whether it abstains.
     fn outcome(members: &[&str], agree: u8) -> (String, bool) {
         let ballot = |text: &&str| (0..).zip(text.chars().map(|it| Some(it == '+'))).collect();
-        let ballots: Vec<Ballot> = members.iter().map(ballot).collect();
+        let ballots: Vec<HealthBallot> = members.iter().map(ballot).collect();
         let (own, others) = ballots.split_first().unwrap();
-        let count = Count::of(own, &others.iter().collect::<Vec<_>>());
+        let count = PeerVotes::from_ballots(own, &others.iter().collect::<Vec<_>>());
         let states = own
             .iter()
             .map(|(target, vote)| count.tally(*target, *vote).is_up(agree).unwrap());

@@ -54,7 +54,7 @@ pub enum WanProtocol {
 
 /// An address of one of this host's interfaces.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct HostAddress {
+pub struct InterfaceAddress {
     /// The address.
     pub address: IpAddr,
     /// The interface.
@@ -77,14 +77,14 @@ pub struct PublicRecord {
     /// Its TTL in seconds.
     pub ttl: u32,
     /// Whether it has that address.
-    pub state: RecordState,
+    pub state: RecordSyncState,
     /// Whether a publisher has written that address since it last reported the record.
     pub was_written: bool,
 }
 
 /// Whether a record has the address that it should.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RecordState {
+pub enum RecordSyncState {
     /// It has.
     InSync,
     /// It has not.

@@ -12,12 +12,12 @@
 //! A port that another program has keeps nobody else from being served:
 //! [`Admin::retry`] takes it once it is free.
 
+mod access;
 mod address;
 mod connection;
 mod engine;
 mod health;
 mod origin;
-mod readers;
 mod route;
 mod routes;
 mod sharing;
@@ -42,50 +42,52 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tracing::info;
 
-use crate::metrics::{Metrics, prometheus};
+use crate::metrics::{MetricsRegistry, prometheus};
 use crate::readiness::Readiness;
 
-use self::address::Listen;
-use self::connection::{Listener, Source};
-use self::engine::Engine;
-use self::health::{HealthMetrics, SelfPoll};
-use self::sharing::PortSharing;
+use self::address::ListenAddress;
+use self::connection::{AcceptLoop, ListenSocket};
+use self::engine::AdminThread;
+use self::health::{HealthMetrics, HealthSelfCheck};
+use self::sharing::ReusePortGuard;
 
-pub use self::address::AddressError;
-pub use self::readers::Readers;
-pub use self::route::{Access, Event, Handler, Method, Request, Response, Route};
-pub use self::socket::SOCKETS;
+pub use self::access::AccessPolicy;
+pub use self::address::ListenAddressError;
+pub use self::route::{
+    AdminRequest, AdminResponse, AdminRoute, RouteAccess, RouteHandler, RouteMethod, StreamEvent,
+};
+pub use self::socket::SOCKET_PREFIX;
 
 /// The admin endpoints of the process.
 #[derive(Debug)]
-pub struct Admin {
+pub struct AdminServer {
     /// What the endpoints tell about.
-    services: Services,
+    services: AdminServices,
     /// The addresses served now.
-    listening: BTreeMap<Listen, Listening>,
+    listening: BTreeMap<ListenAddress, ActiveListener>,
     /// What is to be served as soon as its port is free.
-    waiting: Plan,
+    waiting: ListenerPlan,
     /// How much that is.
     waiting_count: IntGauge,
     /// The addresses at which `/health` is polled.
     polled: watch::Sender<Vec<SocketAddr>>,
     /// The thread that serves. Last, so that it ends after the listeners.
-    engine: Engine,
+    engine: AdminThread,
 }
 
 /// One endpoint, as the configuration has it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Endpoint {
+pub struct AdminEndpoint {
     /// Where to listen, as `host:port`; no host means every address.
     pub addr: String,
     /// What is found there.
-    pub serves: Serves,
+    pub serves: EndpointKind,
 }
 
 /// What an endpoint serves, beside the routes that are handed in for it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
-pub enum Serves {
+pub enum EndpointKind {
     /// `/health`: the process is alive.
     Health,
     /// `/ready`: every part is ready.
@@ -106,39 +108,39 @@ pub enum Serves {
 /// Endpoints that are ready to be served.
 #[derive(Debug)]
 #[must_use = "endpoints are served when committed"]
-pub struct Prepared {
+pub struct PreparedEndpoints {
     /// What is to be served, and where.
-    plan: Plan,
+    plan: ListenerPlan,
     /// Listeners on the addresses that are new.
-    fresh: BTreeMap<Listen, Fresh>,
+    fresh: BTreeMap<ListenAddress, BoundListener>,
     /// The reasons why some addresses have to wait.
-    taken: Vec<BindError>,
+    taken: Vec<AdminBindError>,
     /// The optional endpoints that are left out: each address as typed, and the cause.
     skipped: Vec<(String, String)>,
     /// Ports shared with listeners that are to be closed.
-    sharing: PortSharing,
+    sharing: ReusePortGuard,
 }
 
 /// What the endpoints tell about.
 #[derive(Debug, Clone)]
-pub struct Services {
+pub struct AdminServices {
     /// For `/metrics`.
-    pub metrics: Metrics,
+    pub metrics: MetricsRegistry,
     /// For `/ready`.
     pub readiness: Readiness,
     /// What else is found at the endpoints: a path and method only once.
-    pub routes: Vec<Route>,
+    pub routes: Vec<AdminRoute>,
     /// Who may read what is not for everybody.
-    pub readers: Readers,
+    pub access_policy: AccessPolicy,
 }
 
 /// The endpoints could not be served.
 #[derive(Debug, Error)]
 #[non_exhaustive]
-pub enum BindError {
+pub enum AdminBindError {
     /// An address of the configuration is none.
     #[error(transparent)]
-    Address(#[from] AddressError),
+    Address(#[from] ListenAddressError),
     /// An address cannot be listened on.
     #[error("cannot listen on {addr}")]
     Listen {
@@ -156,20 +158,20 @@ pub enum BindError {
 }
 
 /// The endpoints by address.
-type Plan = BTreeMap<Listen, Wanted>;
+type ListenerPlan = BTreeMap<ListenAddress, PlannedListener>;
 
 /// What the configuration wants of one address.
 #[derive(Debug)]
-struct Wanted {
+struct PlannedListener {
     /// The address as typed first.
     typed: String,
     /// Everything that is found there.
-    serves: BTreeSet<Serves>,
+    serves: BTreeSet<EndpointKind>,
 }
 
 /// A listener that is not served yet.
 #[derive(Debug)]
-struct Fresh {
+struct BoundListener {
     /// The listener.
     listener: TcpListener,
     /// The same socket, for its options.
@@ -180,11 +182,11 @@ struct Fresh {
 
 /// A listener that is served.
 #[derive(Debug)]
-struct Listening {
+struct ActiveListener {
     /// The address it got.
     local: SocketAddr,
     /// The endpoints at this address.
-    serves: BTreeSet<Serves>,
+    serves: BTreeSet<EndpointKind>,
     /// The same socket, for its options.
     socket: Arc<Socket>,
     /// Replaces what is served.
@@ -198,31 +200,34 @@ pub const CLOSE_GRACE: Duration = Duration::from_secs(1);
 
 // === impl Admin ===
 
-impl Admin {
+impl AdminServer {
     /// Starts the admin thread and serves `endpoints`.
-    pub fn bind(services: Services, endpoints: &[Endpoint]) -> Result<Self, BindError> {
+    pub fn bind(
+        services: AdminServices,
+        endpoints: &[AdminEndpoint],
+    ) -> Result<Self, AdminBindError> {
         let registry = services.metrics.registry();
-        let health = HealthMetrics::register(registry).map_err(BindError::Metrics)?;
+        let health = HealthMetrics::register(registry).map_err(AdminBindError::Metrics)?;
         let waiting_count = IntGauge::new(
             "portolan_admin_endpoints_waiting",
             "Admin endpoints whose port is in use by another program.",
         );
-        let waiting_count = waiting_count.map_err(BindError::Metrics)?;
+        let waiting_count = waiting_count.map_err(AdminBindError::Metrics)?;
         let registered = registry.register(Box::new(waiting_count.clone()));
-        registered.map_err(BindError::Metrics)?;
-        let engine = Engine::start().map_err(BindError::Thread)?;
+        registered.map_err(AdminBindError::Metrics)?;
+        let engine = AdminThread::start().map_err(AdminBindError::Thread)?;
         let (polled, targets) = watch::channel(Vec::new());
         let mut admin = Self {
             services,
             listening: BTreeMap::new(),
-            waiting: Plan::new(),
+            waiting: ListenerPlan::new(),
             waiting_count,
             polled,
             engine,
         };
         let prepared = admin.prepare(endpoints)?;
         admin.commit(prepared);
-        let poll = SelfPoll::new(health, targets);
+        let poll = HealthSelfCheck::new(health, targets);
         admin.engine.spawn(poll.run(admin.engine.stop.clone()));
         Ok(admin)
     }
@@ -234,19 +239,22 @@ impl Admin {
     /// which may block. An address that nobody waits for and that cannot be
     /// listened on is left out, and listed by [`Prepared::skipped`]. One that is in use, or
     /// that the host does not have yet, waits and is listed by [`Prepared::taken`].
-    pub fn prepare(&self, endpoints: &[Endpoint]) -> Result<Prepared, BindError> {
+    pub fn prepare(
+        &self,
+        endpoints: &[AdminEndpoint],
+    ) -> Result<PreparedEndpoints, AdminBindError> {
         let mut skipped = Vec::new();
         let mut plan = plan(endpoints, &mut skipped)?;
-        let mut fresh: BTreeMap<Listen, Fresh> = BTreeMap::new();
+        let mut fresh: BTreeMap<ListenAddress, BoundListener> = BTreeMap::new();
         let mut taken = Vec::new();
-        let mut sharing = PortSharing::default();
-        let mut missing: Vec<Listen> = plan
+        let mut sharing = ReusePortGuard::default();
+        let mut missing: Vec<ListenAddress> = plan
             .keys()
             .filter(|listen| !self.listening.contains_key(listen))
             .copied()
             .collect();
         // What has to be there takes the port first.
-        missing.sort_by_key(|listen| plan.get(listen).is_some_and(Wanted::is_optional));
+        missing.sort_by_key(|listen| plan.get(listen).is_some_and(PlannedListener::is_optional));
         for listen in missing {
             let bound = self.listen(listen, &plan, &mut sharing);
             match (bound, plan.get(&listen)) {
@@ -258,7 +266,7 @@ impl Admin {
                         source.kind(),
                         ErrorKind::AddrInUse | ErrorKind::AddrNotAvailable
                     );
-                    let error = BindError::Listen {
+                    let error = AdminBindError::Listen {
                         addr: wanted.typed.clone(),
                         source,
                     };
@@ -275,7 +283,7 @@ impl Admin {
                 }
             }
         }
-        Ok(Prepared {
+        Ok(PreparedEndpoints {
             plan,
             fresh,
             taken,
@@ -285,8 +293,8 @@ impl Admin {
     }
 
     /// Serves exactly what was prepared.
-    pub fn commit(&mut self, prepared: Prepared) {
-        let Prepared {
+    pub fn commit(&mut self, prepared: PreparedEndpoints) {
+        let PreparedEndpoints {
             plan,
             mut fresh,
             taken: _,
@@ -318,7 +326,7 @@ impl Admin {
 
     /// Returns the addresses at which an endpoint is open. An address that waits for its port
     /// is not among them.
-    pub fn addresses(&self, endpoint: Serves) -> Vec<SocketAddr> {
+    pub fn addresses(&self, endpoint: EndpointKind) -> Vec<SocketAddr> {
         let listeners = self.listening.values();
         let serving = listeners.filter(|listener| listener.serves.contains(&endpoint));
         serving.map(|listener| listener.local).collect()
@@ -335,7 +343,7 @@ impl Admin {
         let mut opened = Vec::new();
         for (listen, wanted) in std::mem::take(&mut self.waiting) {
             let socket = listen.open(false).map(Arc::new);
-            match socket.and_then(|socket| self.fresh(socket)) {
+            match socket.and_then(|socket| self.register_socket(socket)) {
                 Ok(fresh) => {
                     info!(target: "plugin", "endpoint listening on {}", wanted.typed);
                     opened.push(wanted.typed.clone());
@@ -351,9 +359,9 @@ impl Admin {
     }
 
     /// Serves what is wanted of an address.
-    fn open(&mut self, listen: Listen, wanted: Wanted, fresh: Fresh) {
-        let Wanted { typed, serves } = wanted;
-        if serves.contains(&Serves::Version) {
+    fn open(&mut self, listen: ListenAddress, wanted: PlannedListener, fresh: BoundListener) {
+        let PlannedListener { typed, serves } = wanted;
+        if serves.contains(&EndpointKind::Version) {
             info!(target: "plugin", "version endpoint listening on {typed}");
         }
         let router = routes::router(&serves, &self.services);
@@ -363,7 +371,8 @@ impl Admin {
 
     /// Tells the self-poll and the metrics what is served, and what waits.
     fn publish_state(&self) {
-        self.polled.send_replace(self.addresses(Serves::Health));
+        self.polled
+            .send_replace(self.addresses(EndpointKind::Health));
         let waiting = i64::try_from(self.waiting.len()).unwrap_or(i64::MAX);
         self.waiting_count.set(waiting);
     }
@@ -378,20 +387,25 @@ impl Admin {
         let (listener, name) = socket::listen(port)?;
         let listener = {
             let _context = self.engine.runtime.enter();
-            Source::Socket(UnixListener::from_std(listener)?)
+            ListenSocket::Unix(UnixListener::from_std(listener)?)
         };
-        let serves = BTreeSet::from([Serves::Health, Serves::Console]);
+        let serves = BTreeSet::from([EndpointKind::Health, EndpointKind::Console]);
         let router = routes::router(&serves, &self.services);
         // What is served there never changes.
         let (_, routes) = watch::channel(router);
         let stop = self.engine.stop.child_token();
         self.engine
-            .spawn(Listener::new(listener, routes, stop).run());
+            .spawn(AcceptLoop::new(listener, routes, stop).run());
         Ok(name)
     }
 
     /// Listens on one address, if need be beside a listener that `plan` closes.
-    fn listen(&self, listen: Listen, plan: &Plan, sharing: &mut PortSharing) -> io::Result<Fresh> {
+    fn listen(
+        &self,
+        listen: ListenAddress,
+        plan: &ListenerPlan,
+        sharing: &mut ReusePortGuard,
+    ) -> io::Result<BoundListener> {
         let socket = match listen.open(false) {
             Err(error) if error.kind() == ErrorKind::AddrInUse => {
                 let closing = self.closing(listen, plan);
@@ -405,15 +419,15 @@ impl Admin {
             }
             opened => Arc::new(opened?),
         };
-        self.fresh(socket)
+        self.register_socket(socket)
     }
 
     /// Makes a listener of a socket.
-    fn fresh(&self, socket: Arc<Socket>) -> io::Result<Fresh> {
+    fn register_socket(&self, socket: Arc<Socket>) -> io::Result<BoundListener> {
         let listener = net::TcpListener::from(socket.try_clone()?);
         let local = listener.local_addr()?;
         let _context = self.engine.runtime.enter();
-        Ok(Fresh {
+        Ok(BoundListener {
             listener: TcpListener::from_std(listener)?,
             socket,
             local,
@@ -421,7 +435,7 @@ impl Admin {
     }
 
     /// Whether a listener that `plan` keeps stands in the way of `listen`.
-    fn is_planned(&self, listen: Listen, plan: &Plan) -> bool {
+    fn is_planned(&self, listen: ListenAddress, plan: &ListenerPlan) -> bool {
         let mut kept = self.listening.iter();
         kept.any(|(served, listening)| {
             listen.overlaps(listening.local) && plan.contains_key(served)
@@ -429,7 +443,7 @@ impl Admin {
     }
 
     /// The listeners that `plan` closes and that stand in the way of `listen`.
-    fn closing(&self, listen: Listen, plan: &Plan) -> Vec<Arc<Socket>> {
+    fn closing(&self, listen: ListenAddress, plan: &ListenerPlan) -> Vec<Arc<Socket>> {
         let served = self.listening.iter();
         let closing = served.filter(|(served, listening)| {
             listen.overlaps(listening.local) && !plan.contains_key(served)
@@ -440,8 +454,13 @@ impl Admin {
     }
 
     /// Starts serving a listener.
-    fn serve(&self, serves: BTreeSet<Serves>, fresh: Fresh, router: Router) -> Listening {
-        let Fresh {
+    fn serve(
+        &self,
+        serves: BTreeSet<EndpointKind>,
+        fresh: BoundListener,
+        router: Router,
+    ) -> ActiveListener {
+        let BoundListener {
             listener,
             socket,
             local,
@@ -449,8 +468,8 @@ impl Admin {
         let (router, routes) = watch::channel(router);
         let stop = self.engine.stop.child_token();
         self.engine
-            .spawn(Listener::new(Source::Port(listener), routes, stop.clone()).run());
-        Listening {
+            .spawn(AcceptLoop::new(ListenSocket::Tcp(listener), routes, stop.clone()).run());
+        ActiveListener {
             local,
             serves,
             socket,
@@ -462,7 +481,7 @@ impl Admin {
 
 // === impl Endpoint ===
 
-impl Endpoint {
+impl AdminEndpoint {
     /// Whether it cannot be served beside a listener on `other`. What is wrong with
     /// its own address is said when it is prepared.
     pub fn overlaps(&self, other: SocketAddr) -> bool {
@@ -473,15 +492,15 @@ impl Endpoint {
             .and_then(|port| port.parse().ok());
         // A name is looked up only where it matters: that may take seconds.
         port == Some(other.port())
-            && Listen::resolve(&self.addr).is_ok_and(|listen| listen.overlaps(other))
+            && ListenAddress::resolve(&self.addr).is_ok_and(|listen| listen.overlaps(other))
     }
 }
 
 // === impl Prepared ===
 
-impl Prepared {
+impl PreparedEndpoints {
     /// Why some endpoints have to wait: the port is in use, or the host lacks the address.
-    pub fn taken(&mut self) -> Vec<BindError> {
+    pub fn waiting_errors(&mut self) -> Vec<AdminBindError> {
         std::mem::take(&mut self.taken)
     }
 
@@ -493,7 +512,7 @@ impl Prepared {
 
 // === impl BindError ===
 
-impl BindError {
+impl AdminBindError {
     /// The address that it is about, as typed.
     pub fn addr(&self) -> Option<&str> {
         match self {
@@ -506,16 +525,18 @@ impl BindError {
 
 // === impl Wanted ===
 
-impl Wanted {
+impl PlannedListener {
     /// Whether the server does without.
     fn is_optional(&self) -> bool {
-        self.serves.iter().all(|serves| *serves == Serves::Version)
+        self.serves
+            .iter()
+            .all(|serves| *serves == EndpointKind::Version)
     }
 }
 
 // === impl Listening ===
 
-impl Listening {
+impl ActiveListener {
     /// Takes no more connections from now on, and lets requests finish.
     fn close(&self) {
         self.stop.cancel();
@@ -527,17 +548,20 @@ impl Listening {
 }
 
 /// Sorts endpoints by address. Optional ones without a valid address go to `skipped`.
-fn plan(endpoints: &[Endpoint], skipped: &mut Vec<(String, String)>) -> Result<Plan, AddressError> {
-    let mut plan = Plan::new();
-    for Endpoint { addr, serves } in endpoints {
-        let listen = match Listen::resolve(addr) {
-            Err(cause) if *serves == Serves::Version => {
+fn plan(
+    endpoints: &[AdminEndpoint],
+    skipped: &mut Vec<(String, String)>,
+) -> Result<ListenerPlan, ListenAddressError> {
+    let mut plan = ListenerPlan::new();
+    for AdminEndpoint { addr, serves } in endpoints {
+        let listen = match ListenAddress::resolve(addr) {
+            Err(cause) if *serves == EndpointKind::Version => {
                 skipped.push((addr.clone(), cause.to_string()));
                 continue;
             }
             resolved => resolved?,
         };
-        let wanted = plan.entry(listen).or_insert_with(|| Wanted {
+        let wanted = plan.entry(listen).or_insert_with(|| PlannedListener {
             typed: addr.clone(),
             serves: BTreeSet::new(),
         });

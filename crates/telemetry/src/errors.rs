@@ -20,29 +20,29 @@ pub use self::reporter::ErrorReporter;
 
 /// Consolidates errors by rule.
 #[derive(Debug, Default)]
-pub struct ErrorLog {
+pub struct ErrorConsolidator {
     /// In the order of the configuration: the first that matches decides.
-    rules: Vec<Rule>,
+    rules: Vec<ConsolidateRule>,
     /// One window for each rule, and whether there will be more.
-    state: Mutex<State>,
+    state: Mutex<ConsolidationState>,
 }
 
 /// One `consolidate` rule.
 #[derive(Debug, Clone)]
-pub struct Rule {
+pub struct ConsolidateRule {
     /// How long errors are collected after the first.
     pub period: Duration,
     /// The errors that the rule is about, by their text.
     pub pattern: Regex,
     /// The level of the rule's lines.
-    pub level: Level,
+    pub level: ErrorLogLevel,
     /// Log the first error of a window at once.
     pub show_first: bool,
 }
 
 /// The level of a line.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum Level {
+pub enum ErrorLogLevel {
     /// For those who look for a defect.
     Debug,
     /// For the record.
@@ -56,7 +56,7 @@ pub enum Level {
 
 /// A query that failed.
 #[derive(Debug, Clone, Copy)]
-pub struct Failure<'a> {
+pub struct QueryFailure<'a> {
     /// The rcode that the client was given, as a number.
     pub rcode: u16,
     /// The qname, in lower case.
@@ -69,25 +69,25 @@ pub struct Failure<'a> {
 
 /// A line to be logged.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Line {
+pub struct ErrorLogLine {
     /// Its level.
-    pub level: Level,
+    pub level: ErrorLogLevel,
     /// Its text.
     pub text: String,
 }
 
 /// The part of [`ErrorLog`] that changes.
 #[derive(Debug, Default)]
-struct State {
+struct ConsolidationState {
     /// The window of each rule, where one is open.
-    windows: Vec<Option<Window>>,
+    windows: Vec<Option<ConsolidationWindow>>,
     /// Nothing is collected any more.
     closed: bool,
 }
 
 /// Errors collected for a rule.
 #[derive(Debug, Clone, Copy)]
-struct Window {
+struct ConsolidationWindow {
     /// When it is summed up.
     ends: Instant,
     /// Errors so far, never none.
@@ -96,13 +96,13 @@ struct Window {
 
 // === impl ErrorLog ===
 
-impl ErrorLog {
+impl ErrorConsolidator {
     /// A log that consolidates by `rules`.
-    pub fn new(rules: Vec<Rule>) -> Self {
+    pub fn new(rules: Vec<ConsolidateRule>) -> Self {
         let windows = vec![None; rules.len()];
         Self {
             rules,
-            state: Mutex::new(State {
+            state: Mutex::new(ConsolidationState {
                 windows,
                 closed: false,
             }),
@@ -110,7 +110,7 @@ impl ErrorLog {
     }
 
     /// Takes one error and returns what is to be logged now.
-    pub fn report(&self, failure: &Failure<'_>, now: Instant) -> Vec<Line> {
+    pub fn report(&self, failure: &QueryFailure<'_>, now: Instant) -> Vec<ErrorLogLine> {
         // Matching is the costly part and needs no lock.
         let rule = self
             .rules
@@ -118,8 +118,8 @@ impl ErrorLog {
             .position(|rule| rule.pattern.is_match(failure.text));
         let Some((index, rule)) = rule.and_then(|index| Some((index, self.rules.get(index)?)))
         else {
-            return vec![Line {
-                level: Level::Error,
+            return vec![ErrorLogLine {
+                level: ErrorLogLevel::Error,
                 text: failure.to_string(),
             }];
         };
@@ -127,8 +127,8 @@ impl ErrorLog {
         let closed = state.closed;
         let Some(window) = state.windows.get_mut(index).filter(|_| !closed) else {
             drop(state);
-            return vec![Line {
-                level: Level::Error,
+            return vec![ErrorLogLine {
+                level: ErrorLogLevel::Error,
                 text: failure.to_string(),
             }];
         };
@@ -139,12 +139,12 @@ impl ErrorLog {
         if let Some(window) = window {
             window.count = window.count.saturating_add(1);
         } else {
-            *window = Some(Window {
+            *window = Some(ConsolidationWindow {
                 ends: now + rule.period,
                 count: 1,
             });
             if rule.show_first {
-                lines.push(Line {
+                lines.push(ErrorLogLine {
                     level: rule.level,
                     text: failure.to_string(),
                 });
@@ -164,20 +164,24 @@ impl ErrorLog {
     }
 
     /// Sums up the windows that have ended.
-    pub fn handle_timeout(&self, now: Instant) -> Vec<Line> {
-        self.sum_up(&mut self.lock(), |window| window.ends <= now)
+    pub fn handle_timeout(&self, now: Instant) -> Vec<ErrorLogLine> {
+        self.close_windows(&mut self.lock(), |window| window.ends <= now)
     }
 
     /// Sums up all windows and collects no more: what comes now is logged at
     /// once.
-    pub fn flush(&self) -> Vec<Line> {
+    pub fn flush(&self) -> Vec<ErrorLogLine> {
         let mut state = self.lock();
         state.closed = true;
-        self.sum_up(&mut state, |_| true)
+        self.close_windows(&mut state, |_| true)
     }
 
     /// Sums up the windows that are `over`.
-    fn sum_up(&self, state: &mut State, over: impl Fn(&Window) -> bool) -> Vec<Line> {
+    fn close_windows(
+        &self,
+        state: &mut ConsolidationState,
+        over: impl Fn(&ConsolidationWindow) -> bool,
+    ) -> Vec<ErrorLogLine> {
         let windows = self.rules.iter().zip(&mut state.windows);
         let ended = windows.filter_map(|(rule, window)| {
             let window = window.take_if(|window| over(window))?;
@@ -187,16 +191,16 @@ impl ErrorLog {
     }
 
     /// Locks the windows; a poisoned lock still holds valid ones.
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, ConsolidationState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 // === impl Rule ===
 
-impl Rule {
+impl ConsolidateRule {
     /// The line at the end of a window, unless its only error was shown.
-    fn summary(&self, window: Window) -> Option<Line> {
+    fn summary(&self, window: ConsolidationWindow) -> Option<ErrorLogLine> {
         if self.show_first && window.count == 1 {
             return None;
         }
@@ -206,7 +210,7 @@ impl Rule {
             self.pattern,
             GoDuration(self.period),
         );
-        Some(Line {
+        Some(ErrorLogLine {
             level: self.level,
             text,
         })
@@ -215,7 +219,7 @@ impl Rule {
 
 // === impl Failure ===
 
-impl fmt::Display for Failure<'_> {
+impl fmt::Display for QueryFailure<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,

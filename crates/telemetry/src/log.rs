@@ -40,11 +40,11 @@ use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::layer::{Layer as _, SubscriberExt as _};
 use tracing_subscriber::reload;
 
-use self::layer::LineLayer;
-use self::queue::Queue;
+use self::layer::LogLineLayer;
+use self::queue::LogQueue;
 
 pub use self::layer::set_redactor;
-pub use self::queue::DroppedLines;
+pub use self::queue::DroppedLineCounter;
 pub use self::text::escape;
 
 /// What log lines look like and which are written.
@@ -75,7 +75,7 @@ pub enum LogFormat {
 #[must_use = "dropping the guard ends logging"]
 pub struct LogGuard {
     /// The lines on their way out.
-    queue: Arc<Queue>,
+    queue: Arc<LogQueue>,
     /// Changes the level while running.
     filter: reload::Handle<Targets, Registry>,
     /// As given to [`init`].
@@ -85,7 +85,7 @@ pub struct LogGuard {
 /// Logging could not be set up.
 #[derive(Debug, Error)]
 #[non_exhaustive]
-pub enum InitError {
+pub enum LogInitError {
     /// Standard output could not be duplicated.
     #[error("cannot open standard output for logging")]
     Stdout(#[source] io::Error),
@@ -107,19 +107,19 @@ pub const BANNER_TARGET: &str = "banner";
 pub const PLUGIN_TARGET: &str = "plugin";
 
 /// Longest time that dropping a [`LogGuard`] waits for standard output.
-pub const FLUSH_LIMIT: Duration = Duration::from_secs(1);
+pub const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Sends all `tracing` events of the process to standard output.
-pub fn init(config: LogConfig) -> Result<LogGuard, InitError> {
+pub fn init(config: LogConfig) -> Result<LogGuard, LogInitError> {
     // A descriptor of our own: the lock and the buffer of `io::stdout` would
     // make whoever else touches it wait for a stalled reader.
     let stdout = io::stdout()
         .as_fd()
         .try_clone_to_owned()
-        .map_err(InitError::Stdout)?;
-    let queue = Queue::spawn(File::from(stdout)).map_err(InitError::Thread)?;
+        .map_err(LogInitError::Stdout)?;
+    let queue = LogQueue::spawn(File::from(stdout)).map_err(LogInitError::Thread)?;
     let (subscriber, filter) = subscriber(config, &queue);
-    tracing::subscriber::set_global_default(subscriber).map_err(InitError::AlreadySet)?;
+    tracing::subscriber::set_global_default(subscriber).map_err(LogInitError::AlreadySet)?;
     Ok(LogGuard {
         queue,
         filter,
@@ -131,7 +131,7 @@ pub fn init(config: LogConfig) -> Result<LogGuard, InitError> {
 
 impl LogGuard {
     /// The count of lines that were dropped, for metrics.
-    pub fn dropped_lines(&self) -> DroppedLines {
+    pub fn dropped_lines(&self) -> DroppedLineCounter {
         self.queue.dropped_lines()
     }
 
@@ -155,20 +155,20 @@ impl LogGuard {
 impl Drop for LogGuard {
     fn drop(&mut self) {
         self.queue.close();
-        self.queue.flush(FLUSH_LIMIT);
+        self.queue.flush(FLUSH_TIMEOUT);
     }
 }
 
 /// The subscriber that writes to `queue`, and the handle to change its filter.
 fn subscriber(
     config: LogConfig,
-    queue: &Arc<Queue>,
+    queue: &Arc<LogQueue>,
 ) -> (
     impl tracing::Subscriber + Send + Sync + use<>,
     reload::Handle<Targets, Registry>,
 ) {
     let (filter, handle) = reload::Layer::new(targets(config));
-    let layer = LineLayer::new(config.format, Arc::clone(queue));
+    let layer = LogLineLayer::new(config.format, Arc::clone(queue));
     (
         tracing_subscriber::registry().with(layer.with_filter(filter)),
         handle,

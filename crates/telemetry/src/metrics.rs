@@ -6,27 +6,27 @@
 //! so that existing dashboards keep working, and begin with `portolan_`
 //! otherwise.
 
+mod callback;
 mod problems;
 mod process;
-mod reading;
 
 use prometheus::{IntCounter, IntGauge, Opts, TextEncoder};
 
-use crate::log::DroppedLines;
+use crate::log::DroppedLineCounter;
 
-use self::problems::Problems;
-use self::process::Process;
+use self::problems::ProblemCollector;
+use self::process::ProcessCollector;
 
 pub use prometheus;
 pub use prometheus::Registry;
 
-pub use self::reading::Reading;
+pub use self::callback::CallbackMetric;
 
 /// The registry with the families that describe the process.
 ///
 /// Clones share the registry.
 #[derive(Debug, Clone)]
-pub struct Metrics {
+pub struct MetricsRegistry {
     /// All families of the process.
     registry: Registry,
     /// Panics caught anywhere in the process.
@@ -56,18 +56,18 @@ pub const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 // === impl Metrics ===
 
-impl Metrics {
+impl MetricsRegistry {
     /// Creates the registry and registers the families of the process.
     ///
     /// This fails only when two families have one name.
-    pub fn new(build: &BuildInfo, dropped: DroppedLines) -> prometheus::Result<Self> {
+    pub fn new(build: &BuildInfo, dropped: DroppedLineCounter) -> prometheus::Result<Self> {
         let registry = Registry::new();
-        registry.register(Box::new(Process::new()?))?;
-        registry.register(Box::new(Problems::new()?))?;
+        registry.register(Box::new(ProcessCollector::new()?))?;
+        registry.register(Box::new(ProblemCollector::new()?))?;
         register_build_info(&registry, build)?;
         let panics = IntCounter::new("coredns_panics_total", "Number of panics.")?;
         registry.register(Box::new(panics.clone()))?;
-        registry.register(Box::new(Reading::counter(
+        registry.register(Box::new(CallbackMetric::counter(
             "portolan_log_lines_dropped_total",
             "Number of log lines dropped because standard output was slow or failed.",
             move || float(dropped.get()),
@@ -178,12 +178,13 @@ mod tests {
     }
 
     /// Metrics of some build.
-    fn metrics() -> Metrics {
+    fn metrics() -> MetricsRegistry {
         let build = BuildInfo {
             version: "0.1.0".to_owned(),
             revision: "abc".to_owned(),
             compiler: "rustc 1.95.0".to_owned(),
         };
-        Metrics::new(&build, DroppedLines::default()).expect("no two families with one name")
+        MetricsRegistry::new(&build, DroppedLineCounter::default())
+            .expect("no two families with one name")
     }
 }

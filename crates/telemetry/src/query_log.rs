@@ -16,11 +16,11 @@ use tracing::{Level, enabled, info};
 
 use crate::log::QUERY_TARGET;
 
-pub use self::record::{QueryRecord, ResponseClass, ResponseType};
-pub use self::template::{COMBINED, COMMON, Template};
+pub use self::record::{QueryLogEntry, ResponseClass, ResponseType};
+pub use self::template::{COMBINED, COMMON, QueryLogFormat};
 
 /// Logs `record`, with the text that `template` gives it.
-pub fn emit(template: &Template, record: &QueryRecord<'_>) {
+pub fn emit(template: &QueryLogFormat, record: &QueryLogEntry<'_>) {
     if !enabled!(target: QUERY_TARGET, Level::INFO) {
         return;
     }

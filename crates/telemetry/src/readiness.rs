@@ -10,13 +10,13 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 #[derive(Debug, Clone, Default)]
 pub struct Readiness {
     /// Shared with the latches.
-    state: Arc<Mutex<State>>,
+    state: Arc<Mutex<ReadinessState>>,
 }
 
 /// One part's say in readiness. It is held at first; dropping it withdraws it.
 #[derive(Debug)]
 #[must_use = "a latch that is dropped holds nothing up"]
-pub struct Latch {
+pub struct ReadinessLatch {
     /// The key in [`State::latches`].
     id: u64,
     /// Where the latch is kept.
@@ -25,7 +25,7 @@ pub struct Latch {
 
 /// What happens when a part that was ready no longer is.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum Monitor {
+pub enum ReadinessMode {
     /// Nothing: once ready, a part stays ready.
     #[default]
     UntilReady,
@@ -35,7 +35,7 @@ pub enum Monitor {
 
 /// The answer to "ready?".
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Status {
+pub enum ReadinessStatus {
     /// Every part is ready.
     Ready,
     /// These parts are not, in alphabetical order.
@@ -46,20 +46,20 @@ pub enum Status {
 
 /// What the handles share.
 #[derive(Debug, Default)]
-struct State {
+struct ReadinessState {
     /// How readiness that was lost counts.
-    monitor: Monitor,
+    monitor: ReadinessMode,
     /// The server is about to end.
     shutting_down: bool,
     /// The key of the next latch.
     next_id: u64,
     /// All latches there are.
-    latches: BTreeMap<u64, Entry>,
+    latches: BTreeMap<u64, LatchState>,
 }
 
 /// What is known of one latch.
 #[derive(Debug)]
-struct Entry {
+struct LatchState {
     /// The part's name.
     name: String,
     /// It is ready now.
@@ -72,25 +72,25 @@ struct Entry {
 
 impl Readiness {
     /// Adds a part by the name that `/ready` gives it; it is not ready yet.
-    pub fn latch(&self, name: &str) -> Latch {
+    pub fn latch(&self, name: &str) -> ReadinessLatch {
         let mut state = self.lock();
         let id = state.next_id;
         state.next_id += 1;
-        let entry = Entry {
+        let entry = LatchState {
             name: name.to_owned(),
             ready: false,
             was_ready: false,
         };
         state.latches.insert(id, entry);
         drop(state);
-        Latch {
+        ReadinessLatch {
             id,
             readiness: self.clone(),
         }
     }
 
     /// Decides how readiness that was lost counts.
-    pub fn set_monitor(&self, monitor: Monitor) {
+    pub fn set_monitor(&self, monitor: ReadinessMode) {
         self.lock().monitor = monitor;
     }
 
@@ -100,32 +100,32 @@ impl Readiness {
     }
 
     /// Whether the server is ready now.
-    pub fn status(&self) -> Status {
+    pub fn status(&self) -> ReadinessStatus {
         let state = self.lock();
         if state.shutting_down {
-            return Status::ShuttingDown;
+            return ReadinessStatus::ShuttingDown;
         }
         let unready = state.latches.values().filter(|entry| match state.monitor {
-            Monitor::UntilReady => !entry.was_ready,
-            Monitor::Continuously => !entry.ready,
+            ReadinessMode::UntilReady => !entry.was_ready,
+            ReadinessMode::Continuously => !entry.ready,
         });
         let names: BTreeSet<&str> = unready.map(|entry| entry.name.as_str()).collect();
         if names.is_empty() {
-            Status::Ready
+            ReadinessStatus::Ready
         } else {
-            Status::Unready(names.into_iter().map(str::to_owned).collect())
+            ReadinessStatus::Unready(names.into_iter().map(str::to_owned).collect())
         }
     }
 
     /// Locks the state; a poisoned lock still holds a valid one.
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, ReadinessState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 // === impl Latch ===
 
-impl Latch {
+impl ReadinessLatch {
     /// The part is ready.
     pub fn release(&self) {
         self.set(true);
@@ -146,7 +146,7 @@ impl Latch {
     }
 }
 
-impl Drop for Latch {
+impl Drop for ReadinessLatch {
     fn drop(&mut self) {
         self.readiness.lock().latches.remove(&self.id);
     }
@@ -158,11 +158,11 @@ mod tests {
 
     #[test]
     fn nothing_to_wait_for_is_ready() {
-        assert_eq!(Readiness::default().status(), Status::Ready);
+        assert_eq!(Readiness::default().status(), ReadinessStatus::Ready);
     }
 
     #[test]
-    fn parts_that_are_not_ready_are_listed_once_and_in_order() {
+    fn unready_components_are_listed_once_and_in_order() {
         let readiness = Readiness::default();
         let traefik = readiness.latch("traefik-externals");
         let docker = readiness.latch("docker-cluster");
@@ -176,46 +176,46 @@ mod tests {
         docker.release();
         assert_eq!(readiness.status(), unready(&["docker-cluster"]));
         other_docker.release();
-        assert_eq!(readiness.status(), Status::Ready);
+        assert_eq!(readiness.status(), ReadinessStatus::Ready);
     }
 
     #[test]
-    fn readiness_that_is_lost_counts_only_when_monitored() {
+    fn lost_readiness_matters_only_when_monitored_continuously() {
         let readiness = Readiness::default();
         let latch = readiness.latch("docker-cluster");
         latch.release();
         latch.hold();
 
-        assert_eq!(readiness.status(), Status::Ready);
-        readiness.set_monitor(Monitor::Continuously);
+        assert_eq!(readiness.status(), ReadinessStatus::Ready);
+        readiness.set_monitor(ReadinessMode::Continuously);
         assert_eq!(readiness.status(), unready(&["docker-cluster"]));
         latch.release();
-        assert_eq!(readiness.status(), Status::Ready);
+        assert_eq!(readiness.status(), ReadinessStatus::Ready);
     }
 
     #[test]
-    fn a_latch_that_is_dropped_holds_nothing_up() {
+    fn a_dropped_latch_does_not_block_readiness() {
         let readiness = Readiness::default();
         let latch = readiness.latch("docker-cluster");
 
         drop(latch);
 
-        assert_eq!(readiness.status(), Status::Ready);
+        assert_eq!(readiness.status(), ReadinessStatus::Ready);
     }
 
     #[test]
-    fn shutting_down_is_for_good() {
+    fn shutting_down_is_permanent() {
         let readiness = Readiness::default();
         let latch = readiness.latch("docker-cluster");
 
         readiness.shut_down();
         latch.release();
 
-        assert_eq!(readiness.status(), Status::ShuttingDown);
+        assert_eq!(readiness.status(), ReadinessStatus::ShuttingDown);
     }
 
     /// The status with these names.
-    fn unready(names: &[&str]) -> Status {
-        Status::Unready(names.iter().map(|&name| name.to_owned()).collect())
+    fn unready(names: &[&str]) -> ReadinessStatus {
+        ReadinessStatus::Unready(names.iter().map(|&name| name.to_owned()).collect())
     }
 }

@@ -29,7 +29,7 @@ fn child() {
 }
 
 #[test]
-fn a_process_whose_output_stalls_logs_on_and_ends() {
+fn a_process_with_stalled_output_keeps_running_and_exits() {
     let mut child = Command::new(env::current_exe().expect("a path"))
         .args(["--exact", "child", "--nocapture"])
         .env(CHILD, "1")

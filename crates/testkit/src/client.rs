@@ -24,14 +24,14 @@ use hickory_proto::op::Message;
 use hickory_proto::op::MessageType;
 use hickory_proto::rr::RecordType;
 
-pub use load::Answer;
-pub use load::Load;
-pub use load::Plan;
-pub use load::Report;
-pub use load::Sample;
-pub use load::Wrong;
+pub use load::LoadGenerator;
+pub use load::LoadPlan;
+pub use load::LoadReport;
+pub use load::LoadResponse;
+pub use load::QuerySample;
+pub use load::WrongResponse;
 pub use query::Query;
-pub use stream::Connection;
+pub use stream::DnsTcpConnection;
 pub use stream::stream_from;
 
 /// How long a response is waited for unless a test says otherwise: what a
@@ -40,7 +40,7 @@ pub const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Asks one server, each query from a port of its own.
 #[derive(Clone, Copy, Debug)]
-pub struct Client {
+pub struct DnsClient {
     /// Server to ask.
     server: SocketAddr,
     /// How to ask it.
@@ -60,7 +60,7 @@ enum Transport {
 
 // === impl Client ===
 
-impl Client {
+impl DnsClient {
     /// Will ask over UDP.
     pub fn udp(server: SocketAddr) -> Self {
         Self {
@@ -90,7 +90,7 @@ impl Client {
     ///
     /// See [`Self::ask`].
     pub fn query(&self, name: &str, qtype: RecordType) -> anyhow::Result<Message> {
-        self.ask(&Query::new(name, qtype))
+        self.send_query(&Query::new(name, qtype))
     }
 
     /// Asks a query.
@@ -99,7 +99,7 @@ impl Client {
     ///
     /// No response in time, or one that hickory cannot read, or that does not
     /// belong to the query.
-    pub fn ask(&self, query: &Query) -> anyhow::Result<Message> {
+    pub fn send_query(&self, query: &Query) -> anyhow::Result<Message> {
         let sent = query.encode()?;
         let octets = self
             .exchange(&sent)?
@@ -123,7 +123,7 @@ impl Client {
     pub fn exchange(&self, message: &[u8]) -> anyhow::Result<Option<Vec<u8>>> {
         match self.transport {
             Transport::Udp => {
-                let socket = connected(self.server)?;
+                let socket = connected_udp_socket(self.server)?;
                 socket.send(message).context("sending a datagram")?;
                 receive_datagram(&socket, self.timeout)
             }
@@ -141,13 +141,13 @@ impl Client {
     /// # Errors
     ///
     /// The server is not on a loopback address, or does not accept in time.
-    pub fn connect(&self) -> anyhow::Result<Connection> {
-        Connection::open(self.server, self.timeout)
+    pub fn connect(&self) -> anyhow::Result<DnsTcpConnection> {
+        DnsTcpConnection::open(self.server, self.timeout)
     }
 }
 
 /// A UDP socket on a port of its own that talks to `server` alone.
-fn connected(server: SocketAddr) -> anyhow::Result<UdpSocket> {
+fn connected_udp_socket(server: SocketAddr) -> anyhow::Result<UdpSocket> {
     ensure_loopback(server)?;
     let any_port = SocketAddr::new(server.ip(), 0);
     let socket = UdpSocket::bind(any_port).context("binding a client port")?;

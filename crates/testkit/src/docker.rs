@@ -32,7 +32,7 @@ mod swarm;
 pub use swarm::FakeService;
 
 /// How many events an engine keeps for late subscribers, as the real one does.
-const KEPT_EVENTS: usize = 256;
+const MAX_PAST_EVENTS: usize = 256;
 
 /// A fake Docker Engine.
 #[derive(Debug)]
@@ -40,7 +40,7 @@ pub struct FakeDocker {
     /// Where it listens.
     path: PathBuf,
     /// What connections share.
-    shared: Arc<Shared>,
+    shared: Arc<FakeDockerShared>,
     /// The engine's process, as it were.
     server: Option<JoinSet<()>>,
 }
@@ -70,7 +70,7 @@ pub struct FakeContainer {
 
 /// A request that the engine received.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Request {
+pub struct EngineRequest {
     /// Its method.
     pub method: String,
     /// Its path and query.
@@ -78,37 +78,37 @@ pub struct Request {
 }
 
 /// A thing to do in the middle of a request.
-type Hook = Box<dyn FnOnce(&EngineControl) + Send>;
+type RequestHook = Box<dyn FnOnce(&EngineControl) + Send>;
 
 /// Does things to the engine's containers; clones control the same engine.
 #[derive(Clone, Debug)]
 pub struct EngineControl {
     /// What connections share.
-    shared: Arc<Shared>,
+    shared: Arc<FakeDockerShared>,
 }
 
 /// What connections share.
 #[derive(Debug)]
-struct Shared {
+struct FakeDockerShared {
     /// Everything that changes.
-    state: Mutex<State>,
+    state: Mutex<FakeDockerState>,
     /// Event lines, and raw octets in between them.
-    events: broadcast::Sender<Emission>,
+    events: broadcast::Sender<EventStreamItem>,
     /// How many event streams are open.
     subscribers: watch::Sender<usize>,
 }
 
 /// Everything that changes.
 #[derive(Default)]
-struct State {
+struct FakeDockerState {
     /// Containers by id.
     containers: BTreeMap<String, FakeContainer>,
     /// The swarm that it manages.
-    swarm: swarm::Swarm,
+    swarm: swarm::FakeSwarm,
     /// Past events, with the time of each in nanoseconds.
     past: Vec<(u128, String)>,
     /// Requests so far.
-    requests: Vec<Request>,
+    requests: Vec<EngineRequest>,
     /// Status of the next answers to a kind of request.
     failures: HashMap<&'static str, Vec<u16>>,
     /// How long the answer to a list takes, after the containers were read.
@@ -118,14 +118,14 @@ struct State {
     /// Whether events leave labels out, as Podman's do.
     omits_labels: bool,
     /// What to do once the next list has been read, before it is sent.
-    after_list: Option<Hook>,
+    after_list: Option<RequestHook>,
     /// The paths that a proxy in front of the engine lets pass; none for all.
-    let_pass: Option<fn(&str) -> bool>,
+    path_filter: Option<fn(&str) -> bool>,
 }
 
 /// What goes to event streams.
 #[derive(Clone, Debug)]
-enum Emission {
+enum EventStreamItem {
     /// An event, as a line.
     Line(String),
     /// Octets, after which the stream is cut.
@@ -141,8 +141,8 @@ impl FakeDocker {
     ///
     /// If the socket cannot be bound.
     pub fn start(path: impl AsRef<Path>) -> io::Result<Self> {
-        let shared = Arc::new(Shared {
-            state: Mutex::new(State::default()),
+        let shared = Arc::new(FakeDockerShared {
+            state: Mutex::new(FakeDockerState::default()),
             events: broadcast::channel(1_024).0,
             subscribers: watch::channel(0).0,
         });
@@ -220,7 +220,7 @@ impl FakeDocker {
     }
 
     /// The requests so far.
-    pub fn requests(&self) -> Vec<Request> {
+    pub fn requests(&self) -> Vec<EngineRequest> {
         self.shared.state().requests.clone()
     }
 }
@@ -460,21 +460,21 @@ impl EngineControl {
     }
 
     /// Sends an event to those who follow, and keeps it for those who come late.
-    fn send(&self, state: &mut State, time: u128, line: String) {
+    fn send(&self, state: &mut FakeDockerState, time: u128, line: String) {
         state.past.push((time, line.clone()));
-        let excess = state.past.len().saturating_sub(KEPT_EVENTS);
+        let excess = state.past.len().saturating_sub(MAX_PAST_EVENTS);
         state.past.drain(..excess);
         // There may be no subscriber. Sent under the lock, so that nobody
         // subscribes between the past and the present.
-        let _ = self.shared.events.send(Emission::Line(line));
+        let _ = self.shared.events.send(EventStreamItem::Line(line));
     }
 
     /// Writes octets to all event streams and cuts them.
-    pub fn cut_events(&self, last_words: &str) {
+    pub fn cut_events(&self, final_text: &str) {
         let _ = self
             .shared
             .events
-            .send(Emission::Cut(last_words.as_bytes().to_vec()));
+            .send(EventStreamItem::Cut(final_text.as_bytes().to_vec()));
     }
 
     /// Lets the next `count` lists fail.
@@ -504,8 +504,8 @@ impl EngineControl {
     }
 
     /// Puts a proxy in front of the engine that refuses other paths than these.
-    pub fn let_pass(&self, paths: fn(&str) -> bool) {
-        self.shared.state().let_pass = Some(paths);
+    pub fn restrict_paths(&self, paths: fn(&str) -> bool) {
+        self.shared.state().path_filter = Some(paths);
     }
 
     /// Leaves labels out of events.
@@ -528,16 +528,16 @@ impl EngineControl {
 
 // === impl Shared ===
 
-impl Shared {
+impl FakeDockerShared {
     /// Everything that changes.
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, FakeDockerState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 // === impl State ===
 
-impl State {
+impl FakeDockerState {
     /// Status that the next answer to a kind of request shall have.
     fn next_failure(&mut self, kind: &str) -> Option<u16> {
         self.failures.get_mut(kind)?.pop()
@@ -601,7 +601,7 @@ impl State {
     }
 }
 
-impl std::fmt::Debug for State {
+impl std::fmt::Debug for FakeDockerState {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("State")
             .field("containers", &self.containers)

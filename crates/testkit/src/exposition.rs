@@ -27,7 +27,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_sum_is_of_one_family_with_the_labels_asked_for() {
+    fn sum_selects_series_by_family_and_labels() {
         let text =
             "# TYPE a counter\na{x=\"1\",y=\"1\"} 1\na{x=\"1\",y=\"2\"} 2\na_b{x=\"1\"} 4\nc 8\n";
         let of = |family: &str, labels: &[&str]| sum(text, family, labels).unwrap();

@@ -19,16 +19,16 @@ pub struct FakeKubernetes {
     /// Where it listens.
     addr: SocketAddr,
     /// What its connections share.
-    shared: Arc<Shared>,
+    shared: Arc<FakeKubernetesShared>,
 }
 
 /// What goes wrong with requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Fault {
+pub enum ApiFault {
     /// They get this status; 429 with `Retry-After: 3`.
     Status(u16),
     /// Their connections are closed.
-    Away,
+    Disconnect,
     /// Their connections stay open, and nothing comes on them ever again.
     HalfOpen,
     /// Watches end at once.
@@ -41,26 +41,26 @@ pub enum Fault {
 
 /// What connections share.
 #[derive(Debug, Default)]
-struct Shared {
+struct FakeKubernetesShared {
     /// What the server has.
-    state: Mutex<State>,
+    state: Mutex<FakeKubernetesState>,
     /// Tells of its changes.
     changed: Condvar,
 }
 
 /// What the server has.
 #[derive(Debug, Default)]
-struct State {
+struct FakeKubernetesState {
     /// The objects as JSON.
-    objects: BTreeMap<Key, Arc<str>>,
+    objects: BTreeMap<ObjectKey, Arc<str>>,
     /// The events since `forgotten`: type, key and object. Each is a resource version.
-    events: Vec<(&'static str, Key, Arc<str>)>,
+    events: Vec<(&'static str, ObjectKey, Arc<str>)>,
     /// The oldest resource version that can be watched from.
-    forgotten: usize,
+    oldest_revision: usize,
     /// The version of each kind that is installed.
     versions: BTreeMap<&'static str, &'static str>,
     /// Faults by kind; `*` is all.
-    faults: BTreeMap<&'static str, Fault>,
+    faults: BTreeMap<&'static str, ApiFault>,
     /// The token that requests need.
     token: Option<String>,
     /// How often watches were told to end.
@@ -68,11 +68,11 @@ struct State {
     /// Method and target of each request.
     requests: Vec<String>,
     /// Whether the server was dropped.
-    is_over: bool,
+    is_stopped: bool,
 }
 
 /// Kind, namespace and name.
-type Key = [String; 3];
+type ObjectKey = [String; 3];
 
 // === impl FakeKubernetes ===
 
@@ -89,7 +89,7 @@ impl FakeKubernetes {
             shared: Arc::default(),
         };
         fake.change(|state| {
-            state.forgotten = 1;
+            state.oldest_revision = 1;
             state.versions = KINDS.iter().map(|it| (it.name, it.version)).collect();
         });
         let shared = Arc::clone(&fake.shared);
@@ -97,7 +97,7 @@ impl FakeKubernetes {
             for stream in listener
                 .incoming()
                 .flatten()
-                .take_while(|_| !shared.lock().is_over)
+                .take_while(|_| !shared.lock().is_stopped)
             {
                 let shared = Arc::clone(&shared);
                 thread::spawn(move || connection::serve(&stream, &shared));
@@ -135,7 +135,7 @@ impl FakeKubernetes {
     }
 
     /// Makes requests for a kind fail, or with `*` all. Watches that stand fail too.
-    pub fn fail(&self, kind: &'static str, fault: Fault) {
+    pub fn fail(&self, kind: &'static str, fault: ApiFault) {
         self.change(|state| drop(state.faults.insert(kind, fault)));
     }
 
@@ -157,7 +157,7 @@ impl FakeKubernetes {
     /// Forgets all events, so that watches get 410.
     pub fn compact(&self) {
         self.change(|state| {
-            state.forgotten = state.revision() + 1;
+            state.oldest_revision = state.revision() + 1;
             state.events.clear();
         });
     }
@@ -174,7 +174,7 @@ impl FakeKubernetes {
     }
 
     /// Changes what it has, and tells the watches.
-    fn change(&self, change: impl FnOnce(&mut State)) {
+    fn change(&self, change: impl FnOnce(&mut FakeKubernetesState)) {
         change(&mut self.shared.lock());
         self.shared.changed.notify_all();
     }
@@ -182,7 +182,7 @@ impl FakeKubernetes {
 
 impl Drop for FakeKubernetes {
     fn drop(&mut self) {
-        self.change(|state| state.is_over = true);
+        self.change(|state| state.is_stopped = true);
         // Wakes the thread that accepts.
         drop(TcpStream::connect(self.addr));
     }
@@ -190,28 +190,28 @@ impl Drop for FakeKubernetes {
 
 // === impl Shared ===
 
-impl Shared {
+impl FakeKubernetesShared {
     /// What the server has, locked.
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, FakeKubernetesState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 // === impl State ===
 
-impl State {
+impl FakeKubernetesState {
     /// The last resource version.
     fn revision(&self) -> usize {
-        self.forgotten + self.events.len()
+        self.oldest_revision + self.events.len()
     }
 
     /// What goes wrong with a kind.
-    fn fault(&self, kind: &str) -> Option<&Fault> {
+    fn fault(&self, kind: &str) -> Option<&ApiFault> {
         self.faults.get("*").or_else(|| self.faults.get(kind))
     }
 
     /// Notes that an object is there, or is not any more.
-    fn apply(&mut self, mut object: Value, is_there: bool) {
+    fn apply(&mut self, mut object: Value, exists: bool) {
         object["metadata"]["resourceVersion"] = json!((self.revision() + 1).to_string());
         let key = [
             &object["kind"],
@@ -221,12 +221,12 @@ impl State {
         .map(|it| it.as_str().unwrap_or_default().to_owned());
         let text: Arc<str> = object.to_string().into();
         let action = match self.objects.remove(&key) {
-            _ if !is_there => "DELETED",
+            _ if !exists => "DELETED",
             Some(_) => "MODIFIED",
             None => "ADDED",
         };
         self.objects
-            .extend(is_there.then(|| (key.clone(), Arc::clone(&text))));
+            .extend(exists.then(|| (key.clone(), Arc::clone(&text))));
         self.events.push((action, key, text));
     }
 }

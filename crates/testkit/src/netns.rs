@@ -14,10 +14,10 @@
 
 mod capture;
 mod filter;
+mod impairment;
 mod network;
 #[cfg(test)]
 mod tests;
-mod weather;
 
 use std::fs::File;
 use std::io::Write as _;
@@ -34,29 +34,29 @@ use nix::sched::CloneFlags;
 use nix::sched::setns;
 use nix::sched::unshare;
 
-pub use capture::Capture;
-pub use capture::Packet;
-pub use network::Network;
-pub use weather::Fate;
-pub use weather::Weather;
+pub use capture::CapturedPacket;
+pub use capture::PacketCapture;
+pub use impairment::PacketAction;
+pub use impairment::PacketImpairment;
+pub use network::VirtualNetwork;
 
 /// A network namespace, there as long as somebody holds it or runs in it.
 #[derive(Debug)]
-pub struct Namespace {
+pub struct NetworkNamespace {
     /// What holds it.
     file: File,
 }
 
 // === impl Namespace ===
 
-impl Namespace {
+impl NetworkNamespace {
     /// Makes one, with nothing in it but a loopback interface that is down.
     ///
     /// # Errors
     ///
     /// If that is not allowed.
     pub fn new() -> anyhow::Result<Self> {
-        let file = aside(|| {
+        let file = on_new_thread(|| {
             unshare(CloneFlags::CLONE_NEWNET).context("a network namespace")?;
             Ok(File::open("/proc/thread-self/ns/net")?)
         })?;
@@ -83,7 +83,7 @@ impl Namespace {
         &self,
         work: impl FnOnce() -> anyhow::Result<T> + Send,
     ) -> anyhow::Result<T> {
-        aside(|| {
+        on_new_thread(|| {
             setns(&self.file, CloneFlags::CLONE_NEWNET).context("entering a namespace")?;
             work()
         })
@@ -112,14 +112,14 @@ impl Namespace {
 ///
 /// What is missing.
 pub fn check() -> anyhow::Result<()> {
-    let namespace = Namespace::new()?;
+    let namespace = NetworkNamespace::new()?;
     namespace.run(&["ip", "link", "set", "lo", "up"], "")?;
     namespace.run(&["iptables-restore"], &filter::rules(&[], 0.01))?;
     Ok(())
 }
 
 /// Does something on a thread of its own, which ends with it.
-fn aside<T: Send>(work: impl FnOnce() -> anyhow::Result<T> + Send) -> anyhow::Result<T> {
+fn on_new_thread<T: Send>(work: impl FnOnce() -> anyhow::Result<T> + Send) -> anyhow::Result<T> {
     thread::scope(|scope| match scope.spawn(work).join() {
         Ok(result) => result,
         Err(cause) => panic::resume_unwind(cause),

@@ -38,17 +38,17 @@ use tempfile::TempDir;
 pub use nix::sys::signal::Signal;
 
 /// Ports that Linux leaves to be asked for by number, less the well-known.
-const OWN_PORTS: Range<u16> = 10_000..32_000;
+const TEST_PORT_RANGE: Range<u16> = 10_000..32_000;
 
 /// How long anything in a test may take before it has failed.
-pub const PATIENCE: Duration = Duration::from_secs(10);
+pub const TEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// An address of this machine, with a port that the system chooses.
 const ANY_PORT: &str = "127.0.0.1:0";
 
 /// A running program, its output and its working directory.
 #[derive(Debug)]
-pub struct Process {
+pub struct TestProcess {
     /// The child.
     child: Child,
     /// What it wrote to standard output and standard error, line by line.
@@ -59,7 +59,7 @@ pub struct Process {
 
 /// How a program is to be started.
 #[derive(Debug)]
-pub struct Launch {
+pub struct ProcessBuilder {
     /// The program.
     binary: PathBuf,
     /// Arguments.
@@ -75,7 +75,7 @@ pub struct Launch {
 
 // === impl Launch ===
 
-impl Launch {
+impl ProcessBuilder {
     /// Will start `binary` without arguments, in an empty directory.
     pub fn new(binary: impl Into<PathBuf>) -> Self {
         Self {
@@ -130,7 +130,7 @@ impl Launch {
     /// # Errors
     ///
     /// If the directory cannot be made or the program cannot be run.
-    pub fn start(self) -> anyhow::Result<Process> {
+    pub fn start(self) -> anyhow::Result<TestProcess> {
         let directory = TempDir::new().context("temporary directory")?;
         for (name, text) in &self.files {
             let path = directory.path().join(name);
@@ -173,7 +173,7 @@ impl Launch {
                 }
             });
         }
-        Ok(Process {
+        Ok(TestProcess {
             child,
             lines,
             directory,
@@ -183,7 +183,7 @@ impl Launch {
 
 // === impl Process ===
 
-impl Process {
+impl TestProcess {
     /// Process id.
     pub fn pid(&self) -> u32 {
         self.child.id()
@@ -290,7 +290,7 @@ impl Process {
     }
 }
 
-impl Drop for Process {
+impl Drop for TestProcess {
     fn drop(&mut self) {
         drop(self.child.kill());
         drop(self.child.wait());
@@ -299,17 +299,17 @@ impl Drop for Process {
 
 /// Asks again and again until there is an answer, for [`PATIENCE`] at most. A slow question,
 /// such as one that starts a program, is asked less often: it would keep a core busy.
-pub fn wait_for<T>(mut ask: impl FnMut() -> Option<T>) -> Option<T> {
+pub fn wait_for<T>(mut poll: impl FnMut() -> Option<T>) -> Option<T> {
     let start = clock();
     loop {
-        let asked = clock();
-        if let Some(answer) = ask() {
+        let polled_at = clock();
+        if let Some(answer) = poll() {
             return Some(answer);
         }
-        if start.elapsed() > PATIENCE {
+        if start.elapsed() > TEST_TIMEOUT {
             return None;
         }
-        let rest = 3 * asked.elapsed();
+        let rest = 3 * polled_at.elapsed();
         pause(rest.clamp(Duration::from_millis(5), Duration::from_millis(100)));
     }
 }
@@ -325,8 +325,9 @@ pub fn wait_for<T>(mut ask: impl FnMut() -> Option<T>) -> Option<T> {
 pub fn free_port() -> u16 {
     let chance = RandomState::new();
     for attempt in 0..1_000_u16 {
-        let offset = chance.hash_one(attempt) % u64::from(OWN_PORTS.end - OWN_PORTS.start);
-        let port = OWN_PORTS.start + u16::try_from(offset).expect("fewer than 65,536 ports");
+        let offset =
+            chance.hash_one(attempt) % u64::from(TEST_PORT_RANGE.end - TEST_PORT_RANGE.start);
+        let port = TEST_PORT_RANGE.start + u16::try_from(offset).expect("fewer than 65,536 ports");
         let address = SocketAddr::from((Ipv4Addr::UNSPECIFIED, port));
         if reserve(port).is_ok()
             && TcpListener::bind(address).is_ok()

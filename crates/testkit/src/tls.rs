@@ -33,7 +33,7 @@ use tokio_util::task::TaskTracker;
 
 /// Somebody who vouches for servers.
 #[derive(Debug)]
-pub struct Authority {
+pub struct TestAuthority {
     /// Its certificate, in PEM.
     pem: String,
     /// What it signs with.
@@ -42,7 +42,7 @@ pub struct Authority {
 
 /// A certificate with its key, both in PEM.
 #[derive(Clone, Debug)]
-pub struct Identity {
+pub struct PemIdentity {
     /// The certificate.
     pub certificate: String,
     /// The key.
@@ -51,7 +51,7 @@ pub struct Identity {
 
 /// When a certificate is valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Validity {
+pub enum CertificateValidity {
     /// Now.
     Current,
     /// Until some years ago.
@@ -69,18 +69,18 @@ pub struct TlsFront {
     /// Where it listens.
     addr: SocketAddr,
     /// What it saw.
-    seen: Arc<Mutex<Seen>>,
+    seen: Arc<Mutex<TlsFrontStats>>,
     /// Ends it.
     token: CancellationToken,
     /// Its tasks.
     tracker: TaskTracker,
     /// Ends it when dropped.
-    _ending: DropGuard,
+    _cancel_on_drop: DropGuard,
 }
 
 /// What a front saw.
 #[derive(Clone, Debug, Default)]
-pub struct Seen {
+pub struct TlsFrontStats {
     /// The first octet of every connection: 22 begins a TLS handshake.
     pub first_octets: Vec<u8>,
     /// Handshakes that were completed with certificates.
@@ -93,7 +93,7 @@ pub struct Seen {
 
 // === impl Authority ===
 
-impl Authority {
+impl TestAuthority {
     /// A new one.
     ///
     /// # Errors
@@ -124,10 +124,14 @@ impl Authority {
     /// # Errors
     ///
     /// If one is neither.
-    pub fn issue(&self, names: &[&str], validity: Validity) -> anyhow::Result<Identity> {
+    pub fn issue(
+        &self,
+        names: &[&str],
+        validity: CertificateValidity,
+    ) -> anyhow::Result<PemIdentity> {
         let key = KeyPair::generate()?;
         let certificate = params(names, validity)?.signed_by(&key, &self.issuer)?;
-        Ok(Identity {
+        Ok(PemIdentity {
             certificate: certificate.pem(),
             key: key.serialize_pem(),
         })
@@ -136,7 +140,7 @@ impl Authority {
 
 // === impl Identity ===
 
-impl Identity {
+impl PemIdentity {
     /// A server that vouches for itself.
     ///
     /// # Errors
@@ -144,7 +148,7 @@ impl Identity {
     /// If one of `names` is neither a name nor an address.
     pub fn self_signed(names: &[&str]) -> anyhow::Result<Self> {
         let key = KeyPair::generate()?;
-        let certificate = params(names, Validity::Current)?.self_signed(&key)?;
+        let certificate = params(names, CertificateValidity::Current)?.self_signed(&key)?;
         Ok(Self {
             certificate: certificate.pem(),
             key: key.serialize_pem(),
@@ -160,8 +164,8 @@ impl TlsFront {
     /// # Errors
     ///
     /// If the identity cannot be used, or no port is free.
-    pub async fn start(identity: &Identity, behind: SocketAddr) -> anyhow::Result<Self> {
-        Self::start_at((Ipv4Addr::LOCALHOST, 0).into(), identity, behind).await
+    pub async fn start(identity: &PemIdentity, backend: SocketAddr) -> anyhow::Result<Self> {
+        Self::start_at((Ipv4Addr::LOCALHOST, 0).into(), identity, backend).await
     }
 
     /// Starts one at an address.
@@ -171,8 +175,8 @@ impl TlsFront {
     /// As [`Self::start`].
     pub async fn start_at(
         addr: SocketAddr,
-        identity: &Identity,
-        behind: SocketAddr,
+        identity: &PemIdentity,
+        backend: SocketAddr,
     ) -> anyhow::Result<Self> {
         let acceptor = acceptor(identity)?;
         let listener = TcpListener::bind(addr).await?;
@@ -183,21 +187,21 @@ impl TlsFront {
         let front = Self {
             addr,
             seen: Arc::clone(&seen),
-            _ending: token.clone().drop_guard(),
+            _cancel_on_drop: token.clone().drop_guard(),
             token,
             tracker,
         };
         let (listening, counting) = (front.token.clone(), front.token.clone());
-        let (connections, ending) = (front.tracker.clone(), front.token.clone());
-        let heard = Arc::clone(&seen);
+        let (connections, cancel) = (front.tracker.clone(), front.token.clone());
+        let udp_stats = Arc::clone(&seen);
         front.tracker.spawn(async move {
             let accept = async {
                 while let Ok((stream, _)) = listener.accept().await {
-                    let serve = serve(stream, acceptor.clone(), behind, Arc::clone(&seen));
-                    let ending = ending.clone();
+                    let serve = serve(stream, acceptor.clone(), backend, Arc::clone(&seen));
+                    let cancel = cancel.clone();
                     connections.spawn(async move {
                         tokio::select! {
-                            () = ending.cancelled() => {}
+                            () = cancel.cancelled() => {}
                             _ = serve => {}
                         }
                     });
@@ -211,7 +215,7 @@ impl TlsFront {
         front.tracker.spawn(async move {
             let count = async {
                 while datagrams.recv(&mut [0; 1]).await.is_ok() {
-                    lock(&heard).datagrams += 1;
+                    lock(&udp_stats).datagrams += 1;
                 }
             };
             tokio::select! {
@@ -228,7 +232,7 @@ impl TlsFront {
     }
 
     /// What it saw.
-    pub fn seen(&self) -> Seen {
+    pub fn seen(&self) -> TlsFrontStats {
         lock(&self.seen).clone()
     }
 
@@ -244,8 +248,8 @@ impl TlsFront {
 async fn serve(
     stream: TcpStream,
     acceptor: TlsAcceptor,
-    behind: SocketAddr,
-    seen: Arc<Mutex<Seen>>,
+    backend: SocketAddr,
+    seen: Arc<Mutex<TlsFrontStats>>,
 ) -> anyhow::Result<()> {
     let mut first = [0];
     stream.peek(&mut first).await?;
@@ -257,7 +261,7 @@ async fn serve(
         seen.resumed += usize::from(resumed);
         seen.full += usize::from(!resumed);
     }
-    let mut far = TcpStream::connect(behind).await?;
+    let mut far = TcpStream::connect(backend).await?;
     far.set_nodelay(true)?;
     copy_bidirectional(&mut near, &mut far).await?;
     near.shutdown().await?;
@@ -265,7 +269,7 @@ async fn serve(
 }
 
 /// What a server says who it is.
-fn acceptor(identity: &Identity) -> anyhow::Result<TlsAcceptor> {
+fn acceptor(identity: &PemIdentity) -> anyhow::Result<TlsAcceptor> {
     let certificates: Vec<_> = CertificateDer::pem_slice_iter(identity.certificate.as_bytes())
         .collect::<Result<_, _>>()?;
     let key = PrivateKeyDer::from_pem_slice(identity.key.as_bytes())?;
@@ -279,18 +283,18 @@ fn acceptor(identity: &Identity) -> anyhow::Result<TlsAcceptor> {
 }
 
 /// A certificate to be signed.
-fn params(names: &[&str], validity: Validity) -> anyhow::Result<CertificateParams> {
+fn params(names: &[&str], validity: CertificateValidity) -> anyhow::Result<CertificateParams> {
     // An address among them becomes one.
     let names: Vec<String> = names.iter().copied().map(str::to_owned).collect();
     let mut params = CertificateParams::new(names)?;
     (params.not_before, params.not_after) = match validity {
-        Validity::Current => (date_time_ymd(2020, 1, 1), date_time_ymd(2120, 1, 1)),
-        Validity::Expired => (date_time_ymd(2000, 1, 1), date_time_ymd(2001, 1, 1)),
-        Validity::Expiring => (
+        CertificateValidity::Current => (date_time_ymd(2020, 1, 1), date_time_ymd(2120, 1, 1)),
+        CertificateValidity::Expired => (date_time_ymd(2000, 1, 1), date_time_ymd(2001, 1, 1)),
+        CertificateValidity::Expiring => (
             date_time_ymd(1975, 1, 1),
             date_time_ymd(1975, 1, 1) + age().mul_f64(1.05),
         ),
-        Validity::Future => (date_time_ymd(2110, 1, 1), date_time_ymd(2120, 1, 1)),
+        CertificateValidity::Future => (date_time_ymd(2110, 1, 1), date_time_ymd(2120, 1, 1)),
     };
     Ok(params)
 }
@@ -302,6 +306,6 @@ fn age() -> std::time::Duration {
 }
 
 /// What a front saw.
-fn lock(seen: &Mutex<Seen>) -> MutexGuard<'_, Seen> {
+fn lock(seen: &Mutex<TlsFrontStats>) -> MutexGuard<'_, TlsFrontStats> {
     seen.lock().unwrap_or_else(PoisonError::into_inner)
 }

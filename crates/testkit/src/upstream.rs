@@ -27,7 +27,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::sync::DropGuard;
 use tokio_util::task::TaskTracker;
 
-pub use reply::Reply;
+pub use reply::ReplyBuilder;
 
 /// Times that a pair of ports is looked for.
 const BIND_ATTEMPTS: usize = 50;
@@ -38,18 +38,18 @@ pub struct FakeUpstream {
     /// Where it listens.
     addr: SocketAddr,
     /// What it was asked.
-    log: Arc<Log>,
+    log: Arc<TrafficLog>,
     /// Ends it.
     token: CancellationToken,
     /// Its tasks.
     tracker: TaskTracker,
     /// Ends it when dropped.
-    _ending: DropGuard,
+    _cancel_on_drop: DropGuard,
 }
 
 /// One query as it came.
 #[derive(Clone, Debug)]
-pub struct Received {
+pub struct ReceivedQuery {
     /// Message id.
     pub id: u16,
     /// Header flags.
@@ -78,7 +78,7 @@ pub struct Received {
 
 /// What to do about a query.
 #[derive(Clone, Debug)]
-pub enum Action {
+pub enum UpstreamAction {
     /// Send a message.
     Send(Vec<u8>),
     /// Send a message from another address of this machine; over TCP, nothing.
@@ -96,13 +96,13 @@ pub enum Action {
 }
 
 /// What a test decides by.
-type Script = dyn Fn(&Received) -> Action + Send + Sync;
+type UpstreamScript = dyn Fn(&ReceivedQuery) -> UpstreamAction + Send + Sync;
 
 /// The queries that came, and the connections.
 #[derive(Debug, Default)]
-struct Log {
+struct TrafficLog {
     /// The queries.
-    queries: Mutex<Vec<Received>>,
+    queries: Mutex<Vec<ReceivedQuery>>,
     /// How many connections were accepted.
     connections: Mutex<usize>,
 }
@@ -116,7 +116,7 @@ impl FakeUpstream {
     ///
     /// If no port is free for both transports.
     pub async fn start(
-        script: impl Fn(&Received) -> Action + Send + Sync + 'static,
+        script: impl Fn(&ReceivedQuery) -> UpstreamAction + Send + Sync + 'static,
     ) -> anyhow::Result<Self> {
         let mut attempt = 0;
         loop {
@@ -139,7 +139,7 @@ impl FakeUpstream {
     /// If the address is taken.
     pub async fn start_at(
         addr: SocketAddr,
-        script: impl Fn(&Received) -> Action + Send + Sync + 'static,
+        script: impl Fn(&ReceivedQuery) -> UpstreamAction + Send + Sync + 'static,
     ) -> anyhow::Result<Self> {
         let udp = UdpSocket::bind(addr).await?;
         let tcp = TcpListener::bind(addr).await?;
@@ -152,7 +152,7 @@ impl FakeUpstream {
     ///
     /// If there is no free port.
     pub async fn start_udp_only(
-        script: impl Fn(&Received) -> Action + Send + Sync + 'static,
+        script: impl Fn(&ReceivedQuery) -> UpstreamAction + Send + Sync + 'static,
     ) -> anyhow::Result<Self> {
         let udp = UdpSocket::bind(("127.0.0.1", 0)).await?;
         let addr = udp.local_addr()?;
@@ -166,7 +166,7 @@ impl FakeUpstream {
     ///
     /// As [`Self::start`].
     pub async fn answering() -> anyhow::Result<Self> {
-        Self::start(|query| Reply::to(query).a([192, 0, 2, 1], 60).send()).await
+        Self::start(|query| ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send()).await
     }
 
     /// Starts a server that never says anything.
@@ -175,7 +175,7 @@ impl FakeUpstream {
     ///
     /// As [`Self::start`].
     pub async fn black_hole() -> anyhow::Result<Self> {
-        Self::start(|_| Action::Drop).await
+        Self::start(|_| UpstreamAction::Drop).await
     }
 
     /// Runs on two sockets.
@@ -183,12 +183,12 @@ impl FakeUpstream {
         udp: UdpSocket,
         tcp: Option<TcpListener>,
         addr: SocketAddr,
-        script: Arc<Script>,
+        script: Arc<UpstreamScript>,
     ) -> Self {
         let token = CancellationToken::new();
         let tracker = TaskTracker::new();
-        let log = Arc::new(Log::default());
-        let server = Server {
+        let log = Arc::new(TrafficLog::default());
+        let server = FakeUpstreamTasks {
             script,
             log: Arc::clone(&log),
             token: token.clone(),
@@ -201,7 +201,7 @@ impl FakeUpstream {
         Self {
             addr,
             log,
-            _ending: token.clone().drop_guard(),
+            _cancel_on_drop: token.clone().drop_guard(),
             token,
             tracker,
         }
@@ -220,7 +220,7 @@ impl FakeUpstream {
     }
 
     /// The queries that came.
-    pub fn queries(&self) -> Vec<Received> {
+    pub fn queries(&self) -> Vec<ReceivedQuery> {
         self.log.queries().clone()
     }
 
@@ -246,7 +246,7 @@ impl FakeUpstream {
 
 // === impl Received ===
 
-impl Received {
+impl ReceivedQuery {
     /// Whether this is the probe of a health check as it is by default.
     pub fn is_probe(&self) -> bool {
         self.qtype == Rtype::NS && self.qname.as_wire() == [0]
@@ -255,17 +255,17 @@ impl Received {
 
 // === impl Log ===
 
-impl Log {
+impl TrafficLog {
     /// The queries.
-    fn queries(&self) -> MutexGuard<'_, Vec<Received>> {
+    fn queries(&self) -> MutexGuard<'_, Vec<ReceivedQuery>> {
         self.queries.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Writes a query down; `None` if it is none.
-    fn add(&self, message: &[u8], source: SocketAddr, tcp: bool) -> Option<Received> {
+    fn add(&self, message: &[u8], source: SocketAddr, tcp: bool) -> Option<ReceivedQuery> {
         let query = Query::read(message).ok()?;
         let mut queries = self.queries();
-        let received = Received {
+        let received = ReceivedQuery {
             id: query.id,
             flags: query.flags,
             qname: query.qname,
@@ -294,11 +294,11 @@ impl Log {
 
 /// What the tasks of a server share.
 #[derive(Clone)]
-struct Server {
+struct FakeUpstreamTasks {
     /// What the test decides by.
-    script: Arc<Script>,
+    script: Arc<UpstreamScript>,
     /// What came.
-    log: Arc<Log>,
+    log: Arc<TrafficLog>,
     /// Ends the tasks.
     token: CancellationToken,
     /// The tasks.
@@ -307,7 +307,7 @@ struct Server {
 
 // === impl Server ===
 
-impl Server {
+impl FakeUpstreamTasks {
     /// Serves datagrams.
     async fn udp(self, socket: Arc<UdpSocket>) {
         let mut buffer = vec![0; 4096];
@@ -328,23 +328,23 @@ impl Server {
             let socket = Arc::clone(&socket);
             let token = self.token.clone();
             self.tracker.spawn(async move {
-                let mut deeds = Vec::new();
-                flatten(action, Duration::ZERO, &mut deeds);
-                for (after, deed) in deeds {
+                let mut steps = Vec::new();
+                flatten(action, Duration::ZERO, &mut steps);
+                for (after, step) in steps {
                     tokio::select! {
                         () = token.cancelled() => return,
                         () = tokio::time::sleep(after) => {}
                     }
-                    match deed {
-                        Deed::Message(octets) | Deed::Octets(octets) => {
+                    match step {
+                        ActionStep::Message(octets) | ActionStep::Octets(octets) => {
                             socket.send_to(&octets, source).await.ok();
                         }
-                        Deed::From(addr, octets) => {
+                        ActionStep::From(addr, octets) => {
                             if let Ok(other) = UdpSocket::bind(addr).await {
                                 other.send_to(&octets, source).await.ok();
                             }
                         }
-                        Deed::Close => {}
+                        ActionStep::Close => {}
                     }
                 }
             });
@@ -384,21 +384,21 @@ impl Server {
             let Some(query) = self.log.add(&message, source, true) else {
                 return Ok(());
             };
-            let mut deeds = Vec::new();
-            flatten((self.script)(&query), Duration::ZERO, &mut deeds);
-            for (after, deed) in deeds {
+            let mut steps = Vec::new();
+            flatten((self.script)(&query), Duration::ZERO, &mut steps);
+            for (after, step) in steps {
                 tokio::time::sleep(after).await;
-                match deed {
-                    Deed::Message(message) => {
+                match step {
+                    ActionStep::Message(message) => {
                         let length = u16::try_from(message.len()).unwrap_or(u16::MAX);
                         // In one write, or the second waits for the first to
                         // be acknowledged.
                         let framed = [&length.to_be_bytes()[..], &message].concat();
                         stream.write_all(&framed).await?;
                     }
-                    Deed::Octets(octets) => stream.write_all(&octets).await?,
-                    Deed::From(..) => {}
-                    Deed::Close => return Ok(()),
+                    ActionStep::Octets(octets) => stream.write_all(&octets).await?,
+                    ActionStep::From(..) => {}
+                    ActionStep::Close => return Ok(()),
                 }
             }
         }
@@ -406,7 +406,7 @@ impl Server {
 }
 
 /// What to do about a query, step by step.
-enum Deed {
+enum ActionStep {
     /// Send a message.
     Message(Vec<u8>),
     /// Send octets.
@@ -418,21 +418,23 @@ enum Deed {
 }
 
 /// What to do, each step with the time to wait before.
-fn flatten(action: Action, after: Duration, out: &mut Vec<(Duration, Deed)>) {
+fn flatten(action: UpstreamAction, after: Duration, out: &mut Vec<(Duration, ActionStep)>) {
     match action {
-        Action::Send(message) => out.push((after, Deed::Message(message))),
-        Action::SendFrom(addr, message) => out.push((after, Deed::From(addr, message))),
-        Action::Octets(octets) => out.push((after, Deed::Octets(octets))),
-        Action::After(more, action) => flatten(*action, after + more, out),
-        Action::Each(actions) => {
+        UpstreamAction::Send(message) => out.push((after, ActionStep::Message(message))),
+        UpstreamAction::SendFrom(addr, message) => {
+            out.push((after, ActionStep::From(addr, message)))
+        }
+        UpstreamAction::Octets(octets) => out.push((after, ActionStep::Octets(octets))),
+        UpstreamAction::After(more, action) => flatten(*action, after + more, out),
+        UpstreamAction::Each(actions) => {
             let mut after = after;
             for action in actions {
                 flatten(action, after, out);
                 after = Duration::ZERO;
             }
         }
-        Action::Close => out.push((after, Deed::Close)),
-        Action::Drop => {}
+        UpstreamAction::Close => out.push((after, ActionStep::Close)),
+        UpstreamAction::Drop => {}
     }
 }
 

@@ -20,7 +20,7 @@ mod tests {
     use super::base64;
 
     #[test]
-    fn spare_bits_do_not_count_and_padding_does() {
+    fn trailing_bits_are_ignored_and_padding_is_required() {
         assert_eq!(base64("YQ=="), Some(b"a".to_vec()));
         assert_eq!(base64("YR=="), Some(b"a".to_vec()));
         assert_eq!(base64("YQ"), None);

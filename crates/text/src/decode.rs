@@ -10,19 +10,19 @@ pub fn decode(mut octets: Vec<u8>) -> Vec<u8> {
     if let Some(order) = utf16_order(&octets) {
         octets = utf16_to_utf8(&octets, order);
     }
-    if octets.starts_with(UTF8_MARK) {
-        octets.drain(..UTF8_MARK.len());
+    if octets.starts_with(UTF8_BOM) {
+        octets.drain(..UTF8_BOM.len());
     }
     end_lines_with_lf(&mut octets);
     octets
 }
 
 /// How UTF-16 orders the two octets of a unit.
-type Order = fn([u8; 2]) -> u16;
+type Utf16UnitDecoder = fn([u8; 2]) -> u16;
 
 /// The order of octets, if a text is UTF-16: told by its byte order mark or,
 /// without one, by the zero in its first character, which no text in UTF-8 has.
-fn utf16_order(octets: &[u8]) -> Option<Order> {
+fn utf16_order(octets: &[u8]) -> Option<Utf16UnitDecoder> {
     match octets {
         [0xff, 0xfe, ..] => Some(u16::from_le_bytes),
         [0xfe, 0xff, ..] => Some(u16::from_be_bytes),
@@ -34,7 +34,7 @@ fn utf16_order(octets: &[u8]) -> Option<Order> {
 
 /// UTF-16 in UTF-8, its byte order mark included. What is no character
 /// becomes U+FFFD.
-fn utf16_to_utf8(octets: &[u8], order: Order) -> Vec<u8> {
+fn utf16_to_utf8(octets: &[u8], order: Utf16UnitDecoder) -> Vec<u8> {
     let (pairs, _) = octets.as_chunks();
     let units = pairs.iter().copied().map(order);
     let text: String = char::decode_utf16(units)
@@ -57,7 +57,7 @@ fn end_lines_with_lf(octets: &mut [u8]) {
 }
 
 /// U+FEFF in UTF-8, which some editors put before the first line.
-const UTF8_MARK: &[u8] = b"\xef\xbb\xbf";
+const UTF8_BOM: &[u8] = b"\xef\xbb\xbf";
 
 #[cfg(test)]
 mod tests {
@@ -72,7 +72,7 @@ mod tests {
         let big = |units: &[u16]| units.iter().flat_map(|unit| unit.to_be_bytes()).collect();
         for (encoding, octets) in [
             ("UTF-8", text.as_bytes().to_vec()),
-            ("UTF-8 with a mark", [UTF8_MARK, text.as_bytes()].concat()),
+            ("UTF-8 with a mark", [UTF8_BOM, text.as_bytes()].concat()),
             ("UTF-16LE with a mark", little(&marked)),
             ("UTF-16BE with a mark", big(&marked)),
             ("UTF-16LE", little(&units)),
@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_no_encoding_is_left_alone() {
+    fn unrecognized_encodings_are_unchanged() {
         for octets in [&b""[..], b"\0", b"\0\0a", b"a", b"caf\xe9\n"] {
             assert_eq!(decode(octets.to_vec()), octets, "{octets:?}");
         }

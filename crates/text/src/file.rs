@@ -11,7 +11,7 @@ use std::path::Path;
 /// The error for a pipe, a socket or a device.
 #[derive(Debug, thiserror::Error)]
 #[error("not a regular file")]
-struct NotRegular;
+struct NotRegularFileError;
 
 /// Reads a regular file of at most `limit` bytes.
 ///
@@ -65,14 +65,16 @@ pub fn read_to_limit(source: impl Read, limit: u64) -> io::Result<Vec<u8>> {
 /// Returns whether an error says that the path is a directory, a pipe, a socket or a device.
 pub fn is_not_regular(error: &io::Error) -> bool {
     error.kind() == ErrorKind::IsADirectory
-        || error.get_ref().is_some_and(|it| it.is::<NotRegular>())
+        || error
+            .get_ref()
+            .is_some_and(|it| it.is::<NotRegularFileError>())
 }
 
 fn check(metadata: &Metadata) -> io::Result<()> {
     match metadata.file_type() {
         kind if kind.is_file() => Ok(()),
         kind if kind.is_dir() => Err(io::Error::from_raw_os_error(libc::EISDIR)),
-        _ => Err(io::Error::other(NotRegular)),
+        _ => Err(io::Error::other(NotRegularFileError)),
     }
 }
 

@@ -11,7 +11,7 @@
 mod base64;
 mod decode;
 pub mod file;
-mod odd;
+mod paste_errors;
 mod pattern;
 mod percent;
 mod selector;
@@ -19,12 +19,12 @@ mod words;
 
 pub use self::base64::base64;
 pub use decode::decode;
-pub use odd::oddity;
-pub use pattern::Part;
-pub use pattern::Pattern;
+pub use paste_errors::paste_error_hint;
+pub use pattern::NamePattern;
+pub use pattern::PatternSegment;
 pub use pattern::Placeholder;
 pub use percent::percent_encoded;
-pub use selector::Selector;
+pub use selector::LabelSelector;
 pub use selector::SelectorError;
 pub use words::is_quote;
 pub use words::unquoted;

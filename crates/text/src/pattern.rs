@@ -4,11 +4,11 @@
 
 /// A pattern such as `{service}.{project}.example`, part by part.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Pattern(pub Vec<Part>);
+pub struct NamePattern(pub Vec<PatternSegment>);
 
 /// A part of a pattern.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Part {
+pub enum PatternSegment {
     /// Stands as it is.
     Text(String),
     /// Is replaced.
@@ -43,12 +43,12 @@ pub enum Placeholder {
 
 // === impl Pattern ===
 
-impl Pattern {
+impl NamePattern {
     /// What is replaced.
     pub fn placeholders(&self) -> impl Iterator<Item = &Placeholder> {
         self.0.iter().filter_map(|part| match part {
-            Part::Value(placeholder) => Some(placeholder),
-            Part::Text(_) => None,
+            PatternSegment::Value(placeholder) => Some(placeholder),
+            PatternSegment::Text(_) => None,
         })
     }
 
@@ -58,12 +58,12 @@ impl Pattern {
     }
 }
 
-impl std::fmt::Display for Pattern {
+impl std::fmt::Display for NamePattern {
     /// Writes it as a configuration has it.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         self.0.iter().try_for_each(|part| match part {
-            Part::Text(text) => f.write_str(text),
-            Part::Value(placeholder) => write!(f, "{{{placeholder}}}"),
+            PatternSegment::Text(text) => f.write_str(text),
+            PatternSegment::Value(placeholder) => write!(f, "{{{placeholder}}}"),
         })
     }
 }
@@ -94,12 +94,12 @@ mod tests {
 
     #[test]
     fn a_pattern_is_shown_as_it_is_written() {
-        let pattern = Pattern(vec![
-            Part::Text("*.".to_owned()),
-            Part::Value(Placeholder::Service),
-            Part::Text(".".to_owned()),
-            Part::Value(Placeholder::Label("x.y".to_owned())),
-            Part::Text(".example".to_owned()),
+        let pattern = NamePattern(vec![
+            PatternSegment::Text("*.".to_owned()),
+            PatternSegment::Value(Placeholder::Service),
+            PatternSegment::Text(".".to_owned()),
+            PatternSegment::Value(Placeholder::Label("x.y".to_owned())),
+            PatternSegment::Text(".example".to_owned()),
         ]);
         assert_eq!(pattern.to_string(), "*.{service}.{label:x.y}.example");
         assert!(pattern.has(&Placeholder::Service) && !pattern.has(&Placeholder::Alias));

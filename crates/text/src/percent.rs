@@ -22,7 +22,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_is_encoded_but_letters_digits_and_what_is_kept() {
+    fn everything_but_letters_digits_and_exceptions_is_encoded() {
         assert_eq!(percent_encoded("a.B-1 ü%", b""), "a%2EB%2D1%20%C3%BC%25");
         assert_eq!(percent_encoded("a.B-1 ü%", b".-"), "a.B-1%20%C3%BC%25");
     }

@@ -4,7 +4,7 @@ use std::str::FromStr;
 
 /// Conditions on labels, all of which have to hold: `k=v,!other,k in (a,b)`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Selector(Vec<Requirement>);
+pub struct LabelSelector(Vec<LabelRequirement>);
 
 /// A text is no selector.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -12,16 +12,16 @@ pub struct SelectorError(String);
 
 /// A condition on one label.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Requirement {
+struct LabelRequirement {
     /// The label.
     key: String,
     /// What its value has to be.
-    operator: Operator,
+    operator: SelectorOperator,
 }
 
 /// What the value of a label has to be.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Operator {
+enum SelectorOperator {
     /// Anything.
     Exists,
     /// There is no such label.
@@ -34,7 +34,7 @@ enum Operator {
 
 // === impl Selector ===
 
-impl Selector {
+impl LabelSelector {
     /// The labels that the conditions are about.
     pub fn keys(&self) -> impl Iterator<Item = &str> {
         self.0.iter().map(|requirement| requirement.key.as_str())
@@ -47,21 +47,22 @@ impl Selector {
             let is_among =
                 |values: &[String]| value.is_some_and(|value| values.iter().any(|it| it == value));
             match &requirement.operator {
-                Operator::Exists => value.is_some(),
-                Operator::Missing => value.is_none(),
-                Operator::In(values) => is_among(values),
-                Operator::NotIn(values) => !is_among(values),
+                SelectorOperator::Exists => value.is_some(),
+                SelectorOperator::Missing => value.is_none(),
+                SelectorOperator::In(values) => is_among(values),
+                SelectorOperator::NotIn(values) => !is_among(values),
             }
         })
     }
 }
 
-impl FromStr for Selector {
+impl FromStr for LabelSelector {
     type Err = SelectorError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let requirements = split(text).map(|part| {
-            Requirement::read(part.trim()).ok_or_else(|| SelectorError(part.trim().to_owned()))
+            LabelRequirement::parse(part.trim())
+                .ok_or_else(|| SelectorError(part.trim().to_owned()))
         });
         requirements.collect::<Result<_, _>>().map(Self)
     }
@@ -83,9 +84,9 @@ impl std::error::Error for SelectorError {}
 
 // === impl Requirement ===
 
-impl Requirement {
+impl LabelRequirement {
     /// Reads a condition.
-    fn read(text: &str) -> Option<Self> {
+    fn parse(text: &str) -> Option<Self> {
         let of = |key: &str, operator| {
             let key = key.trim();
             is_key(key).then(|| Self {
@@ -99,26 +100,26 @@ impl Requirement {
             is_plain.then(|| vec![value.to_owned()])
         };
         if let Some(key) = text.strip_prefix('!') {
-            return of(key, Operator::Missing);
+            return of(key, SelectorOperator::Missing);
         }
         if let Some(head) = text.strip_suffix(')') {
             let (head, values) = head.split_once('(')?;
             let (key, word) = head.trim().rsplit_once(char::is_whitespace)?;
             let values: Vec<_> = values.split(',').map(|it| it.trim().to_owned()).collect();
             return match word {
-                "in" => of(key, Operator::In(values)),
-                "notin" => of(key, Operator::NotIn(values)),
+                "in" => of(key, SelectorOperator::In(values)),
+                "notin" => of(key, SelectorOperator::NotIn(values)),
                 _ => None,
             };
         }
         if let Some((key, value)) = text.split_once("!=") {
-            return of(key, Operator::NotIn(one(value)?));
+            return of(key, SelectorOperator::NotIn(one(value)?));
         }
         if let Some((key, value)) = text.split_once('=') {
             let value = value.strip_prefix('=').unwrap_or(value);
-            return of(key, Operator::In(one(value)?));
+            return of(key, SelectorOperator::In(one(value)?));
         }
-        of(text, Operator::Exists)
+        of(text, SelectorOperator::Exists)
     }
 }
 
@@ -166,26 +167,26 @@ mod tests {
             ("traefik.enable=true,app in (web,db),!db", true),
             ("traefik.enable=true,app in (web,db),db", false),
         ] {
-            let selector: Selector = text.parse().unwrap();
+            let selector: LabelSelector = text.parse().unwrap();
             assert_eq!(selector.matches(label), expected, "{text}");
         }
     }
 
     #[test]
-    fn the_labels_of_a_selector_are_known() {
-        let selector: Selector = "!a.b,c in (d, e)".parse().unwrap();
+    fn keys_lists_the_labels_of_a_selector() {
+        let selector: LabelSelector = "!a.b,c in (d, e)".parse().unwrap();
         assert_eq!(selector.keys().collect::<Vec<_>>(), ["a.b", "c"]);
     }
 
     #[test]
-    fn what_is_no_selector_is_refused() {
+    fn invalid_selectors_are_rejected() {
         for text in [
             "", ",", "a,", "=b", "!", "a b", "a=b=c", "a in b", "a in (b", "a of (b)", "a=(b)",
             "(a)", "in (a)", "!a=b",
         ] {
-            assert!(text.parse::<Selector>().is_err(), "{text}");
+            assert!(text.parse::<LabelSelector>().is_err(), "{text}");
         }
-        let error = "a=b, c d".parse::<Selector>().unwrap_err().to_string();
+        let error = "a=b, c d".parse::<LabelSelector>().unwrap_err().to_string();
         assert!(
             error.starts_with("'c d' is not a valid label selector"),
             "{error}"

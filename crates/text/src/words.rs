@@ -29,7 +29,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn words_stand_apart_by_commas_or_white_space() {
+    fn words_are_separated_by_commas_or_white_space() {
         for text in [
             "a b c",
             "a,b,c",

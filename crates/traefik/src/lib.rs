@@ -17,5 +17,5 @@ mod tokens;
 pub use error::MAX_DEPTH;
 pub use error::MAX_RULE;
 pub use error::RuleError;
-pub use rule::BadName;
-pub use rule::Rule;
+pub use rule::InvalidHostName;
+pub use rule::RouterRule;

@@ -27,16 +27,16 @@ use portolan_proto::Name;
 use crate::error::MAX_DEPTH;
 use crate::error::MAX_RULE;
 use crate::error::RuleError;
+use crate::tokens::RuleLexer;
 use crate::tokens::Token;
-use crate::tokens::Tokens;
 
 /// The names that a rule is for.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Rule {
+pub struct RouterRule {
     /// The names, each once, in the order written.
     pub names: Vec<Name>,
     /// Texts that stand for a name and are none.
-    pub bad_names: Vec<BadName>,
+    pub bad_names: Vec<InvalidHostName>,
     /// Whether the rule is also for names that match a pattern: nobody can
     /// say which these are.
     pub has_pattern: bool,
@@ -44,7 +44,7 @@ pub struct Rule {
 
 /// A text in the place of a name.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct BadName {
+pub struct InvalidHostName {
     /// The text.
     pub text: String,
     /// What is wrong with it.
@@ -53,7 +53,7 @@ pub struct BadName {
 
 /// What a matcher looks at.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Matcher {
+enum MatcherKind {
     /// The name of the host.
     Host,
     /// The name that the client asks TLS for.
@@ -66,9 +66,9 @@ enum Matcher {
 
 /// The rule so far.
 #[derive(Default)]
-struct Reader {
+struct RuleParser {
     /// Result so far.
-    rule: Rule,
+    rule: RouterRule,
     /// The names so far.
     seen: HashSet<Name>,
     /// For each open group, whether what is around it is negated.
@@ -79,7 +79,7 @@ struct Reader {
 
 // === impl Rule ===
 
-impl Rule {
+impl RouterRule {
     /// Reads a rule of Traefik 2 or 3.
     ///
     /// # Errors
@@ -89,12 +89,12 @@ impl Rule {
         if text.len() > MAX_RULE {
             return Err(RuleError::TooLong);
         }
-        let mut tokens = Tokens::new(text);
-        let mut reader = Reader::default();
+        let mut tokens = RuleLexer::new(text);
+        let mut parser = RuleParser::default();
         loop {
-            reader.operand(&mut tokens)?;
-            if reader.operator(&mut tokens)? {
-                return Ok(reader.rule);
+            parser.operand(&mut tokens)?;
+            if parser.operator(&mut tokens)? {
+                return Ok(parser.rule);
             }
         }
     }
@@ -102,14 +102,14 @@ impl Rule {
 
 // === impl BadName ===
 
-impl fmt::Display for BadName {
+impl fmt::Display for InvalidHostName {
     /// Shows the beginning of the text, without what could spoil a log.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_char('"')?;
-        for c in self.text.chars().take(MAX_SHOWN) {
+        for c in self.text.chars().take(MAX_DISPLAY_CHARS) {
             write!(f, "{}", c.escape_debug())?;
         }
-        if self.text.chars().nth(MAX_SHOWN).is_some() {
+        if self.text.chars().nth(MAX_DISPLAY_CHARS).is_some() {
             f.write_str("...")?;
         }
         write!(f, "\": {}", self.error)
@@ -118,9 +118,9 @@ impl fmt::Display for BadName {
 
 // === impl Matcher ===
 
-impl Matcher {
+impl MatcherKind {
     /// The matcher of a name, in any case: Traefik knows most spellings.
-    fn named(word: &str) -> Self {
+    fn from_name(word: &str) -> Self {
         // `HostHeader` is an old name of `Host`, until version 2.
         for (known, matcher) in [
             ("Host", Self::Host),
@@ -139,9 +139,9 @@ impl Matcher {
 
 // === impl Reader ===
 
-impl Reader {
+impl RuleParser {
     /// Reads an operand, the beginnings of the groups before it included.
-    fn operand(&mut self, tokens: &mut Tokens<'_>) -> Result<(), RuleError> {
+    fn operand(&mut self, tokens: &mut RuleLexer<'_>) -> Result<(), RuleError> {
         let mut inverted = false;
         loop {
             match tokens.next()? {
@@ -154,7 +154,7 @@ impl Reader {
                     self.negated ^= std::mem::take(&mut inverted);
                 }
                 Some(Token::Word(word)) => {
-                    return self.matcher(Matcher::named(word), inverted, tokens);
+                    return self.matcher(MatcherKind::from_name(word), inverted, tokens);
                 }
                 _ => return Err(RuleError::NoMatcher),
             }
@@ -163,7 +163,7 @@ impl Reader {
 
     /// Reads the ends of groups and the operator after an operand. True at
     /// the end of the rule.
-    fn operator(&mut self, tokens: &mut Tokens<'_>) -> Result<bool, RuleError> {
+    fn operator(&mut self, tokens: &mut RuleLexer<'_>) -> Result<bool, RuleError> {
         loop {
             match tokens.next()? {
                 None if self.groups.is_empty() => return Ok(true),
@@ -180,14 +180,14 @@ impl Reader {
     /// Reads the texts of a matcher.
     fn matcher(
         &mut self,
-        matcher: Matcher,
+        matcher: MatcherKind,
         inverted: bool,
-        tokens: &mut Tokens<'_>,
+        tokens: &mut RuleLexer<'_>,
     ) -> Result<(), RuleError> {
         if tokens.next()? != Some(Token::Open) {
             return Err(RuleError::NoArguments);
         }
-        let counts = self.negated == inverted;
+        let applies = self.negated == inverted;
         let mut is_empty = true;
         loop {
             let text = match tokens.next()? {
@@ -197,8 +197,8 @@ impl Reader {
                 Some(_) => return Err(RuleError::BadArguments),
             };
             is_empty = false;
-            if counts {
-                self.take(matcher, text);
+            if applies {
+                self.add_argument(matcher, text);
             }
             match tokens.next()? {
                 Some(Token::Comma) => {}
@@ -207,20 +207,20 @@ impl Reader {
                 Some(_) => return Err(RuleError::BadArguments),
             }
         }
-        if is_empty && matcher != Matcher::Other {
+        if is_empty && matcher != MatcherKind::Other {
             return Err(RuleError::NoName);
         }
         Ok(())
     }
 
     /// Takes a text of a matcher.
-    fn take(&mut self, matcher: Matcher, text: Cow<'_, str>) {
+    fn add_argument(&mut self, matcher: MatcherKind, text: Cow<'_, str>) {
         match matcher {
-            Matcher::Other => {}
-            Matcher::Pattern => self.rule.has_pattern = true,
+            MatcherKind::Other => {}
+            MatcherKind::Pattern => self.rule.has_pattern = true,
             // Every name at all, which connections without TLS have to be for.
-            Matcher::Sni if text == "*" => {}
-            Matcher::Host | Matcher::Sni => match Name::from_host(&text) {
+            MatcherKind::Sni if text == "*" => {}
+            MatcherKind::Host | MatcherKind::Sni => match Name::from_host(&text) {
                 Ok(name) => {
                     if self.seen.insert(name.clone()) {
                         self.rule.names.push(name);
@@ -228,7 +228,7 @@ impl Reader {
                 }
                 Err(error) => {
                     let text = text.into_owned();
-                    self.rule.bad_names.push(BadName { text, error });
+                    self.rule.bad_names.push(InvalidHostName { text, error });
                 }
             },
         }
@@ -236,7 +236,7 @@ impl Reader {
 }
 
 /// Characters of a bad name that are shown.
-const MAX_SHOWN: usize = 48;
+const MAX_DISPLAY_CHARS: usize = 48;
 
 #[cfg(test)]
 mod tests;

@@ -32,7 +32,7 @@ pub(crate) enum Token<'a> {
 
 /// Reads words one by one.
 #[derive(Debug)]
-pub(crate) struct Tokens<'a> {
+pub(crate) struct RuleLexer<'a> {
     /// The rule.
     text: &'a str,
     /// The characters not read.
@@ -41,7 +41,7 @@ pub(crate) struct Tokens<'a> {
 
 // === impl Tokens ===
 
-impl<'a> Tokens<'a> {
+impl<'a> RuleLexer<'a> {
     /// The words of a rule.
     pub(crate) fn new(text: &'a str) -> Self {
         Self {
@@ -127,7 +127,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn texts_lose_their_quotes_and_escapes() {
+    fn strings_are_unquoted_and_unescaped() {
         for (text, expected) in [
             ("`a\\b\"c`", "a\\b\"c"),
             (r#""a.b""#, "a.b"),
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn what_go_does_not_have_is_an_error() {
+    fn invalid_go_tokens_are_errors() {
         for (text, expected) in [
             ("'a'", RuleError::SingleQuote),
             ("`a", RuleError::OpenQuote),
@@ -178,7 +178,7 @@ mod tests {
 
     /// All words of a text.
     fn all(text: &str) -> Result<Vec<Token<'_>>, RuleError> {
-        let mut tokens = Tokens::new(text);
+        let mut tokens = RuleLexer::new(text);
         let mut all = Vec::new();
         while let Some(token) = tokens.next()? {
             all.push(token);

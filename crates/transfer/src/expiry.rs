@@ -11,32 +11,32 @@ use prometheus::IntGaugeVec;
 use prometheus::Opts;
 use prometheus::Registry;
 
-use crate::Primary;
+use crate::PrimaryServer;
 
 /// The times of all copies. Cloning is cheap, and the clones show the same.
 #[derive(Clone, Debug)]
-pub struct Expiries {
+pub struct ExpiryMetrics {
     /// Times by zone and primaries.
     gauge: IntGaugeVec,
     /// How many copies there are of each: after a reload for a moment two.
-    holders: Arc<Mutex<BTreeMap<Labels, usize>>>,
+    holders: Arc<Mutex<BTreeMap<ExpiryLabels, usize>>>,
 }
 
 /// The time of one copy.
 #[derive(Debug)]
-pub(crate) struct Expiry {
+pub(crate) struct ExpiryGauge {
     /// All times.
-    all: Expiries,
+    all: ExpiryMetrics,
     /// What tells it from others.
-    labels: Labels,
+    labels: ExpiryLabels,
 }
 
 /// The zone, and its primaries.
-type Labels = [String; 2];
+type ExpiryLabels = [String; 2];
 
 // === impl Expiries ===
 
-impl Expiries {
+impl ExpiryMetrics {
     /// Shows nothing yet.
     ///
     /// # Errors
@@ -58,23 +58,23 @@ impl Expiries {
     }
 
     /// The time of a copy.
-    pub(crate) fn of(&self, apex: &Name, primaries: &[Primary]) -> Expiry {
+    pub(crate) fn series(&self, apex: &Name, primaries: &[PrimaryServer]) -> ExpiryGauge {
         let servers = primaries.iter().map(|primary| primary.server.to_string());
         let labels = [apex.to_string(), servers.collect::<Vec<_>>().join(" ")];
         *self.lock().entry(labels.clone()).or_default() += 1;
         let all = self.clone();
-        Expiry { all, labels }
+        ExpiryGauge { all, labels }
     }
 
     /// How many copies there are of each, locked.
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Labels, usize>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<ExpiryLabels, usize>> {
         self.holders.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 // === impl Expiry ===
 
-impl Expiry {
+impl ExpiryGauge {
     /// The copy expires then, in seconds since 1970.
     pub(crate) fn set(&self, end: u64) {
         let end = i64::try_from(end).unwrap_or(i64::MAX);
@@ -82,7 +82,7 @@ impl Expiry {
     }
 }
 
-impl Drop for Expiry {
+impl Drop for ExpiryGauge {
     fn drop(&mut self) {
         let mut holders = self.all.lock();
         let Some(count) = holders.get_mut(&self.labels) else {
@@ -102,30 +102,30 @@ mod tests {
     use super::*;
 
     #[test]
-    fn copies_of_one_zone_have_a_series_each_and_the_last_one_takes_it_along() {
+    fn each_secondary_zone_has_a_series_until_its_last_handle_is_dropped() {
         let registry = Registry::new();
-        let all = Expiries::register(&registry).unwrap();
+        let all = ExpiryMetrics::register(&registry).unwrap();
         let apex: Name = "example.org".parse().unwrap();
-        let copy = |last: u8| {
+        let handle = |last: u8| {
             let server = ([192, 0, 2, last], 53).into();
-            all.of(&apex, &[Primary { server, key: None }])
+            all.series(&apex, &[PrimaryServer { server, key: None }])
         };
-        let shown = || {
+        let gauge_values = || {
             let families = registry.gather();
             let series = families.iter().flat_map(|family| family.get_metric());
             let values = series.map(|metric| metric.get_gauge().get_value().to_string());
             values.collect::<Vec<_>>().join(" ")
         };
-        let (one, other) = (copy(1), copy(2));
+        let (one, other) = (handle(1), handle(2));
         one.set(7);
         other.set(8);
-        assert_eq!(shown(), "7 8");
+        assert_eq!(gauge_values(), "7 8");
         // A reload makes another copy before it gives up the first one.
-        let again = copy(1);
+        let again = handle(1);
         again.set(9);
         drop(one);
-        assert_eq!(shown(), "9 8");
+        assert_eq!(gauge_values(), "9 8");
         drop((again, other));
-        assert_eq!(shown(), "");
+        assert_eq!(gauge_values(), "");
     }
 }

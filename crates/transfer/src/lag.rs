@@ -13,32 +13,32 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
 use crate::clock::now;
-use crate::{Failure, Primary, Secondary};
+use crate::{NotifyTarget, PrimaryError, PrimaryServer};
 
 /// How long a secondary has to fetch a version.
 const GRACE: Duration = Duration::from_secs(30);
 
 /// The shortest pause between two checks of a stale secondary. It doubles up to [`LAST_PAUSE`].
-const FIRST_PAUSE: Duration = Duration::from_secs(2);
+const MIN_PAUSE: Duration = Duration::from_secs(2);
 
-const LAST_PAUSE: Duration = Duration::from_secs(60);
+const MAX_PAUSE: Duration = Duration::from_secs(60);
 
 /// The most SOA queries at a time.
 const MAX_QUERIES: usize = 16;
 
 /// A zone and the number of a secondary.
-type Key = (Name, usize);
+type LagCheckKey = (Name, usize);
 
 /// The pending checks of all secondaries.
 #[derive(Debug, Default)]
 pub(crate) struct LagChecks {
-    checks: BTreeMap<Key, Check>,
-    queries: JoinSet<(Key, Result<u32, Failure>)>,
+    checks: BTreeMap<LagCheckKey, LagCheck>,
+    queries: JoinSet<(LagCheckKey, Result<u32, PrimaryError>)>,
 }
 
 /// What a check has found.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Lag {
+pub(crate) enum SecondaryLag {
     /// The secondary is up to date, or does not tell.
     None,
     /// The secondary has acknowledged `expected`, and has an older serial or no zone.
@@ -46,7 +46,7 @@ pub(crate) enum Lag {
 }
 
 #[derive(Debug)]
-struct Check {
+struct LagCheck {
     /// When to query the secondary; `None` while the query is running.
     due: Option<Instant>,
     /// The oldest acknowledged serial that has not been seen on the secondary.
@@ -62,11 +62,11 @@ struct Check {
 impl LagChecks {
     /// Schedules a check. A later version does not postpone it, or a zone that keeps changing
     /// would never be checked.
-    pub(crate) fn acknowledged(&mut self, key: Key, serial: u32, now: Instant) {
+    pub(crate) fn acknowledged(&mut self, key: LagCheckKey, serial: u32, now: Instant) {
         let check = self
             .checks
             .entry(key)
-            .or_insert_with(|| Check::new(serial, now));
+            .or_insert_with(|| LagCheck::new(serial, now));
         check.latest = serial;
     }
 
@@ -76,7 +76,10 @@ impl LagChecks {
     }
 
     /// Runs the checks until one has a result. This is cancel safe.
-    pub(crate) async fn next(&mut self, secondaries: &[Secondary]) -> (Key, Lag) {
+    pub(crate) async fn next(
+        &mut self,
+        secondaries: &[NotifyTarget],
+    ) -> (LagCheckKey, SecondaryLag) {
         loop {
             let due = self.start_due(secondaries);
             tokio::select! {
@@ -96,7 +99,7 @@ impl LagChecks {
     }
 
     /// Starts the queries that are due, and returns when the next one can start.
-    fn start_due(&mut self, secondaries: &[Secondary]) -> Option<Instant> {
+    fn start_due(&mut self, secondaries: &[NotifyTarget]) -> Option<Instant> {
         let now = now();
         for (key, check) in &mut self.checks {
             if self.queries.len() >= MAX_QUERIES {
@@ -106,7 +109,7 @@ impl LagChecks {
                 && let Some(secondary) = secondaries.get(key.1)
             {
                 let (key, server) = (key.clone(), secondary.server);
-                let peer = Primary {
+                let peer = PrimaryServer {
                     server,
                     key: secondary.key.clone(),
                 };
@@ -120,32 +123,37 @@ impl LagChecks {
     }
 
     /// Takes the answer to a check, and returns what it shows, if anything.
-    fn answered(&mut self, key: &Key, answer: &Result<u32, Failure>, now: Instant) -> Option<Lag> {
+    fn answered(
+        &mut self,
+        key: &LagCheckKey,
+        answer: &Result<u32, PrimaryError>,
+        now: Instant,
+    ) -> Option<SecondaryLag> {
         let check = self.checks.get_mut(key)?;
         let expected = check.expected;
         let lag = match *answer {
-            Ok(found) if is_newer(expected, found) => Some(Lag::Stale {
+            Ok(found) if is_newer(expected, found) => Some(SecondaryLag::Stale {
                 expected,
                 found: Some(found),
             }),
-            Err(Failure::NoZone(Rcode::SERVFAIL)) => Some(Lag::Stale {
+            Err(PrimaryError::NoZone(Rcode::SERVFAIL)) => Some(SecondaryLag::Stale {
                 expected,
                 found: None,
             }),
             // A stale secondary that is restarting has not caught up by that.
-            Err(Failure::Io(_) | Failure::Late(_)) if check.pause.is_some() => None,
+            Err(PrimaryError::Io(_) | PrimaryError::Timeout(_)) if check.pause.is_some() => None,
             // Anything else may be a secondary that does not allow queries from this host.
-            _ => Some(Lag::None),
+            _ => Some(SecondaryLag::None),
         };
-        if lag != Some(Lag::None) {
+        if lag != Some(SecondaryLag::None) {
             let pause = check
                 .pause
-                .map_or(FIRST_PAUSE, |pause| (pause * 2).min(LAST_PAUSE));
+                .map_or(MIN_PAUSE, |pause| (pause * 2).min(MAX_PAUSE));
             (check.due, check.pause) = (Some(now + pause), Some(pause));
         } else if check.latest == expected {
             self.checks.remove(key);
         } else {
-            *check = Check::new(check.latest, now);
+            *check = LagCheck::new(check.latest, now);
         }
         lag
     }
@@ -153,7 +161,7 @@ impl LagChecks {
 
 // === impl Check ===
 
-impl Check {
+impl LagCheck {
     fn new(serial: u32, now: Instant) -> Self {
         Self {
             due: Some(now + GRACE),
@@ -168,7 +176,7 @@ impl Check {
 mod tests {
     use super::*;
 
-    fn key() -> Key {
+    fn key() -> LagCheckKey {
         ("example.org".parse().unwrap(), 0)
     }
 
@@ -180,9 +188,9 @@ mod tests {
         assert_eq!(checks.checks[&key()].due, Some(start + GRACE));
         assert_eq!(
             checks.answered(&key(), &Ok(8), start + GRACE),
-            Some(Lag::None)
+            Some(SecondaryLag::None)
         );
-        let stale = Lag::Stale {
+        let stale = SecondaryLag::Stale {
             expected: 9,
             found: Some(8),
         };
@@ -192,37 +200,40 @@ mod tests {
         );
         assert_eq!(
             checks.answered(&key(), &Ok(9), start + GRACE * 3),
-            Some(Lag::None)
+            Some(SecondaryLag::None)
         );
         assert!(checks.checks.is_empty());
     }
 
     #[test]
-    fn a_secondary_that_does_not_tell_its_serial_is_not_stale() {
-        for failure in [Failure::NoZone(Rcode::REFUSED), Failure::Late(GRACE)] {
+    fn a_secondary_that_does_not_reveal_its_serial_is_not_stale() {
+        for failure in [
+            PrimaryError::NoZone(Rcode::REFUSED),
+            PrimaryError::Timeout(GRACE),
+        ] {
             let mut checks = LagChecks::default();
             checks.acknowledged(key(), 1, now());
             assert_eq!(
                 checks.answered(&key(), &Err(failure), now()),
-                Some(Lag::None)
+                Some(SecondaryLag::None)
             );
         }
     }
 
     #[test]
-    fn silence_does_not_end_staleness() {
+    fn a_timeout_does_not_end_staleness() {
         let mut checks = LagChecks::default();
         checks.acknowledged(key(), 1, now());
-        let lag = checks.answered(&key(), &Err(Failure::NoZone(Rcode::SERVFAIL)), now());
+        let lag = checks.answered(&key(), &Err(PrimaryError::NoZone(Rcode::SERVFAIL)), now());
         assert_eq!(
             lag,
-            Some(Lag::Stale {
+            Some(SecondaryLag::Stale {
                 expected: 1,
                 found: None
             })
         );
         assert_eq!(
-            checks.answered(&key(), &Err(Failure::Late(GRACE)), now()),
+            checks.answered(&key(), &Err(PrimaryError::Timeout(GRACE)), now()),
             None
         );
         assert!(checks.checks[&key()].due.is_some());

@@ -11,26 +11,26 @@
 #![forbid(unsafe_code)]
 
 mod clock;
-mod copies;
 mod expiry;
 mod lag;
-mod notices;
 mod notifier;
+mod notify_queue;
 mod primary;
 mod problems;
 mod schedule;
 mod secondary;
+mod secondary_zones;
 mod store;
 
-pub use copies::Copies;
-pub use copies::CopyParts;
-pub use copies::CopySnapshot;
-pub use expiry::Expiries;
-pub use notices::Notice;
-pub use notices::Notices;
-pub use notices::Verdict;
-pub use notifier::Notifier;
-pub use primary::Failure;
-pub use primary::Primary;
-pub use secondary::Secondary;
-pub use store::Store;
+pub use expiry::ExpiryMetrics;
+pub use notifier::ZoneNotifier;
+pub use notify_queue::NotifyOutcome;
+pub use notify_queue::NotifyQueue;
+pub use notify_queue::PendingNotify;
+pub use primary::PrimaryError;
+pub use primary::PrimaryServer;
+pub use secondary::NotifyTarget;
+pub use secondary_zones::SecondaryShared;
+pub use secondary_zones::SecondarySnapshot;
+pub use secondary_zones::SecondaryZoneSet;
+pub use store::ZoneStore;

@@ -11,7 +11,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use portolan_problems::Reporter;
+use portolan_problems::ProblemReporter;
 use portolan_proto::Flags;
 use portolan_proto::Message;
 use portolan_proto::Name;
@@ -19,56 +19,56 @@ use portolan_proto::Opcode;
 use portolan_proto::Rcode;
 use portolan_proto::RrsetRef;
 use portolan_proto::Rtype;
-use portolan_tsig::Exchange;
+use portolan_tsig::TsigExchange;
 use portolan_tsig::unix_seconds;
-use portolan_zone::Journals;
+use portolan_zone::JournalSet;
 use portolan_zone::Zone;
-use portolan_zone::Zones;
+use portolan_zone::ZoneMap;
 use prometheus::IntCounterVec;
 use tokio::net::UdpSocket;
 use tokio::sync::watch;
 use tokio::time::sleep_until;
 use tracing::warn;
 
-use crate::Notice;
-use crate::Notices;
-use crate::Secondary;
-use crate::Verdict;
+use crate::NotifyOutcome;
+use crate::NotifyQueue;
+use crate::NotifyTarget;
+use crate::PendingNotify;
 use crate::clock::now;
-use crate::lag::Lag;
 use crate::lag::LagChecks;
+use crate::lag::SecondaryLag;
 use crate::problems;
 use crate::problems::NotifyError;
 
 /// Keeps the journals of zones, and tells secondaries of each version.
 #[derive(Debug)]
-pub struct Notifier {
+pub struct ZoneNotifier {
     /// The journals, for transfers.
-    journals: Arc<ArcSwap<Journals>>,
+    journals: Arc<ArcSwap<JournalSet>>,
     /// Who is told.
-    secondaries: Vec<Secondary>,
+    secondaries: Vec<NotifyTarget>,
     /// `portolan_notifies_total`: direction, result.
     count: IntCounterVec,
     /// Why a secondary, by its number, has given no valid answer, if more than silence is known.
     errors: BTreeMap<usize, NotifyError>,
     /// Checks that secondaries fetch what they acknowledge.
     lag: LagChecks,
-    reporter: Reporter,
+    reporter: ProblemReporter,
     /// What there is to say.
-    notices: Notices,
+    queue: NotifyQueue,
     /// Signed messages that have no answer yet.
-    exchanges: BTreeMap<(Name, usize), Exchange>,
+    exchanges: BTreeMap<(Name, usize), TsigExchange>,
     /// The sockets, by the address that they are bound to.
     sockets: BTreeMap<IpAddr, Arc<UdpSocket>>,
 }
 
 // === impl Notifier ===
 
-impl Notifier {
+impl ZoneNotifier {
     /// Will write `journals`, and tell `secondaries`.
     pub fn new(
-        journals: Arc<ArcSwap<Journals>>,
-        secondaries: Vec<Secondary>,
+        journals: Arc<ArcSwap<JournalSet>>,
+        secondaries: Vec<NotifyTarget>,
         count: IntCounterVec,
     ) -> Self {
         Self {
@@ -77,31 +77,31 @@ impl Notifier {
             count,
             errors: BTreeMap::new(),
             lag: LagChecks::default(),
-            reporter: Reporter::new(),
-            notices: Notices::default(),
+            reporter: ProblemReporter::new(),
+            queue: NotifyQueue::default(),
             exchanges: BTreeMap::new(),
             sockets: BTreeMap::new(),
         }
     }
 
     /// Follows the versions of zones until there are no more.
-    pub async fn run(mut self, mut versions: watch::Receiver<Arc<Zones>>) {
+    pub async fn run(mut self, mut versions: watch::Receiver<Arc<ZoneMap>>) {
         let zones = Arc::clone(&versions.borrow_and_update());
-        self.begin(zones).await;
-        let mut buffer = vec![0; MOST_OCTETS];
+        self.announce_all(zones).await;
+        let mut buffer = vec![0; MAX_RESPONSE_BYTES];
         loop {
-            let due = self.notices.poll_timeout();
+            let due = self.queue.poll_timeout();
             let sockets: Vec<_> = self.sockets.values().cloned().collect();
             tokio::select! {
                 changed = versions.changed() => match changed {
                     Ok(()) => {
                         let zones = Arc::clone(&versions.borrow_and_update());
-                        self.follow(zones).await;
+                        self.update_zones(zones).await;
                     }
                     Err(_) => return,
                 },
                 (length, from) = receive(&sockets, &mut buffer) => {
-                    self.take(buffer.get(..length).unwrap_or_default(), from);
+                    self.handle_response(buffer.get(..length).unwrap_or_default(), from);
                 }
                 ((apex, number), lag) = self.lag.next(&self.secondaries) => {
                     self.report_lag(&apex, number, lag);
@@ -111,34 +111,34 @@ impl Notifier {
                         Some(due) => sleep_until(due).await,
                         None => pending().await,
                     }
-                } => self.tell().await,
+                } => self.send_due().await,
             }
         }
     }
 
     /// Tells of all zones, also of those whose journals have outlived a reload: that may have
     /// brought another secondary, key or source.
-    async fn begin(&mut self, zones: Arc<Zones>) {
-        self.follow(Arc::clone(&zones)).await;
+    async fn announce_all(&mut self, zones: Arc<ZoneMap>) {
+        self.update_zones(Arc::clone(&zones)).await;
         for zone in zones.iter().filter_map(|(_, zone)| zone.ok()) {
             self.changed(zone.apex());
         }
     }
 
     /// Takes the zones as they are now.
-    async fn follow(&mut self, zones: Arc<Zones>) {
-        let mut journals = Journals::clone(&self.journals.load());
+    async fn update_zones(&mut self, zones: Arc<ZoneMap>) {
+        let mut journals = JournalSet::clone(&self.journals.load());
         let served = Arc::clone(&zones);
         // To compare large zones takes time.
         let followed = tokio::task::spawn_blocking(move || {
-            let changed = journals.follow(&zones);
+            let changed = journals.update(&zones);
             (journals, changed)
         });
         let Ok((journals, changed)) = followed.await else {
             return;
         };
         self.journals.store(Arc::new(journals));
-        self.notices.gone(|apex| served.zone(apex).is_some());
+        self.queue.retain(|apex| served.zone(apex).is_some());
         self.lag.retain(|apex| served.zone(apex).is_some());
         self.clear_unserved(&served);
         for zone in changed {
@@ -149,20 +149,20 @@ impl Notifier {
     /// Has the secondaries of a zone told of it.
     fn changed(&mut self, apex: &Name) {
         for (number, secondary) in self.secondaries.iter().enumerate() {
-            if secondary.has(apex) {
-                self.notices.changed(apex, number, now());
+            if secondary.covers(apex) {
+                self.queue.changed(apex, number, now());
             }
         }
     }
 
     /// Sends what is due.
-    async fn tell(&mut self) {
-        while let Some(next) = self.notices.next(now(), rand::random()) {
+    async fn send_due(&mut self) {
+        while let Some(next) = self.queue.next(now(), rand::random()) {
             let notice = match next {
                 Ok(notice) => notice,
                 Err((apex, number)) => {
                     let error = self.errors.get(&number).unwrap_or(&NotifyError::Silent);
-                    self.complain(&apex, number, error);
+                    self.report_failure(&apex, number, error);
                     continue;
                 }
             };
@@ -178,16 +178,16 @@ impl Notifier {
     }
 
     /// Sends one message.
-    async fn send(&mut self, notice: &Notice) -> io::Result<()> {
+    async fn send(&mut self, notice: &PendingNotify) -> io::Result<()> {
         let journals = self.journals.load();
-        let journal = journals.of(&notice.apex);
+        let journal = journals.get(&notice.apex);
         let secondary = self.secondaries.get(notice.secondary);
         let Some((journal, secondary)) = journal.zip(secondary) else {
             return Ok(());
         };
-        let mut message = write(notice.id, journal.zone());
+        let mut message = build_notify(notice.id, journal.zone());
         if let Some(key) = &secondary.key {
-            let exchange = Exchange::begin(key, &mut message, unix_seconds());
+            let exchange = TsigExchange::begin(key, &mut message, unix_seconds());
             let about = (notice.apex.clone(), notice.secondary);
             self.exchanges.insert(about, exchange);
         }
@@ -209,25 +209,31 @@ impl Notifier {
     }
 
     /// Takes an answer.
-    fn take(&mut self, message: &[u8], from: SocketAddr) {
+    fn handle_response(&mut self, message: &[u8], from: SocketAddr) {
         let from = SocketAddr::new(from.ip().to_canonical(), from.port());
         let servers = self.secondaries.iter().enumerate();
         // One server may stand in several lines.
         let numbers = servers.filter(|(_, secondary)| secondary.server == from);
         let numbers: Vec<usize> = numbers.map(|(number, _)| number).collect();
         for number in numbers {
-            if let Some((apex, verdict, rcode)) = self.judge(message.to_vec(), number) {
+            if let Some((apex, verdict, rcode)) = self.match_response(message.to_vec(), number) {
                 match verdict {
-                    Verdict::Taken => self.acknowledged(apex, number),
-                    Verdict::Refused => self.complain(&apex, number, &NotifyError::Refused(rcode)),
-                    Verdict::Unasked => {}
+                    NotifyOutcome::Acknowledged => self.acknowledged(apex, number),
+                    NotifyOutcome::Refused => {
+                        self.report_failure(&apex, number, &NotifyError::Refused(rcode))
+                    }
+                    NotifyOutcome::Unsolicited => {}
                 }
             }
         }
     }
 
     /// What a secondary says to which message.
-    fn judge(&mut self, mut message: Vec<u8>, number: usize) -> Option<(Name, Verdict, Rcode)> {
+    fn match_response(
+        &mut self,
+        mut message: Vec<u8>,
+        number: usize,
+    ) -> Option<(Name, NotifyOutcome, Rcode)> {
         let parsed = Message::parse(message.clone()).ok()?;
         let (qname, ..) = parsed.question()?;
         let apex = qname.to_name();
@@ -243,13 +249,13 @@ impl Notifier {
                 return None;
             }
         }
-        let notice = Notice {
+        let notice = PendingNotify {
             apex: about.0.clone(),
             secondary: number,
             id: parsed.id(),
         };
-        let verdict = self.notices.answered(&notice, parsed.rcode(), now());
-        if verdict != Verdict::Unasked {
+        let verdict = self.queue.answered(&notice, parsed.rcode(), now());
+        if verdict != NotifyOutcome::Unsolicited {
             self.exchanges.remove(&about);
         }
         Some((notice.apex, verdict, parsed.rcode()))
@@ -261,14 +267,14 @@ impl Notifier {
             let subject = problems::secondary_subject(&apex, secondary.server);
             self.reporter.clear(problems::NOTIFY_FAILS, &subject);
         }
-        if let Some(journal) = self.journals.load().of(&apex) {
+        if let Some(journal) = self.journals.load().get(&apex) {
             self.lag
                 .acknowledged((apex, number), journal.zone().soa().serial, now());
         }
     }
 
     /// Says that a secondary does not listen.
-    fn complain(&self, apex: &Name, number: usize, error: &NotifyError) {
+    fn report_failure(&self, apex: &Name, number: usize, error: &NotifyError) {
         let Some(secondary) = self.secondaries.get(number) else {
             return;
         };
@@ -280,16 +286,16 @@ impl Notifier {
         });
     }
 
-    fn report_lag(&self, apex: &Name, number: usize, lag: Lag) {
-        let Some(&Secondary { server, .. }) = self.secondaries.get(number) else {
+    fn report_lag(&self, apex: &Name, number: usize, lag: SecondaryLag) {
+        let Some(&NotifyTarget { server, .. }) = self.secondaries.get(number) else {
             return;
         };
         match lag {
-            Lag::Stale { expected, found } => {
+            SecondaryLag::Stale { expected, found } => {
                 self.reporter
                     .raise(problems::secondary_stale(apex, server, expected, found));
             }
-            Lag::None => {
+            SecondaryLag::None => {
                 let subject = problems::secondary_subject(apex, server);
                 self.reporter.clear(problems::SECONDARY_STALE, &subject);
             }
@@ -297,7 +303,7 @@ impl Notifier {
     }
 
     /// Clears the problems of the zones that are no longer served.
-    fn clear_unserved(&self, zones: &Zones) {
+    fn clear_unserved(&self, zones: &ZoneMap) {
         let active = self.reporter.active();
         if active.is_empty() {
             return;
@@ -341,7 +347,7 @@ async fn receive(sockets: &[Arc<UdpSocket>], buffer: &mut [u8]) -> (usize, Socke
 }
 
 /// Tells of a zone: a question for its SOA, and the SOA as a hint (RFC 1996 §3.7).
-fn write(id: u16, zone: &Zone) -> Vec<u8> {
+fn build_notify(id: u16, zone: &Zone) -> Vec<u8> {
     let apex = zone.apex();
     let soa = zone.rrset(apex, Rtype::SOA).map(RrsetRef::as_wire);
     let flags = u16::from(Opcode::NOTIFY.0) << 11 | Flags::AUTHORITATIVE;
@@ -360,4 +366,4 @@ fn write(id: u16, zone: &Zone) -> Vec<u8> {
 }
 
 /// Most octets of an answer: it has a question, an OPT and a signature.
-const MOST_OCTETS: usize = 1232;
+const MAX_RESPONSE_BYTES: usize = 1232;

@@ -15,13 +15,13 @@ use portolan_proto::Rcode;
 use portolan_proto::ResponseWriter;
 use portolan_proto::RrsetRef;
 use portolan_proto::Rtype;
-use portolan_tsig::Exchange;
-use portolan_tsig::Key;
-use portolan_tsig::Unverified;
+use portolan_tsig::TsigExchange;
+use portolan_tsig::TsigKey;
+use portolan_tsig::TsigVerifyError;
 use portolan_tsig::unix_seconds;
-use portolan_zone::Broken;
-use portolan_zone::Incoming;
-use portolan_zone::Progress;
+use portolan_zone::TransferDecoder;
+use portolan_zone::TransferError;
+use portolan_zone::TransferProgress;
 use portolan_zone::Zone;
 use tokio::io::AsyncReadExt as _;
 use tokio::io::AsyncWriteExt as _;
@@ -31,73 +31,77 @@ use tokio::time::timeout;
 
 /// A server that a zone comes from.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Primary {
+pub struct PrimaryServer {
     /// Where it is.
     pub server: SocketAddr,
     /// What questions are signed with. Answers have to be, then.
-    pub key: Option<Key>,
+    pub key: Option<TsigKey>,
 }
 
 /// Why a primary is of no use.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
-pub enum Failure {
+pub enum PrimaryError {
     /// It cannot be reached, or breaks off.
     #[error("{0}")]
     Io(#[from] io::Error),
     /// It takes too long.
     #[error("no answer within {0:?}")]
-    Late(Duration),
+    Timeout(Duration),
     /// Its answer cannot be read.
     #[error("the answer cannot be read: {0}")]
     Message(#[from] MessageError),
     /// Its answer is not signed as it should be.
     #[error("{0}")]
-    Unverified(#[from] Unverified),
+    Unverified(#[from] TsigVerifyError),
     /// It does not have the zone.
     #[error("it answers {0}, but is not authoritative for the zone or sent no SOA record")]
     NoZone(Rcode),
     /// What it sends is no transfer.
     #[error("{0}")]
-    Broken(#[from] Broken),
+    Transfer(#[from] TransferError),
 }
 
 /// A question on its way.
-struct Question {
+struct PrimaryRequest {
     /// The message.
     octets: Vec<u8>,
     /// Its id.
     id: u16,
     /// What verifies the answer.
-    exchange: Option<Exchange>,
+    exchange: Option<TsigExchange>,
 }
 
 // === impl Primary ===
 
-impl Primary {
+impl PrimaryServer {
     /// Queries the serial of a zone: over UDP, and if that fails over TCP.
     ///
     /// # Errors
     ///
     /// The failure of the query over TCP.
-    pub async fn serial(&self, apex: &Name) -> Result<u32, Failure> {
-        for patience in DATAGRAMS {
-            let question = self.question(apex, Rtype::SOA, None);
-            if let Ok(Ok(serial)) = timeout(patience, self.ask_datagram(apex, question)).await {
+    pub async fn serial(&self, apex: &Name) -> Result<u32, PrimaryError> {
+        for attempt_timeout in UDP_TIMEOUTS {
+            let request = self.build_request(apex, Rtype::SOA, None);
+            if let Ok(Ok(serial)) = timeout(attempt_timeout, self.query_udp(apex, request)).await {
                 return Ok(serial);
             }
         }
         let over_stream = async {
-            let mut question = self.question(apex, Rtype::SOA, None);
-            let mut stream = self.connect(&question).await?;
-            let message = receive(&mut stream, &mut question).await?;
+            let mut request = self.build_request(apex, Rtype::SOA, None);
+            let mut stream = self.connect(&request).await?;
+            let message = receive(&mut stream, &mut request).await?;
             serial_of(&message, apex)
         };
-        within(ANSWER, over_stream).await
+        with_timeout(TCP_TIMEOUT, over_stream).await
     }
 
     /// Asks over UDP.
-    async fn ask_datagram(&self, apex: &Name, mut question: Question) -> Result<u32, Failure> {
+    async fn query_udp(
+        &self,
+        apex: &Name,
+        mut request: PrimaryRequest,
+    ) -> Result<u32, PrimaryError> {
         let local: SocketAddr = match self.server {
             SocketAddr::V4(_) => ([0; 4], 0).into(),
             SocketAddr::V6(_) => ([0_u16; 8], 0).into(),
@@ -105,13 +109,13 @@ impl Primary {
         let socket = UdpSocket::bind(local).await?;
         // What comes from anywhere else is not received.
         socket.connect(self.server).await?;
-        socket.send(&question.octets).await?;
+        socket.send(&request.octets).await?;
         let mut buffer = vec![0; usize::from(u16::MAX)];
         loop {
             let length = socket.recv(&mut buffer).await?;
             let octets = buffer.get(..length).unwrap_or_default().to_vec();
-            if let Ok(message) = question.answer(octets)
-                && message.id() == question.id
+            if let Ok(message) = request.parse_response(octets)
+                && message.id() == request.id
                 && !message.flags().has(Flags::TRUNCATED)
             {
                 return serial_of(&message, apex);
@@ -124,42 +128,43 @@ impl Primary {
         &self,
         apex: &Name,
         base: Option<Arc<Zone>>,
-    ) -> Result<Progress, Failure> {
+    ) -> Result<TransferProgress, PrimaryError> {
         let all = async {
             let qtype = if base.is_some() {
                 Rtype::IXFR
             } else {
                 Rtype::AXFR
             };
-            let mut question = self.question(apex, qtype, base.as_deref());
-            let mut stream = within(ANSWER, self.connect(&question)).await?;
-            let mut incoming = Incoming::new(apex.clone(), base);
+            let mut request = self.build_request(apex, qtype, base.as_deref());
+            let mut stream = with_timeout(TCP_TIMEOUT, self.connect(&request)).await?;
+            let mut incoming = TransferDecoder::new(apex.clone(), base);
             loop {
-                let message = within(SILENCE, receive(&mut stream, &mut question)).await?;
+                let message =
+                    with_timeout(MESSAGE_TIMEOUT, receive(&mut stream, &mut request)).await?;
                 // To put a large zone together takes time.
                 let taken = tokio::task::spawn_blocking(move || {
-                    let progress = incoming.take(&message);
+                    let progress = incoming.push(&message);
                     (incoming, progress)
                 });
                 let (returned, progress) = taken.await.map_err(io::Error::other)?;
                 incoming = returned;
                 match progress? {
-                    Progress::More => {}
+                    TransferProgress::More => {}
                     // RFC 8945 §5.3.1: the last message is signed.
-                    _ if !question.is_complete() => return Err(Unverified::Unsigned.into()),
+                    _ if !request.is_complete() => return Err(TsigVerifyError::Unsigned.into()),
                     done => return Ok(done),
                 }
             }
         };
-        within(TRANSFER, all).await
+        with_timeout(TRANSFER_TIMEOUT, all).await
     }
 
     /// A question about a zone; with the SOA of a copy, if there is one (RFC 1995 §3).
-    fn question(&self, apex: &Name, qtype: Rtype, base: Option<&Zone>) -> Question {
+    fn build_request(&self, apex: &Name, qtype: Rtype, base: Option<&Zone>) -> PrimaryRequest {
         let id = rand::random();
         let soa = base.and_then(|base| base.rrset(apex, Rtype::SOA));
         let soa = soa.map(RrsetRef::as_wire);
-        let mut octets = ResponseWriter::query_about(id, 0, apex, qtype);
+        let mut octets = ResponseWriter::build_query(id, 0, apex, qtype);
         if let Some(soa) = soa {
             // The authority section has one record (RFC 1035 §4.1.1).
             octets[8..10].copy_from_slice(&1_u16.to_be_bytes());
@@ -168,8 +173,8 @@ impl Primary {
             octets.extend_from_slice(soa);
         }
         let key = self.key.as_ref();
-        let exchange = key.map(|key| Exchange::begin(key, &mut octets, unix_seconds()));
-        Question {
+        let exchange = key.map(|key| TsigExchange::begin(key, &mut octets, unix_seconds()));
+        PrimaryRequest {
             octets,
             id,
             exchange,
@@ -177,10 +182,10 @@ impl Primary {
     }
 
     /// Connects, and sends a question.
-    async fn connect(&self, question: &Question) -> Result<TcpStream, Failure> {
+    async fn connect(&self, request: &PrimaryRequest) -> Result<TcpStream, PrimaryError> {
         let mut stream = TcpStream::connect(self.server).await?;
-        let length = u16::try_from(question.octets.len()).unwrap_or_default();
-        let framed = [&length.to_be_bytes(), &question.octets[..]].concat();
+        let length = u16::try_from(request.octets.len()).unwrap_or_default();
+        let framed = [&length.to_be_bytes(), &request.octets[..]].concat();
         stream.write_all(&framed).await?;
         Ok(stream)
     }
@@ -188,9 +193,9 @@ impl Primary {
 
 // === impl Question ===
 
-impl Question {
+impl PrimaryRequest {
     /// Reads an answer, if it is signed as it should be.
-    fn answer(&mut self, mut octets: Vec<u8>) -> Result<Message, Failure> {
+    fn parse_response(&mut self, mut octets: Vec<u8>) -> Result<Message, PrimaryError> {
         if let Some(exchange) = &mut self.exchange {
             exchange.verify(&mut octets, unix_seconds())?;
         }
@@ -199,49 +204,52 @@ impl Question {
 
     /// Whether the last answer was signed, if it had to be.
     fn is_complete(&self) -> bool {
-        self.exchange.as_ref().is_none_or(Exchange::is_complete)
+        self.exchange.as_ref().is_none_or(TsigExchange::is_complete)
     }
 }
 
 /// The next message of a stream that answers a question.
-async fn receive(stream: &mut TcpStream, question: &mut Question) -> Result<Message, Failure> {
+async fn receive(
+    stream: &mut TcpStream,
+    request: &mut PrimaryRequest,
+) -> Result<Message, PrimaryError> {
     let length = stream.read_u16().await?;
     let mut octets = vec![0; length.into()];
     stream.read_exact(&mut octets).await?;
-    let message = question.answer(octets)?;
-    if message.id() != question.id {
-        return Err(Broken::Malformed("the message ID does not match the query").into());
+    let message = request.parse_response(octets)?;
+    if message.id() != request.id {
+        return Err(TransferError::Malformed("the message ID does not match the query").into());
     }
     Ok(message)
 }
 
 /// The serial in an answer with authority.
-fn serial_of(message: &Message, apex: &Name) -> Result<u32, Failure> {
-    let is_asked = |(qname, rtype, _): (Qname, Rtype, Class)| {
+fn serial_of(message: &Message, apex: &Name) -> Result<u32, PrimaryError> {
+    let is_soa_question = |(qname, rtype, _): (Qname, Rtype, Class)| {
         qname == Qname::from(apex) && rtype == Rtype::SOA
     };
-    let is_answer = message.question().is_some_and(is_asked);
+    let is_answer = message.question().is_some_and(is_soa_question);
     let serial = portolan_zone::serial_of(message, apex).filter(|_| is_answer);
-    serial.ok_or_else(|| Failure::NoZone(message.rcode()))
+    serial.ok_or_else(|| PrimaryError::NoZone(message.rcode()))
 }
 
 /// The result of what has so much time.
-async fn within<T>(
+async fn with_timeout<T>(
     time: Duration,
-    work: impl Future<Output = Result<T, Failure>>,
-) -> Result<T, Failure> {
+    work: impl Future<Output = Result<T, PrimaryError>>,
+) -> Result<T, PrimaryError> {
     let done = timeout(time, work).await;
-    done.unwrap_or(Err(Failure::Late(time)))
+    done.unwrap_or(Err(PrimaryError::Timeout(time)))
 }
 
 /// How long each datagram is waited for.
-const DATAGRAMS: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(2)];
+const UDP_TIMEOUTS: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(2)];
 
 /// How long an answer over TCP is waited for.
-const ANSWER: Duration = Duration::from_secs(5);
+const TCP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long the next message of a transfer is waited for.
-const SILENCE: Duration = Duration::from_secs(30);
+const MESSAGE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How long a transfer may take.
-const TRANSFER: Duration = Duration::from_mins(10);
+const TRANSFER_TIMEOUT: Duration = Duration::from_mins(10);

@@ -5,20 +5,20 @@ use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::path::Path;
 
-use portolan_problems::{Kind, Problem};
+use portolan_problems::{Problem, ProblemKind};
 use portolan_proto::{Name, Rcode};
-use portolan_tsig::Unverified;
-use portolan_zone::Broken;
+use portolan_tsig::TsigVerifyError;
+use portolan_zone::TransferError;
 
 use crate::store::StoreError;
-use crate::{Failure, Secondary};
+use crate::{NotifyTarget, PrimaryError};
 
-pub(crate) const ZONE_MISSING: Kind = Kind::critical("zone_missing");
-pub(crate) const ZONE_STALE: Kind = Kind::warning("zone_stale");
-pub(crate) const PRIMARY_FAILS: Kind = Kind::warning("primary_fails");
-pub(crate) const STORE_FAILS: Kind = Kind::warning("store_fails");
-pub(crate) const NOTIFY_FAILS: Kind = Kind::warning("notify_fails");
-pub(crate) const SECONDARY_STALE: Kind = Kind::warning("secondary_stale");
+pub(crate) const ZONE_MISSING: ProblemKind = ProblemKind::critical("zone_missing");
+pub(crate) const ZONE_STALE: ProblemKind = ProblemKind::warning("zone_stale");
+pub(crate) const PRIMARY_FAILS: ProblemKind = ProblemKind::warning("primary_fails");
+pub(crate) const STORE_FAILS: ProblemKind = ProblemKind::warning("store_fails");
+pub(crate) const NOTIFY_FAILS: ProblemKind = ProblemKind::warning("notify_fails");
+pub(crate) const SECONDARY_STALE: ProblemKind = ProblemKind::warning("secondary_stale");
 
 /// Why a copy could not be refreshed from some primaries.
 #[derive(Clone, Debug)]
@@ -36,7 +36,7 @@ pub(crate) struct RefreshError {
 pub(crate) enum NotifyError {
     Unsent(String),
     Silent,
-    Unverified(Unverified),
+    Unverified(TsigVerifyError),
     Refused(Rcode),
 }
 
@@ -44,7 +44,7 @@ pub(crate) enum NotifyError {
 
 impl RefreshError {
     /// Describes the failures of primaries, if there are any.
-    pub(crate) fn of(failures: &[(SocketAddr, Failure)]) -> Option<Self> {
+    pub(crate) fn from_failures(failures: &[(SocketAddr, PrimaryError)]) -> Option<Self> {
         let (server, first) = failures.first()?;
         let causes = failures
             .iter()
@@ -99,14 +99,14 @@ impl fmt::Display for NotifyError {
 
 /// Describes a zone whose first transfer has neither ended nor failed.
 pub(crate) fn zone_loading(apex: &Name) -> Problem {
-    of_copy(ZONE_MISSING, apex, "is not loaded")
+    zone_problem(ZONE_MISSING, apex, "is not loaded")
         .with_detail("Its first transfer has not finished. Queries for the zone get SERVFAIL.")
         .with_remedy("Wait if the zone is large. Otherwise, check that its primary is reachable.")
 }
 
 /// Describes a zone that has never been transferred.
 pub(crate) fn zone_not_loaded(apex: &Name, error: &RefreshError) -> Problem {
-    of_copy(ZONE_MISSING, apex, "is not loaded")
+    zone_problem(ZONE_MISSING, apex, "is not loaded")
         .with_detail(format!(
             "Queries for the zone get SERVFAIL. The transfer fails: {}.",
             error.cause
@@ -116,7 +116,7 @@ pub(crate) fn zone_not_loaded(apex: &Name, error: &RefreshError) -> Problem {
 
 /// Describes an expired copy, with the reason for the last failed refresh if there was one.
 pub(crate) fn zone_expired(apex: &Name, error: Option<&RefreshError>) -> Problem {
-    let problem = of_copy(ZONE_MISSING, apex, "has expired");
+    let problem = zone_problem(ZONE_MISSING, apex, "has expired");
     match error {
         Some(error) => problem
             .with_detail(format!(
@@ -132,7 +132,7 @@ pub(crate) fn zone_expired(apex: &Name, error: Option<&RefreshError>) -> Problem
 
 /// Describes a copy that is served although it cannot be refreshed.
 pub(crate) fn zone_stale(apex: &Name, error: &RefreshError) -> Problem {
-    of_copy(ZONE_STALE, apex, "cannot be refreshed")
+    zone_problem(ZONE_STALE, apex, "cannot be refreshed")
         .with_detail(format!(
             "The last copy is served, and may be out of date: {}.",
             error.cause
@@ -145,7 +145,7 @@ pub(crate) fn zone_stale(apex: &Name, error: &RefreshError) -> Problem {
 
 /// Describes primaries that fail while another one works.
 pub(crate) fn primary_fails(apex: &Name, error: &RefreshError) -> Problem {
-    of_copy(PRIMARY_FAILS, apex, "has a primary that fails")
+    zone_problem(PRIMARY_FAILS, apex, "has a primary that fails")
         .with_detail(format!(
             "Another primary keeps the copy up to date. {}.",
             error.cause
@@ -159,7 +159,7 @@ pub(crate) fn store_unreadable(apex: &Name, file: &Path, error: &StoreError) -> 
         StoreError::Io(error) => store_remedy(error),
         _ => "Make sure that the zone can be transferred. A transfer replaces the file.",
     };
-    of_store(apex, file, "cannot be read")
+    store_problem(apex, file, "cannot be read")
         .with_detail(format!("{}: {error}.", file.display()))
         .with_remedy(remedy)
 }
@@ -167,13 +167,13 @@ pub(crate) fn store_unreadable(apex: &Name, file: &Path, error: &StoreError) -> 
 /// Describes a copy that cannot be stored.
 pub(crate) fn store_unwritable(apex: &Name, file: &Path, error: &io::Error) -> Problem {
     let consequence = "After a restart, the current copy is not served until a primary answers.";
-    of_store(apex, file, "cannot be written")
+    store_problem(apex, file, "cannot be written")
         .with_detail(format!("{}: {error}. {consequence}", file.display()))
         .with_remedy(store_remedy(error))
 }
 
 /// Describes a secondary that does not acknowledge NOTIFY.
-pub(crate) fn notify_fails(apex: &Name, secondary: &Secondary, error: &NotifyError) -> Problem {
+pub(crate) fn notify_fails(apex: &Name, secondary: &NotifyTarget, error: &NotifyError) -> Problem {
     let remedy = match error {
         NotifyError::Unsent(_) if secondary.source.is_some() => {
             "Check that this host has the 'source' address, and a route to the secondary."
@@ -190,7 +190,7 @@ pub(crate) fn notify_fails(apex: &Name, secondary: &Secondary, error: &NotifyErr
     };
     let (server, zone) = (secondary.server, zone_subject(apex));
     let title = format!("{} does not accept NOTIFY for {zone}.", short(server));
-    of_secondary(NOTIFY_FAILS, apex, server, title)
+    secondary_problem(NOTIFY_FAILS, apex, server, title)
         .with_detail(format!(
             "The secondary {error}. It only sees changes when it polls for them."
         ))
@@ -213,7 +213,7 @@ pub(crate) fn secondary_stale(
         || "answers SERVFAIL".to_owned(),
         |serial| format!("still serves {serial}"),
     );
-    of_secondary(SECONDARY_STALE, apex, server, title)
+    secondary_problem(SECONDARY_STALE, apex, server, title)
         .with_detail(format!(
             "The secondary acknowledged NOTIFY for serial {expected}, but {found}."
         ))
@@ -236,7 +236,7 @@ pub(crate) fn secondary_subject(apex: &Name, server: SocketAddr) -> String {
     format!("{} at {server}", zone_subject(apex))
 }
 
-fn of_copy(kind: Kind, apex: &Name, predicate: &str) -> Problem {
+fn zone_problem(kind: ProblemKind, apex: &Name, predicate: &str) -> Problem {
     let zone = zone_subject(apex);
     let title = format!("The zone {zone} {predicate}.");
     Problem::new(kind, zone, title)
@@ -244,47 +244,47 @@ fn of_copy(kind: Kind, apex: &Name, predicate: &str) -> Problem {
         .with_zone(apex)
 }
 
-fn of_store(apex: &Name, file: &Path, predicate: &str) -> Problem {
+fn store_problem(apex: &Name, file: &Path, predicate: &str) -> Problem {
     let title = format!("The stored copy of {} {predicate}.", zone_subject(apex));
     Problem::new(STORE_FAILS, file.to_string_lossy(), title)
         .with_plugin("secondary")
         .with_zone(apex)
 }
 
-fn of_secondary(kind: Kind, apex: &Name, server: SocketAddr, title: String) -> Problem {
+fn secondary_problem(kind: ProblemKind, apex: &Name, server: SocketAddr, title: String) -> Problem {
     Problem::new(kind, secondary_subject(apex, server), title)
         .with_plugin("transfer")
         .with_zone(apex)
 }
 
-fn primary_remedy(server: SocketAddr, failure: &Failure) -> String {
+fn primary_remedy(server: SocketAddr, failure: &PrimaryError) -> String {
     match failure {
-        Failure::Io(_) | Failure::Late(_) => {
+        PrimaryError::Io(_) | PrimaryError::Timeout(_) => {
             format!("Check that {server} is running, and reachable over UDP and TCP.")
         }
-        Failure::Unverified(error) => key_remedy(error).to_owned(),
-        Failure::NoZone(_) => {
+        PrimaryError::Unverified(error) => key_remedy(error).to_owned(),
+        PrimaryError::NoZone(_) => {
             format!("Check that {server} has loaded the zone, and allows queries from this host.")
         }
-        Failure::Broken(Broken::Refused(Rcode::SERVFAIL)) => {
+        PrimaryError::Transfer(TransferError::Refused(Rcode::SERVFAIL)) => {
             format!("Check in the log of {server} why it cannot send the zone.")
         }
-        Failure::Broken(Broken::Refused(_)) => format!(
+        PrimaryError::Transfer(TransferError::Refused(_)) => format!(
             "Allow this host to transfer the zone on {server}. If that needs a key, name the key \
              in 'transfer from'."
         ),
-        Failure::Broken(Broken::TooLarge) => {
+        PrimaryError::Transfer(TransferError::TooLarge) => {
             "Split the zone, or forward its queries instead.".to_owned()
         }
-        Failure::Broken(_) | Failure::Message(_) => {
+        PrimaryError::Transfer(_) | PrimaryError::Message(_) => {
             format!("Check the zone on {server}, for example with dig AXFR.")
         }
     }
 }
 
-fn key_remedy(error: &Unverified) -> &'static str {
+fn key_remedy(error: &TsigVerifyError) -> &'static str {
     match error {
-        Unverified::Time => "Synchronize the clocks of both servers.",
+        TsigVerifyError::Time => "Synchronize the clocks of both servers.",
         _ => "Give both servers the same TSIG key, with the same name, algorithm and secret.",
     }
 }

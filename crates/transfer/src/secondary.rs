@@ -3,11 +3,11 @@
 use std::net::{IpAddr, SocketAddr};
 
 use portolan_proto::Name;
-use portolan_tsig::Key;
+use portolan_tsig::TsigKey;
 
 /// A server that is told of zones.
 #[derive(Clone, Debug)]
-pub struct Secondary {
+pub struct NotifyTarget {
     /// The zones within these.
     pub zones: Vec<Name>,
     /// Where it is.
@@ -15,14 +15,14 @@ pub struct Secondary {
     /// The address that it is told from; `None` for what the system takes.
     pub source: Option<IpAddr>,
     /// What messages are signed with.
-    pub key: Option<Key>,
+    pub key: Option<TsigKey>,
 }
 
 // === impl Secondary ===
 
-impl Secondary {
+impl NotifyTarget {
     /// Whether it is told of a zone.
-    pub(crate) fn has(&self, apex: &Name) -> bool {
+    pub(crate) fn covers(&self, apex: &Name) -> bool {
         self.zones.iter().any(|zone| apex.is_within(zone))
     }
 }

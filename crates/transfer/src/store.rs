@@ -12,22 +12,22 @@ use std::sync::Mutex;
 use std::sync::PoisonError;
 
 use portolan_proto::Name;
-use portolan_zone::Loaded;
+use portolan_zone::InputFile;
+use portolan_zone::LoadedZone;
 use portolan_zone::MAX_OCTETS;
-use portolan_zone::Mistake;
-use portolan_zone::Source;
+use portolan_zone::ParseError;
 use portolan_zone::Zone;
 
 /// A directory of copies.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Store {
+pub struct ZoneStore {
     /// The directory.
     directory: PathBuf,
 }
 
 /// A copy as it was stored.
 #[derive(Debug)]
-pub(crate) struct Stored {
+pub(crate) struct StoredZone {
     /// The zone.
     pub(crate) zone: Zone,
     /// When a primary confirmed it last, in seconds since 1970.
@@ -45,18 +45,18 @@ pub(crate) enum StoreError {
         "the file is not a zone copy in format version {VERSION}: remove it, or run the release \
          that wrote it"
     )]
-    Foreign,
+    UnknownFormat,
     /// Records are missing.
     #[error("the file is truncated: remove it")]
     Incomplete,
     /// A record is wrong.
     #[error("{0}")]
-    Mistake(#[from] Mistake),
+    Parse(#[from] ParseError),
 }
 
 // === impl Store ===
 
-impl Store {
+impl ZoneStore {
     /// The copies in a directory.
     pub fn new(directory: PathBuf) -> Self {
         Self { directory }
@@ -83,12 +83,12 @@ impl Store {
     /// Notes that a primary has confirmed a copy.
     pub(crate) fn confirm(&self, apex: &Name, confirmed: u64) -> io::Result<()> {
         let file = File::options().write(true).open(self.path(apex))?;
-        let at = MARK.len() + VERSION.to_string().len() + 1 + CONFIRMED.len();
+        let at = VERSION_PREFIX.len() + VERSION.to_string().len() + 1 + CONFIRMED_PREFIX.len();
         file.write_all_at(format!("{confirmed:020}").as_bytes(), at as u64)
     }
 
     /// Reads the copy of a zone, if there is one.
-    pub(crate) fn load(&self, apex: &Name) -> Result<Option<Stored>, StoreError> {
+    pub(crate) fn load(&self, apex: &Name) -> Result<Option<StoredZone>, StoreError> {
         let path = self.path(apex);
         // This removes what a crash has left behind.
         with_temporary_file(&path, |_| ());
@@ -117,8 +117,11 @@ fn with_temporary_file<T>(path: &Path, work: impl FnOnce(&Path) -> T) -> T {
 /// be read again.
 fn write(path: &Path, zone: &Zone, confirmed: u64, limit: u64) -> io::Result<()> {
     let mut out = BufWriter::new(File::create_new(path)?);
-    write!(out, "{MARK}{VERSION}\n{CONFIRMED}{confirmed:020}\n")?;
-    writeln!(out, "{RECORDS}{}", zone.record_count())?;
+    write!(
+        out,
+        "{VERSION_PREFIX}{VERSION}\n{CONFIRMED_PREFIX}{confirmed:020}\n"
+    )?;
+    writeln!(out, "{RECORDS_PREFIX}{}", zone.record_count())?;
     zone.write_text(&mut out)?;
     let file = out.into_inner()?;
     if file.metadata()?.len() > limit {
@@ -129,16 +132,16 @@ fn write(path: &Path, zone: &Zone, confirmed: u64, limit: u64) -> io::Result<()>
 }
 
 /// Reads a copy.
-fn read(apex: &Name, path: &Path, octets: Vec<u8>) -> Result<Stored, StoreError> {
+fn read(apex: &Name, path: &Path, octets: Vec<u8>) -> Result<StoredZone, StoreError> {
     let ((confirmed, records), record_lines) = {
         let mut lines = octets.split(|octet| *octet == b'\n');
         let mut number = |before: &str| -> Option<u64> {
             let line = std::str::from_utf8(lines.next()?).ok()?;
             line.strip_prefix(before)?.parse().ok()
         };
-        let version = number(MARK).filter(|version| *version == VERSION);
-        version.ok_or(StoreError::Foreign)?;
-        let (confirmed, records) = (number(CONFIRMED), number(RECORDS));
+        let version = number(VERSION_PREFIX).filter(|version| *version == VERSION);
+        version.ok_or(StoreError::UnknownFormat)?;
+        let (confirmed, records) = (number(CONFIRMED_PREFIX), number(RECORDS_PREFIX));
         let header = confirmed.zip(records).ok_or(StoreError::Incomplete)?;
         (header, lines.filter(|line| !line.is_empty()).count())
     };
@@ -146,11 +149,11 @@ fn read(apex: &Name, path: &Path, octets: Vec<u8>) -> Result<Stored, StoreError>
     if !octets.ends_with(b"\n") {
         return Err(StoreError::Incomplete);
     }
-    let source = Source {
+    let source = InputFile {
         name: path.to_string_lossy().into(),
         octets,
     };
-    let Loaded { zone, warnings, .. } = Zone::read(apex, source, &mut |_, _| {
+    let LoadedZone { zone, warnings, .. } = Zone::read(apex, source, &mut |_, _| {
         Err("a stored copy cannot include other files".to_owned())
     })?;
     // An earlier release may have stored a record that is now left out with a warning.
@@ -158,7 +161,7 @@ fn read(apex: &Name, path: &Path, octets: Vec<u8>) -> Result<Stored, StoreError>
     if zone.record_count() as u64 != records && !has_all_lines {
         return Err(StoreError::Incomplete);
     }
-    Ok(Stored { zone, confirmed })
+    Ok(StoredZone { zone, confirmed })
 }
 
 /// The name of a zone as one of a file: octets that are no letter, digit, hyphen or
@@ -185,13 +188,13 @@ const MAX_BYTES: u64 = MAX_OCTETS as u64;
 const VERSION: u64 = 1;
 
 /// What a copy begins with.
-const MARK: &str = "; portolan zone copy, version ";
+const VERSION_PREFIX: &str = "; portolan zone copy, version ";
 
 /// What stands before the time at which a primary confirmed it, which has 20 digits.
-const CONFIRMED: &str = "; confirmed ";
+const CONFIRMED_PREFIX: &str = "; confirmed ";
 
 /// What stands before the number of records.
-const RECORDS: &str = "; records ";
+const RECORDS_PREFIX: &str = "; records ";
 
 #[cfg(any(test, fuzzing))]
 mod fuzz;

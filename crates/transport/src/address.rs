@@ -21,7 +21,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Where a server listens, and whether it is spoken to over TLS.
 #[derive(Clone, Debug)]
-pub enum Address {
+pub enum ServerEndpoint {
     /// A Unix socket.
     Unix(PathBuf),
     /// TCP.
@@ -29,7 +29,7 @@ pub enum Address {
     /// TLS. The server has to prove the name of its host.
     Tls(HostPort, Arc<ClientConfig>),
     /// TLS. The server has to prove this name instead.
-    TlsAs(HostPort, Arc<ClientConfig>, String),
+    TlsWithName(HostPort, Arc<ClientConfig>, String),
 }
 
 /// A host and a port.
@@ -42,30 +42,30 @@ pub struct HostPort {
 }
 
 /// A byte stream of any kind.
-pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+pub trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {}
 
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> ByteStream for T {}
 
 // === impl Address ===
 
-impl Address {
+impl ServerEndpoint {
     /// Opens a connection, or gives up after [`CONNECT_TIMEOUT`].
     ///
     /// # Errors
     ///
     /// What kept it from being opened.
-    pub async fn connect(&self) -> io::Result<Box<dyn Stream>> {
+    pub async fn connect(&self) -> io::Result<Box<dyn ByteStream>> {
         let connected = timeout(CONNECT_TIMEOUT, self.open()).await;
         connected.map_err(|_| io::Error::new(io::ErrorKind::TimedOut, "connect timed out"))?
     }
 
     /// Opens a connection.
-    async fn open(&self) -> io::Result<Box<dyn Stream>> {
+    async fn open(&self) -> io::Result<Box<dyn ByteStream>> {
         match self {
             Self::Unix(path) => Ok(Box::new(UnixStream::connect(path).await?)),
             Self::Tcp(server) => Ok(Box::new(server.connect().await?)),
             Self::Tls(server, config) => server.connect_tls(config, &server.host).await,
-            Self::TlsAs(server, config, name) => server.connect_tls(config, name).await,
+            Self::TlsWithName(server, config, name) => server.connect_tls(config, name).await,
         }
     }
 }
@@ -103,7 +103,7 @@ impl HostPort {
         &self,
         config: &Arc<ClientConfig>,
         name: &str,
-    ) -> io::Result<Box<dyn Stream>> {
+    ) -> io::Result<Box<dyn ByteStream>> {
         let name = ServerName::try_from(name.to_owned()).map_err(io::Error::other)?;
         let connector = TlsConnector::from(Arc::clone(config));
         let stream = self.connect().await?;

@@ -10,9 +10,9 @@ const JITTER: f64 = 0.25;
 #[derive(Clone, Debug)]
 pub struct Backoff {
     /// The first delay; none is shorter.
-    shortest: Duration,
+    min_delay: Duration,
     /// No delay is longer.
-    longest: Duration,
+    max_delay: Duration,
     /// The next delay, before chance has its part.
     next: Duration,
 }
@@ -21,24 +21,24 @@ pub struct Backoff {
 
 impl Backoff {
     /// Starts with the shortest delay.
-    pub fn new(shortest: Duration, longest: Duration) -> Self {
+    pub fn new(min_delay: Duration, max_delay: Duration) -> Self {
         Self {
-            shortest,
-            longest,
-            next: shortest,
+            min_delay,
+            max_delay,
+            next: min_delay,
         }
     }
 
     /// The next delay; `chance` is uniform in `0.0..1.0`.
-    pub fn next(&mut self, chance: f64) -> Duration {
+    pub fn next(&mut self, random: f64) -> Duration {
         let delay = self.next;
-        self.next = (delay * 2).min(self.longest);
-        delay.mul_f64(1.0 - JITTER * chance).max(self.shortest)
+        self.next = (delay * 2).min(self.max_delay);
+        delay.mul_f64(1.0 - JITTER * random).max(self.min_delay)
     }
 
     /// Starts again with the shortest delay.
     pub fn reset(&mut self) {
-        self.next = self.shortest;
+        self.next = self.min_delay;
     }
 }
 
@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn delays_double_up_to_the_longest_and_start_again() {
+    fn delays_double_up_to_the_maximum_and_reset() {
         let mut backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(10));
         let delays: Vec<u64> = (0..6).map(|_| backoff.next(0.0).as_secs()).collect();
         assert_eq!(delays, [1, 2, 4, 8, 10, 10]);
@@ -56,7 +56,7 @@ mod tests {
     }
 
     #[test]
-    fn chance_shortens_a_delay_by_a_quarter_at_most() {
+    fn jitter_shortens_a_delay_by_at_most_a_quarter() {
         let mut backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(10));
         assert_eq!(backoff.next(0.99), Duration::from_secs(1));
         assert_eq!(backoff.next(1.0), Duration::from_millis(1500));

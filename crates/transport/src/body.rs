@@ -11,11 +11,11 @@ use crate::HttpError;
 
 /// The lines of a body, for as long as it goes on.
 #[derive(Debug)]
-pub struct Lines<B = Incoming> {
+pub struct BodyLines<B = Incoming> {
     /// What is to come.
     body: B,
     /// Longest line, in octets.
-    longest: usize,
+    max_len: usize,
     /// What came and was not read.
     octets: BytesMut,
     /// How much of that is known to have no end of a line.
@@ -24,12 +24,12 @@ pub struct Lines<B = Incoming> {
 
 // === impl Lines ===
 
-impl<B: Body<Data = Bytes, Error: Into<HttpError>> + Unpin> Lines<B> {
+impl<B: Body<Data = Bytes, Error: Into<HttpError>> + Unpin> BodyLines<B> {
     /// Reads a body whose lines have `longest` octets at most.
-    pub fn new(body: B, longest: usize) -> Self {
+    pub fn new(body: B, max_len: usize) -> Self {
         Self {
             body,
-            longest,
+            max_len,
             octets: BytesMut::new(),
             searched: 0,
         }
@@ -44,8 +44,8 @@ impl<B: Body<Data = Bytes, Error: Into<HttpError>> + Unpin> Lines<B> {
     pub async fn next(&mut self) -> Result<Option<BytesMut>, HttpError> {
         loop {
             let line = self.take_line();
-            if line.as_ref().unwrap_or(&self.octets).len() > self.longest {
-                return Err(HttpError::LongLine(self.longest));
+            if line.as_ref().unwrap_or(&self.octets).len() > self.max_len {
+                return Err(HttpError::LineTooLong(self.max_len));
             }
             if line.is_some() {
                 return Ok(line);
@@ -80,15 +80,15 @@ impl<B: Body<Data = Bytes, Error: Into<HttpError>> + Unpin> Lines<B> {
 /// # Errors
 ///
 /// If the connection breaks or the body is longer.
-pub async fn read_body<B>(mut body: B, longest: usize) -> Result<Vec<u8>, HttpError>
+pub async fn read_body<B>(mut body: B, max_len: usize) -> Result<Vec<u8>, HttpError>
 where
     B: Body<Data = Bytes, Error: Into<HttpError>> + Unpin,
 {
     let mut octets = Vec::new();
     while let Some(frame) = body.frame().await {
         if let Ok(data) = frame.map_err(Into::into)?.into_data() {
-            if data.len() > longest - octets.len() {
-                return Err(HttpError::LongBody(longest));
+            if data.len() > max_len - octets.len() {
+                return Err(HttpError::BodyTooLarge(max_len));
             }
             octets.extend_from_slice(&data);
         }
@@ -105,10 +105,10 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn lines_are_the_same_however_they_are_cut() {
+    async fn lines_do_not_depend_on_frame_boundaries() {
         let text = b"one\n\ntwo\r\nfour";
         for size in 1..=text.len() {
-            let mut lines = Lines::new(body(text, size), 4);
+            let mut lines = BodyLines::new(body(text, size), 4);
             let mut read = Vec::new();
             while let Some(line) = lines.next().await.unwrap() {
                 read.push(line);
@@ -120,10 +120,10 @@ mod tests {
     #[tokio::test]
     async fn a_line_is_read_up_to_its_bound() {
         for (text, size) in [("abc\nabcd\n", 9), ("abc\nabcd\n", 1), ("abc\nabcdef", 1)] {
-            let mut lines = Lines::new(body(text.as_bytes(), size), 3);
+            let mut lines = BodyLines::new(body(text.as_bytes(), size), 3);
             assert_eq!(lines.next().await.unwrap().unwrap(), "abc");
             let error = lines.next().await.unwrap_err();
-            assert!(matches!(error, HttpError::LongLine(3)), "{error}");
+            assert!(matches!(error, HttpError::LineTooLong(3)), "{error}");
         }
     }
 
@@ -135,7 +135,7 @@ mod tests {
                 b"abcdef"
             );
             let error = read_body(body(b"abcdef", size), 5).await.unwrap_err();
-            assert!(matches!(error, HttpError::LongBody(5)), "{error}");
+            assert!(matches!(error, HttpError::BodyTooLarge(5)), "{error}");
         }
     }
 

@@ -38,7 +38,7 @@ const AUTHORITIES_VARIABLE: &str = "SSL_CERT_FILE";
 
 /// Files that say who somebody is.
 #[derive(Clone, Copy, Debug)]
-pub struct Identity<'a> {
+pub struct IdentityPaths<'a> {
     /// Its certificate, and those between it and an authority.
     pub certificate: &'a Path,
     /// The key of its certificate.
@@ -52,12 +52,12 @@ pub struct CertificateError {
     /// The file.
     path: PathBuf,
     /// Why.
-    fault: Fault,
+    fault: PemError,
 }
 
 /// Why a file of certificates, or of a key, is of no use.
 #[derive(Debug, thiserror::Error)]
-enum Fault {
+enum PemError {
     /// It cannot be read.
     #[error("{0}")]
     Unreadable(io::Error),
@@ -86,51 +86,51 @@ enum Fault {
     Refused(rustls::Error),
     /// The key in it is of a kind that cannot sign here.
     #[error("its key cannot be used: use P-256, P-384, or RSA of 2,048 to 4,096 bits")]
-    UnfitKey,
+    UnsupportedKey,
     /// The certificate in it cannot be shown.
     #[error("its certificate must be X.509 version 3: reissue it with a subjectAltName ({0})")]
-    UnfitCertificate(rustls::Error),
+    InvalidCertificate(rustls::Error),
     /// The certificate in it is that of another key.
     #[error(
         "its certificate does not match the key in {}; in a chain, the key's certificate must \
          come first",
         .0.display()
     )]
-    OtherKey(PathBuf),
+    KeyMismatch(PathBuf),
 }
 
 // === impl Identity ===
 
-impl Identity<'_> {
+impl IdentityPaths<'_> {
     /// The certificate with its key, of what has been read from the two files.
     ///
     /// # Errors
     ///
     /// If either cannot be used, or they do not belong together.
     pub fn parse(self, certificate: &[u8], key: &[u8]) -> Result<CertifiedKey, CertificateError> {
-        let chain = chain(certificate).map_err(|fault| fault.in_file(self.certificate))?;
-        let private = private_key(key).map_err(|fault| fault.in_file(self.key))?;
+        let chain = chain(certificate).map_err(|cause| cause.in_file(self.certificate))?;
+        let private = private_key(key).map_err(|cause| cause.in_file(self.key))?;
         let key = CertifiedKey::from_der(chain, private, &ring::default_provider());
-        key.map_err(|error| self.refused(error))
+        key.map_err(|error| self.attribute_error(error))
     }
 
     /// Says which file is of no use.
-    fn refused(self, error: rustls::Error) -> CertificateError {
+    fn attribute_error(self, error: rustls::Error) -> CertificateError {
         match error {
             rustls::Error::InconsistentKeys(_) => {
-                Fault::OtherKey(self.key.to_owned()).in_file(self.certificate)
+                PemError::KeyMismatch(self.key.to_owned()).in_file(self.certificate)
             }
             rustls::Error::InvalidCertificate(_) => {
-                Fault::UnfitCertificate(error).in_file(self.certificate)
+                PemError::InvalidCertificate(error).in_file(self.certificate)
             }
-            _ => Fault::UnfitKey.in_file(self.key),
+            _ => PemError::UnsupportedKey.in_file(self.key),
         }
     }
 }
 
 // === impl Fault ===
 
-impl Fault {
+impl PemError {
     /// Names the file.
     fn in_file(self, path: &Path) -> CertificateError {
         CertificateError {
@@ -148,12 +148,12 @@ impl Fault {
 /// If the identity cannot be used.
 pub fn client_config(
     authorities: RootCertStore,
-    identity: Option<Identity<'_>>,
+    identity: Option<IdentityPaths<'_>>,
 ) -> Result<ClientConfig, CertificateError> {
     let Some(identity) = identity else {
         return Ok(client_config_with(authorities, None));
     };
-    let read = |path| read(path).map_err(|fault| fault.in_file(path));
+    let read = |path| read(path).map_err(|cause| cause.in_file(path));
     let key = identity.parse(&read(identity.certificate)?, &read(identity.key)?)?;
     Ok(client_config_with(authorities, Some(key)))
 }
@@ -173,7 +173,7 @@ pub fn client_config_with(authorities: RootCertStore, key: Option<CertifiedKey>)
 ///
 /// If the file cannot be used.
 pub fn authorities(path: &Path) -> Result<RootCertStore, CertificateError> {
-    parse_authorities(path, &read(path).map_err(|fault| fault.in_file(path))?)
+    parse_authorities(path, &read(path).map_err(|cause| cause.in_file(path))?)
 }
 
 /// As [`authorities`], of what has been read from the file.
@@ -183,10 +183,10 @@ pub fn authorities(path: &Path) -> Result<RootCertStore, CertificateError> {
 /// If the text cannot be used.
 pub fn parse_authorities(path: &Path, text: &[u8]) -> Result<RootCertStore, CertificateError> {
     let mut authorities = RootCertStore::empty();
-    for certificate in chain(text).map_err(|fault| fault.in_file(path))? {
+    for certificate in chain(text).map_err(|cause| cause.in_file(path))? {
         authorities
             .add(certificate)
-            .map_err(|error| Fault::Refused(error).in_file(path))?;
+            .map_err(|error| PemError::Refused(error).in_file(path))?;
     }
     Ok(authorities)
 }
@@ -206,7 +206,7 @@ pub fn system_authorities() -> Result<Option<RootCertStore>, CertificateError> {
     let mut authorities = RootCertStore::empty();
     // Authorities of the system that cannot be read are left out.
     authorities
-        .add_parsable_certificates(certificates(&path).map_err(|fault| fault.in_file(&path))?);
+        .add_parsable_certificates(certificates(&path).map_err(|cause| cause.in_file(&path))?);
     Ok(Some(authorities))
 }
 
@@ -220,25 +220,25 @@ fn builder() -> ConfigBuilder<ClientConfig, WantsVerifier> {
 }
 
 /// The certificates of a file, one at least.
-fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, Fault> {
+fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, PemError> {
     chain(&read(path)?)
 }
 
 /// The certificates of a text, one at least.
-fn chain(text: &[u8]) -> Result<Vec<CertificateDer<'static>>, Fault> {
+fn chain(text: &[u8]) -> Result<Vec<CertificateDer<'static>>, PemError> {
     let certificates: Vec<_> =
         CertificateDer::pem_slice_iter(without_bom(text)).collect::<Result<_, _>>()?;
     if certificates.is_empty() {
-        return Err(Fault::NoCertificate);
+        return Err(PemError::NoCertificate);
     }
     Ok(certificates)
 }
 
 /// The first private key of a text.
-fn private_key(text: &[u8]) -> Result<PrivateKeyDer<'static>, Fault> {
+fn private_key(text: &[u8]) -> Result<PrivateKeyDer<'static>, PemError> {
     PrivateKeyDer::from_pem_slice(without_bom(text)).map_err(|error| match error {
         // A key of PKCS #1 with a passphrase has headers where base64 is expected.
-        pem::Error::NoItemsFound | pem::Error::Base64Decode(_) => Fault::NoKey,
+        pem::Error::NoItemsFound | pem::Error::Base64Decode(_) => PemError::NoKey,
         error => error.into(),
     })
 }
@@ -249,10 +249,10 @@ fn without_bom(text: &[u8]) -> &[u8] {
 }
 
 /// What is in a file.
-fn read(path: &Path) -> Result<Vec<u8>, Fault> {
+fn read(path: &Path) -> Result<Vec<u8>, PemError> {
     portolan_text::file::read(path, MAX_FILE).map_err(|error| match error.kind() {
-        io::ErrorKind::IsADirectory => Fault::Directory,
-        _ => Fault::Unreadable(error),
+        io::ErrorKind::IsADirectory => PemError::Directory,
+        _ => PemError::Unreadable(error),
     })
 }
 
@@ -263,21 +263,21 @@ const MAX_FILE: u64 = 16 << 20;
 mod tests {
     use std::fs;
 
-    use portolan_testkit::tls::Authority;
-    use portolan_testkit::tls::Validity;
+    use portolan_testkit::tls::CertificateValidity;
+    use portolan_testkit::tls::TestAuthority;
 
     use super::*;
 
     #[test]
-    fn a_file_of_authorities_that_is_of_no_use_is_named_with_the_reason() {
+    fn an_unusable_ca_file_is_reported_with_path_and_reason() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("ca.pem");
         let refusal = || authorities(&path).unwrap_err().to_string();
         let expect = |reason: &str| {
             let refusal = refusal();
-            let told = refusal.strip_prefix(&format!("{}: ", path.display()));
+            let detail = refusal.strip_prefix(&format!("{}: ", path.display()));
             assert!(
-                told.is_some_and(|told| told.contains(reason)),
+                detail.is_some_and(|detail| detail.contains(reason)),
                 "{reason}: {refusal}"
             );
         };
@@ -305,9 +305,13 @@ mod tests {
 
     #[test]
     fn an_identity_is_a_certificate_with_its_key() {
-        let authority = Authority::new().unwrap();
-        let ours = authority.issue(&["a.example"], Validity::Current).unwrap();
-        let other = authority.issue(&["a.example"], Validity::Current).unwrap();
+        let authority = TestAuthority::new().unwrap();
+        let ours = authority
+            .issue(&["a.example"], CertificateValidity::Current)
+            .unwrap();
+        let other = authority
+            .issue(&["a.example"], CertificateValidity::Current)
+            .unwrap();
         let bad_key = "-----BEGIN PRIVATE KEY-----\nAAAA\n-----END PRIVATE KEY-----\n";
         let from_windows = format!("\u{feff}{}", ours.certificate.replace('\n', "\r\n"));
         let locked = ours.key.replace("PRIVATE KEY", "ENCRYPTED PRIVATE KEY");
@@ -336,7 +340,7 @@ mod tests {
         ] {
             fs::write(&certificate, certificate_text).unwrap();
             fs::write(&key, key_text).unwrap();
-            let identity = Identity {
+            let identity = IdentityPaths {
                 certificate: &certificate,
                 key: &key,
             };

@@ -12,21 +12,21 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::ServerName;
 
-use crate::address::Stream;
+use crate::address::ByteStream;
 use crate::http::HttpError;
-use crate::trust::Trust;
+use crate::trust::TlsVerification;
 
 /// A GET request. No redirect is followed.
 #[derive(Clone, Copy, Debug)]
-pub struct Get<'a> {
+pub struct GetRequest<'a> {
     /// The name for `Host` and for TLS.
     pub host: &'a str,
     /// The path.
     pub path: &'a str,
     /// Whom to trust; none for plain HTTP.
-    pub tls: Option<Trust>,
+    pub tls: Option<TlsVerification>,
     /// How many octets of the body are read.
-    pub most: usize,
+    pub max_body: usize,
 }
 
 /// Most octets of the head of a response.
@@ -34,7 +34,7 @@ const MAX_HEAD: usize = 32 << 10;
 
 // === impl Get ===
 
-impl Get<'_> {
+impl GetRequest<'_> {
     /// Gives the status and the beginning of the body. The caller bounds the time.
     ///
     /// # Errors
@@ -52,7 +52,7 @@ impl Get<'_> {
             .header(USER_AGENT, "portolan")
             .header(CONNECTION, "close")
             .body(String::new())?;
-        let stream: Box<dyn Stream> = match self.tls {
+        let stream: Box<dyn ByteStream> = match self.tls {
             None => Box::new(stream),
             Some(trust) => {
                 let name = ServerName::try_from(self.host.to_owned()).map_err(io::Error::other)?;
@@ -67,12 +67,12 @@ impl Get<'_> {
         let exchange = async {
             let mut response = sender.send_request(request).await?;
             let mut body = Vec::new();
-            while body.len() < self.most
+            while body.len() < self.max_body
                 && let Some(frame) = response.frame().await
             {
                 body.extend_from_slice(&frame?.into_data().unwrap_or_default());
             }
-            body.truncate(self.most);
+            body.truncate(self.max_body);
             Ok((response.status().as_u16(), body))
         };
         let drive = async {

@@ -12,13 +12,13 @@ use hyper_util::rt::TokioIo;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::Address;
+use crate::ServerEndpoint;
 
 /// Asks one server.
 #[derive(Clone, Debug)]
 pub struct HttpClient {
     /// Where it listens.
-    address: Address,
+    address: ServerEndpoint,
     /// Shutdown waits for connections here.
     tracker: TaskTracker,
     /// Shutdown ends connections by this.
@@ -41,10 +41,10 @@ pub enum HttpError {
     Request(#[from] hyper::http::Error),
     /// The body is too long.
     #[error("the response is larger than {0} bytes")]
-    LongBody(usize),
+    BodyTooLarge(usize),
     /// A line of the body is too long.
     #[error("a line of the response is longer than {0} bytes")]
-    LongLine(usize),
+    LineTooLong(usize),
 }
 
 // === impl HttpClient ===
@@ -52,7 +52,7 @@ pub enum HttpError {
 impl HttpClient {
     /// Prepares a client; nothing is sent yet. Connections run in `tracker`
     /// until `cancel` ends them.
-    pub fn new(address: Address, tracker: &TaskTracker, cancel: &CancellationToken) -> Self {
+    pub fn new(address: ServerEndpoint, tracker: &TaskTracker, cancel: &CancellationToken) -> Self {
         Self {
             address,
             tracker: tracker.clone(),
@@ -73,8 +73,10 @@ impl HttpClient {
         // RFC 9112 §3.2: the host stands in every request, also where it says
         // nothing.
         let host = match &self.address {
-            Address::Unix(_) => HeaderValue::from_static("localhost"),
-            Address::Tcp(server) | Address::Tls(server, _) | Address::TlsAs(server, ..) => {
+            ServerEndpoint::Unix(_) => HeaderValue::from_static("localhost"),
+            ServerEndpoint::Tcp(server)
+            | ServerEndpoint::Tls(server, _)
+            | ServerEndpoint::TlsWithName(server, ..) => {
                 HeaderValue::try_from(server.to_string()).map_err(hyper::http::Error::from)?
             }
         };
@@ -98,28 +100,28 @@ mod tests {
     use std::net::SocketAddr;
     use std::sync::Arc;
 
-    use portolan_testkit::tls::Authority;
+    use portolan_testkit::tls::CertificateValidity;
+    use portolan_testkit::tls::TestAuthority;
     use portolan_testkit::tls::TlsFront;
-    use portolan_testkit::tls::Validity;
     use tokio::io::AsyncReadExt as _;
     use tokio::io::AsyncWriteExt as _;
     use tokio::net::TcpListener;
     use tokio::net::UnixListener;
 
     use super::*;
+    use crate::ByteStream;
     use crate::HostPort;
-    use crate::Stream;
     use crate::authorities;
     use crate::client_config;
     use crate::read_body;
 
     #[tokio::test]
-    async fn a_server_is_asked_over_a_unix_socket() {
+    async fn a_request_is_sent_over_a_unix_socket() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("server.sock");
         let listener = UnixListener::bind(&path).unwrap();
         let serve = async { serve(listener.accept().await.unwrap().0).await };
-        let (response, request) = tokio::join!(ask(Address::Unix(path)), serve);
+        let (response, request) = tokio::join!(get_greeting(ServerEndpoint::Unix(path)), serve);
         assert_eq!(response.unwrap(), "hello");
         assert!(
             request.starts_with("GET /greeting?to=me HTTP/1.1\r\n"),
@@ -129,37 +131,40 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_server_is_asked_over_tcp() {
+    async fn a_request_is_sent_over_tcp() {
         let (listener, at) = listen().await;
         let serve = async { serve(listener.accept().await.unwrap().0).await };
-        let (response, request) = tokio::join!(ask(Address::Tcp(server(at))), serve);
+        let (response, request) =
+            tokio::join!(get_greeting(ServerEndpoint::Tcp(server(at))), serve);
         assert_eq!(response.unwrap(), "hello");
         assert!(request.contains(&format!("host: {at}\r\n")), "{request}");
     }
 
     #[tokio::test]
-    async fn a_server_is_asked_over_tls() {
-        let (listener, behind) = listen().await;
-        let (address, _front) = protected("127.0.0.1", behind).await;
+    async fn a_request_is_sent_over_tls() {
+        let (listener, backend) = listen().await;
+        let (address, _front) = tls_proxy("127.0.0.1", backend).await;
         let serve = async { serve(listener.accept().await.unwrap().0).await };
-        let (response, _) = tokio::join!(ask(address), serve);
+        let (response, _) = tokio::join!(get_greeting(address), serve);
         assert_eq!(response.unwrap(), "hello");
     }
 
     #[tokio::test]
-    async fn a_server_that_does_not_prove_its_name_is_told_nothing() {
-        let (_listener, behind) = listen().await;
-        let (address, front) = protected("other.example", behind).await;
-        let error = ask(address).await.unwrap_err().to_string();
+    async fn nothing_is_sent_to_a_server_with_the_wrong_certificate() {
+        let (_listener, backend) = listen().await;
+        let (address, front) = tls_proxy("other.example", backend).await;
+        let error = get_greeting(address).await.unwrap_err().to_string();
         assert!(error.contains("certificate"), "{error}");
         assert_eq!(front.seen().full, 0);
     }
 
     #[tokio::test]
-    async fn a_server_that_is_not_there_is_told_by_the_kind_of_the_error() {
+    async fn a_closed_port_gives_connection_refused() {
         let (listener, at) = listen().await;
         drop(listener);
-        let error = ask(Address::Tcp(server(at))).await.unwrap_err();
+        let error = get_greeting(ServerEndpoint::Tcp(server(at)))
+            .await
+            .unwrap_err();
         let HttpError::Io(error) = error else {
             panic!("{error}");
         };
@@ -167,7 +172,7 @@ mod tests {
     }
 
     /// Asks for a greeting.
-    async fn ask(address: Address) -> Result<String, HttpError> {
+    async fn get_greeting(address: ServerEndpoint) -> Result<String, HttpError> {
         let client = HttpClient::new(address, &TaskTracker::new(), &CancellationToken::new());
         let request = Request::get("/greeting?to=me").body(String::new())?;
         let response = client.send(request).await?;
@@ -176,7 +181,7 @@ mod tests {
     }
 
     /// Reads a request and answers it.
-    async fn serve(mut stream: impl Stream) -> String {
+    async fn serve(mut stream: impl ByteStream) -> String {
         let mut request = Vec::new();
         while !request.ends_with(b"\r\n\r\n") {
             request.push(stream.read_u8().await.unwrap());
@@ -187,14 +192,19 @@ mod tests {
     }
 
     /// TLS, with a certificate of this name, before a server.
-    async fn protected(name: &str, behind: SocketAddr) -> (Address, TlsFront) {
-        let authority = Authority::new().unwrap();
+    async fn tls_proxy(name: &str, backend: SocketAddr) -> (ServerEndpoint, TlsFront) {
+        let authority = TestAuthority::new().unwrap();
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(file.path(), authority.pem()).unwrap();
         let config = client_config(authorities(file.path()).unwrap(), None).unwrap();
-        let identity = authority.issue(&[name], Validity::Current).unwrap();
-        let front = TlsFront::start(&identity, behind).await.unwrap();
-        (Address::Tls(server(front.addr()), Arc::new(config)), front)
+        let identity = authority
+            .issue(&[name], CertificateValidity::Current)
+            .unwrap();
+        let front = TlsFront::start(&identity, backend).await.unwrap();
+        (
+            ServerEndpoint::Tls(server(front.addr()), Arc::new(config)),
+            front,
+        )
     }
 
     /// A port of this host.

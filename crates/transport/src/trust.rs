@@ -17,53 +17,53 @@ use crate::certificates::{client_config, system_authorities};
 
 /// Which servers are believed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Trust {
+pub enum TlsVerification {
     /// Those that an authority of the system vouches for.
     System,
     /// Any: for health checks that say `insecure`.
-    Anyone,
+    Insecure,
 }
 
 /// Takes any certificate.
 #[derive(Debug)]
-struct Unverified;
+struct InsecureVerifier;
 
 // === impl Trust ===
 
-impl Trust {
+impl TlsVerification {
     /// The configuration of TLS.
     pub(crate) fn config(self) -> io::Result<&'static Arc<ClientConfig>> {
         static SYSTEM: OnceLock<Arc<ClientConfig>> = OnceLock::new();
-        static ANYONE: OnceLock<Arc<ClientConfig>> = OnceLock::new();
-        let kept = if self == Self::System {
+        static INSECURE: OnceLock<Arc<ClientConfig>> = OnceLock::new();
+        let cached = if self == Self::System {
             &SYSTEM
         } else {
-            &ANYONE
+            &INSECURE
         };
-        if let Some(config) = kept.get() {
+        if let Some(config) = cached.get() {
             return Ok(config);
         }
         let authorities = match self {
             Self::System => system_authorities()
                 .map_err(io::Error::other)?
                 .ok_or_else(|| io::Error::other("no certificate authorities: set SSL_CERT_FILE"))?,
-            Self::Anyone => RootCertStore::empty(),
+            Self::Insecure => RootCertStore::empty(),
         };
         let mut config = client_config(authorities, None).map_err(io::Error::other)?;
         // A resumed session would hide that a certificate has expired.
         config.resumption = Resumption::disabled();
-        if self == Self::Anyone {
+        if self == Self::Insecure {
             config
                 .dangerous()
-                .set_certificate_verifier(Arc::new(Unverified));
+                .set_certificate_verifier(Arc::new(InsecureVerifier));
         }
-        Ok(kept.get_or_init(|| Arc::new(config)))
+        Ok(cached.get_or_init(|| Arc::new(config)))
     }
 }
 
 // === impl Unverified ===
 
-impl ServerCertVerifier for Unverified {
+impl ServerCertVerifier for InsecureVerifier {
     fn verify_server_cert(
         &self,
         _: &CertificateDer<'_>,

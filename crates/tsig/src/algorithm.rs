@@ -8,7 +8,7 @@ use ring::hmac;
 
 /// A keyed hash. HMAC-MD5 is not among them: it must not be used any more.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub enum Algorithm {
+pub enum TsigAlgorithm {
     /// `hmac-sha1`, for old peers.
     Sha1,
     /// `hmac-sha256`, which every peer has.
@@ -27,12 +27,12 @@ pub struct UnknownAlgorithm;
 
 // === impl Algorithm ===
 
-impl Algorithm {
+impl TsigAlgorithm {
     /// All of them.
     const ALL: [Self; 4] = [Self::Sha1, Self::Sha256, Self::Sha384, Self::Sha512];
 
     /// The one that a record names.
-    pub(crate) fn of(name: &Name) -> Option<Self> {
+    pub(crate) fn from_name(name: &Name) -> Option<Self> {
         let mut all = Self::ALL.into_iter();
         all.find(|algorithm| algorithm.wire() == name.as_wire())
     }
@@ -68,7 +68,7 @@ impl Algorithm {
     }
 }
 
-impl fmt::Display for Algorithm {
+impl fmt::Display for TsigAlgorithm {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Sha1 => "hmac-sha1",
@@ -79,7 +79,7 @@ impl fmt::Display for Algorithm {
     }
 }
 
-impl FromStr for Algorithm {
+impl FromStr for TsigAlgorithm {
     type Err = UnknownAlgorithm;
 
     fn from_str(text: &str) -> Result<Self, UnknownAlgorithm> {
@@ -96,12 +96,15 @@ mod tests {
 
     #[test]
     fn an_algorithm_is_found_by_its_name() {
-        for algorithm in Algorithm::ALL {
+        for algorithm in TsigAlgorithm::ALL {
             let text = algorithm.to_string();
             assert_eq!(text.parse(), Ok(algorithm));
-            assert_eq!(Algorithm::of(&text.parse().unwrap()), Some(algorithm));
+            assert_eq!(
+                TsigAlgorithm::from_name(&text.parse().unwrap()),
+                Some(algorithm)
+            );
         }
-        assert_eq!("HMAC-SHA512.".parse(), Ok(Algorithm::Sha512));
-        assert_eq!("hmac-md5".parse::<Algorithm>(), Err(UnknownAlgorithm));
+        assert_eq!("HMAC-SHA512.".parse(), Ok(TsigAlgorithm::Sha512));
+        assert_eq!("hmac-md5".parse::<TsigAlgorithm>(), Err(UnknownAlgorithm));
     }
 }

@@ -2,23 +2,23 @@
 
 use portolan_proto::Flags;
 use portolan_proto::Rcode;
-use portolan_proto::Signature;
+use portolan_proto::TsigRecord;
 use ring::hmac;
 
-use crate::Algorithm;
 use crate::FUDGE;
-use crate::Key;
-use crate::key::is_equal;
-use crate::record::Tsig;
+use crate::TsigAlgorithm;
+use crate::TsigKey;
+use crate::key::constant_time_eq;
+use crate::record::TsigRdata;
 use crate::record::change_count;
 use crate::record::digest_mac;
-use crate::refusal::Error;
+use crate::refusal::TsigErrorCode;
 
 /// A request that was signed, and what verifies the messages that answer it.
 #[derive(Clone, Debug)]
-pub struct Exchange {
+pub struct TsigExchange {
     /// The key.
-    key: Key,
+    key: TsigKey,
     /// What is signed next: the signature before, and messages without one since.
     context: hmac::Context,
     /// Messages without a signature since the last one.
@@ -30,7 +30,7 @@ pub struct Exchange {
 /// Why a response is not taken.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
-pub enum Unverified {
+pub enum TsigVerifyError {
     /// There is no signature where one has to be.
     #[error("the response is not signed")]
     Unsigned,
@@ -45,17 +45,17 @@ pub enum Unverified {
     UnknownKey(String),
     /// The server has another secret for the key.
     #[error("the server has a different secret for the key {0}")]
-    OtherSecret(String),
+    SecretMismatch(String),
 }
 
 // === impl Exchange ===
 
-impl Exchange {
+impl TsigExchange {
     /// Signs a request. `now` is in seconds since 1970.
-    pub fn begin(key: &Key, message: &mut Vec<u8>, now: u64) -> Self {
+    pub fn begin(key: &TsigKey, message: &mut Vec<u8>, now: u64) -> Self {
         let algorithm = key.algorithm();
         let id = message.first_chunk().copied().unwrap_or_default();
-        let unsigned = Tsig {
+        let unsigned = TsigRdata {
             algorithm: algorithm.to_name(),
             time: now,
             fudge: FUDGE,
@@ -68,21 +68,21 @@ impl Exchange {
         context.update(message);
         context.update(&unsigned.variables(key.name()));
         let mac = context.sign();
-        let signed = Tsig {
+        let signed = TsigRdata {
             mac: mac.as_ref(),
             ..unsigned
         };
         signed.append(key.name(), message);
         Self {
             key: key.clone(),
-            context: Self::after(key, mac.as_ref()),
+            context: Self::chained_context(key, mac.as_ref()),
             unsigned: 0,
             has_begun: false,
         }
     }
 
     /// What is signed behind a signature.
-    fn after(key: &Key, mac: &[u8]) -> hmac::Context {
+    fn chained_context(key: &TsigKey, mac: &[u8]) -> hmac::Context {
         let mut context = key.begin(key.algorithm());
         digest_mac(mac, &mut context);
         context
@@ -94,21 +94,21 @@ impl Exchange {
     /// # Errors
     ///
     /// See [`Unverified`]. Nothing of the message is to be used then.
-    pub fn verify(&mut self, message: &mut Vec<u8>, now: u64) -> Result<(), Unverified> {
-        let found = Signature::find(message).map_err(|_| Unverified::Signature)?;
+    pub fn verify(&mut self, message: &mut Vec<u8>, now: u64) -> Result<(), TsigVerifyError> {
+        let found = TsigRecord::find(message).map_err(|_| TsigVerifyError::Signature)?;
         let Some(found) = found else {
             // RFC 8945 §5.3.1: of the messages between, 99 may be without.
-            if !self.has_begun || self.unsigned == MOST_UNSIGNED {
-                return Err(Unverified::Unsigned);
+            if !self.has_begun || self.unsigned == MAX_UNSIGNED {
+                return Err(TsigVerifyError::Unsigned);
             }
             self.unsigned += 1;
             self.context.update(message);
             return Ok(());
         };
-        let tsig = Tsig::read(found.rdata).ok_or(Unverified::Signature)?;
-        self.refused(message, tsig.error)?;
+        let tsig = TsigRdata::read(found.rdata).ok_or(TsigVerifyError::Signature)?;
+        self.check_rejection(message, tsig.error)?;
         let is_own = found.key == *self.key.name()
-            && Algorithm::of(&tsig.algorithm) == Some(self.key.algorithm());
+            && TsigAlgorithm::from_name(&tsig.algorithm) == Some(self.key.algorithm());
         let mut context = self.context.clone();
         tsig.digest_message(message, found.start, &mut context);
         if self.has_begun {
@@ -116,13 +116,13 @@ impl Exchange {
         } else {
             context.update(&tsig.variables(&found.key));
         }
-        if !is_own || !is_equal(context.sign().as_ref(), tsig.mac) {
-            return Err(Unverified::Signature);
+        if !is_own || !constant_time_eq(context.sign().as_ref(), tsig.mac) {
+            return Err(TsigVerifyError::Signature);
         }
-        if tsig.error == Error::Time as u16 || now.abs_diff(tsig.time) > u64::from(FUDGE) {
-            return Err(Unverified::Time);
+        if tsig.error == TsigErrorCode::Time as u16 || now.abs_diff(tsig.time) > u64::from(FUDGE) {
+            return Err(TsigVerifyError::Time);
         }
-        self.context = Self::after(&self.key, tsig.mac);
+        self.context = Self::chained_context(&self.key, tsig.mac);
         self.has_begun = true;
         self.unsigned = 0;
         let (start, id) = (found.start, tsig.original_id);
@@ -142,21 +142,23 @@ impl Exchange {
 
     /// What a server says that refuses the signature. It cannot sign that (RFC 8945
     /// §5.3.2), so it is believed no more than any failure is.
-    fn refused(&self, message: &[u8], error: u16) -> Result<(), Unverified> {
+    fn check_rejection(&self, message: &[u8], error: u16) -> Result<(), TsigVerifyError> {
         let flags = message.get(2..).and_then(<[u8]>::first_chunk);
         let flags = Flags(flags.map_or(0, |octets| u16::from_be_bytes(*octets)));
         let name = || self.key.name().to_string();
         match error {
             _ if flags.rcode() != Rcode::NOTAUTH => Ok(()),
-            error if error == Error::Key as u16 => Err(Unverified::UnknownKey(name())),
-            error if error == Error::Signature as u16 => Err(Unverified::OtherSecret(name())),
+            error if error == TsigErrorCode::Key as u16 => Err(TsigVerifyError::UnknownKey(name())),
+            error if error == TsigErrorCode::Signature as u16 => {
+                Err(TsigVerifyError::SecretMismatch(name()))
+            }
             _ => Ok(()),
         }
     }
 }
 
 /// Messages without a signature that may follow one another.
-const MOST_UNSIGNED: u32 = 99;
+const MAX_UNSIGNED: u32 = 99;
 
 #[cfg(test)]
 mod tests;

@@ -3,26 +3,26 @@
 use std::collections::BTreeMap;
 
 use portolan_proto::Name;
-use portolan_proto::Signature;
+use portolan_proto::TsigRecord;
 
-use crate::Algorithm;
 use crate::FUDGE;
-use crate::Key;
-use crate::Refusal;
-use crate::Signer;
-use crate::key::is_equal;
-use crate::record::Tsig;
-use crate::refusal::Error;
+use crate::RejectedRequest;
+use crate::TsigAlgorithm;
+use crate::TsigKey;
+use crate::TsigSigner;
+use crate::key::constant_time_eq;
+use crate::record::TsigRdata;
+use crate::refusal::TsigErrorCode;
 
 /// Keys by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Keys(BTreeMap<Name, Key>);
+pub struct TsigKeyring(BTreeMap<Name, TsigKey>);
 
 // === impl Keys ===
 
-impl Keys {
+impl TsigKeyring {
     /// The key of a name.
-    pub fn get(&self, name: &Name) -> Option<&Key> {
+    pub fn get(&self, name: &Name) -> Option<&TsigKey> {
         self.0.get(name)
     }
 
@@ -32,44 +32,54 @@ impl Keys {
     /// # Errors
     ///
     /// What the client has to be told, in the order of RFC 8945 §5.2.
-    pub fn verify(&self, message: &[u8], now: u64) -> Result<Option<Signer>, Box<Refusal>> {
-        let found = Signature::find(message).map_err(|_| Refusal::malformed())?;
+    pub fn verify(
+        &self,
+        message: &[u8],
+        now: u64,
+    ) -> Result<Option<TsigSigner>, Box<RejectedRequest>> {
+        let found = TsigRecord::find(message).map_err(|_| RejectedRequest::malformed())?;
         let Some(found) = found else {
             return Ok(None);
         };
-        let tsig = Tsig::read(found.rdata).ok_or_else(Refusal::malformed)?;
-        let refuse = |error| Refusal::unsigned(error, &found.key, &tsig);
+        let tsig = TsigRdata::read(found.rdata).ok_or_else(RejectedRequest::malformed)?;
+        let refuse = |error| RejectedRequest::unsigned(error, &found.key, &tsig);
         // RFC 8945 §5.2.1
-        let known = self.get(&found.key).zip(Algorithm::of(&tsig.algorithm));
-        let (key, algorithm) = known.ok_or_else(|| refuse(Error::Key))?;
+        let known = self
+            .get(&found.key)
+            .zip(TsigAlgorithm::from_name(&tsig.algorithm));
+        let (key, algorithm) = known.ok_or_else(|| refuse(TsigErrorCode::Key))?;
         // RFC 8945 §5.2.2.1: a part of a signature would do, but that is for the server
         // to decide.
         let length = algorithm.length();
         if tsig.mac.len() > length || tsig.mac.len() < (length / 2).max(10) {
-            return Err(Refusal::malformed());
+            return Err(RejectedRequest::malformed());
         }
         let mut context = key.begin(algorithm);
         tsig.digest_message(message, found.start, &mut context);
         context.update(&tsig.variables(&found.key));
         let mac = context.sign();
         let expected = mac.as_ref().get(..tsig.mac.len()).unwrap_or_default();
-        if !is_equal(expected, tsig.mac) {
-            return Err(refuse(Error::Signature));
+        if !constant_time_eq(expected, tsig.mac) {
+            return Err(refuse(TsigErrorCode::Signature));
         }
-        let signer = Signer::new(key.clone(), algorithm, tsig.mac);
+        let signer = TsigSigner::new(key.clone(), algorithm, tsig.mac);
         // RFC 8945 §5.2.3
         if now.abs_diff(tsig.time) > u64::from(tsig.fudge.min(MAX_FUDGE)) {
-            return Err(Refusal::signed(Error::Time, signer, &tsig));
+            return Err(RejectedRequest::signed(TsigErrorCode::Time, signer, &tsig));
         }
         if tsig.mac.len() < length {
-            return Err(Refusal::signed(Error::Truncated, signer, &tsig));
+            return Err(RejectedRequest::signed(
+                TsigErrorCode::Truncated,
+                signer,
+                &tsig,
+            ));
         }
         Ok(Some(signer))
     }
 }
 
-impl FromIterator<Key> for Keys {
-    fn from_iter<I: IntoIterator<Item = Key>>(keys: I) -> Self {
+impl FromIterator<TsigKey> for TsigKeyring {
+    fn from_iter<I: IntoIterator<Item = TsigKey>>(keys: I) -> Self {
         let keys = keys.into_iter();
         Self(keys.map(|key| (key.name().clone(), key)).collect())
     }

@@ -15,15 +15,15 @@ mod record;
 mod refusal;
 mod signer;
 
-pub use algorithm::Algorithm;
+pub use algorithm::TsigAlgorithm;
 pub use algorithm::UnknownAlgorithm;
 pub use clock::unix_seconds;
-pub use exchange::Exchange;
-pub use exchange::Unverified;
-pub use key::Key;
-pub use keys::Keys;
-pub use refusal::Refusal;
-pub use signer::Signer;
+pub use exchange::TsigExchange;
+pub use exchange::TsigVerifyError;
+pub use key::TsigKey;
+pub use keys::TsigKeyring;
+pub use refusal::RejectedRequest;
+pub use signer::TsigSigner;
 
 /// Seconds that two clocks may differ by (RFC 8945 §10).
 pub const FUDGE: u16 = 300;

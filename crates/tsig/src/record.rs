@@ -6,11 +6,11 @@ use portolan_proto::Name;
 use portolan_proto::Rtype;
 use ring::hmac;
 
-use crate::Algorithm;
+use crate::TsigAlgorithm;
 
 /// The data of a TSIG record.
 #[derive(Clone, Debug)]
-pub(crate) struct Tsig<'a> {
+pub(crate) struct TsigRdata<'a> {
     /// Name of the algorithm.
     pub(crate) algorithm: Name,
     /// When the message was signed, in seconds since 1970.
@@ -29,7 +29,7 @@ pub(crate) struct Tsig<'a> {
 
 // === impl Tsig ===
 
-impl<'a> Tsig<'a> {
+impl<'a> TsigRdata<'a> {
     /// Reads the data.
     pub(crate) fn read(rdata: &'a [u8]) -> Option<Self> {
         let mut end = 0;
@@ -65,11 +65,11 @@ impl<'a> Tsig<'a> {
         message.extend_from_slice(&[0; 4]);
         let mut rdata = self.algorithm.as_wire().to_vec();
         rdata.extend_from_slice(&self.timers());
-        push_counted(self.mac, &mut rdata);
+        push_with_length(self.mac, &mut rdata);
         rdata.extend_from_slice(&self.original_id.to_be_bytes());
         rdata.extend_from_slice(&self.error.to_be_bytes());
-        push_counted(self.other, &mut rdata);
-        push_counted(&rdata, message);
+        push_with_length(self.other, &mut rdata);
+        push_with_length(&rdata, message);
         change_count(message, |count| count.wrapping_add(1));
     }
 
@@ -82,7 +82,7 @@ impl<'a> Tsig<'a> {
         octets.extend_from_slice(self.algorithm.as_wire());
         octets.extend_from_slice(&self.timers());
         octets.extend_from_slice(&self.error.to_be_bytes());
-        push_counted(self.other, &mut octets);
+        push_with_length(self.other, &mut octets);
         octets
     }
 
@@ -108,12 +108,12 @@ impl<'a> Tsig<'a> {
 /// Digests a signature that others follow (RFC 8945 §4.3.1).
 pub(crate) fn digest_mac(mac: &[u8], context: &mut hmac::Context) {
     let mut octets = Vec::with_capacity(2 + mac.len());
-    push_counted(mac, &mut octets);
+    push_with_length(mac, &mut octets);
     context.update(&octets);
 }
 
 /// Most octets of a record that signs.
-pub(crate) fn most_octets(key: &Name, algorithm: Algorithm) -> usize {
+pub(crate) fn max_record_len(key: &Name, algorithm: TsigAlgorithm) -> usize {
     // Name, type, class, TTL, length; then the data with a time of six octets.
     let data = algorithm.wire().len() + 8 + 2 + algorithm.length() + 6 + 6;
     key.as_wire().len() + 10 + data
@@ -126,7 +126,7 @@ fn number(octets: &[u8]) -> Option<(u16, &[u8])> {
 }
 
 /// Appends octets behind their number.
-fn push_counted(octets: &[u8], out: &mut Vec<u8>) {
+fn push_with_length(octets: &[u8], out: &mut Vec<u8>) {
     // Each has a bound that is far lower.
     let length = u16::try_from(octets.len()).unwrap_or(u16::MAX);
     out.extend_from_slice(&length.to_be_bytes());

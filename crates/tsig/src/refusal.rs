@@ -3,21 +3,21 @@
 use portolan_proto::Name;
 use portolan_proto::Rcode;
 
-use crate::Signer;
-use crate::record::Tsig;
+use crate::TsigSigner;
+use crate::record::TsigRdata;
 
 /// A request whose signature does not hold.
 #[derive(Debug)]
-pub struct Refusal {
+pub struct RejectedRequest {
     /// What is wrong with it; `None` if it is no signature at all.
-    error: Option<Error>,
+    error: Option<TsigErrorCode>,
     /// The record to answer with.
-    told: Option<Told>,
+    record: Option<ErrorTsig>,
 }
 
 /// What a response has that tells of an error.
 #[derive(Debug)]
-struct Told {
+struct ErrorTsig {
     /// Name of the key.
     key: Name,
     /// Name of the algorithm.
@@ -27,12 +27,12 @@ struct Told {
     /// Its fudge.
     fudge: u16,
     /// Signs the response, if the secrets are the same.
-    signer: Option<Signer>,
+    signer: Option<TsigSigner>,
 }
 
 /// What is wrong with a signature (RFC 8945 §5.2).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Error {
+pub(crate) enum TsigErrorCode {
     /// BADSIG: the secret is another one, or the message was changed.
     Signature = 16,
     /// BADKEY: there is no such key.
@@ -45,29 +45,33 @@ pub(crate) enum Error {
 
 // === impl Refusal ===
 
-impl Refusal {
+impl RejectedRequest {
     /// RFC 8945 §5.1, §5.2: what cannot be read is a format error.
     pub(crate) fn malformed() -> Box<Self> {
         Box::new(Self {
             error: None,
-            told: None,
+            record: None,
         })
     }
 
     /// RFC 8945 §5.3.2: who does not have the secret gets no signature.
-    pub(crate) fn unsigned(error: Error, key: &Name, tsig: &Tsig<'_>) -> Box<Self> {
+    pub(crate) fn unsigned(error: TsigErrorCode, key: &Name, tsig: &TsigRdata<'_>) -> Box<Self> {
         Box::new(Self {
             error: Some(error),
-            told: Some(Told::of(key.clone(), tsig, None)),
+            record: Some(ErrorTsig::from_request(key.clone(), tsig, None)),
         })
     }
 
     /// Refuses somebody who has the secret.
-    pub(crate) fn signed(error: Error, signer: Signer, tsig: &Tsig<'_>) -> Box<Self> {
+    pub(crate) fn signed(
+        error: TsigErrorCode,
+        signer: TsigSigner,
+        tsig: &TsigRdata<'_>,
+    ) -> Box<Self> {
         let key = signer.key().clone();
         Box::new(Self {
             error: Some(error),
-            told: Some(Told::of(key, tsig, Some(signer))),
+            record: Some(ErrorTsig::from_request(key, tsig, Some(signer))),
         })
     }
 
@@ -80,47 +84,47 @@ impl Refusal {
     pub fn reason(&self) -> &'static str {
         match self.error {
             None => "malformed TSIG record",
-            Some(Error::Signature) => "BADSIG: signed with a different secret",
-            Some(Error::Key) => "BADKEY: no key of this name and algorithm",
-            Some(Error::Time) => "BADTIME: the clocks differ by more than 5 minutes",
-            Some(Error::Truncated) => "BADTRUNC: truncated signatures are not accepted",
+            Some(TsigErrorCode::Signature) => "BADSIG: signed with a different secret",
+            Some(TsigErrorCode::Key) => "BADKEY: no key of this name and algorithm",
+            Some(TsigErrorCode::Time) => "BADTIME: the clocks differ by more than 5 minutes",
+            Some(TsigErrorCode::Truncated) => "BADTRUNC: truncated signatures are not accepted",
         }
     }
 
     /// Appends to the response what is wrong. `now` is in seconds since 1970.
     pub fn append(self, message: &mut Vec<u8>, now: u64) {
-        let Some((error, told)) = self.error.zip(self.told) else {
+        let Some((error, record)) = self.error.zip(self.record) else {
             return;
         };
         let [_, _, server_time @ ..] = now.to_be_bytes();
         let id = message.first_chunk().copied().unwrap_or_default();
-        let tsig = Tsig {
-            algorithm: told.algorithm,
+        let tsig = TsigRdata {
+            algorithm: record.algorithm,
             // RFC 8945 §5.2.3: the time is that of the request, so that the client
             // takes the response.
-            time: told.time,
-            fudge: told.fudge,
+            time: record.time,
+            fudge: record.fudge,
             mac: &[],
             original_id: u16::from_be_bytes(id),
             error: error as u16,
-            other: if error == Error::Time {
+            other: if error == TsigErrorCode::Time {
                 &server_time
             } else {
                 &[]
             },
         };
-        match told.signer {
+        match record.signer {
             Some(mut signer) => signer.append(tsig, message),
-            None => tsig.append(&told.key, message),
+            None => tsig.append(&record.key, message),
         }
     }
 }
 
 // === impl Told ===
 
-impl Told {
+impl ErrorTsig {
     /// What repeats the record of the request.
-    fn of(key: Name, tsig: &Tsig<'_>, signer: Option<Signer>) -> Self {
+    fn from_request(key: Name, tsig: &TsigRdata<'_>, signer: Option<TsigSigner>) -> Self {
         Self {
             key,
             algorithm: tsig.algorithm.clone(),

@@ -2,20 +2,20 @@
 
 use portolan_proto::Name;
 
-use crate::Algorithm;
 use crate::FUDGE;
-use crate::Key;
-use crate::record::Tsig;
+use crate::TsigAlgorithm;
+use crate::TsigKey;
+use crate::record::TsigRdata;
 use crate::record::digest_mac;
-use crate::record::most_octets;
+use crate::record::max_record_len;
 
 /// Signs the responses to one request, which was signed with the same key.
 #[derive(Clone, Debug)]
-pub struct Signer {
+pub struct TsigSigner {
     /// The key.
-    key: Key,
+    key: TsigKey,
     /// The algorithm of the request.
-    algorithm: Algorithm,
+    algorithm: TsigAlgorithm,
     /// The signature before: first that of the request.
     mac: Vec<u8>,
     /// Whether there was a response.
@@ -24,9 +24,9 @@ pub struct Signer {
 
 // === impl Signer ===
 
-impl Signer {
+impl TsigSigner {
     /// Signs what responds to a request with a signature.
-    pub(crate) fn new(key: Key, algorithm: Algorithm, mac: &[u8]) -> Self {
+    pub(crate) fn new(key: TsigKey, algorithm: TsigAlgorithm, mac: &[u8]) -> Self {
         Self {
             key,
             algorithm,
@@ -41,14 +41,14 @@ impl Signer {
     }
 
     /// Most octets that a signature adds to a message.
-    pub fn room(&self) -> usize {
-        most_octets(self.key.name(), self.algorithm)
+    pub fn max_overhead(&self) -> usize {
+        max_record_len(self.key.name(), self.algorithm)
     }
 
     /// Signs the next message. `now` is in seconds since 1970.
     pub fn sign(&mut self, message: &mut Vec<u8>, now: u64) {
         let id = message.first_chunk().copied().unwrap_or_default();
-        let tsig = Tsig {
+        let tsig = TsigRdata {
             algorithm: Name::root(),
             time: now,
             fudge: FUDGE,
@@ -61,8 +61,8 @@ impl Signer {
     }
 
     /// Signs the next message with a record that lacks the algorithm and the signature.
-    pub(crate) fn append(&mut self, tsig: Tsig<'_>, message: &mut Vec<u8>) {
-        let tsig = Tsig {
+    pub(crate) fn append(&mut self, tsig: TsigRdata<'_>, message: &mut Vec<u8>) {
+        let tsig = TsigRdata {
             algorithm: self.algorithm.to_name(),
             ..tsig
         };
@@ -77,7 +77,7 @@ impl Signer {
         }
         self.has_begun = true;
         self.mac = context.sign().as_ref().to_vec();
-        let signed = Tsig {
+        let signed = TsigRdata {
             mac: &self.mac,
             ..tsig
         };

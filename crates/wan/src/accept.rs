@@ -3,13 +3,13 @@
 use std::net::{IpAddr, Ipv6Addr};
 
 use portolan_proto::{is_global, is_shared};
-use portolan_target::{HostAddress, Public, WanSettings};
+use portolan_target::{InterfaceAddress, PublicAddresses, WanSettings};
 
 /// What is made of the address that a server has seen, or why it is refused.
 pub(crate) fn accept(
     seen: IpAddr,
     settings: &WanSettings,
-    host: &[HostAddress],
+    host: &[InterfaceAddress],
 ) -> Result<IpAddr, &'static str> {
     if seen.is_unspecified() || seen.is_multicast() {
         return Err("not a unicast address");
@@ -25,7 +25,7 @@ pub(crate) fn accept(
         IpAddr::V6(v6) => {
             let stable = stable(v6, host)
                 .ok_or("temporary or deprecated, and its prefix has no stable address")?;
-            let public = Public {
+            let public = PublicAddresses {
                 v4: None,
                 v6: Some(stable),
                 prefix: settings.prefix,
@@ -40,16 +40,16 @@ pub(crate) fn accept(
 }
 
 /// Whether the interface of the default route has such an address.
-fn is_behind_carrier(host: &[HostAddress]) -> bool {
+fn is_behind_carrier(host: &[InterfaceAddress]) -> bool {
     let routed = host.iter().find(|it| it.is_routed && it.address.is_ipv4());
-    let mut beside = host
+    let mut same_interface = host
         .iter()
         .filter(|it| routed.is_some_and(|routed| routed.interface == it.interface));
-    beside.any(|it| matches!(it.address, IpAddr::V4(v4) if is_shared(v4)))
+    same_interface.any(|it| matches!(it.address, IpAddr::V4(v4) if is_shared(v4)))
 }
 
 /// The address itself, or the stable one of its prefix if it is not to stay (RFC 8981).
-fn stable(seen: Ipv6Addr, host: &[HostAddress]) -> Option<Ipv6Addr> {
+fn stable(seen: Ipv6Addr, host: &[InterfaceAddress]) -> Option<Ipv6Addr> {
     if !host.iter().any(|it| it.address == seen && !it.is_stable) {
         return Some(seen);
     }
@@ -65,23 +65,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn w4_only_what_is_globally_reachable_is_taken() {
+    fn only_globally_reachable_addresses_are_accepted() {
         let refused = "0.0.0.0 10.0.0.1 100.64.0.1 127.0.0.1 169.254.0.1 172.31.0.1 192.0.0.9 192.0.2.1 \
                        192.88.99.1 192.168.1.2 198.19.0.1 198.51.100.1 203.0.113.1 240.0.0.1 \
                        ::ffff:1.2.3.4 fd00::1 2001:1ff::1 2001:db8::1 2002::1 3fff:fff::1";
         for address in refused.split(' ') {
-            assert_eq!(taken(address, &[]), None, "{address}");
+            assert_eq!(accepted(address, &[]), None, "{address}");
         }
         for address in ["1.2.3.4", "100.128.0.1", "2001:200::1", "3fff:1000::1"] {
-            assert_eq!(taken(address, &[]).as_deref(), Some(address));
+            assert_eq!(accepted(address, &[]).as_deref(), Some(address));
         }
     }
 
     #[test]
-    fn carrier_grade_nat_counts_only_on_the_default_route() {
-        assert!(taken("1.2.3.4", &[("100.64.0.2", "eth0", true)]).is_none());
+    fn carrier_grade_nat_matters_only_on_the_default_route() {
+        assert!(accepted("1.2.3.4", &[("100.64.0.2", "eth0", true)]).is_none());
         assert!(
-            taken(
+            accepted(
                 "1.2.3.4",
                 &[("10.0.0.2", "eth0", true), ("100.64.0.2", "vpn0", true)]
             )
@@ -96,15 +96,15 @@ mod tests {
             ("3001::77", "eth0", false),
             ("3000::1", "eth0", true),
         ];
-        assert_eq!(taken("3000::77", &host).as_deref(), Some("3000::1"));
-        assert_eq!(taken("3001::77", &host), None);
+        assert_eq!(accepted("3000::77", &host).as_deref(), Some("3000::1"));
+        assert_eq!(accepted("3001::77", &host), None);
     }
 
     /// What is taken on a host whose default route is on `eth0`.
-    fn taken(seen: &str, host: &[(&str, &str, bool)]) -> Option<String> {
+    fn accepted(seen: &str, host: &[(&str, &str, bool)]) -> Option<String> {
         let host = host
             .iter()
-            .map(|&(address, interface, is_stable)| HostAddress {
+            .map(|&(address, interface, is_stable)| InterfaceAddress {
                 address: address.parse().unwrap(),
                 interface: interface.into(),
                 is_stable,

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 
 /// What is known of the public address of one family.
 #[derive(Clone, Debug, Default)]
-pub struct Family {
+pub struct WanFamilyState {
     /// The address.
     pub address: Option<IpAddr>,
     /// Since when it is that.
@@ -15,7 +15,7 @@ pub struct Family {
     /// When the last round ended.
     pub last_round: Option<SystemTime>,
     /// What each server said then.
-    pub answers: Vec<Answer>,
+    pub answers: Vec<WanLookupResult>,
     /// Whether enough of them agreed.
     pub has_quorum: bool,
     /// Another address, and when a round may confirm it.
@@ -24,7 +24,7 @@ pub struct Family {
 
 /// What a server said.
 #[derive(Clone, Debug)]
-pub struct Answer {
+pub struct WanLookupResult {
     /// The server.
     pub server: String,
     /// The address, or why there is none.
@@ -34,15 +34,15 @@ pub struct Answer {
 }
 
 /// How long a new address has to last.
-const CONFIRMATION: Duration = Duration::from_secs(10);
+const CONFIRMATION_DELAY: Duration = Duration::from_secs(10);
 
 // === impl Family ===
 
-impl Family {
+impl WanFamilyState {
     /// Takes the answers of a round that `began` then. Says whether the address is another.
-    pub(crate) fn note(
+    pub(crate) fn record_round(
         &mut self,
-        answers: Vec<Answer>,
+        answers: Vec<WanLookupResult>,
         quorum: Option<usize>,
         began: Instant,
     ) -> bool {
@@ -53,12 +53,14 @@ impl Family {
         let Some(new) = agreed.filter(|_| agreed != self.address) else {
             return false;
         };
-        let (_, due) = *self.candidate.get_or_insert((new, began + CONFIRMATION));
-        let is_taken = self.address.is_none() || due <= began;
-        if is_taken {
+        let (_, due) = *self
+            .candidate
+            .get_or_insert((new, began + CONFIRMATION_DELAY));
+        let is_adopted = self.address.is_none() || due <= began;
+        if is_adopted {
             (self.address, self.candidate) = (Some(new), None);
         }
-        is_taken
+        is_adopted
     }
 
     /// The address that a quorum has given, and that a later round has to confirm.
@@ -68,8 +70,8 @@ impl Family {
 
     /// Whether the last round should have had a quorum and had none. Many hosts have one family
     /// only: that no server is reached over the `other` one is no fault.
-    pub fn is_troubled(&self, other: &Self) -> bool {
-        let is_seen = |it: &Answer| {
+    pub fn lacks_quorum(&self, other: &Self) -> bool {
+        let is_seen = |it: &WanLookupResult| {
             it.address
                 .as_ref()
                 .err()
@@ -85,7 +87,7 @@ impl Family {
 pub(crate) const REFUSED: &str = "is refused";
 
 /// The address that enough servers give, and more than any other.
-fn agreed(answers: &[Answer], quorum: Option<usize>) -> Option<IpAddr> {
+fn agreed(answers: &[WanLookupResult], quorum: Option<usize>) -> Option<IpAddr> {
     let given = || {
         answers
             .iter()
@@ -102,14 +104,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn w2_more_than_half_of_the_servers_decide() {
+    fn a_majority_of_servers_decides() {
         assert_eq!(addresses(&["12", "1-", "121"], 10, None), "--1");
         assert_eq!(addresses(&["1", "2--", "2--", "2--"], 10, None), "1111");
         assert_eq!(addresses(&["12-", "2--"], 10, Some(1)), "-2");
     }
 
     #[test]
-    fn w3_a_change_has_to_last_for_ten_seconds() {
+    fn a_change_has_to_last_for_ten_seconds() {
         assert_eq!(
             addresses(&["1", "2", "1", "2", "3", "3"], 10, None),
             "111113"
@@ -119,21 +121,21 @@ mod tests {
 
     #[test]
     fn a_change_is_pending_until_it_is_confirmed() {
-        let (mut family, start) = (Family::default(), Instant::now());
+        let (mut family, start) = (WanFamilyState::default(), Instant::now());
         for (seconds, last, is_pending) in [(0, 1, false), (1, 2, true), (11, 2, false)] {
             let address = IpAddr::from([192, 0, 2, last]);
-            let answer = Answer {
+            let answer = WanLookupResult {
                 server: String::new(),
                 address: Ok(address),
                 took: Duration::ZERO,
             };
-            family.note(vec![answer], None, start + Duration::from_secs(seconds));
+            family.record_round(vec![answer], None, start + Duration::from_secs(seconds));
             assert_eq!(family.pending(), is_pending.then_some(address));
         }
     }
 
     #[test]
-    fn w8_the_address_stays_through_a_day_without_answers() {
+    fn the_address_is_kept_through_a_day_without_answers() {
         let mut rounds = ["---"; 289];
         rounds[0] = "111";
         assert_eq!(addresses(&rounds, 300, None), "1".repeat(289));
@@ -141,8 +143,8 @@ mod tests {
 
     /// The address after each round. A digit stands for an address, a hyphen for none.
     fn addresses(rounds: &[&str], seconds: u64, quorum: Option<usize>) -> String {
-        let (mut family, mut now) = (Family::default(), Instant::now());
-        let answer = |digit| Answer {
+        let (mut family, mut now) = (WanFamilyState::default(), Instant::now());
+        let answer = |digit| WanLookupResult {
             server: String::new(),
             address: format!("192.0.2.{digit}")
                 .parse()
@@ -151,7 +153,7 @@ mod tests {
         };
         let addresses = rounds.iter().map(|round| {
             now += Duration::from_secs(seconds);
-            family.note(round.chars().map(answer).collect(), quorum, now);
+            family.record_round(round.chars().map(answer).collect(), quorum, now);
             family
                 .address
                 .and_then(|it| it.to_string().pop())

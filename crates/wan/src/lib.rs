@@ -7,15 +7,15 @@
 #![forbid(unsafe_code)]
 
 mod accept;
-mod ask;
 mod family;
 mod metrics;
 mod problems;
 mod records;
+mod round;
 mod stun;
 mod task;
 
-pub use family::{Answer, Family};
+pub use family::{WanFamilyState, WanLookupResult};
 #[cfg(any(test, fuzzing))]
 pub use stun::fuzz::check as fuzz_stun;
-pub use task::Wan;
+pub use task::WanMonitor;

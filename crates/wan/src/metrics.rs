@@ -8,7 +8,7 @@ use prometheus::{
 };
 
 /// The families of metrics.
-pub(crate) struct Metrics {
+pub(crate) struct WanMetrics {
     /// `esddns_dns_updates_total`
     pub(crate) updates: IntCounterVec,
     /// `esddns_dns_update_failures_total`
@@ -31,7 +31,7 @@ pub(crate) struct Metrics {
 
 // === impl Metrics ===
 
-impl Metrics {
+impl WanMetrics {
     /// Registers the families.
     pub(crate) fn register(registry: &Registry) -> prometheus::Result<Self> {
         let gauge = |name: &str, help: &str, label| {

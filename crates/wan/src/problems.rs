@@ -1,13 +1,13 @@
 //! The problem that the public address cannot be found.
 
-use portolan_problems::{Kind, Problem};
+use portolan_problems::{Problem, ProblemKind};
 
-use crate::family::{Answer, Family, REFUSED};
+use crate::family::{REFUSED, WanFamilyState, WanLookupResult};
 
-pub(crate) const NO_PUBLIC_ADDRESS: Kind = Kind::warning("no_public_address");
+pub(crate) const NO_PUBLIC_ADDRESS: ProblemKind = ProblemKind::warning("no_public_address");
 
 /// Describes a family without a quorum. `name` is `wan4` or `wan6`.
-pub(crate) fn no_quorum(name: &str, family: &Family) -> Problem {
+pub(crate) fn no_quorum(name: &str, family: &WanFamilyState) -> Problem {
     let version = name.trim_start_matches("wan");
     let results = || family.answers.iter().map(|answer| &answer.address);
     let remedy = if results().any(|it| it.as_ref().is_err_and(|why| why.contains(REFUSED))) {
@@ -32,7 +32,7 @@ pub(crate) fn no_quorum(name: &str, family: &Family) -> Problem {
 }
 
 /// Lists the result of each server.
-pub(crate) fn summary(answers: &[Answer]) -> String {
+pub(crate) fn summary(answers: &[WanLookupResult]) -> String {
     let results = answers.iter().map(|answer| match &answer.address {
         Ok(address) => format!("{}: {address}", answer.server),
         Err(error) => format!("{}: {error}", answer.server),

@@ -2,18 +2,18 @@
 
 use std::collections::BTreeMap;
 
-use portolan_target::{Public, PublicRecord, RecordState};
+use portolan_target::{PublicAddresses, PublicRecord, RecordSyncState};
 use tokio::time::Instant;
 
-use crate::metrics::{Metrics, timestamp};
+use crate::metrics::{WanMetrics, timestamp};
 
 /// The records that point to the public address.
 #[derive(Default)]
-pub(crate) struct Records {
+pub(crate) struct RecordSyncTracker {
     /// The records by who keeps them: this server, or a publisher in a zone.
-    keepers: BTreeMap<String, Vec<PublicRecord>>,
+    holders: BTreeMap<String, Vec<PublicRecord>>,
     /// By name and type, since when a record is behind somewhere.
-    behind: BTreeMap<(String, &'static str), Option<Instant>>,
+    stale_since: BTreeMap<(String, &'static str), Option<Instant>>,
     /// The names that are configured to follow the address. Others may have it by chance.
     pub(crate) preferred: Vec<String>,
 }
@@ -25,26 +25,26 @@ const LOCAL: &str = "";
 const MAX_RECORDS: usize = 100;
 
 /// The states that count as failures, and their `error_type`.
-const FAILURES: [(RecordState, &str); 2] = [
-    (RecordState::Failed, "provider"),
-    (RecordState::Refused, "refused"),
+const FAILURES: [(RecordSyncState, &str); 2] = [
+    (RecordSyncState::Failed, "provider"),
+    (RecordSyncState::Refused, "refused"),
 ];
 
 // === impl Records ===
 
-impl Records {
+impl RecordSyncTracker {
     /// Takes all records of a keeper, and counts their updates and failures.
     pub(crate) fn replace(
         &mut self,
-        keeper: &str,
+        holder: &str,
         records: &[PublicRecord],
-        metrics: &Metrics,
+        metrics: &WanMetrics,
         now: Instant,
     ) {
         let records: Vec<_> = records.iter().take(MAX_RECORDS).cloned().collect();
         for record in &records {
             let (name, rtype) = labels(record);
-            if record.was_written || keeper == LOCAL && self.is_local_update(record) {
+            if record.was_written || holder == LOCAL && self.is_local_update(record) {
                 self.count_update(record, metrics, now);
             }
             for (state, error) in FAILURES {
@@ -54,8 +54,8 @@ impl Records {
                     .inc_by((record.state == state).into());
             }
         }
-        self.keepers.insert(keeper.to_owned(), records);
-        self.keepers.retain(|_, records| !records.is_empty());
+        self.holders.insert(holder.to_owned(), records);
+        self.holders.retain(|_, records| !records.is_empty());
     }
 
     /// Returns whether a record of this server has another address than before. The change of a
@@ -64,23 +64,23 @@ impl Records {
         let is_same_set = |other: &&PublicRecord| {
             other.name == record.name && other.address.is_ipv4() == record.address.is_ipv4()
         };
-        let mut keepers = self
-            .keepers
+        let mut holders = self
+            .holders
             .iter()
-            .flat_map(|(keeper, records)| {
+            .flat_map(|(holder, records)| {
                 records
                     .iter()
                     .filter(is_same_set)
-                    .map(move |it| (keeper, it.address))
+                    .map(move |it| (holder, it.address))
             })
             .peekable();
-        keepers.peek().is_some()
-            && keepers.all(|(keeper, address)| keeper == LOCAL && address != record.address)
+        holders.peek().is_some()
+            && holders.all(|(holder, address)| holder == LOCAL && address != record.address)
     }
 
-    fn count_update(&self, record: &PublicRecord, metrics: &Metrics, now: Instant) {
+    fn count_update(&self, record: &PublicRecord, metrics: &WanMetrics, now: Instant) {
         let key = labels(record);
-        let since = self.behind.get(&key).copied().flatten().unwrap_or(now);
+        let since = self.stale_since.get(&key).copied().flatten().unwrap_or(now);
         let (name, rtype) = (&*key.0, key.1);
         metrics.updates.with_label_values(&[name, rtype]).inc();
         metrics
@@ -91,17 +91,17 @@ impl Records {
     }
 
     /// Compares the records with the address, and notes since when each differs from it.
-    pub(crate) fn compare(&mut self, public: &Public, metrics: &Metrics, now: Instant) {
-        let before = std::mem::take(&mut self.behind);
-        for record in self.keepers.values().flatten() {
+    pub(crate) fn compare(&mut self, public: &PublicAddresses, metrics: &WanMetrics, now: Instant) {
+        let before = std::mem::take(&mut self.stale_since);
+        for record in self.holders.values().flatten() {
             let key = labels(record);
             let since = before.get(&key).copied().flatten().unwrap_or(now);
-            let behind = self.behind.entry(key).or_default();
-            if record.state != RecordState::InSync || !public.has(record.address) {
-                *behind = Some(since);
+            let stale_since = self.stale_since.entry(key).or_default();
+            if record.state != RecordSyncState::InSync || !public.has(record.address) {
+                *stale_since = Some(since);
             }
         }
-        for (name, rtype) in self.behind.keys() {
+        for (name, rtype) in self.stale_since.keys() {
             // The series has to exist before the first update, or `increase()` misses that.
             metrics
                 .updates
@@ -112,9 +112,12 @@ impl Records {
             metrics
                 .in_sync
                 .with_label_values(&[&**name])
-                .set(self.of(name).all(|it| it.is_none()).into());
+                .set(self.stale_times(name).all(|it| it.is_none()).into());
         }
-        for (name, rtype) in before.keys().filter(|key| !self.behind.contains_key(key)) {
+        for (name, rtype) in before
+            .keys()
+            .filter(|key| !self.stale_since.contains_key(key))
+        {
             self.forget(name, rtype, metrics);
         }
     }
@@ -123,7 +126,7 @@ impl Records {
     /// What a publisher says of it comes before what is answered here.
     pub(crate) fn first(&self) -> Option<(PublicRecord, bool)> {
         let records = self
-            .keepers
+            .holders
             .values()
             .rev()
             .flatten()
@@ -132,23 +135,26 @@ impl Records {
             let name = it.name.to_string();
             (!self.preferred.contains(&name), it.name.label_count(), name)
         })?;
-        Some((first.clone(), self.behind.get(&labels(first))?.is_none()))
+        Some((
+            first.clone(),
+            self.stale_since.get(&labels(first))?.is_none(),
+        ))
     }
 
     /// Since when each record of a name is behind.
-    fn of(&self, name: &str) -> impl Iterator<Item = Option<Instant>> {
+    fn stale_times(&self, name: &str) -> impl Iterator<Item = Option<Instant>> {
         ["A", "AAAA"]
             .into_iter()
-            .filter_map(move |rtype| self.behind.get(&(name.to_owned(), rtype)).copied())
+            .filter_map(move |rtype| self.stale_since.get(&(name.to_owned(), rtype)).copied())
     }
 
     /// Removes the series of a record that is gone.
-    fn forget(&self, name: &str, rtype: &str, metrics: &Metrics) {
+    fn forget(&self, name: &str, rtype: &str, metrics: &WanMetrics) {
         drop(metrics.updates.remove_label_values(&[name, rtype]));
         for (_, error) in FAILURES {
             drop(metrics.failures.remove_label_values(&[name, rtype, error]));
         }
-        if self.of(name).next().is_none() {
+        if self.stale_times(name).next().is_none() {
             drop(metrics.duration.remove_label_values(&[name]));
             drop(metrics.updated.remove_label_values(&[name]));
             drop(metrics.in_sync.remove_label_values(&[name]));

@@ -13,10 +13,10 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 /// A request: type, length, the magic cookie and the transaction id (§5).
-struct Request([u8; HEADER]);
+struct BindingRequest([u8; HEADER_LEN]);
 
 /// Octets of a header.
-const HEADER: usize = 20;
+const HEADER_LEN: usize = 20;
 
 /// Most octets of a response that are read.
 const MAX_MESSAGE: usize = 2_048;
@@ -30,7 +30,7 @@ const WAITS: [Duration; 3] = [
 
 /// Asks over UDP. The caller bounds the time.
 pub(crate) async fn over_udp(server: SocketAddr) -> io::Result<IpAddr> {
-    let (request, socket) = (Request::new(), connect_udp(server).await?);
+    let (request, socket) = (BindingRequest::new(), connect_udp(server).await?);
     for wait in WAITS {
         socket.send(&request.0).await?;
         let response = async {
@@ -51,7 +51,7 @@ pub(crate) async fn over_udp(server: SocketAddr) -> io::Result<IpAddr> {
 
 /// Asks over TCP. The caller bounds the time.
 pub(crate) async fn over_tcp(server: SocketAddr) -> io::Result<IpAddr> {
-    let (request, mut stream) = (Request::new(), TcpStream::connect(server).await?);
+    let (request, mut stream) = (BindingRequest::new(), TcpStream::connect(server).await?);
     stream.write_all(&request.0).await?;
     let mut message = Vec::with_capacity(MAX_MESSAGE);
     while message.len() < MAX_MESSAGE && stream.read_buf(&mut message).await? > 0 {
@@ -64,17 +64,17 @@ pub(crate) async fn over_tcp(server: SocketAddr) -> io::Result<IpAddr> {
 
 // === impl Request ===
 
-impl Request {
+impl BindingRequest {
     /// One with an id that nobody can guess.
     fn new() -> Self {
-        let mut header: [u8; HEADER] = rand::random();
+        let mut header: [u8; HEADER_LEN] = rand::random();
         header[..8].copy_from_slice(&[0x00, 0x01, 0x00, 0x00, 0x21, 0x12, 0xa4, 0x42]);
         Self(header)
     }
 
     /// What a message says; `None` if it is no whole response to this request.
     fn read(&self, message: &[u8]) -> Option<io::Result<IpAddr>> {
-        let ([t0, t1, l0, l1, id @ ..], rest) = message.split_first_chunk::<HEADER>()?;
+        let ([t0, t1, l0, l1, id @ ..], rest) = message.split_first_chunk::<HEADER_LEN>()?;
         let attributes = rest.get(..u16::from_be_bytes([*l0, *l1]).into())?;
         match [*t0, *t1] {
             _ if !self.0.ends_with(id) => None,
@@ -115,16 +115,16 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn w6_only_the_server_is_heard_and_only_with_the_id() {
+    async fn responses_from_other_senders_or_with_other_ids_are_ignored() {
         let server = UdpSocket::bind("127.0.0.1:0").await.unwrap();
         let other = UdpSocket::bind("127.0.0.1:0").await.unwrap();
         let serve = async {
-            let mut request = Request::new();
+            let mut request = BindingRequest::new();
             // The first datagram is as good as lost.
             server.recv_from(&mut request.0).await.unwrap();
             let (_, client) = server.recv_from(&mut request.0).await.unwrap();
             server
-                .send_to(&response(&Request::new(), 1), client)
+                .send_to(&response(&BindingRequest::new(), 1), client)
                 .await
                 .unwrap();
             other.send_to(&response(&request, 2), client).await.unwrap();
@@ -140,8 +140,8 @@ mod tests {
     }
 
     #[test]
-    fn w6_errors_and_parts_of_responses_are_no_answer() {
-        let request = Request::new();
+    fn error_responses_and_partial_responses_give_no_address() {
+        let request = BindingRequest::new();
         let mut message = response(&request, 1);
         assert!((0..message.len()).all(|end| request.read(&message[..end]).is_none()));
         message[1] = 0x11;
@@ -149,7 +149,7 @@ mod tests {
     }
 
     /// An attribute of odd length, a MAPPED-ADDRESS, and 192.0.2.`last`.
-    fn response(request: &Request, last: u8) -> Vec<u8> {
+    fn response(request: &BindingRequest, last: u8) -> Vec<u8> {
         [
             &[1, 1, 0, 32],
             &request.0[4..],

@@ -4,8 +4,8 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, SystemTime};
 
-use portolan_problems::Reporter;
-use portolan_target::{HostAddress, Public, PublicRecord, WanSettings};
+use portolan_problems::ProblemReporter;
+use portolan_target::{InterfaceAddress, PublicAddresses, PublicRecord, WanSettings};
 use portolan_transport::Backoff;
 use prometheus::Registry;
 use tokio::sync::watch;
@@ -13,55 +13,55 @@ use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 
-use crate::ask;
-use crate::family::{Answer, Family};
-use crate::metrics::{Metrics, timestamp};
+use crate::family::{WanFamilyState, WanLookupResult};
+use crate::metrics::{WanMetrics, timestamp};
 use crate::problems;
-use crate::records::Records;
+use crate::records::RecordSyncTracker;
+use crate::round;
 
 /// The public address of the process, whatever the configuration in effect. Clones are the same.
 #[derive(Clone)]
-pub struct Wan(Arc<Shared>);
+pub struct WanMonitor(Arc<WanMonitorInner>);
 
 /// What the clones share.
-struct Shared {
+struct WanMonitorInner {
     /// What is known.
-    state: Mutex<State>,
+    state: Mutex<WanDiscoveryState>,
     /// The addresses alone.
-    public: watch::Sender<Public>,
+    public: watch::Sender<PublicAddresses>,
     /// Reads the addresses of this host.
-    host: fn() -> Vec<HostAddress>,
+    host: fn() -> Vec<InterfaceAddress>,
     /// Takes the metrics.
     registry: Registry,
     /// The metrics, once the address has been looked for.
-    metrics: OnceLock<Metrics>,
+    metrics: OnceLock<WanMetrics>,
 }
 
 /// What is known.
 #[derive(Default)]
-struct State {
+struct WanDiscoveryState {
     /// What the task is told, and what ends it.
     task: Option<(WanSettings, DropGuard)>,
     /// IPv4 and IPv6.
-    families: [Family; 2],
+    families: [WanFamilyState; 2],
     /// The records that follow them.
-    records: Records,
+    records: RecordSyncTracker,
     /// Reports the families without a quorum.
-    reporter: Reporter,
+    reporter: ProblemReporter,
 }
 
 /// What the families are called.
-const NAMES: [&str; 2] = ["wan4", "wan6"];
+const FAMILY_NAMES: [&str; 2] = ["wan4", "wan6"];
 
 /// The first pause after a round that lacks a quorum. It doubles up to the interval.
-const RETRY: Duration = Duration::from_secs(5);
+const RETRY_DELAY: Duration = Duration::from_secs(5);
 
 // === impl Wan ===
 
-impl Wan {
+impl WanMonitor {
     /// Asks nobody yet. `host` reads the addresses of this host.
-    pub fn new(host: fn() -> Vec<HostAddress>, registry: &Registry) -> Self {
-        Self(Arc::new(Shared {
+    pub fn new(host: fn() -> Vec<InterfaceAddress>, registry: &Registry) -> Self {
+        Self(Arc::new(WanMonitorInner {
             state: Mutex::default(),
             public: watch::Sender::default(),
             host,
@@ -101,21 +101,21 @@ impl Wan {
     }
 
     /// The addresses, as they change.
-    pub fn public(&self) -> watch::Receiver<Public> {
+    pub fn public(&self) -> watch::Receiver<PublicAddresses> {
         self.0.public.subscribe()
     }
 
     /// What is known of IPv4 and of IPv6.
-    pub fn families(&self) -> [Family; 2] {
+    pub fn families(&self) -> [WanFamilyState; 2] {
         self.lock().families.clone()
     }
 
     /// Takes all records with the public address that somebody keeps.
-    pub fn note_records(&self, keeper: &str, records: &[PublicRecord]) {
+    pub fn update_records(&self, holder: &str, records: &[PublicRecord]) {
         if let Some(metrics) = self.0.metrics.get() {
             let mut state = self.lock();
             let now = Instant::now();
-            state.records.replace(keeper, records, metrics, now);
+            state.records.replace(holder, records, metrics, now);
             state.records.compare(&self.0.public.borrow(), metrics, now);
         }
     }
@@ -137,16 +137,16 @@ impl Wan {
             .interval
             .saturating_sub(settings.timeout)
             .max(settings.interval / 2);
-        let mut backoff = Backoff::new(RETRY.min(usual), usual);
+        let mut backoff = Backoff::new(RETRY_DELAY.min(usual), usual);
         loop {
             let (began, host) = (Instant::now(), (self.0.host)());
             let answers = tokio::join!(
-                ask::round(&settings, &host, false),
-                ask::round(&settings, &host, true)
+                round::query_all(&settings, &host, false),
+                round::query_all(&settings, &host, true)
             );
-            self.note(answers.into(), &settings, began);
+            self.record_round(answers.into(), &settings, began);
             let families = self.families();
-            let pause = if troubles(&families).contains(&true) {
+            let pause = if missing_quorums(&families).contains(&true) {
                 backoff.next(rand::random()).min(usual)
             } else {
                 backoff.reset();
@@ -160,7 +160,12 @@ impl Wan {
 
     /// Takes the answers of a round.
     #[expect(clippy::disallowed_methods, reason = "people want to know when")]
-    fn note(&self, answers: [Vec<Answer>; 2], settings: &WanSettings, began: Instant) {
+    fn record_round(
+        &self,
+        answers: [Vec<WanLookupResult>; 2],
+        settings: &WanSettings,
+        began: Instant,
+    ) {
         let (mut state, metrics) = (self.lock(), self.metrics());
         if state
             .task
@@ -169,10 +174,10 @@ impl Wan {
         {
             return;
         }
-        for ((known, answers), family) in state.families.iter_mut().zip(answers).zip(NAMES) {
+        for ((known, answers), family) in state.families.iter_mut().zip(answers).zip(FAMILY_NAMES) {
             let before = known.address.map(tracing::field::display);
             known.last_round = Some(SystemTime::now());
-            if known.note(answers, settings.quorum, began) {
+            if known.record_round(answers, settings.quorum, began) {
                 known.since = known.last_round;
                 metrics.changes.inc_by(before.is_some().into());
                 let address = known.address.map(tracing::field::display);
@@ -202,11 +207,11 @@ impl Wan {
     }
 
     /// Tells the addresses, if they have changed.
-    fn announce(&self, state: &mut State, prefix: u8) {
+    fn announce(&self, state: &mut WanDiscoveryState, prefix: u8) {
         let addresses = state.families.iter().filter_map(|it| it.address);
-        let mut public = Public {
+        let mut public = PublicAddresses {
             prefix,
-            ..Public::default()
+            ..PublicAddresses::default()
         };
         for address in addresses.clone() {
             match address {
@@ -232,26 +237,26 @@ impl Wan {
     }
 
     /// The metrics, which are registered by this.
-    fn metrics(&self) -> &Metrics {
+    fn metrics(&self) -> &WanMetrics {
         self.0.metrics.get_or_init(|| {
-            Metrics::register(&self.0.registry).expect("a process has one public address")
+            WanMetrics::register(&self.0.registry).expect("a process has one public address")
         })
     }
 
     /// What is known, locked.
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, WanDiscoveryState> {
         self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 // === impl State ===
 
-impl State {
+impl WanDiscoveryState {
     /// Raises or clears the problem of each family.
     fn report(&self) {
-        let families = self.families.iter().zip(NAMES);
-        for ((known, family), is_troubled) in families.zip(troubles(&self.families)) {
-            if !is_troubled {
+        let families = self.families.iter().zip(FAMILY_NAMES);
+        for ((known, family), lacks_quorum) in families.zip(missing_quorums(&self.families)) {
+            if !lacks_quorum {
                 self.reporter.clear(problems::NO_PUBLIC_ADDRESS, family);
                 continue;
             }
@@ -271,6 +276,6 @@ impl State {
 }
 
 /// Whether each family lacks a quorum that it should have.
-fn troubles([v4, v6]: &[Family; 2]) -> [bool; 2] {
-    [v4.is_troubled(v6), v6.is_troubled(v4)]
+fn missing_quorums([v4, v6]: &[WanFamilyState; 2]) -> [bool; 2] {
+    [v4.lacks_quorum(v6), v6.lacks_quorum(v4)]
 }

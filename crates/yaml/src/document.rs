@@ -11,16 +11,16 @@ use std::collections::HashSet;
 
 /// A document.
 #[derive(Debug)]
-pub struct Document<'a> {
+pub struct YamlDocument<'a> {
     /// The nodes; the first is the root.
-    nodes: Vec<Node<'a>>,
+    nodes: Vec<YamlNode<'a>>,
     /// Steps that look-ups have left.
-    purse: Cell<usize>,
+    steps_left: Cell<usize>,
 }
 
 /// One node.
 #[derive(Debug)]
-pub(crate) enum Node<'a> {
+pub(crate) enum YamlNode<'a> {
     /// A text, a number or what else is written as such.
     Text(Cow<'a, str>),
     /// A list.
@@ -35,30 +35,30 @@ pub type NodeId = usize;
 /// A document costs too much to look through.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("more than {MAX_NODES} nodes, or too many references")]
-pub struct TooComplex;
+pub struct TooComplexError;
 
 // === impl Document ===
 
-impl<'a> Document<'a> {
+impl<'a> YamlDocument<'a> {
     /// A document without a node.
     pub(crate) fn new() -> Self {
         Self {
             nodes: Vec::new(),
-            purse: Cell::new(MAX_STEPS),
+            steps_left: Cell::new(MAX_STEPS),
         }
     }
 
     /// Adds a node.
-    pub(crate) fn add(&mut self, node: Node<'a>) -> Result<NodeId, TooComplex> {
+    pub(crate) fn add(&mut self, node: YamlNode<'a>) -> Result<NodeId, TooComplexError> {
         if self.nodes.len() == MAX_NODES {
-            return Err(TooComplex);
+            return Err(TooComplexError);
         }
         self.nodes.push(node);
         Ok(self.nodes.len() - 1)
     }
 
     /// A node, to be changed.
-    pub(crate) fn node_mut(&mut self, id: NodeId) -> Option<&mut Node<'a>> {
+    pub(crate) fn node_mut(&mut self, id: NodeId) -> Option<&mut YamlNode<'a>> {
         self.nodes.get_mut(id)
     }
 
@@ -70,7 +70,7 @@ impl<'a> Document<'a> {
     /// The text of a node that is one.
     pub fn text(&self, id: NodeId) -> Option<&str> {
         match self.nodes.get(id) {
-            Some(Node::Text(text)) => Some(text),
+            Some(YamlNode::Text(text)) => Some(text),
             _ => None,
         }
     }
@@ -78,14 +78,14 @@ impl<'a> Document<'a> {
     /// The items of a node that is a list.
     pub fn items(&self, id: NodeId) -> &[NodeId] {
         match self.nodes.get(id) {
-            Some(Node::List(items)) => items,
+            Some(YamlNode::List(items)) => items,
             _ => &[],
         }
     }
 
     /// The value of a key of a map, whatever its case: Traefik has it so. A
     /// node that is no map has no keys.
-    pub fn value(&self, map: NodeId, key: &str) -> Result<Option<NodeId>, TooComplex> {
+    pub fn value(&self, map: NodeId, key: &str) -> Result<Option<NodeId>, TooComplexError> {
         let mut found = None;
         self.visit(map, |name, value| {
             if name.eq_ignore_ascii_case(key) {
@@ -97,7 +97,7 @@ impl<'a> Document<'a> {
     }
 
     /// The keys and values of a map, each key once.
-    pub fn entries(&self, map: NodeId) -> Result<Vec<(&str, NodeId)>, TooComplex> {
+    pub fn entries(&self, map: NodeId) -> Result<Vec<(&str, NodeId)>, TooComplexError> {
         let mut seen = HashSet::new();
         let mut entries = Vec::new();
         self.visit(map, |name, value| {
@@ -115,18 +115,18 @@ impl<'a> Document<'a> {
         &'d self,
         map: NodeId,
         mut visitor: impl FnMut(&'d str, NodeId) -> bool,
-    ) -> Result<(), TooComplex> {
+    ) -> Result<(), TooComplexError> {
         let mut visited = HashSet::new();
         let mut waiting = vec![map];
         while let Some(id) = waiting.pop() {
-            self.pay()?;
+            self.spend_step()?;
             if !visited.insert(id) {
                 continue;
             }
             match self.nodes.get(id) {
-                Some(Node::Map(entries)) => {
+                Some(YamlNode::Map(entries)) => {
                     for &(key, value) in entries {
-                        self.pay()?;
+                        self.spend_step()?;
                         let Some(name) = self.text(key) else {
                             continue;
                         };
@@ -138,9 +138,9 @@ impl<'a> Document<'a> {
                     }
                 }
                 // Only a merge key leads to a list: of maps to merge.
-                Some(Node::List(maps)) if id != map => {
+                Some(YamlNode::List(maps)) if id != map => {
                     for &map in maps.iter().rev() {
-                        self.pay()?;
+                        self.spend_step()?;
                         waiting.push(map);
                     }
                 }
@@ -151,9 +151,13 @@ impl<'a> Document<'a> {
     }
 
     /// Pays for one step.
-    fn pay(&self) -> Result<(), TooComplex> {
-        let left = self.purse.get().checked_sub(1).ok_or(TooComplex)?;
-        self.purse.set(left);
+    fn spend_step(&self) -> Result<(), TooComplexError> {
+        let left = self
+            .steps_left
+            .get()
+            .checked_sub(1)
+            .ok_or(TooComplexError)?;
+        self.steps_left.set(left);
         Ok(())
     }
 }

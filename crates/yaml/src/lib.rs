@@ -5,5 +5,5 @@
 mod document;
 mod parse;
 
-pub use document::{Document, NodeId, TooComplex};
+pub use document::{NodeId, TooComplexError, YamlDocument};
 pub use parse::{YamlError, parse};

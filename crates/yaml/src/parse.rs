@@ -6,10 +6,10 @@ use saphyr_parser::Event;
 use saphyr_parser::Parser;
 use saphyr_parser::ScanError;
 
-use crate::document::Document;
-use crate::document::Node;
 use crate::document::NodeId;
-use crate::document::TooComplex;
+use crate::document::TooComplexError;
+use crate::document::YamlDocument;
+use crate::document::YamlNode;
 
 /// Why a text is no YAML that can be read.
 #[derive(Debug, thiserror::Error)]
@@ -19,13 +19,13 @@ pub enum YamlError {
     Syntax(ScanError, Option<&'static str>),
     /// It is too large.
     #[error(transparent)]
-    TooComplex(#[from] TooComplex),
+    TooComplex(#[from] TooComplexError),
 }
 
 /// A document that is being read.
-struct Composer<'a> {
+struct DocumentBuilder<'a> {
     /// The nodes so far.
-    document: Document<'a>,
+    document: YamlDocument<'a>,
     /// Lists and maps that have not ended, and the key of a map that waits
     /// for its value.
     open: Vec<(NodeId, Option<NodeId>)>,
@@ -34,9 +34,9 @@ struct Composer<'a> {
 }
 
 /// Reads the first document of a text, as Traefik does.
-pub fn parse(text: &str) -> Result<Document<'_>, YamlError> {
-    let mut composer = Composer {
-        document: Document::new(),
+pub fn parse(text: &str) -> Result<YamlDocument<'_>, YamlError> {
+    let mut composer = DocumentBuilder {
+        document: YamlDocument::new(),
         open: Vec::new(),
         anchors: HashMap::new(),
     };
@@ -45,32 +45,32 @@ pub fn parse(text: &str) -> Result<Document<'_>, YamlError> {
             // A key without its colon is noticed on the next line.
             let end = error.marker().line();
             let lines = text.lines().take(end).skip(end.saturating_sub(2));
-            let odd = lines.filter_map(portolan_text::oddity).last();
+            let odd = lines.filter_map(portolan_text::paste_error_hint).last();
             YamlError::Syntax(error, odd)
         })?;
         if event == Event::DocumentEnd {
             break;
         }
-        composer.take(event)?;
+        composer.on_event(event)?;
     }
     Ok(composer.document)
 }
 
 // === impl Composer ===
 
-impl<'a> Composer<'a> {
+impl<'a> DocumentBuilder<'a> {
     /// Takes what comes next.
-    fn take(&mut self, event: Event<'a>) -> Result<(), TooComplex> {
+    fn on_event(&mut self, event: Event<'a>) -> Result<(), TooComplexError> {
         match event {
             Event::Scalar(text, _, anchor, _) => {
-                self.add(Node::Text(text), anchor)?;
+                self.add(YamlNode::Text(text), anchor)?;
             }
             Event::SequenceStart(anchor, _) => {
-                let id = self.add(Node::List(Vec::new()), anchor)?;
+                let id = self.add(YamlNode::List(Vec::new()), anchor)?;
                 self.open.push((id, None));
             }
             Event::MappingStart(anchor, _) => {
-                let id = self.add(Node::Map(Vec::new()), anchor)?;
+                let id = self.add(YamlNode::Map(Vec::new()), anchor)?;
                 self.open.push((id, None));
             }
             Event::SequenceEnd | Event::MappingEnd => {
@@ -91,7 +91,7 @@ impl<'a> Composer<'a> {
     }
 
     /// Adds a node where the last one left off; 0 is no anchor.
-    fn add(&mut self, node: Node<'a>, anchor: usize) -> Result<NodeId, TooComplex> {
+    fn add(&mut self, node: YamlNode<'a>, anchor: usize) -> Result<NodeId, TooComplexError> {
         let id = self.document.add(node)?;
         if anchor != 0 {
             self.anchors.insert(anchor, id);
@@ -106,12 +106,12 @@ impl<'a> Composer<'a> {
             return;
         };
         match self.document.node_mut(*parent) {
-            Some(Node::List(items)) => items.push(id),
-            Some(Node::Map(entries)) => match key.take() {
+            Some(YamlNode::List(items)) => items.push(id),
+            Some(YamlNode::Map(entries)) => match key.take() {
                 Some(key) => entries.push((key, id)),
                 None => *key = Some(id),
             },
-            Some(Node::Text(_)) | None => {}
+            Some(YamlNode::Text(_)) | None => {}
         }
     }
 }
@@ -121,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_another_program_left_is_named() {
+    fn syntax_errors_mention_paste_artifacts() {
         for (text, odd) in [
             ("```yaml\nhttp: 1\n```\n", "a Markdown code fence"),
             ("http:\n  rule:\u{a0}x\n  other: y\n", "a no-break space"),

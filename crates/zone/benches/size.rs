@@ -13,9 +13,9 @@ use std::time::Instant;
 use portolan_proto::Name;
 use portolan_proto::Rdata;
 use portolan_proto::Rrset;
-use portolan_zone::Claims;
-use portolan_zone::Merged;
-use portolan_zone::Source;
+use portolan_zone::InputFile;
+use portolan_zone::MergedZone;
+use portolan_zone::StageClaims;
 use portolan_zone::Zone;
 use stats_alloc::INSTRUMENTED_SYSTEM;
 use stats_alloc::StatsAlloc;
@@ -28,7 +28,7 @@ static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
 const SIZES: [u32; 2] = [1_000, 1_000_000];
 
 /// So many changes are timed together.
-const CHANGES: u32 = 200;
+const CHANGES_PER_ROUND: u32 = 200;
 
 /// So often.
 const ROUNDS: u32 = 50;
@@ -44,20 +44,21 @@ fn main() {
         "records", "load s", "octets a record", "change us"
     );
     let mut zones = SIZES.map(|size| {
-        let text = text(size);
+        let text = zone_file(size);
         let (length, start) = (text.len(), now());
-        let before = held();
-        let merged = Merged::new(load(text));
-        let octets = held() - before;
+        let before = allocated_bytes();
+        let merged = MergedZone::new(load(text));
+        let octets = allocated_bytes() - before;
         (size, start.elapsed(), octets, length, merged, Duration::MAX)
     });
     for round in 0..ROUNDS {
         for (size, .., merged, least) in &mut zones {
-            let names = (0..CHANGES).map(|n| changed(*size, round * CHANGES + n));
+            let names =
+                (0..CHANGES_PER_ROUND).map(|n| nth_change(*size, round * CHANGES_PER_ROUND + n));
             let names: Vec<_> = names.collect();
             let start = now();
             for (name, claims) in names {
-                let (next, _) = merged.with(&BTreeMap::from([(name, claims)]));
+                let (next, _) = merged.with_claims(&BTreeMap::from([(name, claims)]));
                 *merged = next;
             }
             *least = start.elapsed().min(*least);
@@ -65,8 +66,8 @@ fn main() {
     }
     for (size, load, octets, length, _, change) in &zones {
         let each = octets / f64::from(*size);
-        let more = each - length_of(*length) / f64::from(*size);
-        let change = change.as_secs_f64() * 1e6 / f64::from(CHANGES);
+        let more = each - to_f64(*length) / f64::from(*size);
+        let change = change.as_secs_f64() * 1e6 / f64::from(CHANGES_PER_ROUND);
         let octets = format!("{each:.0} (file {more:+.0})");
         println!(
             "{size:>10}{:>10.2}{octets:>20}{change:>12.2}",
@@ -81,7 +82,7 @@ fn main() {
 }
 
 /// A zone file with so many records.
-fn text(size: u32) -> Vec<u8> {
+fn zone_file(size: u32) -> Vec<u8> {
     let mut text = "$TTL 300\n@ SOA ns a 1 2 3 4 60\n@ NS ns\n".to_owned();
     for number in 2..size {
         let [_, a, b, c] = number.to_be_bytes();
@@ -92,7 +93,7 @@ fn text(size: u32) -> Vec<u8> {
 
 /// Reads a zone file.
 fn load(octets: Vec<u8>) -> Zone {
-    let source = Source {
+    let source = InputFile {
         name: "db".into(),
         octets,
     };
@@ -102,22 +103,22 @@ fn load(octets: Vec<u8>) -> Zone {
 }
 
 /// A name somewhere in a zone, and what a container says of it: every other time nothing.
-fn changed(size: u32, number: u32) -> (Name, Claims) {
-    let place = (number / 2).wrapping_mul(2_654_435_761) % size;
-    let name = format!("host{place}-app.example.org").parse();
+fn nth_change(size: u32, number: u32) -> (Name, StageClaims) {
+    let index = (number / 2).wrapping_mul(2_654_435_761) % size;
+    let name = format!("host{index}-app.example.org").parse();
     let address = Rdata::A([192, 0, 2, 1].into());
     let sets = Rrset::encode([&address], 60).filter(|_| number.is_multiple_of(2));
-    let claims = Claims {
+    let claims = StageClaims {
         before: Vec::new(),
-        behind: vec![sets.into_iter().collect()],
+        after: vec![sets.into_iter().collect()],
     };
     (name.expect("a name"), claims)
 }
 
 /// Octets that are allocated now.
-fn held() -> f64 {
+fn allocated_bytes() -> f64 {
     let stats = ALLOCATOR.stats();
-    length_of(
+    to_f64(
         stats
             .bytes_allocated
             .saturating_sub(stats.bytes_deallocated),
@@ -125,7 +126,7 @@ fn held() -> f64 {
 }
 
 /// A number of octets as a number that can be divided.
-fn length_of(octets: usize) -> f64 {
+fn to_f64(octets: usize) -> f64 {
     f64::from(u32::try_from(octets).unwrap_or(u32::MAX))
 }
 

@@ -7,32 +7,32 @@ use std::ptr;
 use std::sync::Arc;
 
 use portolan_proto::Class;
+use portolan_proto::DecodedReply;
 use portolan_proto::Flags;
 use portolan_proto::MAX_NAME;
 use portolan_proto::Name;
 use portolan_proto::Rcode;
-use portolan_proto::Reply;
 use portolan_proto::ReplyRecord;
 use portolan_proto::RrsetRef;
 use portolan_proto::Rtype;
 use portolan_proto::Section;
 
-use crate::Absence;
+use crate::Unavailable;
 use crate::Zone;
 use crate::dnssec::chain::cut_above;
-use crate::dnssec::reply::Unsigned;
+use crate::dnssec::reply::UnsignedRrset;
 use crate::dnssec::signer::Signer;
 use crate::fields;
 use crate::key;
-use crate::key::Key;
+use crate::key::NameKey;
 use crate::nsec3::Nsec3Chain;
-use crate::tree::Node;
-use crate::tree::Spot;
+use crate::tree::NameSearchResult;
+use crate::tree::ZoneNode;
 use crate::zone::to_record;
 
 /// A question of class IN.
 #[derive(Clone, Copy)]
-pub struct Question<'q> {
+pub struct ZoneQuery<'q> {
     /// Its name.
     pub qname: &'q Name,
     /// Its type.
@@ -41,25 +41,25 @@ pub struct Question<'q> {
     pub dnssec_ok: bool,
     /// Whether another zone of this server is closer to a name than this one: aliases
     /// that lead there leave the zone.
-    pub is_closer: &'q dyn Fn(&Name) -> bool,
+    pub has_closer_zone: &'q dyn Fn(&Name) -> bool,
 }
 
 /// What a zone says to a question.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Answer {
+pub struct ZoneAnswer {
     /// The response, fit to be sent once it is signed.
-    pub reply: Reply,
+    pub reply: DecodedReply,
     /// How the search ended, and what may be done beyond the zone.
-    pub end: End,
+    pub outcome: LookupOutcome,
     /// The RRsets of the response that get their signatures from
     /// [`add_signatures`](crate::dnssec::add_signatures), in the order of its records.
-    pub unsigned: Vec<Unsigned>,
+    pub unsigned: Vec<UnsignedRrset>,
 }
 
 /// How the search for a name ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum End {
+pub enum LookupOutcome {
     /// With the records asked for, or with YXDOMAIN below a DNAME.
     Found,
     /// The name, or the one that it is an alias of, has no such records, or does not
@@ -89,15 +89,15 @@ pub enum End {
     /// Aliases lead in a circle, or there are too many; the reply is SERVFAIL.
     Loop,
     /// The zone is not there; the reply is SERVFAIL.
-    Absent(Absence),
+    Absent(Unavailable),
 }
 
 /// A search under way.
-struct Search<'z> {
+struct AnswerBuilder<'z> {
     /// The zone.
     zone: &'z Zone,
     /// The records of its apex.
-    top: Option<&'z Node>,
+    apex_node: Option<&'z ZoneNode>,
     /// Type of the question.
     qtype: Rtype,
     /// Whether signatures are wanted and there.
@@ -111,19 +111,19 @@ struct Search<'z> {
     /// Whether NSEC records are made for each question.
     is_compact: bool,
     /// The RRsets that are to be signed.
-    unsigned: Vec<Unsigned>,
+    unsigned: Vec<UnsignedRrset>,
     /// Whether another zone is closer to a name.
-    is_closer: &'z dyn Fn(&Name) -> bool,
+    has_closer_zone: &'z dyn Fn(&Name) -> bool,
     /// Octets that may still be added beside the answer.
-    room: usize,
+    additional_budget: usize,
     /// The response so far.
-    reply: Reply,
+    reply: DecodedReply,
 }
 
 /// What a step of the search gives.
-enum Step {
+enum LookupStep {
     /// The search is over.
-    Done(End),
+    Done(LookupOutcome),
     /// An alias leads on.
     Alias(Name),
 }
@@ -134,17 +134,17 @@ impl Zone {
     /// Answers a question; `None` if its name is not within the zone. DS at the apex
     /// is a matter of the zone above (RFC 4035 §3.1.4.1): ask that one first, if it is
     /// served here.
-    pub fn answer(&self, question: Question<'_>) -> Option<Answer> {
-        let key = Key::of(question.qname, self.apex())?;
-        let top = self.tree().node(&[]);
-        let has = |rtype| question.dnssec_ok && top.is_some_and(|node| node.has(rtype));
+    pub fn answer(&self, question: ZoneQuery<'_>) -> Option<ZoneAnswer> {
+        let key = NameKey::from_name(question.qname, self.apex())?;
+        let apex_node = self.tree().node(&[]);
+        let has = |rtype| question.dnssec_ok && apex_node.is_some_and(|node| node.has(rtype));
         let signer = self.signer().filter(|_| question.dnssec_ok);
         let nsec3 = self
             .nsec3()
             .filter(|it| has(Rtype::RRSIG) && !it.is_empty());
-        let mut search = Search {
+        let mut search = AnswerBuilder {
             zone: self,
-            top,
+            apex_node,
             qtype: question.qtype,
             is_signed: signer.is_some() || has(Rtype::RRSIG),
             has_proofs: signer.is_some() || has(Rtype::NSEC),
@@ -152,30 +152,30 @@ impl Zone {
             signer,
             is_compact: self.signer().is_some_and(|signer| signer.is_compact()),
             unsigned: Vec::new(),
-            is_closer: question.is_closer,
-            room: MAX_MORE,
-            reply: Reply {
+            has_closer_zone: question.has_closer_zone,
+            additional_budget: MAX_ADDITIONAL_BYTES,
+            reply: DecodedReply {
                 flags: Flags(Flags::AUTHORITATIVE),
-                records: Vec::with_capacity(signer.map_or(0, |_| SIGNED_DENIAL)),
-                ..Reply::default()
+                records: Vec::with_capacity(signer.map_or(0, |_| SIGNED_DENIAL_RECORDS)),
+                ..DecodedReply::default()
             },
         };
-        let end = search.run(question.qname.clone(), key);
-        let Search {
+        let outcome = search.run(question.qname.clone(), key);
+        let AnswerBuilder {
             mut reply,
             mut unsigned,
             ..
         } = search;
-        if end == End::Loop {
+        if outcome == LookupOutcome::Loop {
             unsigned.clear();
-            reply = Reply {
+            reply = DecodedReply {
                 rcode: Rcode::SERVFAIL,
-                ..Reply::default()
+                ..DecodedReply::default()
             };
         }
-        Some(Answer {
+        Some(ZoneAnswer {
             reply,
-            end,
+            outcome,
             unsigned,
         })
     }
@@ -183,29 +183,29 @@ impl Zone {
 
 // === impl Search ===
 
-impl Search<'_> {
+impl AnswerBuilder<'_> {
     /// Follows aliases to their end.
-    fn run(&mut self, mut name: Name, mut key: Key) -> End {
+    fn run(&mut self, mut name: Name, mut key: NameKey) -> LookupOutcome {
         for _ in 0..=MAX_ALIASES {
             name = match self.step(name, &key) {
-                Step::Done(end) => return end,
-                Step::Alias(target) => target,
+                LookupStep::Done(end) => return end,
+                LookupStep::Alias(target) => target,
             };
-            match Key::of(&name, self.zone.apex()) {
-                Some(next) if !(self.is_closer)(&name) => key = next,
-                _ => return End::Outside { target: name },
+            match NameKey::from_name(&name, self.zone.apex()) {
+                Some(next) if !(self.has_closer_zone)(&name) => key = next,
+                _ => return LookupOutcome::Outside { target: name },
             }
         }
-        End::Loop
+        LookupOutcome::Loop
     }
 
     /// Looks one name up.
-    fn step(&mut self, name: Name, key: &Key) -> Step {
-        if let Some(step) = self.cut(&name, key) {
+    fn step(&mut self, name: Name, key: &NameKey) -> LookupStep {
+        if let Some(step) = self.answer_from_ancestor(&name, key) {
             return step;
         }
         if self.is_compact
-            && let Some(step) = self.compact(&name, key)
+            && let Some(step) = self.step_compact(&name, key)
         {
             return step;
         }
@@ -217,33 +217,35 @@ impl Search<'_> {
             .nsec3()
             .map_or_else(|| self.zone.tree(), Nsec3Chain::names);
         let octets = key.octets();
-        let (spot, before) = tree.locate(octets);
-        match spot {
-            Spot::Node(node) => self.node(name, node, octets.is_empty()),
-            Spot::Empty => {
+        let (found, before) = tree.locate(octets);
+        match found {
+            NameSearchResult::Node(node) => self.answer_from_node(name, node, octets.is_empty()),
+            NameSearchResult::EmptyNonTerminal => {
                 self.deny_after(before);
-                self.denied(Rcode::NOERROR, true)
+                self.finish_negative(Rcode::NOERROR, true)
             }
-            Spot::Nowhere(encloser) => {
+            NameSearchResult::Missing(encloser) => {
                 let encloser = octets.get(..encloser).unwrap_or_default();
                 let wildcard = key::wildcard(encloser);
                 // RFC 4592 §3.3.1: the wildcard next below the closest encloser, or none.
-                let (spot, before_wildcard) = tree.locate(&wildcard);
+                let (found, before_wildcard) = tree.locate(&wildcard);
                 self.deny_after(before);
                 if before_wildcard.map(ptr::from_ref) != before.map(ptr::from_ref) {
                     self.deny_after(before_wildcard);
                 }
-                match spot {
-                    Spot::Node(node) => self.node(name, node, false),
-                    Spot::Empty => self.denied(Rcode::NOERROR, true),
-                    Spot::Nowhere(_) => self.denied(Rcode::NXDOMAIN, true),
+                match found {
+                    NameSearchResult::Node(node) => self.answer_from_node(name, node, false),
+                    NameSearchResult::EmptyNonTerminal => {
+                        self.finish_negative(Rcode::NOERROR, true)
+                    }
+                    NameSearchResult::Missing(_) => self.finish_negative(Rcode::NXDOMAIN, true),
                 }
             }
         }
     }
 
     /// Answers from above a name: by a zone cut, or a DNAME.
-    fn cut(&mut self, name: &Name, key: &Key) -> Option<Step> {
+    fn answer_from_ancestor(&mut self, name: &Name, key: &NameKey) -> Option<LookupStep> {
         if !self.zone.has_cuts() {
             return None;
         }
@@ -262,22 +264,22 @@ impl Search<'_> {
             };
             let is_ours = above.is_empty() || is_parental;
             if let Some(servers) = node.set(Rtype::NS).filter(|_| !is_ours) {
-                self.refer(node, servers);
+                self.add_referral(node, servers);
                 let target = name.clone();
-                return Some(Step::Done(End::Referral { target }));
+                return Some(LookupStep::Done(LookupOutcome::Referral { target }));
             }
             if let Some(set) = node.set(Rtype::DNAME).filter(|_| !is_here) {
-                return Some(self.redirect(name, node, set));
+                return Some(self.apply_dname(name, node, set));
             }
         }
         None
     }
 
     /// Answers with the records of a name, or of the wildcard that it has them from.
-    fn node(&mut self, name: Name, node: &Node, is_apex: bool) -> Step {
+    fn answer_from_node(&mut self, name: Name, node: &ZoneNode, is_apex: bool) -> LookupStep {
         if self.qtype == Rtype::RRSIG && self.zone.signer().is_some() {
             self.add_all_signatures(&name, node);
-            return Step::Done(End::Found);
+            return LookupStep::Done(LookupOutcome::Found);
         }
         if self.qtype == Rtype::ANY {
             let mut sets = node.sets.iter();
@@ -291,26 +293,26 @@ impl Search<'_> {
                 let record = (Rtype::HINFO, 3600, b"\x07RFC8482\0".to_vec());
                 self.push(Section::Answer, &name, record);
             }
-            return Step::Done(End::Found);
+            return LookupStep::Done(LookupOutcome::Found);
         }
         if let Some(set) = node.set(self.qtype) {
             self.add(Section::Answer, &name, node, set);
             self.add_addresses(&name, set);
-            return Step::Done(End::Found);
+            return LookupStep::Done(LookupOutcome::Found);
         }
         let is_about_alias = matches!(self.qtype, Rtype::RRSIG | Rtype::NSEC);
         let alias = node.set(Rtype::CNAME).filter(|_| !is_about_alias);
         let target = alias.and_then(|set| Name::from_wire(set.rdata().next()?).ok());
         if let (Some(set), Some(target)) = (alias, target) {
             self.add(Section::Answer, &name, node, set);
-            return Step::Alias(target);
+            return LookupStep::Alias(target);
         }
         self.deny_at(&name, node);
-        self.denied(Rcode::NOERROR, is_apex)
+        self.finish_negative(Rcode::NOERROR, is_apex)
     }
 
     /// Puts the end of a name in the place that a DNAME says (RFC 6672 §2.2).
-    fn redirect(&mut self, name: &Name, node: &Node, set: RrsetRef<'_>) -> Step {
+    fn apply_dname(&mut self, name: &Name, node: &ZoneNode, set: RrsetRef<'_>) -> LookupStep {
         let owner = node.key.to_name(self.zone.apex());
         self.add(Section::Answer, &owner, node, set);
         let suffix = owner.as_wire().len();
@@ -323,17 +325,17 @@ impl Search<'_> {
             .filter(|_| wire.len() <= MAX_NAME);
         let Some(target) = target else {
             self.reply.rcode = Rcode::YXDOMAIN;
-            return Step::Done(End::Found);
+            return LookupStep::Done(LookupOutcome::Found);
         };
         self.push(Section::Answer, name, (Rtype::CNAME, set.ttl(), wire));
         if self.qtype == Rtype::CNAME {
-            return Step::Done(End::Found);
+            return LookupStep::Done(LookupOutcome::Found);
         }
-        Step::Alias(target)
+        LookupStep::Alias(target)
     }
 
     /// Names the servers of the zone below a cut.
-    fn refer(&mut self, node: &Node, servers: RrsetRef<'_>) {
+    fn add_referral(&mut self, node: &ZoneNode, servers: RrsetRef<'_>) {
         let owner = node.key.to_name(self.zone.apex());
         if self.reply.records.is_empty() {
             self.reply.flags = Flags::default();
@@ -361,7 +363,7 @@ impl Search<'_> {
     }
 
     /// Ends with a denial. A name behind aliases is denied for good.
-    fn denied(&mut self, rcode: Rcode, passes: bool) -> Step {
+    fn finish_negative(&mut self, rcode: Rcode, may_fall_through: bool) -> LookupStep {
         let is_first = self
             .reply
             .records
@@ -369,7 +371,7 @@ impl Search<'_> {
             .all(|r| r.section != Section::Answer);
         // RFC 6604 §3: the code is that of the last name.
         self.reply.rcode = rcode;
-        let (zone, top) = (self.zone, self.top);
+        let (zone, top) = (self.zone, self.apex_node);
         if let Some((node, set)) = top.and_then(|node| Some((node, node.set(Rtype::SOA)?))) {
             // RFC 2308 §3: absence is believed as long as the lesser of both says.
             let ttl = set.ttl().min(zone.soa().minimum);
@@ -379,31 +381,31 @@ impl Search<'_> {
                 record.ttl = ttl;
             }
         }
-        Step::Done(End::Denied {
-            passes: passes && is_first,
+        LookupStep::Done(LookupOutcome::Denied {
+            passes: may_fall_through && is_first,
         })
     }
 
     /// Proves that a name lacks a type, where the zone is signed (RFC 4035 §3.1.3.1). `node` has
     /// its records.
-    fn deny_at(&mut self, name: &Name, node: &Node) {
+    fn deny_at(&mut self, name: &Name, node: &ZoneNode) {
         if let Some(chain) = self.nsec3 {
             // The records may be those of a wildcard.
             return self.prove_types(chain, &node.key.to_name(self.zone.apex()));
         }
         match self.has_proofs {
             true if self.is_compact => self.deny_compactly_at(name, node),
-            true => self.add_denial(node),
+            true => self.add_nsec(node),
             false => {}
         }
     }
 
     /// Proves the gap behind a name, where the zone is signed (RFC 4035 §3.1.3.2).
-    fn deny_after(&mut self, before: Option<&Node>) {
+    fn deny_after(&mut self, before: Option<&ZoneNode>) {
         let Some(before) = before.filter(|_| self.has_proofs) else {
             return;
         };
-        let (zone, is_linked) = (self.zone, |node: &&Node| node.has(Rtype::NSEC));
+        let (zone, is_linked) = (self.zone, |node: &&ZoneNode| node.has(Rtype::NSEC));
         // Names below a cut have no NSEC, and may be many. Only in a zone that was signed
         // elsewhere can others lack it.
         let linked = Some(before)
@@ -411,12 +413,12 @@ impl Search<'_> {
             .or_else(|| cut_above(zone, &before.key).filter(is_linked))
             .or_else(|| zone.tree().before(before.key.octets()).find(is_linked));
         if let Some(node) = linked {
-            self.add_denial(node);
+            self.add_nsec(node);
         }
     }
 
     /// Adds the NSEC of a name.
-    fn add_denial(&mut self, node: &Node) {
+    fn add_nsec(&mut self, node: &ZoneNode) {
         if let Some(set) = node.set(Rtype::NSEC) {
             let owner = node.key.to_name(self.zone.apex());
             self.add(Section::Authority, &owner, node, set);
@@ -449,7 +451,7 @@ impl Search<'_> {
             };
             // RFC 9460 §4.1: priority 0 is an alias, whose target has the parameters.
             if is_service && rdata.starts_with(&[0, 0]) {
-                self.add_more(target, set.rtype());
+                self.add_additional(target, set.rtype());
             }
             self.add_addresses_of(target);
         }
@@ -457,27 +459,29 @@ impl Search<'_> {
 
     /// Adds the addresses of a name of the zone.
     fn add_addresses_of(&mut self, name: &Name) {
-        self.add_more(name, Rtype::A);
-        self.add_more(name, Rtype::AAAA);
+        self.add_additional(name, Rtype::A);
+        self.add_additional(name, Rtype::AAAA);
     }
 
     /// Adds what a name of the zone has of a type.
-    fn add_more(&mut self, name: &Name, rtype: Rtype) {
+    fn add_additional(&mut self, name: &Name, rtype: Rtype) {
         let zone = self.zone;
-        let node = Key::of(name, zone.apex()).and_then(|key| zone.tree().node(key.octets()));
+        let node =
+            NameKey::from_name(name, zone.apex()).and_then(|key| zone.tree().node(key.octets()));
         let Some((node, set)) = node.and_then(|node| Some((node, node.set(rtype)?))) else {
             return;
         };
-        if let Some(room) = self.room.checked_sub(set.as_wire().len()) {
-            self.room = room;
+        if let Some(room) = self.additional_budget.checked_sub(set.as_wire().len()) {
+            self.additional_budget = room;
             self.add(Section::Additional, name, node, set);
         }
     }
 
     /// Adds an RRset, and what signs it.
-    fn add(&mut self, section: Section, owner: &Name, node: &Node, set: RrsetRef<'_>) {
-        let is_there = |record: &ReplyRecord| record.rtype == set.rtype() && record.owner == *owner;
-        if self.reply.records.iter().any(is_there) {
+    fn add(&mut self, section: Section, owner: &Name, node: &ZoneNode, set: RrsetRef<'_>) {
+        let is_duplicate =
+            |record: &ReplyRecord| record.rtype == set.rtype() && record.owner == *owner;
+        if self.reply.records.iter().any(is_duplicate) {
             return;
         }
         let records = set
@@ -485,7 +489,7 @@ impl Search<'_> {
             .filter_map(|record| to_record(section, owner, record));
         self.reply.records.extend(records);
         if let Some(signer) = self.signer {
-            return self.want_signatures(signer, section, owner, node, set);
+            return self.request_signatures(signer, section, owner, node, set);
         }
         let signatures = node.set(Rtype::RRSIG).filter(|_| self.is_signed);
         let covered = set.rtype().0.to_be_bytes();
@@ -515,10 +519,10 @@ impl Search<'_> {
 const MAX_TARGETS: usize = 64;
 
 /// Most octets that are added beside the answer: with the largest RRset they fit a message.
-const MAX_MORE: usize = 8 * 1024;
+const MAX_ADDITIONAL_BYTES: usize = 8 * 1024;
 
 /// Records of a signed denial: the SOA, two NSEC records, and a signature of each.
-const SIGNED_DENIAL: usize = 6;
+const SIGNED_DENIAL_RECORDS: usize = 6;
 
 /// Most aliases that are followed within the zone.
 const MAX_ALIASES: usize = 16;

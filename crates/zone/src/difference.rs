@@ -15,16 +15,16 @@ use portolan_proto::Section;
 use crate::Zone;
 use crate::build;
 use crate::fields;
-use crate::key::Key;
+use crate::key::NameKey;
 use crate::master;
-use crate::tree::Change;
-use crate::tree::Node;
+use crate::tree::NodeChange;
+use crate::tree::ZoneNode;
 use crate::zone::to_record;
 
 /// What one version of a zone lacks of the next one, and the other way round. Both lists
 /// begin with the SOA of their version (RFC 1995 §4).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Difference {
+pub struct ZoneDiff {
     /// Records that are gone.
     pub removed: Vec<ReplyRecord>,
     /// Records that are new.
@@ -37,14 +37,15 @@ const MAX_RRSET_RECORDS: usize = Rrset::MAX_WIRE / 10;
 
 // === impl Difference ===
 
-impl Difference {
+impl ZoneDiff {
     /// What leads from one version to another one; `None` if that is more than `most`
     /// records: a whole transfer is better then.
-    pub fn between(old: &Zone, new: &Zone, most: usize) -> Option<Self> {
+    pub fn between(old: &Zone, new: &Zone, max_records: usize) -> Option<Self> {
         let mut difference = Self::default();
         let apex = new.apex();
         let flow = old.tree().compare(new.tree(), |was, is| {
-            let sets = |node: Option<&Node>| node.map_or_else(Vec::new, |node| node.sets.to_vec());
+            let sets =
+                |node: Option<&ZoneNode>| node.map_or_else(Vec::new, |node| node.sets.to_vec());
             let Some(node) = was.or(is) else {
                 return ControlFlow::Continue(());
             };
@@ -52,7 +53,7 @@ impl Difference {
             let (was, is) = (sets(was), sets(is));
             push_missing(&owner, &was, &is, &mut difference.removed);
             push_missing(&owner, &is, &was, &mut difference.added);
-            match difference.removed.len() + difference.added.len() > most {
+            match difference.removed.len() + difference.added.len() > max_records {
                 true => ControlFlow::Break(()),
                 false => ControlFlow::Continue(()),
             }
@@ -71,25 +72,29 @@ impl Difference {
     /// what is added: then this is about another version. `None` as well if a record is
     /// not sound, or may not stand beside the others of its name.
     pub fn apply(&self, zone: &Zone) -> Option<Zone> {
-        let is_sound = |record: &ReplyRecord| {
+        let is_valid = |record: &ReplyRecord| {
             // RFC 2181 §8: a TTL has 31 bits.
-            record.ttl <= i32::MAX.unsigned_abs() && master::is_sound(record.rtype, &record.rdata)
+            record.ttl <= i32::MAX.unsigned_abs()
+                && master::is_valid_record(record.rtype, &record.rdata)
         };
-        if !self.added.iter().all(is_sound) {
+        if !self.added.iter().all(is_valid) {
             return None;
         }
-        let mut names: BTreeMap<Key, BTreeMap<Rtype, Vec<Vec<u8>>>> = BTreeMap::new();
+        let mut names: BTreeMap<NameKey, BTreeMap<Rtype, Vec<Vec<u8>>>> = BTreeMap::new();
         for (is_new, record) in tagged(&self.removed, false).chain(tagged(&self.added, true)) {
-            let key = Key::of(&record.owner, zone.apex())?;
+            let key = NameKey::from_name(&record.owner, zone.apex())?;
             let sets = names.entry(key).or_insert_with_key(|key| {
                 let node = zone.tree().node(key.octets());
                 let sets = node.iter().flat_map(|node| &node.sets);
-                sets.map(|set| (set.rtype(), octets(set))).collect()
+                sets.map(|set| (set.rtype(), wire_records(set))).collect()
             });
             let set = sets.entry(record.rtype).or_default();
             let mut wanted = Vec::new();
             Rrset::write_record(&mut wanted, record.rtype, record.ttl, &record.rdata);
-            match set.iter().position(|octets| is_same(octets, &wanted)) {
+            match set
+                .iter()
+                .position(|octets| is_same_record(octets, &wanted))
+            {
                 None if is_new && set.len() < MAX_RRSET_RECORDS => set.push(wanted),
                 Some(at) if !is_new => drop(set.remove(at)),
                 _ => return None,
@@ -99,18 +104,18 @@ impl Difference {
             let sets = sets.into_values().filter(|records| !records.is_empty());
             let sets = sets.map(|records| RrsetRef::from_wire(&records.concat()).to_rrset());
             let sets: Vec<Rrset> = sets.collect();
-            if !build::may_stand(&key, &sets) || !sets.iter().all(has_consistent_ttls) {
+            if !build::is_valid_node(&key, &sets) || !sets.iter().all(has_consistent_ttls) {
                 return None;
             }
             let node = (!sets.is_empty()).then(|| {
                 let key = key.clone();
                 let sets = sets.into_iter().collect();
-                Arc::new(Node { key, sets })
+                Arc::new(ZoneNode { key, sets })
             });
             Some((key, node))
         });
-        let changes = changes.collect::<Option<Vec<Change>>>()?;
-        Some(zone.with(&changes))
+        let changes = changes.collect::<Option<Vec<NodeChange>>>()?;
+        Some(zone.with_changes(&changes))
     }
 }
 
@@ -127,7 +132,7 @@ fn has_consistent_ttls(set: &Rrset) -> bool {
 }
 
 /// Whether two records of an RRset are one: names in them may differ in case (RFC 4343).
-fn is_same(one: &[u8], other: &[u8]) -> bool {
+fn is_same_record(one: &[u8], other: &[u8]) -> bool {
     let canonical = |record: &[u8]| {
         let (fixed, rdata) = record.split_first_chunk::<10>()?;
         let rtype = Rtype(u16::from_be_bytes([fixed[0], fixed[1]]));
@@ -137,12 +142,12 @@ fn is_same(one: &[u8], other: &[u8]) -> bool {
 }
 
 /// Records with a mark.
-fn tagged(records: &[ReplyRecord], mark: bool) -> impl Iterator<Item = (bool, &ReplyRecord)> {
-    records.iter().map(move |record| (mark, record))
+fn tagged(records: &[ReplyRecord], tag: bool) -> impl Iterator<Item = (bool, &ReplyRecord)> {
+    records.iter().map(move |record| (tag, record))
 }
 
 /// The records of a set, each for itself.
-fn octets(set: &Rrset) -> Vec<Vec<u8>> {
+fn wire_records(set: &Rrset) -> Vec<Vec<u8>> {
     set.rotated(0).map(<[u8]>::to_vec).collect()
 }
 
@@ -161,11 +166,11 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::Source;
+    use crate::InputFile;
 
     /// A zone with these records beside its SOA.
     fn zone(serial: u32, records: &str) -> Zone {
-        let source = Source {
+        let source = InputFile {
             name: "db".into(),
             octets: format!("$TTL 60\n@ SOA a b {serial} 2 3 4 5\n{records}").into_bytes(),
         };
@@ -188,7 +193,7 @@ mod tests {
     }
 
     /// Owner and type of each record.
-    fn shown(records: &[ReplyRecord]) -> Vec<String> {
+    fn labels(records: &[ReplyRecord]) -> Vec<String> {
         let shown = records.iter().map(|r| format!("{} {}", r.owner, r.rtype));
         shown.collect()
     }
@@ -197,43 +202,40 @@ mod tests {
     fn a_difference_begins_with_both_soas() {
         let old = zone(1, "@ NS a\na A 192.0.2.1\na A 192.0.2.2\n");
         let new = zone(2, "@ NS b\na A 192.0.2.2\nc 7 A 192.0.2.2\n");
-        let difference = Difference::between(&old, &new, 10).unwrap();
+        let difference = ZoneDiff::between(&old, &new, 10).unwrap();
         let removed = ["example.org. SOA", "example.org. NS", "a.example.org. A"];
-        assert_eq!(shown(&difference.removed), removed);
+        assert_eq!(labels(&difference.removed), removed);
         assert_eq!(difference.added[2].ttl, 7);
         let added = ["example.org. SOA", "example.org. NS", "c.example.org. A"];
-        assert_eq!(shown(&difference.added), added);
-        assert_eq!(Difference::between(&old, &new, 5), None);
+        assert_eq!(labels(&difference.added), added);
+        assert_eq!(ZoneDiff::between(&old, &new, 5), None);
         assert!(difference.apply(&new).is_none());
         // The names in a record may come in another case, a text may not.
-        let mut shouted = difference;
-        shouted.removed[1].rdata.make_ascii_uppercase();
-        assert!(shouted.apply(&old).is_some());
+        let mut uppercased = difference;
+        uppercased.removed[1].rdata.make_ascii_uppercase();
+        assert!(uppercased.apply(&old).is_some());
         let text = zone(1, "a TXT one\n");
-        let mut difference = Difference::between(&text, &zone(2, ""), 10).unwrap();
+        let mut difference = ZoneDiff::between(&text, &zone(2, ""), 10).unwrap();
         difference.removed[1].rdata.make_ascii_uppercase();
         assert!(difference.apply(&text).is_none());
-        assert_eq!(
-            Difference::between(&old, &old, 0),
-            Some(Difference::default())
-        );
+        assert_eq!(ZoneDiff::between(&old, &old, 0), Some(ZoneDiff::default()));
     }
 
     #[test]
-    fn what_may_not_stand_in_a_zone_is_not_added() {
+    fn invalid_records_are_not_added() {
         let old = zone(1, "a CNAME b\n@ NS a\n");
-        let soa = |serial| Difference::between(&zone(1, ""), &zone(serial, ""), 2).unwrap();
+        let soa = |serial| ZoneDiff::between(&zone(1, ""), &zone(serial, ""), 2).unwrap();
         for text in ["a A 192.0.2.1\n", "a CNAME c\n"] {
-            let more = Difference::between(&zone(1, ""), &zone(2, text), 10).unwrap();
+            let more = ZoneDiff::between(&zone(1, ""), &zone(2, text), 10).unwrap();
             assert!(
                 soa(2).apply(&old).is_some() && more.apply(&old).is_none(),
                 "{text}"
             );
         }
-        let mut unsound = Difference::between(&old, &zone(2, "c A 192.0.2.1\n"), 10).unwrap();
-        assert!(unsound.apply(&old).is_some());
-        unsound.added[1].rdata.pop();
-        assert!(unsound.apply(&old).is_none());
+        let mut malformed = ZoneDiff::between(&old, &zone(2, "c A 192.0.2.1\n"), 10).unwrap();
+        assert!(malformed.apply(&old).is_some());
+        malformed.added[1].rdata.pop();
+        assert!(malformed.apply(&old).is_none());
         // A zone without a SOA is none.
         let mut headless = soa(2);
         headless.added.clear();
@@ -245,7 +247,7 @@ mod tests {
         let signature = "RRSIG A 15 2 60 20300101000000 20200101000000 7 @";
         let old = zone(1, &format!("a A 192.0.2.1\na {signature} AQID\n"));
         let apply = |record: &str, ttl| {
-            let mut step = Difference::between(&zone(1, ""), &zone(2, record), 10).unwrap();
+            let mut step = ZoneDiff::between(&zone(1, ""), &zone(2, record), 10).unwrap();
             step.added[1].ttl = ttl;
             step.apply(&old)
         };
@@ -261,7 +263,7 @@ mod tests {
     #[test]
     fn a_huge_rrset_is_refused_without_comparing_all_of_its_records() {
         let old = zone(1, "");
-        let mut step = Difference::between(&old, &zone(2, "a A 192.0.2.1\n"), 10).unwrap();
+        let mut step = ZoneDiff::between(&old, &zone(2, "a A 192.0.2.1\n"), 10).unwrap();
         let record = step.added.pop().unwrap();
         // To compare each of these with all before it would take hours.
         step.added
@@ -276,14 +278,14 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(50))]
 
         #[test]
-        fn a_difference_leads_to_the_next_version(
+        fn applying_a_difference_yields_the_next_version(
             versions in prop::array::uniform2(prop::collection::vec((0..300_u16, 0..3_u8), 0..300)),
         ) {
             let [old, new] = versions.each_ref().map(|records| {
                 let records = records.iter().map(|(name, last)| format!("n{name} A 192.0.2.{last}\n"));
                 zone(u32::try_from(records.len()).unwrap(), &records.collect::<String>())
             });
-            let difference = Difference::between(&old, &new, usize::MAX).unwrap();
+            let difference = ZoneDiff::between(&old, &new, usize::MAX).unwrap();
             let applied = difference.apply(&old).unwrap();
             prop_assert_eq!(all(&applied), all(&new));
         }

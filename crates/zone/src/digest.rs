@@ -7,15 +7,15 @@ use portolan_proto::Rtype;
 
 /// A digest that is shorter or longer than its algorithm requires. The lengths are in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct WrongLength {
+pub(crate) struct DigestLengthError {
     pub(crate) expected: usize,
     pub(crate) found: usize,
 }
 
 /// Checks the digest in the data of a record. Other types and unknown algorithms pass.
-pub(crate) fn check(rtype: Rtype, rdata: &[u8]) -> Result<(), WrongLength> {
+pub(crate) fn check(rtype: Rtype, rdata: &[u8]) -> Result<(), DigestLengthError> {
     match lengths(rtype, rdata) {
-        Some((expected, found)) if expected != found => Err(WrongLength { expected, found }),
+        Some((expected, found)) if expected != found => Err(DigestLengthError { expected, found }),
         _ => Ok(()),
     }
 }

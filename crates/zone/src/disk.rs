@@ -5,8 +5,8 @@ use std::io::Read as _;
 use std::path::Path;
 use std::path::PathBuf;
 
+use crate::InputFile;
 use crate::MAX_OCTETS;
-use crate::Source;
 
 /// Reads a file. What is no ordinary file, such as a pipe, is refused, for it may never
 /// end.
@@ -14,12 +14,12 @@ use crate::Source;
 /// # Errors
 ///
 /// Why it cannot be read.
-pub fn open(path: &Path) -> io::Result<Source> {
+pub fn open(path: &Path) -> io::Result<InputFile> {
     let file = portolan_text::file::open(path)?;
     // One octet more than allowed, so that the reader sees that it is too large.
     let mut octets = Vec::new();
     file.take(MAX_OCTETS as u64 + 1).read_to_end(&mut octets)?;
-    Ok(Source {
+    Ok(InputFile {
         name: path.to_string_lossy().into(),
         octets,
     })
@@ -30,13 +30,13 @@ pub fn open(path: &Path) -> io::Result<Source> {
 /// # Errors
 ///
 /// Path and reason, if it cannot be read.
-pub fn include(from: &str, path: &str) -> Result<Source, String> {
-    let path = beside(from, path);
+pub fn include(from: &str, path: &str) -> Result<InputFile, String> {
+    let path = include_path(from, path);
     open(&path).map_err(|error| format!("{}: {error}", path.display()))
 }
 
 /// The path of a file that another one includes.
-pub fn beside(from: &str, path: &str) -> PathBuf {
+pub fn include_path(from: &str, path: &str) -> PathBuf {
     let directory = Path::new(from).parent().unwrap_or_else(|| Path::new(""));
     directory.join(path)
 }

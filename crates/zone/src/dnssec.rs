@@ -23,17 +23,17 @@ pub(crate) mod signer;
 mod timing;
 
 pub use cache::SignatureCache;
-pub use chain::Chained;
+pub use chain::ChainedZone;
 pub use inactive::InactiveKey;
 pub use key::ZoneKey;
-pub use reply::Missing;
-pub use reply::Unsigned;
+pub use reply::MissingSignatures;
+pub use reply::UnsignedRrset;
 pub use reply::add_signatures;
-pub use signed::Signed;
-pub use signer::Policy;
+pub use signed::SignedZone;
 pub use signer::RENEWAL_PERIOD;
 pub use signer::SignError;
 pub use signer::Signer;
+pub use signer::SigningPolicy;
 pub use signer::entry_keys;
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use portolan_proto::Rtype;
 
 /// One part of the data of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Field {
+pub(crate) enum RdataField {
     /// A number of one octet.
     Byte,
     /// A number of two octets.
@@ -59,8 +59,8 @@ pub(crate) enum Field {
 }
 
 /// The parts of the data of a type; `None` if only its octets are known.
-pub(crate) fn fields(rtype: Rtype) -> Option<&'static [Field]> {
-    use Field as F;
+pub(crate) fn fields(rtype: Rtype) -> Option<&'static [RdataField]> {
+    use RdataField as F;
     Some(match rtype.0 {
         1 => &[F::V4],
         // NS MD MF CNAME MB MG MR PTR NSAP-PTR DNAME
@@ -135,13 +135,13 @@ pub(crate) fn fields(rtype: Rtype) -> Option<&'static [Field]> {
 }
 
 /// Whether octets can be the data of a type.
-pub(crate) fn is_sound(rtype: Rtype, rdata: &[u8]) -> bool {
+pub(crate) fn matches_layout(rtype: Rtype, rdata: &[u8]) -> bool {
     let Some(fields) = fields(rtype) else {
         return true;
     };
     let mut rest = Some(rdata);
     for field in fields {
-        rest = rest.and_then(|rest| after(*field, rest));
+        rest = rest.and_then(|rest| skip_field(*field, rest));
     }
     rest.is_some_and(<[u8]>::is_empty)
 }
@@ -151,7 +151,7 @@ pub(crate) fn is_sound(rtype: Rtype, rdata: &[u8]) -> bool {
 pub(crate) fn canonical(rtype: Rtype, rdata: &[u8]) -> Vec<u8> {
     let mut octets = Vec::with_capacity(rdata.len());
     for (field, part) in parts(rtype, rdata) {
-        if field == Field::Name && rtype != Rtype::NSEC {
+        if field == RdataField::Name && rtype != Rtype::NSEC {
             // A length octet is at most 63, below the letters.
             octets.extend(part.iter().map(u8::to_ascii_lowercase));
         } else {
@@ -162,12 +162,12 @@ pub(crate) fn canonical(rtype: Rtype, rdata: &[u8]) -> Vec<u8> {
 }
 
 /// The data in its parts. What is not as the type has it is one part at the end.
-pub(crate) fn parts(rtype: Rtype, rdata: &[u8]) -> impl Iterator<Item = (Field, &[u8])> {
+pub(crate) fn parts(rtype: Rtype, rdata: &[u8]) -> impl Iterator<Item = (RdataField, &[u8])> {
     let mut fields = fields(rtype).unwrap_or_default().iter();
     let mut rest = rdata;
     std::iter::from_fn(move || {
         let next = fields.next().and_then(|field| {
-            let after = after(*field, rest)?;
+            let after = skip_field(*field, rest)?;
             let (part, after) = rest.split_at_checked(rest.len() - after.len())?;
             rest = after;
             Some((*field, part))
@@ -178,41 +178,41 @@ pub(crate) fn parts(rtype: Rtype, rdata: &[u8]) -> impl Iterator<Item = (Field, 
                 rest = last;
                 Some(part)
             }
-            None => (!last.is_empty()).then_some((Field::Special, last)),
+            None => (!last.is_empty()).then_some((RdataField::Special, last)),
         }
     })
 }
 
 /// What follows a field that octets begin with; `None` if they do not.
-fn after(field: Field, octets: &[u8]) -> Option<&[u8]> {
+fn skip_field(field: RdataField, octets: &[u8]) -> Option<&[u8]> {
     match field {
-        Field::Byte | Field::Algorithm | Field::Scheme => octets.get(1..),
-        Field::Short | Field::Rtype | Field::Certificate => octets.get(2..),
-        Field::Long | Field::Time | Field::Date | Field::V4 => octets.get(4..),
-        Field::V6 => octets.get(16..),
-        Field::Digits(length) => octets.get(length..),
-        Field::Text | Field::Salt | Field::Hash => text(octets),
-        Field::OptionalText if octets.is_empty() => Some(octets),
-        Field::OptionalText => text(octets),
-        Field::Texts => {
-            let mut rest = text(octets)?;
+        RdataField::Byte | RdataField::Algorithm | RdataField::Scheme => octets.get(1..),
+        RdataField::Short | RdataField::Rtype | RdataField::Certificate => octets.get(2..),
+        RdataField::Long | RdataField::Time | RdataField::Date | RdataField::V4 => octets.get(4..),
+        RdataField::V6 => octets.get(16..),
+        RdataField::Digits(length) => octets.get(length..),
+        RdataField::Text | RdataField::Salt | RdataField::Hash => skip_character_string(octets),
+        RdataField::OptionalText if octets.is_empty() => Some(octets),
+        RdataField::OptionalText => skip_character_string(octets),
+        RdataField::Texts => {
+            let mut rest = skip_character_string(octets)?;
             while !rest.is_empty() {
-                rest = text(rest)?;
+                rest = skip_character_string(rest)?;
             }
             Some(rest)
         }
-        Field::Name => name_length(octets).and_then(|length| octets.get(length..)),
-        Field::LongText
-        | Field::Hex
-        | Field::Base64
-        | Field::Types
-        | Field::Parameters
-        | Field::Special => Some(&[]),
+        RdataField::Name => name_length(octets).and_then(|length| octets.get(length..)),
+        RdataField::LongText
+        | RdataField::Hex
+        | RdataField::Base64
+        | RdataField::Types
+        | RdataField::Parameters
+        | RdataField::Special => Some(&[]),
     }
 }
 
 /// What follows a character string.
-fn text(octets: &[u8]) -> Option<&[u8]> {
+fn skip_character_string(octets: &[u8]) -> Option<&[u8]> {
     let (length, rest) = octets.split_first()?;
     rest.get(usize::from(*length)..)
 }
@@ -237,7 +237,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn octets_are_held_against_their_type() {
+    fn rdata_is_validated_against_its_type() {
         for (rtype, rdata, expected) in [
             (Rtype::A, &[192, 0, 2, 1][..], true),
             (Rtype::A, &[192, 0, 2], false),
@@ -250,12 +250,12 @@ mod tests {
             (Rtype::TXT, b"", false),
             (Rtype(65280), b"", true),
         ] {
-            assert_eq!(is_sound(rtype, rdata), expected, "{rtype} {rdata:?}");
+            assert_eq!(matches_layout(rtype, rdata), expected, "{rtype} {rdata:?}");
         }
     }
 
     #[test]
-    fn only_names_are_lowered() {
+    fn only_names_are_lowercased() {
         let rdata = b"AB\x01A\0";
         assert_eq!(canonical(Rtype::MX, rdata), b"AB\x01a\0");
         assert_eq!(canonical(Rtype::TXT, b"\x01A"), b"\x01A");
@@ -266,14 +266,17 @@ mod tests {
     }
 
     #[test]
-    fn data_comes_in_parts() {
+    fn rdata_is_split_into_fields() {
         let parts = |rtype, rdata| parts(rtype, rdata).collect::<Vec<_>>();
-        let name = (Field::Name, &b"\x01a\0"[..]);
-        let expected = [(Field::Short, &b"\0\x0a"[..]), name];
+        let name = (RdataField::Name, &b"\x01a\0"[..]);
+        let expected = [(RdataField::Short, &b"\0\x0a"[..]), name];
         assert_eq!(parts(Rtype::MX, b"\0\x0a\x01a\0"), expected);
-        let expected = [name, (Field::Special, b"b")];
+        let expected = [name, (RdataField::Special, b"b")];
         assert_eq!(parts(Rtype::NS, b"\x01a\0b"), expected);
-        assert_eq!(parts(Rtype(65280), b"b"), [(Field::Special, &b"b"[..])]);
+        assert_eq!(
+            parts(Rtype(65280), b"b"),
+            [(RdataField::Special, &b"b"[..])]
+        );
         assert_eq!(parts(Rtype(65280), b""), []);
     }
 }

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use crate::Difference;
 use crate::Zone;
+use crate::ZoneDiff;
 use crate::is_newer;
 
 /// A zone and what led to it. Immutable: a change makes another one.
@@ -12,18 +12,18 @@ pub struct Journal {
     /// The zone as it is now.
     zone: Arc<Zone>,
     /// How many records it has.
-    records: usize,
+    record_count: usize,
     /// The last changes, the oldest first. Each ends where the next one begins.
-    steps: Vec<Step>,
+    steps: Vec<JournalEntry>,
 }
 
 /// What led from one version to the next.
 #[derive(Clone, Debug)]
-struct Step {
+struct JournalEntry {
     /// Serial of the version before.
     from: u32,
     /// What changed.
-    difference: Arc<Difference>,
+    difference: Arc<ZoneDiff>,
 }
 
 // === impl Journal ===
@@ -32,7 +32,7 @@ impl Journal {
     /// Begins with a zone.
     pub fn new(zone: Arc<Zone>) -> Self {
         Self {
-            records: zone.record_count(),
+            record_count: zone.record_count(),
             zone,
             steps: Vec::new(),
         }
@@ -46,40 +46,44 @@ impl Journal {
     /// The journal after a change. It forgets what is older than [`MAX_STEPS`] changes,
     /// or than as many records as the zone has: whoever has so old a copy gets all of it.
     #[must_use]
-    pub fn followed_by(&self, zone: Arc<Zone>) -> Self {
+    pub fn with_version(&self, zone: Arc<Zone>) -> Self {
         let (from, to) = (self.zone.soa().serial, zone.soa().serial);
-        let room = self.records.max(LEAST_ROOM);
+        let record_budget = self.record_count.max(MIN_RECORD_BUDGET);
         // A serial that fell, or stayed, tells no secondary that there is something new.
         let difference = is_newer(to, from)
-            .then(|| Difference::between(&self.zone, &zone, room))
+            .then(|| ZoneDiff::between(&self.zone, &zone, record_budget))
             .flatten();
         let Some(difference) = difference else {
             return Self::new(zone);
         };
         let mut steps = self.steps.clone();
-        let records = self.records + difference.added.len();
-        let records = records.saturating_sub(difference.removed.len());
-        steps.push(Step {
+        let records = self.record_count + difference.added.len();
+        let record_count = records.saturating_sub(difference.removed.len());
+        steps.push(JournalEntry {
             from,
             difference: Arc::new(difference),
         });
         let mut sum = 0;
-        let newest = steps.iter().rev().take(MAX_STEPS).take_while(|step| {
-            sum += step.difference.removed.len() + step.difference.added.len();
-            sum <= room
-        });
+        let newest = steps
+            .iter()
+            .rev()
+            .take(MAX_JOURNAL_ENTRIES)
+            .take_while(|step| {
+                sum += step.difference.removed.len() + step.difference.added.len();
+                sum <= record_budget
+            });
         let kept = newest.count();
         steps.drain(..steps.len() - kept);
         Self {
             zone,
-            records,
+            record_count,
             steps,
         }
     }
 
     /// What leads from a version to the zone as it is now, the oldest change first;
     /// `None` if that is not known any more.
-    pub fn since(&self, serial: u32) -> Option<Vec<Arc<Difference>>> {
+    pub fn since(&self, serial: u32) -> Option<Vec<Arc<ZoneDiff>>> {
         let at = self.steps.iter().position(|step| step.from == serial)?;
         let steps = self.steps.get(at..).unwrap_or_default().iter();
         Some(steps.map(|step| Arc::clone(&step.difference)).collect())
@@ -87,21 +91,21 @@ impl Journal {
 }
 
 /// Changes of a zone that are remembered.
-pub const MAX_STEPS: usize = 1000;
+pub const MAX_JOURNAL_ENTRIES: usize = 1000;
 
 /// Records of changes that are remembered for the smallest zone.
-const LEAST_ROOM: usize = 1000;
+const MIN_RECORD_BUDGET: usize = 1000;
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Source;
+    use crate::InputFile;
 
     /// A zone with so many addresses, the first of which is `first`.
     fn zone(serial: u32, first: u8, count: usize) -> Arc<Zone> {
         let addresses = (0..count).map(|n| format!("a{n} A 192.0.2.{first}\n"));
         let text = format!("$TTL 60\n@ SOA a b {serial} 2 3 4 5\n");
-        let source = Source {
+        let source = InputFile {
             name: "db".into(),
             octets: (text + &addresses.collect::<String>()).into_bytes(),
         };
@@ -114,9 +118,9 @@ mod tests {
     fn journal(versions: &[Arc<Zone>]) -> Journal {
         let (first, others) = versions.split_first().unwrap();
         let first = Journal::new(Arc::clone(first));
-        others
-            .iter()
-            .fold(first, |journal, zone| journal.followed_by(Arc::clone(zone)))
+        others.iter().fold(first, |journal, zone| {
+            journal.with_version(Arc::clone(zone))
+        })
     }
 
     #[test]
@@ -144,12 +148,12 @@ mod tests {
     #[test]
     fn the_oldest_of_too_many_changes_is_dropped() {
         // The zone is larger than all these changes, which have two SOA records each.
-        let first = zone(0, 1, 3 * MAX_STEPS);
-        let serials = 0..=u32::try_from(MAX_STEPS).unwrap() + 1;
+        let first = zone(0, 1, 3 * MAX_JOURNAL_ENTRIES);
+        let serials = 0..=u32::try_from(MAX_JOURNAL_ENTRIES).unwrap() + 1;
         let versions = serials.map(|serial| Arc::new(first.with_serial(serial)));
         let journal = journal(&versions.collect::<Vec<_>>());
         assert!(journal.since(0).is_none());
-        assert_eq!(journal.since(1).unwrap().len(), MAX_STEPS);
+        assert_eq!(journal.since(1).unwrap().len(), MAX_JOURNAL_ENTRIES);
     }
 
     #[test]
@@ -159,7 +163,7 @@ mod tests {
             let versions = (1..=count + 1).map(|serial| zone(serial, u8::from(serial % 2 == 0), 2));
             journal(&versions.collect::<Vec<_>>())
         };
-        let room = u32::try_from(LEAST_ROOM).unwrap() / 6;
+        let room = u32::try_from(MIN_RECORD_BUDGET).unwrap() / 6;
         assert!(changes(room).since(1).is_some());
         assert!(changes(room + 1).since(1).is_none());
         assert!(changes(room + 1).since(2).is_some());

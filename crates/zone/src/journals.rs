@@ -7,28 +7,28 @@ use portolan_proto::Name;
 
 use crate::Journal;
 use crate::Zone;
-use crate::Zones;
+use crate::ZoneMap;
 
 /// Journals by apex. Immutable while they are read, and cheap to clone for a change.
 #[derive(Clone, Debug, Default)]
-pub struct Journals(BTreeMap<Name, Arc<Journal>>);
+pub struct JournalSet(BTreeMap<Name, Arc<Journal>>);
 
 // === impl Journals ===
 
-impl Journals {
+impl JournalSet {
     /// The journal of a zone.
-    pub fn of(&self, apex: &Name) -> Option<&Arc<Journal>> {
+    pub fn get(&self, apex: &Name) -> Option<&Arc<Journal>> {
         self.0.get(apex)
     }
 
     /// Takes the zones as they are now. Gives those that are new, or another version.
-    pub fn follow(&mut self, zones: &Zones) -> Vec<Arc<Zone>> {
+    pub fn update(&mut self, zones: &ZoneMap) -> Vec<Arc<Zone>> {
         self.0.retain(|apex, _| zones.zone(apex).is_some());
         let mut changed = Vec::new();
         for zone in zones.iter().filter_map(|(_, zone)| zone.ok()) {
             let journal = match self.0.get(zone.apex()) {
                 Some(journal) if Arc::ptr_eq(journal.zone(), zone) => continue,
-                Some(journal) => journal.followed_by(Arc::clone(zone)),
+                Some(journal) => journal.with_version(Arc::clone(zone)),
                 None => Journal::new(Arc::clone(zone)),
             };
             let known = self.0.insert(zone.apex().clone(), Arc::new(journal));
@@ -44,11 +44,11 @@ impl Journals {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Source;
+    use crate::InputFile;
 
     /// A zone with nothing but a SOA.
     fn zone(apex: &str, serial: u32) -> Arc<Zone> {
-        let source = Source {
+        let source = InputFile {
             name: "db".into(),
             octets: format!("$TTL 60\n@ SOA a b {serial} 2 3 4 5\n").into_bytes(),
         };
@@ -58,12 +58,12 @@ mod tests {
     }
 
     #[test]
-    fn only_other_versions_are_told() {
+    fn only_new_versions_are_reported() {
         let [a, b] = [zone("a", 1), zone("b", 1)];
-        let (mut zones, mut journals) = (Zones::default(), Journals::default());
+        let (mut zones, mut journals) = (ZoneMap::default(), JournalSet::default());
         let mut follow = |zone: &Arc<Zone>| {
             zones.insert(zone.apex().clone(), Ok(Arc::clone(zone)));
-            let changed = journals.follow(&zones).into_iter();
+            let changed = journals.update(&zones).into_iter();
             let names = changed.map(|zone| zone.apex().to_string());
             names.collect::<Vec<_>>()
         };
@@ -71,8 +71,8 @@ mod tests {
         assert_eq!(follow(&b), ["b."]);
         assert!(follow(&b).is_empty() && follow(&zone("b", 1)).is_empty());
         assert_eq!(follow(&zone("a", 2)), ["a."]);
-        assert!(journals.of(a.apex()).unwrap().since(1).is_some());
+        assert!(journals.get(a.apex()).unwrap().since(1).is_some());
         zones.remove(a.apex());
-        assert!(journals.follow(&zones).is_empty() && journals.of(a.apex()).is_none());
+        assert!(journals.update(&zones).is_empty() && journals.get(a.apex()).is_none());
     }
 }

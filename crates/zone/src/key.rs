@@ -13,13 +13,13 @@ use portolan_proto::Name;
 /// The labels stand in reverse, the one next to the apex first, each with a zero behind
 /// it. The octets 0 and 1 of a label are written as 1 1 and 1 2.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) struct Key(Arc<[u8]>);
+pub(crate) struct NameKey(Arc<[u8]>);
 
 // === impl Key ===
 
-impl Key {
+impl NameKey {
     /// The key of a name; `None` if it is not within `apex`.
-    pub(crate) fn of(name: &Name, apex: &Name) -> Option<Self> {
+    pub(crate) fn from_name(name: &Name, apex: &Name) -> Option<Self> {
         if !name.is_within(apex) {
             return None;
         }
@@ -91,13 +91,13 @@ impl Key {
     }
 }
 
-impl Borrow<[u8]> for Key {
+impl Borrow<[u8]> for NameKey {
     fn borrow(&self) -> &[u8] {
         &self.0
     }
 }
 
-impl fmt::Debug for Key {
+impl fmt::Debug for NameKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.0.escape_ascii())
     }
@@ -110,7 +110,7 @@ pub(crate) fn wildcard(above: &[u8]) -> Vec<u8> {
 
 /// Octets of the last name that two keys have in common above them, or that is one of
 /// them.
-pub(crate) fn common(one: &[u8], other: &[u8]) -> usize {
+pub(crate) fn common_ancestor_len(one: &[u8], other: &[u8]) -> usize {
     let equal = one.iter().zip(other).take_while(|(a, b)| a == b);
     let mut length = 0;
     for (at, (octet, _)) in equal.enumerate() {
@@ -126,7 +126,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_stand_in_canonical_order() {
+    fn keys_sort_in_canonical_order() {
         // RFC 4034 §6.1 has this list.
         let names: [&[u8]; 9] = [
             b"\x07example\0",
@@ -141,11 +141,16 @@ mod tests {
         ];
         let apex: Name = "example".parse().unwrap();
         let names = names.map(|wire| Name::from_wire(wire).unwrap());
-        let keys = names.each_ref().map(|name| Key::of(name, &apex).unwrap());
+        let keys = names
+            .each_ref()
+            .map(|name| NameKey::from_name(name, &apex).unwrap());
         assert!(keys.is_sorted(), "{keys:?}");
         assert_eq!(keys.each_ref().map(|key| key.to_name(&apex)), names);
         let root = Name::root();
-        assert_eq!(Key::of(&names[2], &root).unwrap().to_name(&root), names[2]);
+        assert_eq!(
+            NameKey::from_name(&names[2], &root).unwrap().to_name(&root),
+            names[2]
+        );
     }
 
     #[test]
@@ -153,21 +158,24 @@ mod tests {
         let apex = Name::root();
         for wire in [&b"\x03a\0b\0"[..], b"\x02\x01\x02\0", b"\x01\0\x01\0\0"] {
             let name = Name::from_wire(wire).unwrap();
-            assert_eq!(Key::of(&name, &apex).unwrap().to_name(&apex), name);
+            assert_eq!(
+                NameKey::from_name(&name, &apex).unwrap().to_name(&apex),
+                name
+            );
         }
         let short = Name::from_wire(b"\x01b\x01a\0").unwrap();
         let long = Name::from_wire(b"\x02a\0\0").unwrap();
-        assert!(Key::of(&short, &apex) < Key::of(&long, &apex));
+        assert!(NameKey::from_name(&short, &apex) < NameKey::from_name(&long, &apex));
     }
 
     #[test]
-    fn the_way_down_has_each_name_above() {
+    fn the_path_contains_every_ancestor() {
         let name: Name = "c.b.a".parse().unwrap();
-        let key = Key::of(&name, &Name::root()).unwrap();
+        let key = NameKey::from_name(&name, &Name::root()).unwrap();
         let path: Vec<&[u8]> = key.path().collect();
         assert_eq!(path, [&b"a\0"[..], b"a\0b\0", b"a\0b\0c\0"]);
-        assert_eq!(common(b"a\0b\0", b"a\0bb\0"), 2);
-        assert_eq!(common(b"a\0b\0", b"a\0b\0c\0"), 4);
-        assert_eq!(common(b"a\0", b"b\0"), 0);
+        assert_eq!(common_ancestor_len(b"a\0b\0", b"a\0bb\0"), 2);
+        assert_eq!(common_ancestor_len(b"a\0b\0", b"a\0b\0c\0"), 4);
+        assert_eq!(common_ancestor_len(b"a\0", b"b\0"), 0);
     }
 }

@@ -9,7 +9,7 @@ use data_encoding::BASE32HEX_NOPAD;
 use portolan_proto::{Name, Rrset, Rtype};
 use ring::digest::{Context, SHA1_FOR_LEGACY_USE_ONLY};
 
-use crate::tree::{Change, Node, Spot, Tree};
+use crate::tree::{NameSearchResult, NameTree, NodeChange, ZoneNode};
 
 /// The most additional iterations with which names are hashed.
 ///
@@ -34,23 +34,23 @@ pub enum Nsec3Error {
 /// The names of a zone, divided into the chain that NSEC3PARAM selects and the ordinary names.
 #[derive(Clone, Debug)]
 pub(crate) struct Nsec3Chain {
-    parameters: Parameters,
-    hashes: Tree,
+    parameters: Nsec3Parameters,
+    hashes: NameTree,
     /// The names that exist for queries, which excludes those that only own an NSEC3 record of any
     /// chain (RFC 5155 §7.2.8).
-    names: Tree,
+    names: NameTree,
 }
 
 /// The NSEC3 record that proves something about a name.
 #[derive(Clone, Copy)]
-pub(crate) struct Proof<'z> {
-    pub(crate) node: &'z Node,
+pub(crate) struct Nsec3Proof<'z> {
+    pub(crate) node: &'z ZoneNode,
     /// Whether the record matches the name. Otherwise it covers it.
     pub(crate) is_match: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Parameters {
+struct Nsec3Parameters {
     iterations: u16,
     salt: Box<[u8]>,
 }
@@ -59,11 +59,11 @@ struct Parameters {
 
 impl Nsec3Chain {
     /// Indexes the names of a zone, or returns `None` if its apex has no usable NSEC3PARAM record.
-    pub(crate) fn new(tree: &Tree) -> Option<Self> {
-        let parameters = Parameters::of_zone(tree)?;
-        let select = |keep: &dyn Fn(&Node) -> bool| {
+    pub(crate) fn new(tree: &NameTree) -> Option<Self> {
+        let parameters = Nsec3Parameters::from_zone(tree)?;
+        let select = |keep: &dyn Fn(&ZoneNode) -> bool| {
             let nodes = tree.nodes().filter(|node| keep(node));
-            Tree::of(&nodes.cloned().collect::<Vec<Arc<Node>>>())
+            NameTree::from_sorted(&nodes.cloned().collect::<Vec<Arc<ZoneNode>>>())
         };
         Some(Self {
             hashes: select(&|node| parameters.has_in_chain(node)),
@@ -73,17 +73,17 @@ impl Nsec3Chain {
     }
 
     /// Returns the index for `tree`, which results from applying `changes` to the indexed zone.
-    pub(crate) fn updated(&self, tree: &Tree, changes: &[Change]) -> Option<Self> {
-        let parameters = Parameters::of_zone(tree)?;
+    pub(crate) fn updated(&self, tree: &NameTree, changes: &[NodeChange]) -> Option<Self> {
+        let parameters = Nsec3Parameters::from_zone(tree)?;
         if parameters != self.parameters {
             return Self::new(tree);
         }
-        let apply = |part: &Tree, keep: &dyn Fn(&Node) -> bool| {
+        let apply = |part: &NameTree, keep: &dyn Fn(&ZoneNode) -> bool| {
             let changes = changes.iter().filter_map(|(key, node)| {
                 let node = node.clone().filter(|node| keep(node));
                 (node.is_some() || part.node(key.octets()).is_some()).then(|| (key.clone(), node))
             });
-            part.with(&changes.collect::<Vec<Change>>())
+            part.with_changes(&changes.collect::<Vec<NodeChange>>())
         };
         Some(Self {
             hashes: apply(&self.hashes, &|node| parameters.has_in_chain(node)),
@@ -93,7 +93,7 @@ impl Nsec3Chain {
     }
 
     /// Returns the names that exist for queries.
-    pub(crate) fn names(&self) -> &Tree {
+    pub(crate) fn names(&self) -> &NameTree {
         &self.names
     }
 
@@ -115,28 +115,28 @@ impl Nsec3Chain {
     }
 
     /// Finds the record that matches or covers a name in lower-case wire form.
-    pub(crate) fn find(&self, name: &[u8]) -> Option<Proof<'_>> {
+    pub(crate) fn find(&self, name: &[u8]) -> Option<Nsec3Proof<'_>> {
         if self.parameters.iterations > MAX_NSEC3_ITERATIONS {
             // Any signed record of the chain shows a validator the number of iterations, and it
             // then accepts the response as insecure (RFC 5155 §10.3).
             let node = self.hashes.last()?;
             let is_match = true;
-            return Some(Proof { node, is_match });
+            return Some(Nsec3Proof { node, is_match });
         }
         let (node, is_match) = match self.hashes.locate(&self.parameters.key(name)) {
-            (Spot::Node(node), _) => (node, true),
+            (NameSearchResult::Node(node), _) => (node, true),
             // RFC 5155 §3.1.7: the last record also covers the hashes before the first.
             (_, before) => (before.or_else(|| self.hashes.last())?, false),
         };
-        Some(Proof { node, is_match })
+        Some(Nsec3Proof { node, is_match })
     }
 }
 
 // === impl Parameters ===
 
-impl Parameters {
+impl Nsec3Parameters {
     /// Chooses the cheapest of the chains that the apex lists (RFC 5155 §7.3).
-    fn of_zone(tree: &Tree) -> Option<Self> {
+    fn from_zone(tree: &NameTree) -> Option<Self> {
         let records = tree.node(&[])?.set(Rtype::NSEC3PARAM)?.rdata();
         // RFC 5155 §4.1.2: a record with flags is ignored.
         let usable = records.filter(|rdata| rdata.get(1) == Some(&0));
@@ -145,7 +145,7 @@ impl Parameters {
         Some(Self { iterations, salt })
     }
 
-    fn has_in_chain(&self, node: &Node) -> bool {
+    fn has_in_chain(&self, node: &ZoneNode) -> bool {
         let own = Some((self.iterations, &*self.salt));
         let is_own = |rdata| iterations_and_salt(rdata) == own;
         let set = node.set(Rtype::NSEC3);
@@ -176,7 +176,7 @@ fn iterations_and_salt(rdata: &[u8]) -> Option<(u16, &[u8])> {
     (algorithm == SHA1).then_some((u16::from_be_bytes([high, low]), salt))
 }
 
-fn is_ordinary(node: &Node) -> bool {
+fn is_ordinary(node: &ZoneNode) -> bool {
     let mut types = node.sets.iter().map(Rrset::rtype);
     !node.has(Rtype::NSEC3) || types.any(|rtype| !matches!(rtype, Rtype::NSEC3 | Rtype::RRSIG))
 }

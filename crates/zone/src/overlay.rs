@@ -12,24 +12,24 @@ use portolan_proto::Rrset;
 use portolan_proto::Rtype;
 
 use crate::Zone;
-use crate::key::Key;
-use crate::tree::Change;
-use crate::tree::Node;
-use crate::tree::Tree;
+use crate::key::NameKey;
+use crate::tree::NameTree;
+use crate::tree::NodeChange;
+use crate::tree::ZoneNode;
 
 /// What the stages of a block have for a name, each stage for itself, in their order.
 /// A stage that lacks the name may be left out.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Claims {
+pub struct StageClaims {
     /// Stages before the zone's file, such as `hosts`.
     pub before: Vec<Vec<Rrset>>,
     /// Stages behind it, such as `docker-cluster`.
-    pub behind: Vec<Vec<Rrset>>,
+    pub after: Vec<Vec<Rrset>>,
 }
 
 /// A zone with the names of other stages merged in.
 #[derive(Clone, Debug)]
-pub struct Merged {
+pub struct MergedZone {
     /// The zone without them.
     base: Zone,
     /// The zone with them.
@@ -38,7 +38,7 @@ pub struct Merged {
 
 // === impl Merged ===
 
-impl Merged {
+impl MergedZone {
     /// Begins with a zone as its file has it.
     pub fn new(base: Zone) -> Self {
         let zone = base.clone();
@@ -58,14 +58,15 @@ impl Merged {
     /// `claims` has all that stages say about each of these names now; nothing takes
     /// the name back to what the file says.
     #[must_use]
-    pub fn with(&self, claims: &BTreeMap<Name, Claims>) -> (Self, Vec<Name>) {
+    pub fn with_claims(&self, claims: &BTreeMap<Name, StageClaims>) -> (Self, Vec<Name>) {
         let mut hidden = Vec::new();
-        let mut changes: Vec<Change> = Vec::with_capacity(claims.len());
+        let mut changes: Vec<NodeChange> = Vec::with_capacity(claims.len());
         let top = self.base.tree().node(&[]);
         let is_signed = top.is_some_and(|node| node.has(Rtype::RRSIG));
-        let is_elsewhere = |key: &Key| self.base.has_cuts() && is_below_cut(self.base.tree(), key);
+        let is_elsewhere =
+            |key: &NameKey| self.base.has_cuts() && is_below_cut(self.base.tree(), key);
         for (name, claims) in claims {
-            let key = Key::of(name, self.base.apex());
+            let key = NameKey::from_name(name, self.base.apex());
             let key = key.filter(|key| !is_signed && !is_elsewhere(key));
             let Some(key) = key else {
                 hidden.extend((!claims.is_empty()).then(|| name.clone()));
@@ -80,7 +81,7 @@ impl Merged {
             let node = (!sets.is_empty()).then(|| {
                 let key = key.clone();
                 let sets = sets.into_iter().collect();
-                Arc::new(Node { key, sets })
+                Arc::new(ZoneNode { key, sets })
             });
             changes.push((key, node));
         }
@@ -88,7 +89,7 @@ impl Merged {
         let has_apex = changes
             .first()
             .is_some_and(|(key, _)| key.octets().is_empty());
-        let mut zone = self.zone.with(&changes);
+        let mut zone = self.zone.with_changes(&changes);
         if has_apex {
             // The file's SOA has taken its place again, with the serial of the file.
             zone = zone.with_serial(self.zone.soa().serial);
@@ -109,18 +110,18 @@ impl Merged {
 
 // === impl Claims ===
 
-impl Claims {
+impl StageClaims {
     /// Whether no stage has a record of the name.
     fn is_empty(&self) -> bool {
-        self.before.iter().chain(&self.behind).all(Vec::is_empty)
+        self.before.iter().chain(&self.after).all(Vec::is_empty)
     }
 }
 
 /// The RRsets of a name, by type: `own` are those of the zone's file.
-fn merge(own: &[Rrset], claims: &Claims, is_apex: bool) -> Vec<Rrset> {
+fn merge(own: &[Rrset], claims: &StageClaims, is_apex: bool) -> Vec<Rrset> {
     let before = claims.before.iter().map(|sets| (&sets[..], false));
-    let behind = claims.behind.iter().map(|sets| (&sets[..], false));
-    let stages = before.chain([(own, true)]).chain(behind);
+    let after = claims.after.iter().map(|sets| (&sets[..], false));
+    let stages = before.chain([(own, true)]).chain(after);
     let mut merged: BTreeMap<Rtype, Rrset> = BTreeMap::new();
     let mut is_alias = None;
     let mut is_withheld = false;
@@ -169,7 +170,7 @@ fn is_claimable(rtype: Rtype, is_apex: bool) -> bool {
 }
 
 /// Whether another zone has the name, or a DNAME moves it away.
-fn is_below_cut(tree: &Tree, key: &Key) -> bool {
+fn is_below_cut(tree: &NameTree, key: &NameKey) -> bool {
     let is_moved = |above: &[u8]| tree.node(above).is_some_and(|node| node.has(Rtype::DNAME));
     let mut path = key.path();
     !key.octets().is_empty() && is_moved(&[])
@@ -187,7 +188,7 @@ mod tests {
     use portolan_proto::Rdata;
 
     use super::*;
-    use crate::Source;
+    use crate::InputFile;
 
     /// What the file of `example.org` has.
     const FILE: &str = "$TTL 300\n@ SOA ns a 1 2 3 4 60\n@ NS ns\n@ MX 1 mail\nns A 192.0.2.1\n\
@@ -196,7 +197,7 @@ mod tests {
 
     /// A zone from a file.
     fn zone(text: &str) -> Zone {
-        let source = Source {
+        let source = InputFile {
             name: "db".into(),
             octets: text.as_bytes().to_vec(),
         };
@@ -220,9 +221,9 @@ mod tests {
     }
 
     /// The types of a name and its TTLs: 300 from the file, 60 from a stage.
-    fn held(zone: &Zone, name: &Name) -> String {
-        let node =
-            Key::of(name, zone.apex()).and_then(|key| zone.tree().node(key.octets()).cloned());
+    fn types_and_ttls(zone: &Zone, name: &Name) -> String {
+        let node = NameKey::from_name(name, zone.apex())
+            .and_then(|key| zone.tree().node(key.octets()).cloned());
         let sets = node.map(|node| node.sets).unwrap_or_default();
         let held = sets
             .iter()
@@ -231,9 +232,9 @@ mod tests {
     }
 
     #[test]
-    fn each_rrset_is_decided_by_itself() {
-        let merged = Merged::new(zone(FILE));
-        for (name, before, behind, expected) in [
+    fn each_rrset_is_decided_separately() {
+        let merged = MergedZone::new(zone(FILE));
+        for (name, before, after, expected) in [
             // A container labelled as the apex hides nothing.
             ("@", "", "A 192.0.2.9", "A:60 NS:300 SOA:300 MX:300"),
             ("@", "", "CNAME a.example", "NS:300 SOA:300 MX:300"),
@@ -260,31 +261,32 @@ mod tests {
                 "" => Vec::new(),
                 text => vec![sets(text)],
             };
-            let claims = Claims {
+            let claims = StageClaims {
                 before: stages(before),
-                behind: stages(behind),
+                after: stages(after),
             };
             let name: Name = format!("{name}.example.org")
                 .trim_start_matches("@.")
                 .parse()
                 .unwrap();
-            let (after, hidden) = merged.with(&BTreeMap::from([(name.clone(), claims)]));
-            let case = format!("{name} {before} {behind}");
-            assert_eq!(held(after.zone(), &name), expected, "{case}");
+            let (updated, hidden) = merged.with_claims(&BTreeMap::from([(name.clone(), claims)]));
+            let case = format!("{name} {before} {after}");
+            assert_eq!(types_and_ttls(updated.zone(), &name), expected, "{case}");
             let is_hidden = !expected.contains(":60");
             assert_eq!(hidden, vec![name.clone(); usize::from(is_hidden)], "{case}");
-            let (back, _) = after.with(&BTreeMap::from([(name.clone(), Claims::default())]));
+            let (back, _) =
+                updated.with_claims(&BTreeMap::from([(name.clone(), StageClaims::default())]));
             assert_eq!(
-                held(back.zone(), &name),
-                held(merged.zone(), &name),
+                types_and_ttls(back.zone(), &name),
+                types_and_ttls(merged.zone(), &name),
                 "{case}"
             );
         }
     }
 
     #[test]
-    fn what_another_zone_has_is_hidden() {
-        let merged = Merged::new(zone(FILE));
+    fn names_of_other_zones_are_hidden() {
+        let merged = MergedZone::new(zone(FILE));
         let names = [
             "sub.example.org",
             "a.sub.example.org",
@@ -292,12 +294,12 @@ mod tests {
             "example.com",
         ];
         let names = names.map(|name| name.parse::<Name>().unwrap());
-        let claims = Claims {
+        let claims = StageClaims {
             before: Vec::new(),
-            behind: vec![sets("A 192.0.2.9")],
+            after: vec![sets("A 192.0.2.9")],
         };
         let claims = names.clone().map(|name| (name, claims.clone()));
-        let (after, mut hidden) = merged.with(&BTreeMap::from(claims));
+        let (after, mut hidden) = merged.with_claims(&BTreeMap::from(claims));
         let mut expected = names.to_vec();
         expected.sort();
         hidden.sort();
@@ -306,15 +308,15 @@ mod tests {
     }
 
     #[test]
-    fn the_serial_stays_whatever_changes() {
-        let merged = Merged::new(zone(FILE)).with_serial(7);
+    fn merging_does_not_change_the_serial() {
+        let merged = MergedZone::new(zone(FILE)).with_serial(7);
         for name in ["example.org", "new.example.org"] {
-            let claims = Claims {
+            let claims = StageClaims {
                 before: Vec::new(),
-                behind: vec![sets("A 192.0.2.9")],
+                after: vec![sets("A 192.0.2.9")],
             };
             let claims = BTreeMap::from([(name.parse().unwrap(), claims)]);
-            let (after, hidden) = merged.with(&claims);
+            let (after, hidden) = merged.with_claims(&claims);
             assert_eq!(
                 (after.zone().soa().serial, hidden),
                 (7, Vec::new()),
@@ -327,13 +329,13 @@ mod tests {
     #[test]
     fn a_zone_that_was_signed_elsewhere_stays_as_it_is() {
         let signature = "@ RRSIG SOA 13 1 300 20300101000000 20200101000000 1 @ AAAA\n";
-        let merged = Merged::new(zone(&format!("{FILE}{signature}")));
-        let claims = Claims {
+        let merged = MergedZone::new(zone(&format!("{FILE}{signature}")));
+        let claims = StageClaims {
             before: vec![sets("A 192.0.2.9")],
-            behind: Vec::new(),
+            after: Vec::new(),
         };
         let name: Name = "new.example.org".parse().unwrap();
-        let (_, hidden) = merged.with(&BTreeMap::from([(name.clone(), claims)]));
+        let (_, hidden) = merged.with_claims(&BTreeMap::from([(name.clone(), claims)]));
         assert_eq!(hidden, [name]);
     }
 }

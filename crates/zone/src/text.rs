@@ -8,9 +8,9 @@ use portolan_proto::Rtype;
 
 use crate::Zone;
 use crate::value::exact_word;
+use crate::value::format_fields;
 use crate::value::generic;
 use crate::value::name;
-use crate::value::words;
 
 impl Zone {
     /// Writes all records, the SOA first, one a line: absolute names, TTL, class, type and
@@ -29,7 +29,7 @@ impl Zone {
             for (record, rdata) in set.rotated(0).zip(set.rdata()) {
                 // RFC 4034 §3: each signature has the TTL of the RRset that it covers.
                 let ttl = RrsetRef::from_wire(record).ttl();
-                writeln!(out, "{owner} {ttl} IN {}", data(rtype, rdata))?;
+                writeln!(out, "{owner} {ttl} IN {}", type_and_rdata(rtype, rdata))?;
             }
         }
         Ok(())
@@ -37,9 +37,9 @@ impl Zone {
 }
 
 /// Type and data of a record.
-fn data(rtype: Rtype, rdata: &[u8]) -> String {
+fn type_and_rdata(rtype: Rtype, rdata: &[u8]) -> String {
     // A type that only newer readers know, and one without data, are octets for all.
-    match words(rtype, rdata, exact_word).filter(|_| rtype.mnemonic().is_some()) {
+    match format_fields(rtype, rdata, exact_word).filter(|_| rtype.mnemonic().is_some()) {
         Some(words) => format!("{rtype} {words}"),
         None => format!("TYPE{} {}", rtype.0, generic(rdata)),
     }
@@ -48,11 +48,11 @@ fn data(rtype: Rtype, rdata: &[u8]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Source;
+    use crate::InputFile;
 
     /// The zone `example.org` of a text.
     fn zone(text: &[u8]) -> Zone {
-        let source = Source {
+        let source = InputFile {
             name: "db".into(),
             octets: text.to_vec(),
         };
@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_reads_the_same() {
+    fn a_written_zone_reads_back_unchanged() {
         let text = "$TTL 60\n@ SOA Ns a\\.b 1 2 3 4 5\n@ NS ns\nx 7 MX 10 Mail\n\\;a\\@\\032 A 192.0.2.1\n\
                     *.b AAAA 2001:db8::1\nt TXT \"a\\\"b\\\\\" \"\" \\200\nt CAA 0 issue \"x\"\n\
                     s HTTPS 1 . alpn=h2\nl LOC 1 2 3 N 4 5 6 E 7m\nh HINFO a b\nu TYPE65280 \\# 0\n\

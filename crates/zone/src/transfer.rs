@@ -10,11 +10,11 @@ use portolan_proto::Rcode;
 use portolan_proto::Rtype;
 use portolan_proto::Section;
 
-pub use incoming::Broken;
-pub use incoming::Incoming;
-pub use incoming::Progress;
-pub use outgoing::Content;
-pub use outgoing::Outgoing;
+pub use incoming::TransferDecoder;
+pub use incoming::TransferError;
+pub use incoming::TransferProgress;
+pub use outgoing::TransferContent;
+pub use outgoing::TransferEncoder;
 
 /// The serial that an answer gives a zone; `None` if its sender does not have that.
 pub fn serial_of(message: &Message, apex: &Name) -> Option<u32> {

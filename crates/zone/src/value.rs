@@ -12,7 +12,7 @@ use data_encoding::HEXUPPER;
 use portolan_proto::Rtype;
 
 use crate::fields;
-use crate::fields::Field;
+use crate::fields::RdataField;
 use crate::parameters;
 
 /// The data of a record for people, as `dig` shows it. What has no such text here is shown as
@@ -20,17 +20,17 @@ use crate::parameters;
 pub fn value_text(rtype: Rtype, rdata: &[u8]) -> String {
     let word = |field, part: &[u8]| match (field, part) {
         // RFC 8659 §4.1.1: a tag has no quotes.
-        (Field::Text, [_, tag @ ..]) if rtype == Rtype::CAA => Some(escaped(tag)),
+        (RdataField::Text, [_, tag @ ..]) if rtype == Rtype::CAA => Some(escaped(tag)),
         _ => exact_word(field, part).or_else(|| readable_word(field, part)),
     };
-    words(rtype, rdata, word).unwrap_or_else(|| generic(rdata))
+    format_fields(rtype, rdata, word).unwrap_or_else(|| generic(rdata))
 }
 
 /// The text of each part; `None` if one has none, or there are none.
-pub(crate) fn words(
+pub(crate) fn format_fields(
     rtype: Rtype,
     rdata: &[u8],
-    word: impl Fn(Field, &[u8]) -> Option<String>,
+    word: impl Fn(RdataField, &[u8]) -> Option<String>,
 ) -> Option<String> {
     let words = fields::parts(rtype, rdata).map(|(field, part)| word(field, part));
     let mut words: Vec<String> = words.collect::<Option<_>>()?;
@@ -39,16 +39,18 @@ pub(crate) fn words(
 }
 
 /// The text of a part, if every reader makes the same octets of it, whatever they are.
-pub(crate) fn exact_word(field: Field, part: &[u8]) -> Option<String> {
+pub(crate) fn exact_word(field: RdataField, part: &[u8]) -> Option<String> {
     Some(match field {
-        Field::Byte | Field::Short | Field::Long | Field::Time => number(part).to_string(),
-        Field::Name => name(part),
-        Field::Text | Field::Texts => {
+        RdataField::Byte | RdataField::Short | RdataField::Long | RdataField::Time => {
+            number(part).to_string()
+        }
+        RdataField::Name => name(part),
+        RdataField::Text | RdataField::Texts => {
             let texts = strings(part)?.into_iter().map(quoted);
             texts.collect::<Vec<_>>().join(" ")
         }
-        Field::V4 => Ipv4Addr::from(<[u8; 4]>::try_from(part).ok()?).to_string(),
-        Field::V6 => Ipv6Addr::from(<[u8; 16]>::try_from(part).ok()?).to_string(),
+        RdataField::V4 => Ipv4Addr::from(<[u8; 4]>::try_from(part).ok()?).to_string(),
+        RdataField::V6 => Ipv6Addr::from(<[u8; 16]>::try_from(part).ok()?).to_string(),
         _ => return None,
     })
 }
@@ -83,23 +85,25 @@ pub(crate) fn name(wire: &[u8]) -> String {
 }
 
 /// The text of a part that has no exact one.
-fn readable_word(field: Field, part: &[u8]) -> Option<String> {
+fn readable_word(field: RdataField, part: &[u8]) -> Option<String> {
     Some(match field {
-        Field::Algorithm | Field::Certificate | Field::Scheme => number(part).to_string(),
-        Field::Rtype => Rtype(u16::from_be_bytes(part.try_into().ok()?)).to_string(),
-        Field::Date => {
+        RdataField::Algorithm | RdataField::Certificate | RdataField::Scheme => {
+            number(part).to_string()
+        }
+        RdataField::Rtype => Rtype(u16::from_be_bytes(part.try_into().ok()?)).to_string(),
+        RdataField::Date => {
             let time = UNIX_EPOCH + Duration::from_secs(number(part));
             let text = humantime::format_rfc3339_seconds(time).to_string();
             text.chars().filter(char::is_ascii_digit).collect()
         }
-        Field::LongText => quoted(part),
-        Field::Hex => HEXUPPER.encode(part),
-        Field::Base64 => BASE64.encode(part),
-        Field::Salt if part == [0] => "-".to_owned(),
-        Field::Salt => HEXUPPER.encode(part.get(1..)?),
-        Field::Hash => BASE32HEX_NOPAD.encode(part.get(1..)?),
-        Field::Types => types(part)?,
-        Field::Parameters => service_parameters(part)?,
+        RdataField::LongText => quoted(part),
+        RdataField::Hex => HEXUPPER.encode(part),
+        RdataField::Base64 => BASE64.encode(part),
+        RdataField::Salt if part == [0] => "-".to_owned(),
+        RdataField::Salt => HEXUPPER.encode(part.get(1..)?),
+        RdataField::Hash => BASE32HEX_NOPAD.encode(part.get(1..)?),
+        RdataField::Types => types(part)?,
+        RdataField::Parameters => service_parameters(part)?,
         _ => return None,
     })
 }
@@ -150,9 +154,9 @@ fn parameter(key: u16, value: &[u8]) -> Option<String> {
             )))
         }),
         parameters::ALPN => Some(quoted(&strings(value)?.join(&b','))),
-        parameters::PORT | parameters::GROUPS => list(2, &|it| exact_word(Field::Short, it)),
-        parameters::IPV4HINT => list(4, &|it| exact_word(Field::V4, it)),
-        parameters::IPV6HINT => list(16, &|it| exact_word(Field::V6, it)),
+        parameters::PORT | parameters::GROUPS => list(2, &|it| exact_word(RdataField::Short, it)),
+        parameters::IPV4HINT => list(4, &|it| exact_word(RdataField::V4, it)),
+        parameters::IPV6HINT => list(16, &|it| exact_word(RdataField::V6, it)),
         parameters::ECH => Some(BASE64.encode(value)),
         _ => Some(quoted(value)),
     }

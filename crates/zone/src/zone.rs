@@ -15,17 +15,17 @@ use sha2::Sha256;
 
 use crate::build;
 use crate::dnssec::signer::Signer;
-use crate::key::Key;
+use crate::key::NameKey;
 use crate::master;
-use crate::master::Include;
-use crate::master::Mistake;
-use crate::master::Source;
-use crate::master::Warning;
+use crate::master::IncludeLoader;
+use crate::master::InputFile;
+use crate::master::ParseError;
+use crate::master::ZoneWarning;
 use crate::nsec3::Nsec3Chain;
 use crate::nsec3::Nsec3Error;
-use crate::tree::Change;
-use crate::tree::Node;
-use crate::tree::Tree;
+use crate::tree::NameTree;
+use crate::tree::NodeChange;
+use crate::tree::ZoneNode;
 
 /// All records of a zone at one time. A change makes another zone, which shares with
 /// this one what stays.
@@ -34,7 +34,7 @@ pub struct Zone {
     /// The name that all others are below.
     apex: Name,
     /// The names that have records.
-    tree: Tree,
+    tree: NameTree,
     /// An index of the same names, if the apex has NSEC3 parameters.
     nsec3: Option<Nsec3Chain>,
     /// Whether a name may be below a zone cut or a DNAME.
@@ -49,11 +49,11 @@ pub struct Zone {
 
 /// A zone that was read.
 #[derive(Debug)]
-pub struct Loaded {
+pub struct LoadedZone {
     /// The zone.
     pub zone: Zone,
     /// What was left out or changed.
-    pub warnings: Vec<Warning>,
+    pub warnings: Vec<ZoneWarning>,
     /// The files it was read from, its own first: those to watch.
     pub files: Vec<Arc<str>>,
 }
@@ -81,11 +81,15 @@ impl Zone {
     /// # Errors
     ///
     /// The first mistake; a file is taken whole or not at all.
-    pub fn read(apex: &Name, file: Source, include: &mut Include<'_>) -> Result<Loaded, Mistake> {
+    pub fn read(
+        apex: &Name,
+        file: InputFile,
+        include: &mut IncludeLoader<'_>,
+    ) -> Result<LoadedZone, ParseError> {
         let mut records = master::read(apex, file, include)?;
-        let nodes = build::nodes(apex, &mut records)?;
-        Ok(Loaded {
-            zone: Self::of(apex.clone(), Tree::of(&nodes)),
+        let nodes = build::build_nodes(apex, &mut records)?;
+        Ok(LoadedZone {
+            zone: Self::from_tree(apex.clone(), NameTree::from_sorted(&nodes)),
             warnings: records.warnings,
             files: records.files,
         })
@@ -100,23 +104,23 @@ impl Zone {
     pub fn from_records(
         apex: &Name,
         records: impl IntoIterator<Item = ReplyRecord>,
-    ) -> Result<Loaded, Mistake> {
+    ) -> Result<LoadedZone, ParseError> {
         let records = records
             .into_iter()
             .filter(|record| record.class == Class::IN);
-        let mut found = master::taken(apex, records)?;
-        let nodes = build::nodes(apex, &mut found)?;
-        Ok(Loaded {
-            zone: Self::of(apex.clone(), Tree::of(&nodes)),
+        let mut found = master::from_wire_records(apex, records)?;
+        let nodes = build::build_nodes(apex, &mut found)?;
+        Ok(LoadedZone {
+            zone: Self::from_tree(apex.clone(), NameTree::from_sorted(&nodes)),
             warnings: found.warnings,
             files: found.files,
         })
     }
 
     /// The zone with these names.
-    fn of(apex: Name, tree: Tree) -> Self {
+    fn from_tree(apex: Name, tree: NameTree) -> Self {
         let (records, digest) = tree.nodes().fold((0, 0_u64), |(records, sum), node| {
-            let (more, digest) = figures(node);
+            let (more, digest) = count_and_digest(node);
             (records + more, sum.wrapping_add(digest))
         });
         let has_cuts = tree.nodes().any(|node| is_cut(node));
@@ -138,7 +142,7 @@ impl Zone {
 
     /// The RRset of a name and type, whatever stands above it.
     pub fn rrset(&self, owner: &Name, rtype: Rtype) -> Option<RrsetRef<'_>> {
-        let key = Key::of(owner, &self.apex)?;
+        let key = NameKey::from_name(owner, &self.apex)?;
         self.tree.node(key.octets())?.set(rtype)
     }
 
@@ -190,9 +194,9 @@ impl Zone {
                 _ => set.clone(),
             });
             let (key, sets) = (node.key.clone(), sets.collect());
-            (key.clone(), Some(Arc::new(Node { key, sets })))
+            (key.clone(), Some(Arc::new(ZoneNode { key, sets })))
         });
-        self.with(top.as_slice())
+        self.with_changes(top.as_slice())
     }
 
     /// What signs its answers, if it is signed here.
@@ -232,7 +236,7 @@ impl Zone {
     }
 
     /// The names.
-    pub(crate) fn tree(&self) -> &Tree {
+    pub(crate) fn tree(&self) -> &NameTree {
         &self.tree
     }
 
@@ -242,16 +246,19 @@ impl Zone {
     }
 
     /// The zone after changes, which stand in order.
-    pub(crate) fn with(&self, changes: &[Change]) -> Self {
+    pub(crate) fn with_changes(&self, changes: &[NodeChange]) -> Self {
         let (mut records, mut digest) = (self.records, self.digest);
         for (key, node) in changes {
-            let before = self.tree.node(key.octets()).map_or((0, 0), figures);
-            let after = node.as_ref().map_or((0, 0), |node| figures(node));
+            let before = self
+                .tree
+                .node(key.octets())
+                .map_or((0, 0), count_and_digest);
+            let after = node.as_ref().map_or((0, 0), |node| count_and_digest(node));
             records = records - before.0 + after.0;
             digest = digest.wrapping_sub(before.1).wrapping_add(after.1);
         }
         let mut changed = changes.iter().filter_map(|(_, node)| node.as_ref());
-        let tree = self.tree.with(changes);
+        let tree = self.tree.with_changes(changes);
         Self {
             apex: self.apex.clone(),
             // A cut that went leaves nothing but a look too many.
@@ -278,7 +285,7 @@ impl fmt::Debug for Zone {
 }
 
 /// How many records a name has, and the sum of their digests. The serial is left out.
-fn figures(node: &Node) -> (usize, u64) {
+fn count_and_digest(node: &ZoneNode) -> (usize, u64) {
     let mut figures = (0, 0_u64);
     for set in &node.sets {
         let unnumbered = (set.rtype() == Rtype::SOA).then(|| renumbered(set, 0));
@@ -335,7 +342,7 @@ pub(crate) fn to_record(section: Section, owner: &Name, record: &[u8]) -> Option
 }
 
 /// Whether names below this one are not answered from the zone.
-pub(crate) fn is_cut(node: &Node) -> bool {
+pub(crate) fn is_cut(node: &ZoneNode) -> bool {
     let is_apex = node.key.octets().is_empty();
     node.has(Rtype::DNAME) || !is_apex && node.has(Rtype::NS)
 }
@@ -346,7 +353,7 @@ mod tests {
 
     /// The zone `example.org` from its file.
     fn zone(text: &str) -> Zone {
-        let source = Source {
+        let source = InputFile {
             name: "db".into(),
             octets: text.as_bytes().to_vec(),
         };
@@ -360,7 +367,7 @@ mod tests {
     const ZONE: &str = "$TTL 60\n@ SOA a b 1 2 3 4 5\n@ NS a\na A 192.0.2.1\na A 192.0.2.2\n";
 
     #[test]
-    fn a_digest_tells_contents_apart_and_not_serials() {
+    fn the_digest_depends_on_content_but_not_on_the_serial() {
         let known = zone(ZONE);
         let same = zone("$TTL 60\na A 192.0.2.2\na A 192.0.2.1\n@ SOA a b 9 2 3 4 5\n@ NS a\n");
         assert_eq!(known.digest(), same.digest());
@@ -375,7 +382,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_serial_is_written_anew() {
+    fn with_serial_changes_only_the_serial() {
         let zone = zone(ZONE).with_serial(7);
         let expected = SoaTimes {
             serial: 7,
@@ -403,9 +410,9 @@ mod tests {
         assert_eq!(again.digest(), zone.digest());
         // An address of three octets.
         records.last_mut().unwrap().rdata.pop();
-        let mistake = Zone::from_records(zone.apex(), records).unwrap_err();
+        let error = Zone::from_records(zone.apex(), records).unwrap_err();
         assert_eq!(
-            mistake.to_string(),
+            error.to_string(),
             "a.example.org.: invalid RDATA for type A"
         );
         assert!(Zone::from_records(zone.apex(), []).is_err());

@@ -3,36 +3,36 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use portolan_proto::DecodedReply;
 use portolan_proto::Name;
 use portolan_proto::Rcode;
-use portolan_proto::Reply;
 use portolan_proto::ReplyRecord;
 use portolan_proto::Rtype;
 use portolan_proto::Section;
 
-use crate::Absence;
-use crate::Answer;
-use crate::End;
-use crate::Question;
+use crate::LookupOutcome;
+use crate::Unavailable;
 use crate::Zone;
+use crate::ZoneAnswer;
+use crate::ZoneQuery;
 use crate::zone::to_record;
 
 /// Zones by apex. Immutable while it is served, and cheap to clone for a change.
 #[derive(Clone, Debug, Default)]
-pub struct Zones {
+pub struct ZoneMap {
     /// Each zone, or why it is not there.
-    by_apex: BTreeMap<Name, Result<Arc<Zone>, Absence>>,
+    by_apex: BTreeMap<Name, Result<Arc<Zone>, Unavailable>>,
     /// Why the latest text of a zone was not taken.
-    mistakes: BTreeMap<Name, String>,
+    load_errors: BTreeMap<Name, String>,
     /// The serials in the zones' files, which may be lower than those of the zones.
     file_serials: BTreeMap<Name, u32>,
 }
 
 // === impl Zones ===
 
-impl Zones {
+impl ZoneMap {
     /// Puts a zone in the place of what its apex had.
-    pub fn insert(&mut self, apex: Name, zone: Result<Arc<Zone>, Absence>) {
+    pub fn insert(&mut self, apex: Name, zone: Result<Arc<Zone>, Unavailable>) {
         self.by_apex.insert(apex, zone);
     }
 
@@ -45,13 +45,13 @@ impl Zones {
     }
 
     /// Notes why the latest text of a zone was not taken.
-    pub fn note_mistake(&mut self, apex: Name, mistake: String) {
-        self.mistakes.insert(apex, mistake);
+    pub fn set_load_error(&mut self, apex: Name, error: String) {
+        self.load_errors.insert(apex, error);
     }
 
     /// Why the latest text of a zone was not taken.
-    pub fn mistake(&self, apex: &Name) -> Option<&str> {
-        self.mistakes.get(apex).map(String::as_str)
+    pub fn load_error(&self, apex: &Name) -> Option<&str> {
+        self.load_errors.get(apex).map(String::as_str)
     }
 
     /// Records the serial that is written in the file of a zone.
@@ -75,14 +75,14 @@ impl Zones {
     }
 
     /// Why the zone of an apex is not there.
-    pub fn absence(&self, apex: &Name) -> Option<Absence> {
+    pub fn unavailable_reason(&self, apex: &Name) -> Option<Unavailable> {
         self.by_apex.get(apex)?.as_ref().err().copied()
     }
 
     /// All apexes, and their zones or why they are not there.
-    pub fn iter(&self) -> impl Iterator<Item = (&Name, Result<&Arc<Zone>, Absence>)> {
+    pub fn iter(&self) -> impl Iterator<Item = (&Name, Result<&Arc<Zone>, Unavailable>)> {
         let zones = self.by_apex.iter();
-        zones.map(|(apex, zone)| (apex, zone.as_ref().map_err(|absence| *absence)))
+        zones.map(|(apex, zone)| (apex, zone.as_ref().map_err(|reason| *reason)))
     }
 
     /// The apex of the zone that a name is in, the longest.
@@ -92,37 +92,37 @@ impl Zones {
 
     /// Answers a question from the closest zone and follows aliases from one zone into
     /// another; `None` if no zone has the name.
-    pub fn answer(&self, qname: &Name, qtype: Rtype, dnssec_ok: bool) -> Option<Answer> {
+    pub fn answer(&self, qname: &Name, qtype: Rtype, dnssec_ok: bool) -> Option<ZoneAnswer> {
         let mut name = qname.clone();
-        let mut before: Option<Reply> = None;
+        let mut before: Option<DecodedReply> = None;
         let mut unsigned = Vec::new();
-        for _ in 0..MAX_ZONES {
+        for _ in 0..MAX_ZONE_HOPS {
             let Some((apex, zone)) = self.closest(&name, qtype) else {
                 let reply = before?;
-                let end = End::Outside { target: name };
-                return Some(Answer {
+                let outcome = LookupOutcome::Outside { target: name };
+                return Some(ZoneAnswer {
                     reply,
-                    end,
+                    outcome,
                     unsigned,
                 });
             };
             let zone = match zone {
                 Ok(zone) => zone,
-                Err(absence) => return Some(failed(End::Absent(*absence))),
+                Err(reason) => return Some(servfail(LookupOutcome::Absent(*reason))),
             };
-            let is_closer = |name: &Name| {
+            let has_closer_zone = |name: &Name| {
                 let closest = self.closest(name, qtype);
                 closest.is_some_and(|(closest, _)| closest != apex)
             };
-            let question = Question {
+            let question = ZoneQuery {
                 qname: &name,
                 qtype,
                 dnssec_ok,
-                is_closer: &is_closer,
+                has_closer_zone: &has_closer_zone,
             };
-            let Answer {
+            let ZoneAnswer {
                 reply,
-                mut end,
+                mut outcome,
                 unsigned: more,
             } = zone.answer(question)?;
             if unsigned.is_empty() {
@@ -130,10 +130,10 @@ impl Zones {
             } else {
                 unsigned.extend(more);
             }
-            if end == End::Loop {
-                return Some(failed(end));
+            if outcome == LookupOutcome::Loop {
+                return Some(servfail(outcome));
             }
-            if let (Some(_), End::Denied { passes }) = (&before, &mut end) {
+            if let (Some(_), LookupOutcome::Denied { passes }) = (&before, &mut outcome) {
                 // The question itself has an answer: its alias.
                 *passes = false;
             }
@@ -146,17 +146,17 @@ impl Zones {
                 }
                 None => reply,
             };
-            let End::Outside { target } = end else {
-                return Some(Answer {
+            let LookupOutcome::Outside { target } = outcome else {
+                return Some(ZoneAnswer {
                     reply,
-                    end,
+                    outcome,
                     unsigned,
                 });
             };
             name = target;
             before = Some(reply);
         }
-        Some(failed(End::Loop))
+        Some(servfail(LookupOutcome::Loop))
     }
 
     /// Returns the NS records of the zone that a name is in, for the authority section.
@@ -172,7 +172,11 @@ impl Zones {
 
     /// The zone that a name is in, the one with the longest apex. The DS records of an
     /// apex are in the zone above it, if that is here (RFC 4035 §3.1.4.1).
-    fn closest(&self, name: &Name, qtype: Rtype) -> Option<(&Name, &Result<Arc<Zone>, Absence>)> {
+    fn closest(
+        &self,
+        name: &Name,
+        qtype: Rtype,
+    ) -> Option<(&Name, &Result<Arc<Zone>, Unavailable>)> {
         let closest = self.at_or_above(name.clone())?;
         if qtype == Rtype::DS && closest.0 == name {
             let above = name.parent().and_then(|above| self.at_or_above(above));
@@ -182,7 +186,7 @@ impl Zones {
     }
 
     /// The longest apex that a name has at or above it.
-    fn at_or_above(&self, mut name: Name) -> Option<(&Name, &Result<Arc<Zone>, Absence>)> {
+    fn at_or_above(&self, mut name: Name) -> Option<(&Name, &Result<Arc<Zone>, Unavailable>)> {
         loop {
             if let Some(found) = self.by_apex.get_key_value(&name) {
                 return Some(found);
@@ -193,20 +197,20 @@ impl Zones {
 }
 
 /// A failure.
-fn failed(end: End) -> Answer {
-    let reply = Reply {
+fn servfail(outcome: LookupOutcome) -> ZoneAnswer {
+    let reply = DecodedReply {
         rcode: Rcode::SERVFAIL,
-        ..Reply::default()
+        ..DecodedReply::default()
     };
-    Answer {
+    ZoneAnswer {
         reply,
-        end,
+        outcome,
         unsigned: Vec::new(),
     }
 }
 
 /// Most zones that the aliases of one question may lead through.
-const MAX_ZONES: usize = 8;
+const MAX_ZONE_HOPS: usize = 8;
 
 #[cfg(test)]
 mod tests {
@@ -214,14 +218,14 @@ mod tests {
     use portolan_proto::Flags;
 
     use super::*;
-    use crate::Source;
+    use crate::InputFile;
 
     /// Zones from their files, without what all have.
-    fn zones(files: &[(&str, &str)]) -> Zones {
-        let mut zones = Zones::default();
+    fn zones(files: &[(&str, &str)]) -> ZoneMap {
+        let mut zones = ZoneMap::default();
         for (apex, text) in files {
             let apex: Name = apex.parse().unwrap();
-            let source = Source {
+            let source = InputFile {
                 name: "db".into(),
                 octets: format!("$TTL 60\n@ SOA a b 1 2 3 4 5\n{text}").into_bytes(),
             };
@@ -232,8 +236,9 @@ mod tests {
     }
 
     /// The code, the end, and the owners and types of the records.
-    fn ask(zones: &Zones, name: &str, qtype: Rtype) -> String {
-        let Some(Answer { reply, end, .. }) = zones.answer(&name.parse().unwrap(), qtype, false)
+    fn query(zones: &ZoneMap, name: &str, qtype: Rtype) -> String {
+        let Some(ZoneAnswer { reply, outcome, .. }) =
+            zones.answer(&name.parse().unwrap(), qtype, false)
         else {
             return "nothing".to_owned();
         };
@@ -245,7 +250,7 @@ mod tests {
         } else {
             ""
         };
-        format!("{authority}{} {end:?}{records}", reply.rcode)
+        format!("{authority}{} {outcome:?}{records}", reply.rcode)
     }
 
     #[test]
@@ -304,32 +309,35 @@ mod tests {
             ),
             ("example.com", Rtype::A, "nothing"),
         ] {
-            assert_eq!(ask(&zones, name, qtype), expected, "{name} {qtype}");
+            assert_eq!(query(&zones, name, qtype), expected, "{name} {qtype}");
         }
     }
 
     #[test]
-    fn aliases_that_lead_in_a_circle_of_zones_end() {
+    fn a_cname_loop_across_zones_fails() {
         let zones = zones(&[("a", "@ CNAME b.\n"), ("b", "@ CNAME a.\n")]);
-        assert_eq!(ask(&zones, "a", Rtype::A), "SERVFAIL Loop");
+        assert_eq!(query(&zones, "a", Rtype::A), "SERVFAIL Loop");
     }
 
     #[test]
-    fn a_zone_that_is_absent_fails_and_hides_nothing_else() {
+    fn an_unavailable_zone_fails_without_affecting_others() {
         let mut zones = zones(&[("org", "to CNAME www.example.org.\nwww A 192.0.2.1\n")]);
         let apex: Name = "example.org".parse().unwrap();
-        zones.insert(apex.clone(), Err(Absence::NotReady));
+        zones.insert(apex.clone(), Err(Unavailable::NotReady));
         assert_eq!(
-            ask(&zones, "www.example.org", Rtype::A),
+            query(&zones, "www.example.org", Rtype::A),
             "SERVFAIL Absent(NotReady)"
         );
-        assert_eq!(ask(&zones, "to.org", Rtype::A), "SERVFAIL Absent(NotReady)");
         assert_eq!(
-            ask(&zones, "www.org", Rtype::A),
+            query(&zones, "to.org", Rtype::A),
+            "SERVFAIL Absent(NotReady)"
+        );
+        assert_eq!(
+            query(&zones, "www.org", Rtype::A),
             "aa NOERROR Found www.org.A"
         );
-        assert_eq!(Ede::from(Absence::Expired), Ede(24));
+        assert_eq!(Ede::from(Unavailable::Expired), Ede(24));
         zones.remove(&apex);
-        assert!(ask(&zones, "www.example.org", Rtype::A).starts_with("aa NXDOMAIN"));
+        assert!(query(&zones, "www.example.org", Rtype::A).starts_with("aa NXDOMAIN"));
     }
 }

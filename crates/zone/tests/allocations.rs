@@ -6,23 +6,23 @@ use std::alloc::System;
 use std::sync::Arc;
 
 use portolan_proto::{Name, Rtype};
-use portolan_zone::dnssec::{Chained, Policy, Signer, ZoneKey, add_signatures};
-use portolan_zone::{Question, Source, Zone};
+use portolan_zone::dnssec::{ChainedZone, Signer, SigningPolicy, ZoneKey, add_signatures};
+use portolan_zone::{InputFile, Zone, ZoneQuery};
 use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
 
 #[test]
-fn a_signed_answer_allocates_its_further_records_and_one_list() {
+fn a_signed_answer_allocates_only_its_extra_records_and_one_list() {
     for is_compact in [false, true] {
         let chained = chained(is_compact);
         for label in ["one", "many", "none", "w", "x.w"] {
             let qname = format!("{label}.example.org").parse().unwrap();
             for qtype in [Rtype::A, Rtype::TXT] {
                 let [plain, signed] = [false, true].map(|dnssec_ok| {
-                    let question = Question {
+                    let question = ZoneQuery {
                         qname: &qname,
                         qtype,
                         dnssec_ok,
-                        is_closer: &|_| false,
+                        has_closer_zone: &|_| false,
                     };
                     (0..3)
                         .map(|_| overhead(chained.zone(), question))
@@ -39,7 +39,7 @@ fn a_signed_answer_allocates_its_further_records_and_one_list() {
 }
 
 /// The allocations of an answer beyond one for each record.
-fn overhead(zone: &Zone, question: Question<'_>) -> usize {
+fn overhead(zone: &Zone, question: ZoneQuery<'_>) -> usize {
     let region = Region::new(ALLOCATOR);
     let mut answer = zone.answer(question).unwrap();
     for missing in add_signatures(&mut answer.reply, answer.unsigned, NOW).unwrap() {
@@ -50,8 +50,8 @@ fn overhead(zone: &Zone, question: Question<'_>) -> usize {
 }
 
 /// The signed zone.
-fn chained(is_compact: bool) -> Chained {
-    let source = |text: &str| Source {
+fn chained(is_compact: bool) -> ChainedZone {
+    let source = |text: &str| InputFile {
         name: "file".into(),
         octets: text.into(),
     };
@@ -60,7 +60,7 @@ fn chained(is_compact: bool) -> Chained {
     let keys = [Arc::new(
         ZoneKey::read(source(PUBLIC), source(PRIVATE)).unwrap(),
     )];
-    let policy = Policy {
+    let policy = SigningPolicy {
         is_compact,
         has_cds: false,
         is_shared: false,
@@ -69,7 +69,7 @@ fn chained(is_compact: bool) -> Chained {
         cache: Arc::default(),
     };
     let signer = Signer::new(&apex, 60, &keys, policy, Box::new(drop), NOW);
-    Chained::new(&loaded.zone, &Arc::new(signer), None)
+    ChainedZone::new(&loaded.zone, &Arc::new(signer), None)
 }
 
 /// Counts allocations.

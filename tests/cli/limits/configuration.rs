@@ -5,10 +5,10 @@ use std::process::Command;
 
 use anyhow::ensure;
 
-use super::inputs::{Case, block, numbered, pool, snippet, view, with_file, zone};
-use crate::cli::site::BINARY;
+use super::inputs::{LimitCase, block, numbered, pool, snippet, view, with_file, zone};
+use crate::cli::fixture::BINARY;
 
-pub(super) const CASES: &[Case] = &[
+pub(super) const CASES: &[LimitCase] = &[
     ("a configuration file", "the limit is 16 MiB", || {
         vec![("Corefile".to_owned(), "#".repeat((16 << 20) + 1))]
     }),

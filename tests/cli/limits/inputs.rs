@@ -1,10 +1,10 @@
 //! Builders of inputs that exceed a limit.
 
 /// Names and contents of files. The configuration is `Corefile`.
-pub(super) type Files = Vec<(String, String)>;
+pub(super) type InputFiles = Vec<(String, String)>;
 
 /// A row of the manual, the words of the message that name its limit, and an input beyond it.
-pub(super) type Case = (&'static str, &'static str, fn() -> Files);
+pub(super) type LimitCase = (&'static str, &'static str, fn() -> InputFiles);
 
 /// Repeats a text with the numbers from 1 to `count` in place of `@`.
 pub(super) fn numbered(count: usize, text: &str) -> String {
@@ -12,17 +12,17 @@ pub(super) fn numbered(count: usize, text: &str) -> String {
     (1..=count).map(copy).collect()
 }
 
-pub(super) fn block(lines: &str) -> Files {
+pub(super) fn block(lines: &str) -> InputFiles {
     vec![("Corefile".to_owned(), format!("example {{\n{lines}\n}}\n"))]
 }
 
-pub(super) fn with_file(lines: &str, data: String) -> Files {
+pub(super) fn with_file(lines: &str, data: String) -> InputFiles {
     let mut files = block(lines);
     files.push(("data".to_owned(), data));
     files
 }
 
-pub(super) fn snippet(text: &str, imports: usize) -> Files {
+pub(super) fn snippet(text: &str, imports: usize) -> InputFiles {
     let imports = "import s\n".repeat(imports);
     vec![(
         "Corefile".to_owned(),
@@ -30,7 +30,7 @@ pub(super) fn snippet(text: &str, imports: usize) -> Files {
     )]
 }
 
-pub(super) fn view(condition: &str) -> Files {
+pub(super) fn view(condition: &str) -> InputFiles {
     block(&format!("view v {{\nexpr {condition}\n}}"))
 }
 
@@ -39,7 +39,7 @@ pub(super) fn pool(targets: usize) -> String {
     format!("pool p@.example {{\ntarget {targets}\n}}\n")
 }
 
-pub(super) fn zone(lines: &str) -> Files {
+pub(super) fn zone(lines: &str) -> InputFiles {
     let data = format!("@ 60 SOA ns admin 1 60 60 60 60\n{lines}\n");
     let mut files = with_file("file data", data);
     files.push(("empty".to_owned(), String::new()));

@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::ensure;
 use portolan_testkit::process::{clock, free_port, pause};
 
-use super::inputs::{Case, Files, block, numbered, with_file, zone};
+use super::inputs::{InputFiles, LimitCase, block, numbered, with_file, zone};
 use crate::support::portolan;
 
 /// How long a debug build may take to read thousands of files on a busy machine.
@@ -13,7 +13,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 
 const SOA: &str = "@ 60 SOA ns admin 1 60 60 60 60\n";
 
-pub(super) const CASES: &[Case] = &[
+pub(super) const CASES: &[LimitCase] = &[
     (
         "a file of certificates or of a private key",
         "the limit is 16 MiB",
@@ -111,7 +111,7 @@ fn an_input_beyond_a_limit_is_logged_with_the_limit() -> anyhow::Result<()> {
 }
 
 /// Returns a block and `count` empty files, which have a number in place of the `@` in `name`.
-fn with_files(lines: &str, count: usize, name: &str) -> Files {
+fn with_files(lines: &str, count: usize, name: &str) -> InputFiles {
     let file = |number: usize| (name.replace('@', &number.to_string()), String::new());
     block(lines)
         .into_iter()
@@ -119,7 +119,7 @@ fn with_files(lines: &str, count: usize, name: &str) -> Files {
         .collect()
 }
 
-fn traefik(text: String) -> Files {
+fn traefik(text: String) -> InputFiles {
     let mut files = block("traefik-externals {\ndirectory routers\nhost_ip 192.0.2.1\n}");
     files.push(("routers/a.yml".to_owned(), text));
     files

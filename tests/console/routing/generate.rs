@@ -36,7 +36,7 @@ const BINDS: [&str; 4] = ["127.0.0.1", "127.0.0.1", "127.0.0.2", "127.0.0.1 127.
 
 /// A configuration, with what the test has to know about it.
 #[derive(Debug, Default)]
-pub(super) struct Case {
+pub(super) struct RoutingCase {
     pub(super) corefile: String,
     pub(super) files: Vec<(String, String)>,
     /// The name and the address of each container.
@@ -51,9 +51,9 @@ pub(super) struct Case {
     pub(super) has_zone_fallthrough: bool,
 }
 
-struct Generator<'a> {
+struct RoutingCaseGenerator<'a> {
     state: u64,
-    case: Case,
+    case: RoutingCase,
     /// The upstream at index N answers 198.51.N.1.
     upstreams: &'a [SocketAddr],
     forwards: usize,
@@ -61,10 +61,10 @@ struct Generator<'a> {
 }
 
 /// Returns the configuration for a seed. `engine` is the address of the Docker Engine.
-pub(super) fn generate(seed: u64, upstreams: &[SocketAddr], engine: &str) -> Case {
-    let mut generator = Generator {
+pub(super) fn generate(seed: u64, upstreams: &[SocketAddr], engine: &str) -> RoutingCase {
+    let mut generator = RoutingCaseGenerator {
         state: seed,
-        case: Case::default(),
+        case: RoutingCase::default(),
         upstreams,
         forwards: 0,
         addresses: 0,
@@ -85,7 +85,7 @@ pub(super) fn generate(seed: u64, upstreams: &[SocketAddr], engine: &str) -> Cas
 
 // === impl Generator ===
 
-impl Generator<'_> {
+impl RoutingCaseGenerator<'_> {
     fn block(&mut self, zones: &[&str], engine: Option<&str>) {
         let is_first = self.case.corefile.is_empty();
         let keys: Vec<String> = zones.iter().map(|zone| format!("{zone}:@dns")).collect();

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use super::rng::Rng;
-use super::world::ZONES;
+use super::test_zones::ZONES;
 
 /// A question, and how it is put.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Case {
+pub(super) struct QueryCase {
     /// Name, in the spelling to send.
     pub(super) name: String,
     /// Type.
@@ -28,7 +28,7 @@ pub(super) struct Case {
 }
 
 /// How many are asked.
-pub(super) const COUNT: usize = 1200;
+pub(super) const QUERY_COUNT: usize = 1200;
 
 /// All types that a zone has, and three that it has not.
 pub(super) const TYPES: &[u16] = &[
@@ -90,7 +90,7 @@ const NAMES: &[&str] = &[
 ];
 
 /// Names that are in none of these zones.
-const ELSEWHERE: &[(&str, u16)] = &[
+const OUTSIDE_QUERIES: &[(&str, u16)] = &[
     (".", 2),
     (".", 6),
     (".", 48),
@@ -113,37 +113,37 @@ const ELSEWHERE: &[(&str, u16)] = &[
 ];
 
 /// Draws the questions.
-pub(super) fn draw(seed: u64) -> Vec<Case> {
+pub(super) fn generate(seed: u64) -> Vec<QueryCase> {
     let mut rng = Rng::new(seed);
     let mut cases = BTreeSet::new();
     for (apex, _) in ZONES {
         for qtype in TYPES {
-            cases.insert(Case::new(&mut rng, &under("all", apex), *qtype));
+            cases.insert(QueryCase::new(&mut rng, &under("all", apex), *qtype));
         }
         for name in NAMES {
             let qtype = *rng.pick(TYPES);
             for qtype in [1, 28, qtype] {
-                cases.insert(Case::new(&mut rng, &under(name, apex), qtype));
+                cases.insert(QueryCase::new(&mut rng, &under(name, apex), qtype));
             }
         }
         // What is said to these depends on what else was asked of the name.
-        cases.insert(Case::new(&mut rng, &under("any", apex), 255));
-        cases.insert(Case::new(&mut rng, &under("rrsig", apex), 46));
+        cases.insert(QueryCase::new(&mut rng, &under("any", apex), 255));
+        cases.insert(QueryCase::new(&mut rng, &under("rrsig", apex), 46));
     }
-    for (name, qtype) in ELSEWHERE {
-        cases.insert(Case::new(&mut rng, name, *qtype));
+    for (name, qtype) in OUTSIDE_QUERIES {
+        cases.insert(QueryCase::new(&mut rng, name, *qtype));
     }
-    while cases.len() < COUNT {
+    while cases.len() < QUERY_COUNT {
         let (apex, _) = rng.pick(&ZONES);
         let qtype = match rng.below(3) {
             0 => *rng.pick(&[1, 16, 65]),
             _ => *rng.pick(TYPES),
         };
         let name = under(rng.pick::<&str>(NAMES), apex);
-        cases.insert(Case::new(&mut rng, &name, qtype));
+        cases.insert(QueryCase::new(&mut rng, &name, qtype));
     }
     // In an order by chance.
-    let mut cases: Vec<Case> = cases.into_iter().collect();
+    let mut cases: Vec<QueryCase> = cases.into_iter().collect();
     for index in (1..cases.len()).rev() {
         cases.swap(index, rng.below(index + 1));
     }
@@ -152,7 +152,7 @@ pub(super) fn draw(seed: u64) -> Vec<Case> {
 
 // === impl Case ===
 
-impl Case {
+impl QueryCase {
     /// A question that is put by chance.
     fn new(rng: &mut Rng, name: &str, qtype: u16) -> Self {
         let edns = rng.percent(70).then(|| *rng.pick(&[512, 1232, 4096]));
@@ -167,7 +167,7 @@ impl Case {
             recursion_desired: true,
         };
         if rng.percent(50) {
-            case.name = spell(rng, name);
+            case.name = randomize_case(rng, name);
         }
         case
     }
@@ -206,7 +206,7 @@ impl Case {
     }
 }
 
-impl fmt::Display for Case {
+impl fmt::Display for QueryCase {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} TYPE{}", self.name, self.qtype)?;
         if self.qclass != 1 {
@@ -269,7 +269,7 @@ fn under(name: &str, apex: &str) -> String {
 }
 
 /// A name in upper and lower case by chance.
-fn spell(rng: &mut Rng, name: &str) -> String {
+fn randomize_case(rng: &mut Rng, name: &str) -> String {
     name.chars()
         .map(|letter| {
             if rng.percent(50) {

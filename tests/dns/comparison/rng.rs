@@ -28,8 +28,8 @@ impl Rng {
     }
 
     /// Whether something happens that does so this often in a hundred times.
-    pub(super) fn percent(&mut self, often: usize) -> bool {
-        self.below(100) < often
+    pub(super) fn percent(&mut self, chance: usize) -> bool {
+        self.below(100) < chance
     }
 
     /// One of several.

@@ -6,17 +6,17 @@ use anyhow::ensure;
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
-use portolan_testkit::process::Launch;
+use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::process::pause;
 
-use super::keys::Key;
-use super::site::Plan;
-use super::site::Site;
-use super::site::ZONE;
-use super::site::has;
+use super::fixture::SignedZoneFixture;
+use super::fixture::SignedZoneOptions;
+use super::fixture::ZONE;
+use super::fixture::check_contains;
+use super::keys::DnssecKeyFiles;
 use super::validators::Validators;
-use super::validators::are_there;
-use super::validators::usual_key;
+use super::validators::default_key;
+use super::validators::validators_installed;
 use crate::dns::answer::rcode;
 
 /// Questions about each kind of record, and a part of each answer.
@@ -38,11 +38,11 @@ pub(super) const RECORDS: [(&str, &str); 13] = [
 
 #[test]
 fn every_record_and_every_gap_validates() -> anyhow::Result<()> {
-    let Some((site, key)) = Site::usual("")? else {
+    let Some((fixture, key)) = SignedZoneFixture::with_default_key("")? else {
         return Ok(());
     };
-    site.run("app")?;
-    let validators = Validators::new(site.addr(), &key)?;
+    fixture.run("app")?;
+    let validators = Validators::new(fixture.addr(), &key)?;
     for (question, expected) in RECORDS {
         validators.secure(question, expected)?;
     }
@@ -53,17 +53,17 @@ fn every_record_and_every_gap_validates() -> anyhow::Result<()> {
     {
         validators.secure(&format!("{name} A"), "NXDOMAIN")?;
     }
-    site.says("nobody A", &["NXDOMAIN", "!RRSIG", "!NSEC"])?;
-    site.says("mail RRSIG +bufsize=512 +ignore", &[" tc"])?;
-    site.says("ns A +dnssec +tcp", &["RRSIG A 13 3 60"])
+    fixture.check_response("nobody A", &["NXDOMAIN", "!RRSIG", "!NSEC"])?;
+    fixture.check_response("mail RRSIG +bufsize=512 +ignore", &[" tc"])?;
+    fixture.check_response("ns A +dnssec +tcp", &["RRSIG A 13 3 60"])
 }
 
 #[test]
 fn names_in_mixed_case_validate() -> anyhow::Result<()> {
-    let Some((site, key)) = Site::usual("")? else {
+    let Some((fixture, key)) = SignedZoneFixture::with_default_key("")? else {
         return Ok(());
     };
-    let validators = Validators::new(site.addr(), &key)?;
+    let validators = Validators::new(fixture.addr(), &key)?;
     for question in ["mAiL MX", "MAIL HTTPS", "WwW A", "NoBody A", "X.WiLd A"] {
         validators.secure(question, "")?;
     }
@@ -72,15 +72,15 @@ fn names_in_mixed_case_validate() -> anyhow::Result<()> {
 
 #[test]
 fn a_denied_type_hides_no_other_one() -> anyhow::Result<()> {
-    let Some(key) = usual_key()? else {
+    let Some(key) = default_key()? else {
         return Ok(());
     };
     for dnssec in ["denial nsec", "denial compact"] {
-        let site = Site::with_properties(&[&key], dnssec)?;
-        let validators = Validators::new(site.addr(), &key)?;
+        let fixture = SignedZoneFixture::with_properties(&[&key], dnssec)?;
+        let validators = Validators::new(fixture.addr(), &key)?;
         validators.secure("mail AAAA", "ANSWER: 0")?;
         for (rtype, expected) in [("MX", "MX 20"), ("TXT", "Some Text"), ("HTTPS", "alpn")] {
-            has(
+            check_contains(
                 &validators.unbound(&format!("mail {rtype}"))?,
                 &[" ad;", expected],
             )?;
@@ -90,14 +90,14 @@ fn a_denied_type_hides_no_other_one() -> anyhow::Result<()> {
 }
 
 #[test]
-fn timing_a_name_that_was_denied_is_there_after_five_seconds() -> anyhow::Result<()> {
-    let Some((site, key)) = Site::usual("")? else {
+fn timing_a_denied_name_resolves_within_five_seconds_of_being_added() -> anyhow::Result<()> {
+    let Some((fixture, key)) = SignedZoneFixture::with_default_key("")? else {
         return Ok(());
     };
-    let validators = Validators::new(site.addr(), &key)?;
+    let validators = Validators::new(fixture.addr(), &key)?;
     validators.secure("new A", "NXDOMAIN")?;
-    site.run("new")?;
-    site.says("new0 A +dnssec", &[" 5 IN SOA", " 5 IN NSEC", "! 60 IN"])?;
+    fixture.run("new")?;
+    fixture.check_response("new0 A +dnssec", &[" 5 IN SOA", " 5 IN NSEC", "! 60 IN"])?;
     // Unbound counts in whole seconds, the last one included.
     pause(Duration::from_secs(6));
     validators.secure("new A", "192.0.2.10")
@@ -105,10 +105,13 @@ fn timing_a_name_that_was_denied_is_there_after_five_seconds() -> anyhow::Result
 
 #[test]
 fn delegations_are_secure_with_a_ds_and_insecure_without() -> anyhow::Result<()> {
-    if !are_there() {
+    if !validators_installed() {
         return Ok(());
     }
-    let (key, child) = (Key::usual()?, Key::new("-a 15 -f KSK kid.example.org")?);
+    let (key, child) = (
+        DnssecKeyFiles::recommended()?,
+        DnssecKeyFiles::new("-a 15 -f KSK kid.example.org")?,
+    );
     let parent = format!(
         "{ZONE}kid NS ns\n{}\nplain NS ns\n*.far CNAME mail.kid\n",
         child.ds()?
@@ -118,37 +121,40 @@ fn delegations_are_secure_with_a_ds_and_insecure_without() -> anyhow::Result<()>
          plain.example.org:PORT {{\nfile child\n}}\n",
         child.stem
     );
-    let launch = |launch: Launch| launch.file("db", &parent).file("child", ZONE);
-    let site = beside(&key, blocks, &launch)?;
-    let validators = Validators::new(site.addr(), &key)?;
+    let launch = |launch: ProcessBuilder| launch.file("db", &parent).file("child", ZONE);
+    let fixture = start_with_blocks(&key, blocks, &launch)?;
+    let validators = Validators::new(fixture.addr(), &key)?;
     validators.secure("mail.kid A", "192.0.2.2")?;
     validators.secure("x.far A", "192.0.2.2")?;
-    has(
+    check_contains(
         &validators.delv("mail.plain A")?,
         &["unsigned answer", "192.0.2.2"],
     )?;
-    has(
+    check_contains(
         &validators.unbound("mail.plain A")?,
         &["! ad;", "192.0.2.2"],
     )?;
     let proof = "NSEC plain.example.org. NS RRSIG NSEC";
-    site.says(
+    fixture.check_response(
         "x.open A +dnssec",
         &[proof, "192.0.2.7", "!RRSIG NS ", "!RRSIG A "],
     )?;
-    site.says("x.safe A +dnssec", &["RRSIG DS", "!NSEC", "!RRSIG NS "])
+    fixture.check_response("x.safe A +dnssec", &["RRSIG DS", "!NSEC", "!RRSIG NS "])
 }
 
 #[test]
 fn an_alias_of_a_wildcard_keeps_its_proof_on_the_way_to_another_block() -> anyhow::Result<()> {
-    if !are_there() {
+    if !validators_installed() {
         return Ok(());
     }
     let zone = format!("{ZONE}*.far CNAME mail.example.net.\n");
-    let launch = |launch: Launch| launch.file("db", &zone);
-    let (key, blocks) = (Key::usual()?, "example.net:PORT {\nfile db\n}\n");
-    let site = beside(&key, blocks, &launch)?;
-    site.says(
+    let launch = |launch: ProcessBuilder| launch.file("db", &zone);
+    let (key, blocks) = (
+        DnssecKeyFiles::recommended()?,
+        "example.net:PORT {\nfile db\n}\n",
+    );
+    let fixture = start_with_blocks(&key, blocks, &launch)?;
+    fixture.check_response(
         "x.far A +dnssec",
         &["192.0.2.2", "RRSIG CNAME 13 3", "IN NSEC", "RRSIG NSEC"],
     )
@@ -156,12 +162,12 @@ fn an_alias_of_a_wildcard_keeps_its_proof_on_the_way_to_another_block() -> anyho
 
 #[test]
 fn wildcards_validate_even_with_directives_that_change_responses() -> anyhow::Result<()> {
-    let Some((site, key)) = Site::usual("minimal\nloadbalance")? else {
+    let Some((fixture, key)) = SignedZoneFixture::with_default_key("minimal\nloadbalance")? else {
         return Ok(());
     };
     // The signature is that of the wildcard, whatever the name.
-    site.says("x.y.wild A +dnssec", &["RRSIG A 13 3 ", "IN NSEC"])?;
-    let validators = Validators::new(site.addr(), &key)?;
+    fixture.check_response("x.y.wild A +dnssec", &["RRSIG A 13 3 ", "IN NSEC"])?;
+    let validators = Validators::new(fixture.addr(), &key)?;
     for (question, expected) in [
         ("x.y.wild A", "192.0.2.5"),
         ("*.wild A", "192.0.2.5"),
@@ -176,95 +182,102 @@ fn wildcards_validate_even_with_directives_that_change_responses() -> anyhow::Re
 
 #[test]
 fn the_addresses_of_a_clients_network_are_signed_by_themselves() -> anyhow::Result<()> {
-    if !are_there() {
+    if !validators_installed() {
         return Ok(());
     }
-    let (key, docker) = (Key::usual()?, "localise_queries 127.0.0.0/8");
+    let (key, docker) = (
+        DnssecKeyFiles::recommended()?,
+        "localise_queries 127.0.0.0/8",
+    );
     let lines = "hosts {\n127.0.0.9 both.example.org\n192.0.2.9 both.example.org\n}";
-    let site = Site::start(
+    let fixture = SignedZoneFixture::start(
         &[&key],
-        Plan {
+        SignedZoneOptions {
             docker,
             lines,
-            ..Plan::default()
+            ..SignedZoneOptions::default()
         },
     )?;
-    site.says("both A +dnssec", &["127.0.0.9", "!192.0.2.9"])?;
-    Validators::new(site.addr(), &key)?.secure("both A", "127.0.0.9")
+    fixture.check_response("both A +dnssec", &["127.0.0.9", "!192.0.2.9"])?;
+    Validators::new(fixture.addr(), &key)?.secure("both A", "127.0.0.9")
 }
 
 #[test]
-fn a_pool_draws_among_the_addresses_of_a_clients_network() -> anyhow::Result<()> {
-    if !are_there() {
+fn a_pool_chooses_among_the_addresses_of_a_clients_network() -> anyhow::Result<()> {
+    if !validators_installed() {
         return Ok(());
     }
-    let plan = Plan {
+    let plan = SignedZoneOptions {
         docker: "localise_queries 127.0.0.0/8",
         lines: "pool lb.example.org {\ntarget 127.0.0.9\ntarget 192.0.2.9 weight 255\nanswer 1\n}",
-        ..Plan::default()
+        ..SignedZoneOptions::default()
     };
-    let key = Key::usual()?;
-    let site = Site::start(&[&key], plan)?;
-    site.says("lb A +dnssec", &["127.0.0.9", "RRSIG", "!192.0.2.9"])?;
+    let key = DnssecKeyFiles::recommended()?;
+    let fixture = SignedZoneFixture::start(&[&key], plan)?;
+    fixture.check_response("lb A +dnssec", &["127.0.0.9", "RRSIG", "!192.0.2.9"])?;
     Ok(())
 }
 
 #[test]
 fn random_names_cost_one_signature_for_each_gap_at_most() -> anyhow::Result<()> {
-    let Some((site, _key)) = Site::usual("")? else {
+    let Some((fixture, _key)) = SignedZoneFixture::with_default_key("")? else {
         return Ok(());
     };
-    site.says("mail A", &["192.0.2.2"])?;
-    assert_eq!(site.signatures()?, 0.0);
+    fixture.check_response("mail A", &["192.0.2.2"])?;
+    assert_eq!(fixture.signatures()?, 0.0);
     let flood = |round: u32| {
         for (number, letter) in (0..260).zip(('a'..='z').cycle()) {
             let query = Query::new(
                 &format!("{letter}{round}-{number}.example.org"),
                 RecordType::A,
             );
-            let response = site.server.udp().ask(&query.dnssec_ok(true))?;
+            let response = fixture.server.udp().send_query(&query.dnssec_ok(true))?;
             ensure!(rcode(&response) == ResponseCode::NXDomain && response.authorities.len() >= 4);
         }
-        site.signatures()
+        fixture.signatures()
     };
     let first = flood(1)?;
     // The chain has 12 names.
     ensure!((2.0..=12.0).contains(&first), "{first}");
     assert_eq!(flood(2)?, first);
-    assert_eq!(site.metric("coredns_dnssec_cache_misses_total")?, first);
+    assert_eq!(fixture.metric("coredns_dnssec_cache_misses_total")?, first);
     Ok(())
 }
 
 #[test]
 fn the_types_of_dnssec_are_answered_with_and_without_do() -> anyhow::Result<()> {
-    let Some(key) = usual_key()? else {
+    let Some(key) = default_key()? else {
         return Ok(());
     };
-    let site = Site::with_properties(&[&key], "cds")?;
+    let fixture = SignedZoneFixture::with_properties(&[&key], "cds")?;
     for option in ["+nodnssec", "+dnssec"] {
-        site.says(
+        fixture.check_response(
             &format!("mail RRSIG {option}"),
             &["ANSWER: 6", "RRSIG CAA", "!IN A "],
         )?;
     }
     for rtype in ["NSEC", "DNSKEY", "CDS", "CDNSKEY", "ANY"] {
-        site.says(&format!("@ {rtype}"), &["ANSWER: 1", "!IN RRSIG"])?;
-        site.says(&format!("@ {rtype} +dnssec"), &["ANSWER: 2", "IN RRSIG"])?;
+        fixture.check_response(&format!("@ {rtype}"), &["ANSWER: 1", "!IN RRSIG"])?;
+        fixture.check_response(&format!("@ {rtype} +dnssec"), &["ANSWER: 2", "IN RRSIG"])?;
     }
-    site.says(
+    fixture.check_response(
         "@ CDS +nosplit",
         &[&key.ds()?.replace("IN DS", "3600 IN CDS")],
     )?;
-    Validators::new(site.addr(), &key)?.secure("mail ANY", "192.0.2.2")?;
-    Site::with(&[&key], "")?.says("@ CDS", &["NOERROR", "ANSWER: 0"])
+    Validators::new(fixture.addr(), &key)?.secure("mail ANY", "192.0.2.2")?;
+    SignedZoneFixture::with(&[&key], "")?.check_response("@ CDS", &["NOERROR", "ANSWER: 0"])
 }
 
 /// Starts a server with other blocks, whose files `launch` adds.
-fn beside(key: &Key, blocks: &str, launch: &dyn Fn(Launch) -> Launch) -> anyhow::Result<Site> {
-    let plan = Plan {
+fn start_with_blocks(
+    key: &DnssecKeyFiles,
+    blocks: &str,
+    launch: &dyn Fn(ProcessBuilder) -> ProcessBuilder,
+) -> anyhow::Result<SignedZoneFixture> {
+    let plan = SignedZoneOptions {
         blocks,
         launch: Some(launch),
-        ..Plan::default()
+        ..SignedZoneOptions::default()
     };
-    Site::start(&[key], plan)
+    SignedZoneFixture::start(&[key], plan)
 }

@@ -3,21 +3,21 @@
 use anyhow::ensure;
 use portolan_testkit::process::free_port;
 
-use super::keys::Key;
-use super::site::Plan;
-use super::site::Site;
-use super::site::TRANSFER;
-use super::site::eventually;
-use super::validators::are_there;
-use super::validators::verified;
+use super::fixture::SignedZoneFixture;
+use super::fixture::SignedZoneOptions;
+use super::fixture::TRANSFER;
+use super::fixture::eventually;
+use super::keys::DnssecKeyFiles;
+use super::validators::transfer_and_verify;
+use super::validators::validators_installed;
 
 #[test]
 fn timing_members_share_serials_and_send_no_changes_of_each_others_signatures() -> anyhow::Result<()>
 {
-    if !are_there() {
+    if !validators_installed() {
         return Ok(());
     }
-    let (key, ports) = (Key::usual()?, [free_port(), free_port()]);
+    let (key, ports) = (DnssecKeyFiles::recommended()?, [free_port(), free_port()]);
     let member = |number: usize| {
         let docker = &format!(
             "cluster_enabled true\ncluster_bind_addr 127.0.0.1\nnode_name n{number}\n\
@@ -26,12 +26,12 @@ fn timing_members_share_serials_and_send_no_changes_of_each_others_signatures() 
             free_port(),
             ports[1 - number]
         );
-        Site::start(
+        SignedZoneFixture::start(
             &[&key],
-            Plan {
+            SignedZoneOptions {
                 docker,
                 lines: TRANSFER,
-                ..Plan::default()
+                ..SignedZoneOptions::default()
             },
         )
     };
@@ -39,7 +39,7 @@ fn timing_members_share_serials_and_send_no_changes_of_each_others_signatures() 
     let agreed = |name| {
         one.run(name)?;
         eventually(|| {
-            other.says("@ AXFR", &[name])?;
+            other.check_response("@ AXFR", &[name])?;
             let serial = one.metric("portolan_zone_serial")?;
             ensure!(other.metric("portolan_zone_serial")? == serial);
             Ok(serial)
@@ -47,7 +47,7 @@ fn timing_members_share_serials_and_send_no_changes_of_each_others_signatures() 
     };
     let first = agreed("first-name")?;
     ensure!(agreed("second-name")? > first);
-    other.says(&format!("@ IXFR={first}"), &["second-name", "Some Text"])?;
-    verified(other.addr())?;
+    other.check_response(&format!("@ IXFR={first}"), &["second-name", "Some Text"])?;
+    transfer_and_verify(other.addr())?;
     Ok(())
 }

@@ -3,51 +3,54 @@
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
-use portolan_testkit::process::Launch;
+use portolan_testkit::process::ProcessBuilder;
 
 use super::answers::RECORDS;
-use super::keys::Key;
-use super::site::Plan;
-use super::site::Site;
-use super::site::TRANSFER;
-use super::site::ZONE;
-use super::site::eventually;
-use super::site::has;
+use super::fixture::SignedZoneFixture;
+use super::fixture::SignedZoneOptions;
+use super::fixture::TRANSFER;
+use super::fixture::ZONE;
+use super::fixture::check_contains;
+use super::fixture::eventually;
+use super::keys::DnssecKeyFiles;
 use super::validators::Validators;
-use super::validators::are_there;
-use super::validators::verified;
+use super::validators::transfer_and_verify;
+use super::validators::validators_installed;
 
 #[test]
 fn compact_denials_validate_and_deny_no_other_name() -> anyhow::Result<()> {
-    if !are_there() {
+    if !validators_installed() {
         return Ok(());
     }
     // Names of 255 octets, between which there is no other.
     let tail = format!("{0}.{0}.{0}", "x".repeat(63));
     let [long, neighbor] = ["a", "b"].map(|last| format!("{}{last}.{tail}", "x".repeat(48)));
-    let (key, zone) = (Key::usual()?, format!("{ZONE}{neighbor} A 192.0.2.99\n"));
-    let launch = |launch: Launch| launch.file("db", &zone);
-    let plan = Plan {
+    let (key, zone) = (
+        DnssecKeyFiles::recommended()?,
+        format!("{ZONE}{neighbor} A 192.0.2.99\n"),
+    );
+    let launch = |launch: ProcessBuilder| launch.file("db", &zone);
+    let plan = SignedZoneOptions {
         dnssec: "denial compact",
         lines: &format!("{TRANSFER}\nloadbalance"),
         launch: Some(&launch),
-        ..Plan::default()
+        ..SignedZoneOptions::default()
     };
-    let site = Site::start(&[&key], plan)?;
+    let fixture = SignedZoneFixture::start(&[&key], plan)?;
     let nsec = r"IN NSEC \000.nobody.example.org. RRSIG NSEC ";
-    site.says(
+    fixture.check_response(
         "nobody A +dnssec",
         &["NOERROR", nsec, "AUTHORITY: 4", "flags: do;"],
     )?;
-    site.says("nobody A", &["NXDOMAIN", "!NSEC"])?;
-    site.says("mail NSEC", &[r"IN NSEC \000.mail."])?;
-    site.says(
+    fixture.check_response("nobody A", &["NXDOMAIN", "!NSEC"])?;
+    fixture.check_response("mail NSEC", &[r"IN NSEC \000.mail."])?;
+    fixture.check_response(
         "x.open A +dnssec",
         &[r"NSEC open\000.example.org. NS RRSIG NSEC"],
     )?;
-    site.says("x.wild A +dnssec", &["RRSIG A 13 4", "!NSEC"])?;
-    site.says("mail TYPE128", &["FORMERR", "EDE: 30"])?;
-    site.says(
+    fixture.check_response("x.wild A +dnssec", &["RRSIG A 13 4", "!NSEC"])?;
+    fixture.check_response("mail TYPE128", &["FORMERR", "EDE: 30"])?;
+    fixture.check_response(
         &format!("{long} A +dnssec"),
         &[&format!("IN NSEC {neighbor}.")],
     )?;
@@ -58,13 +61,13 @@ fn compact_denials_validate_and_deny_no_other_name() -> anyhow::Result<()> {
         .dnssec_ok(true)
         .encode()?;
     query.splice(query.len() - 4.., do_and_co);
-    let response = site.server.udp().exchange(&query)?.unwrap_or_default();
+    let response = fixture.server.udp().exchange(&query)?.unwrap_or_default();
     ensure!(
         response.ends_with(&do_and_co) && response[3] & 0x0f == 3,
         "{response:?}"
     );
 
-    let validators = Validators::new(site.addr(), &key)?;
+    let validators = Validators::new(fixture.addr(), &key)?;
     for question in [
         "nobody A",
         "nobody NSEC",
@@ -80,8 +83,8 @@ fn compact_denials_validate_and_deny_no_other_name() -> anyhow::Result<()> {
         validators.secure(question, expected)?;
     }
     // Secondaries cannot sign: they get the chain.
-    has(
-        &eventually(|| verified(site.addr()))?,
+    check_contains(
+        &eventually(|| transfer_and_verify(fixture.addr()))?,
         &["IN NSEC mail.example.org."],
     )
 }

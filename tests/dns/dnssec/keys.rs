@@ -8,7 +8,7 @@ use anyhow::ensure;
 use tempfile::TempDir;
 
 /// A key on disk.
-pub(crate) struct Key {
+pub(crate) struct DnssecKeyFiles {
     /// The path of its files, without their endings.
     pub(crate) stem: String,
     /// Where they are.
@@ -17,19 +17,19 @@ pub(crate) struct Key {
 
 // === impl Key ===
 
-impl Key {
+impl DnssecKeyFiles {
     /// The key that the manual advises for `example.org`.
-    pub(crate) fn usual() -> anyhow::Result<Self> {
+    pub(crate) fn recommended() -> anyhow::Result<Self> {
         Self::new("-a 13 -f KSK example.org")
     }
 
     /// The key that `dnssec-keygen` makes with these arguments.
     pub(crate) fn new(arguments: &str) -> anyhow::Result<Self> {
-        Self::by("dnssec-keygen", arguments)
+        Self::generate_with("dnssec-keygen", arguments)
     }
 
     /// The key that a program makes.
-    pub(crate) fn by(program: &str, arguments: &str) -> anyhow::Result<Self> {
+    pub(crate) fn generate_with(program: &str, arguments: &str) -> anyhow::Result<Self> {
         let directory = TempDir::new()?;
         let name = run(Command::new(program)
             .args(arguments.split(' '))
@@ -58,8 +58,8 @@ impl Key {
     }
 
     /// Replaces a text in one of its files.
-    pub(crate) fn edit(&self, ending: &str, from: &str, to: &str) -> anyhow::Result<()> {
-        let path = format!("{}.{ending}", self.stem);
+    pub(crate) fn edit(&self, extension: &str, from: &str, to: &str) -> anyhow::Result<()> {
+        let path = format!("{}.{extension}", self.stem);
         Ok(fs::write(
             &path,
             fs::read_to_string(&path)?.replace(from, to),

@@ -8,15 +8,15 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use tempfile::TempDir;
 
-use super::keys::{self, Key};
-use super::site::eventually;
-use super::validators::{Validators, are_there, ask};
-use crate::cli::site::{Site, run};
+use super::fixture::eventually;
+use super::keys::{self, DnssecKeyFiles};
+use super::validators::{Validators, dig_in_zone, validators_installed};
+use crate::cli::fixture::{ServerFixture, run};
 use crate::support::needs;
 
 #[test]
 fn an_imported_key_validates_against_the_ds_record_of_a_healthy_dns() -> anyhow::Result<()> {
-    if !are_there() || !needs(&["openssl"]) {
+    if !validators_installed() || !needs(&["openssl"]) {
         return Ok(());
     }
     for (name, number, generate) in [
@@ -47,8 +47,8 @@ fn an_imported_key_validates_against_the_ds_record_of_a_healthy_dns() -> anyhow:
         let ds = run(&arguments, &[("Corefile", &text)])?;
         ensure!(ds.stdout.trim() == key.ds()?, "{generate}: {ds:?}");
 
-        let site = Site::start(&text.replace(":53053", ":@dns"))?;
-        let validators = Validators::new(site.ports.server(), &key)?;
+        let fixture = ServerFixture::start(&text.replace(":53053", ":@dns"))?;
+        let validators = Validators::new(fixture.ports.server(), &key)?;
         eventually(|| validators.secure("www A", "192.0.2.1")).context(generate)?;
         validators.secure("missing A", "NXDOMAIN")?;
     }
@@ -56,21 +56,22 @@ fn an_imported_key_validates_against_the_ds_record_of_a_healthy_dns() -> anyhow:
 }
 
 #[test]
-fn a_pem_key_goes_on_signing_beside_its_successor() -> anyhow::Result<()> {
-    if !are_there() || !needs(&["openssl"]) {
+fn a_pem_key_keeps_signing_alongside_its_successor() -> anyhow::Result<()> {
+    if !validators_installed() || !needs(&["openssl"]) {
         return Ok(());
     }
     let old = public_key(openssl("genrsa -out key.pem 2048")?, 8)?;
-    let new = Key::usual()?;
+    let new = DnssecKeyFiles::recommended()?;
     let text = import(&old.directory, "RSASHA256")?
         .0
         .replace(":53053", ":@dns");
-    let site = Site::start(&text.replace("pem_key", &format!("key file {}\npem_key", new.stem)))?;
+    let fixture =
+        ServerFixture::start(&text.replace("pem_key", &format!("key file {}\npem_key", new.stem)))?;
     for key in [&old, &new] {
-        let validators = Validators::new(site.ports.server(), key)?;
+        let validators = Validators::new(fixture.ports.server(), key)?;
         eventually(|| validators.secure("www A", "192.0.2.1"))?;
     }
-    let signed = ask(site.ports.server(), "www A +dnssec")?;
+    let signed = dig_in_zone(fixture.ports.server(), "www A +dnssec")?;
     ensure!(
         signed.contains("RRSIG A 8 ") && signed.contains("RRSIG A 13 "),
         "{signed}"
@@ -105,12 +106,15 @@ fn an_unusable_pem_key_is_refused_without_being_quoted() -> anyhow::Result<()> {
         let checked = run(&["check", "Corefile"], &[("Corefile", &text)])?;
         checked.ensure_code(1)?;
         let pem = fs::read_to_string(directory.path().join("key.pem"))?;
-        for told in [warnings, checked.stdout + &checked.stderr] {
-            ensure!(told.contains("key.pem") && told.contains(message), "{told}");
+        for output in [warnings, checked.stdout + &checked.stderr] {
+            ensure!(
+                output.contains("key.pem") && output.contains(message),
+                "{output}"
+            );
             ensure!(
                 !pem.lines()
-                    .any(|line| line.len() > 8 && told.contains(line)),
-                "{told}"
+                    .any(|line| line.len() > 8 && output.contains(line)),
+                "{output}"
             );
         }
     }
@@ -129,7 +133,7 @@ fn openssl(arguments: &str) -> anyhow::Result<TempDir> {
 }
 
 /// Writes the DNSKEY record that a-healthy-dns serves for `key.pem`, using only OpenSSL's output.
-fn public_key(directory: TempDir, algorithm: u8) -> anyhow::Result<Key> {
+fn public_key(directory: TempDir, algorithm: u8) -> anyhow::Result<DnssecKeyFiles> {
     let der = Command::new("openssl")
         .args(["pkey", "-in", "key.pem", "-pubout", "-outform", "DER"])
         .current_dir(&directory)
@@ -149,7 +153,7 @@ fn public_key(directory: TempDir, algorithm: u8) -> anyhow::Result<Key> {
         STANDARD.encode(public)
     );
     fs::write(format!("{stem}.key"), record)?;
-    Ok(Key { stem, directory })
+    Ok(DnssecKeyFiles { stem, directory })
 }
 
 /// Returns the Corefile and the warnings of an import with the `key.pem` of a directory.

@@ -7,12 +7,12 @@ use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
 use portolan_testkit::process::free_port;
 
-use super::keys::Key;
-use super::site::Site;
-use super::site::eventually;
-use super::site::has;
+use super::fixture::SignedZoneFixture;
+use super::fixture::check_contains;
+use super::fixture::eventually;
+use super::keys::DnssecKeyFiles;
 use super::validators::Validators;
-use super::validators::are_there;
+use super::validators::validators_installed;
 use crate::dns::answer::addresses;
 
 /// The targets.
@@ -20,10 +20,10 @@ const TARGETS: [&str; 3] = ["127.0.0.1", "127.0.0.2", "127.0.0.3"];
 
 #[test]
 fn timing_each_address_of_a_pool_is_signed_once_whatever_its_ttl() -> anyhow::Result<()> {
-    if !are_there() {
+    if !validators_installed() {
         return Ok(());
     }
-    let (key, port) = (Key::usual()?, free_port());
+    let (key, port) = (DnssecKeyFiles::recommended()?, free_port());
     let listeners = TARGETS
         .iter()
         .map(|target| TcpListener::bind((*target, port)));
@@ -32,27 +32,27 @@ fn timing_each_address_of_a_pool_is_signed_once_whatever_its_ttl() -> anyhow::Re
         "pool lb.example.org {{\ntarget {}\ncheck tcp {port}\ninterval 1s\nfall 100\nttl 6\nanswer 1\n}}",
         TARGETS.join(" ")
     );
-    let site = Site::with(&[&key], &pool)?;
+    let fixture = SignedZoneFixture::with(&[&key], &pool)?;
     let draw_all = |ttl: u32| {
-        eventually(|| site.says("lb A", &[&format!(" {ttl} IN A ")]))?;
+        eventually(|| fixture.check_response("lb A", &[&format!(" {ttl} IN A ")]))?;
         let mut seen = BTreeSet::new();
         for _ in 0..60 {
             let query = Query::new("lb.example.org", RecordType::A).dnssec_ok(true);
-            let response = site.server.udp().ask(&query)?;
+            let response = fixture.server.udp().send_query(&query)?;
             assert_eq!(response.answers.len(), 2, "{response:?}");
             seen.extend(addresses(&response));
         }
-        assert_eq!((seen.len(), site.signatures()?), (3, 3.0));
+        assert_eq!((seen.len(), fixture.signatures()?), (3, 3.0));
         anyhow::Ok(())
     };
     draw_all(6)?;
     // A target in doubt is still served.
     listeners.pop();
     draw_all(5)?;
-    site.says("lb A +dnssec", &[" 5 IN RRSIG A 13 3 6 "])?;
-    let validators = Validators::new(site.addr(), &key)?;
+    fixture.check_response("lb A +dnssec", &[" 5 IN RRSIG A 13 3 6 "])?;
+    let validators = Validators::new(fixture.addr(), &key)?;
     for target in TARGETS {
-        eventually(|| has(&validators.delv("lb A")?, &["fully validated", target]))?;
+        eventually(|| check_contains(&validators.delv("lb A")?, &["fully validated", target]))?;
     }
     validators.secure("lb A", "ANSWER: 1")
 }

@@ -8,7 +8,7 @@ use anyhow::Context as _;
 use anyhow::ensure;
 use tempfile::NamedTempFile;
 
-use super::keys::Key;
+use super::keys::DnssecKeyFiles;
 use super::keys::run;
 use crate::dns::unbound::Unbound;
 use crate::support::dig;
@@ -28,7 +28,7 @@ pub(super) struct Validators {
 
 impl Validators {
     /// Starts them. Unbound asks in mixed case, and denies names by the NSEC records it has.
-    pub(super) fn new(server: SocketAddr, key: &Key) -> anyhow::Result<Self> {
+    pub(super) fn new(server: SocketAddr, key: &DnssecKeyFiles) -> anyhow::Result<Self> {
         let (ds, anchor) = (key.ds()?, NamedTempFile::new()?);
         let (head, digest) = ds.rsplit_once(' ').context("no digest")?;
         let head = head.replace("IN DS", "static-ds");
@@ -78,12 +78,12 @@ impl Validators {
 
     /// What Unbound says.
     pub(super) fn unbound(&self, question: &str) -> anyhow::Result<String> {
-        ask(self.unbound.addr(), question)
+        dig_in_zone(self.unbound.addr(), question)
     }
 }
 
 /// Whether all programs are there.
-pub(super) fn are_there() -> bool {
+pub(super) fn validators_installed() -> bool {
     needs(&[
         "delv",
         "dig",
@@ -94,7 +94,7 @@ pub(super) fn are_there() -> bool {
 }
 
 /// What dig prints for `NAME TYPE OPTION...`, with single spaces. The name is relative to the zone.
-pub(super) fn ask(server: SocketAddr, question: &str) -> anyhow::Result<String> {
+pub(super) fn dig_in_zone(server: SocketAddr, question: &str) -> anyhow::Result<String> {
     let arguments = arguments(question);
     let text = dig(
         server,
@@ -107,8 +107,8 @@ pub(super) fn ask(server: SocketAddr, question: &str) -> anyhow::Result<String> 
 }
 
 /// Has ldns and BIND verify the zone that a server hands over, and gives it.
-pub(super) fn verified(server: SocketAddr) -> anyhow::Result<String> {
-    let (text, file) = transferred(server)?;
+pub(super) fn transfer_and_verify(server: SocketAddr) -> anyhow::Result<String> {
+    let (text, file) = transfer_zone(server)?;
     run(Command::new("ldns-verify-zone").arg(file.path())).context(text.clone())?;
     run(Command::new("dnssec-verify")
         .args(["-z", "-o", "example.org"])
@@ -118,9 +118,9 @@ pub(super) fn verified(server: SocketAddr) -> anyhow::Result<String> {
 }
 
 /// The zone that a server hands over, and a file with it.
-pub(super) fn transferred(server: SocketAddr) -> anyhow::Result<(String, NamedTempFile)> {
+pub(super) fn transfer_zone(server: SocketAddr) -> anyhow::Result<(String, NamedTempFile)> {
     let (text, file) = (
-        ask(server, "@ AXFR +onesoa +noall +answer")?,
+        dig_in_zone(server, "@ AXFR +onesoa +noall +answer")?,
         NamedTempFile::new()?,
     );
     ensure!(text.contains(" RRSIG SOA "), "{text}");
@@ -135,6 +135,8 @@ fn arguments(question: &str) -> Vec<String> {
 }
 
 /// The usual key; nothing if a validator is missing, which is said.
-pub(super) fn usual_key() -> anyhow::Result<Option<Key>> {
-    are_there().then(Key::usual).transpose()
+pub(super) fn default_key() -> anyhow::Result<Option<DnssecKeyFiles>> {
+    validators_installed()
+        .then(DnssecKeyFiles::recommended)
+        .transpose()
 }

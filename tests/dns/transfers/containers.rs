@@ -13,38 +13,38 @@ use portolan_testkit::process::clock;
 use portolan_testkit::process::free_port;
 use portolan_testkit::process::pause;
 use portolan_testkit::process::wait_for;
-use portolan_testkit::upstream::Reply;
+use portolan_testkit::upstream::ReplyBuilder;
 
-use super::figure;
-use super::peer::Kind;
+use super::metric_sum;
+use super::peer::PeerKind;
 use super::peer::SECRET;
-use super::peer::place;
+use super::peer::free_address;
 use crate::dns::answer::rcode;
 use crate::dns::docker_names::container;
-use crate::dns::server::Server;
-use crate::dns::upstream::Upstream;
+use crate::dns::server::DnsServer;
+use crate::dns::upstream::ScriptedUpstream;
 use crate::docker::fake::FakeEngine;
 use crate::support::dig;
 use crate::support::portolan;
 
 /// A change is at each secondary within this.
-const LIMIT: Duration = Duration::from_secs(7);
+const PROPAGATION_DEADLINE: Duration = Duration::from_secs(7);
 
 /// Containers that start and stop in a row: 1,000 changes.
-const MANY: u32 = 600;
+const CONTAINER_COUNT: u32 = 600;
 
 #[test]
 fn timing_secondaries_have_the_names_of_containers() -> anyhow::Result<()> {
-    let kinds = Kind::ALL.into_iter().filter(|kind| kind.is_there());
-    let kinds: Vec<_> = kinds.map(|kind| (kind, place())).collect();
-    let (engine, metrics) = (FakeEngine::apart()?, free_port());
+    let kinds = PeerKind::ALL.into_iter().filter(|kind| kind.is_installed());
+    let kinds: Vec<_> = kinds.map(|kind| (kind, free_address())).collect();
+    let (engine, metrics) = (FakeEngine::in_temp_dir()?, free_port());
     let to: String = kinds.iter().map(|(_, at)| format!(" {at}")).collect();
     let corefile = format!(
         "example.org:PORT {{\n zone\n docker-cluster {{\n {}\n host_ip 192.168.16.61\n linger 0s\n }}\n \
          transfer {{\n to{to}\n }}\n tsig {{\n secret xfr {SECRET}\n }}\n prometheus 127.0.0.1:{metrics}\n}}\n",
         engine.property()
     );
-    let server = Server::launch(portolan, &corefile)?;
+    let server = DnsServer::launch(portolan, &corefile)?;
     let secondaries = kinds.into_iter();
     let secondaries = secondaries.map(|(kind, at)| {
         let peer = kind.secondary(at, server.addr(), false)?;
@@ -54,7 +54,7 @@ fn timing_secondaries_have_the_names_of_containers() -> anyhow::Result<()> {
     let secondaries = secondaries.collect::<anyhow::Result<Vec<_>>>()?;
     let transfers = |kind: &str| {
         let labels = [format!("kind=\"{kind}\""), "result=\"ok\"".to_owned()];
-        figure(
+        metric_sum(
             metrics,
             "portolan_transfers_total",
             &labels.each_ref().map(|it| &**it),
@@ -71,13 +71,17 @@ fn timing_secondaries_have_the_names_of_containers() -> anyhow::Result<()> {
             let found = || dig(peer.addr(), &["app.example.org", "+short"]).ok();
             wait_for(|| found().filter(|found| found == wanted))
                 .with_context(|| format!("{kind:?}: {}", peer.output()))?;
-            ensure!(begin.elapsed() < LIMIT, "{kind:?} {:?}", begin.elapsed());
+            ensure!(
+                begin.elapsed() < PROPAGATION_DEADLINE,
+                "{kind:?} {:?}",
+                begin.elapsed()
+            );
         }
     }
     let count = f64::from(u32::try_from(secondaries.len())?);
     let changes = transfers("ixfr")?;
     ensure!(changes >= 2.0 * count, "{changes} by IXFR");
-    for number in 0..MANY {
+    for number in 0..CONTAINER_COUNT {
         // Each third one stays.
         let id = format!("n{number}");
         engine
@@ -96,7 +100,11 @@ fn timing_secondaries_have_the_names_of_containers() -> anyhow::Result<()> {
             .with_context(|| format!("{kind:?}: {}", peer.output()))?;
         peer.await_copy(server.addr())?;
         println!("{kind:?} has all changes after {:.1?}", last.elapsed());
-        ensure!(last.elapsed() < LIMIT, "{kind:?} {:?}", last.elapsed());
+        ensure!(
+            last.elapsed() < PROPAGATION_DEADLINE,
+            "{kind:?} {:?}",
+            last.elapsed()
+        );
     }
     Ok(())
 }
@@ -110,7 +118,7 @@ fn timing_a_transfer_over_tcp_waits_for_the_first_version() -> anyhow::Result<()
         silent.local_addr()?
     );
     let hosts = "192.0.2.1 x.example.org\n";
-    let server = Server::launch(|| portolan().file("hosts", hosts), &corefile)?;
+    let server = DnsServer::launch(|| portolan().file("hosts", hosts), &corefile)?;
     let transfer = || dig(server.addr(), &["example.org", "axfr"]);
     let early = server.udp().query("example.org", RecordType::AXFR)?;
     assert_eq!(rcode(&early), ResponseCode::ServFail);
@@ -120,13 +128,13 @@ fn timing_a_transfer_over_tcp_waits_for_the_first_version() -> anyhow::Result<()
 }
 
 #[test]
-fn timing_a_restart_goes_on_above_the_serials_of_secondaries() -> anyhow::Result<()> {
+fn timing_serial_after_a_restart_exceeds_those_of_secondaries() -> anyhow::Result<()> {
     // The serial of the secondary, which names have brought there before the restart.
     let copy = u32::try_from(std::time::UNIX_EPOCH.elapsed()?.as_secs())? + 100_000_000;
     let numbers = [copy, 2, 3, 4, 5].map(u32::to_be_bytes);
     let soa = [&[0, 0], numbers.as_flattened()].concat();
-    let secondary = Upstream::start(move |query| {
-        let reply = Reply::to(query).flags(Flags::AUTHORITATIVE);
+    let secondary = ScriptedUpstream::start(move |query| {
+        let reply = ReplyBuilder::to(query).flags(Flags::AUTHORITATIVE);
         reply.answer(Rtype::SOA, 60, &soa).send()
     })?;
     let corefile = format!(
@@ -139,7 +147,7 @@ fn timing_a_restart_goes_on_above_the_serials_of_secondaries() -> anyhow::Result
         let hosts = "192.0.2.1 x.example.org x.a.test\n";
         portolan().file("db", db).file("hosts", hosts)
     };
-    let server = Server::launch(launch, &corefile)?;
+    let server = DnsServer::launch(launch, &corefile)?;
     for zone in ["example.org", "a.test"] {
         let soa = || dig(server.addr(), &[zone, "soa", "+short"]).ok();
         let serial = || soa()?.split(' ').nth(2)?.parse::<u32>().ok();

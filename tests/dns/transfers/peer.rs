@@ -7,10 +7,10 @@ use std::path::Path;
 
 use anyhow::Context as _;
 use anyhow::ensure;
-use portolan_testkit::process::Launch;
-use portolan_testkit::process::PATIENCE;
-use portolan_testkit::process::Process;
+use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::process::Signal;
+use portolan_testkit::process::TEST_TIMEOUT;
+use portolan_testkit::process::TestProcess;
 use portolan_testkit::process::free_port;
 use portolan_testkit::process::wait_for;
 
@@ -26,7 +26,7 @@ pub(crate) const NOTIFY: &[u8] =
 
 /// Which server it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum PeerKind {
     /// BIND.
     Bind,
     /// NSD.
@@ -37,16 +37,16 @@ pub(crate) enum Kind {
 
 /// A server with the zone `example.org`.
 #[derive(Debug)]
-pub(crate) struct Peer {
+pub(crate) struct TransferPeer {
     /// The process.
-    process: Process,
+    process: TestProcess,
     /// Where it answers.
     addr: SocketAddr,
 }
 
 // === impl Kind ===
 
-impl Kind {
+impl PeerKind {
     /// All of them.
     pub(crate) const ALL: [Self; 3] = [Self::Bind, Self::Nsd, Self::Knot];
 
@@ -60,7 +60,7 @@ impl Kind {
     }
 
     /// Whether it is installed, with what asks it.
-    pub(crate) fn is_there(self) -> bool {
+    pub(crate) fn is_installed(self) -> bool {
         let (_, program) = self.program().rsplit_once('/').unwrap_or_default();
         needs(&[program, "dig"])
     }
@@ -72,7 +72,7 @@ impl Kind {
         addr: SocketAddr,
         primary: SocketAddr,
         signed: bool,
-    ) -> anyhow::Result<Peer> {
+    ) -> anyhow::Result<TransferPeer> {
         self.secondary_with(addr, primary, signed, Path::new("copy.db"))
     }
 
@@ -83,7 +83,7 @@ impl Kind {
         primary: SocketAddr,
         signed: bool,
         file: &Path,
-    ) -> anyhow::Result<Peer> {
+    ) -> anyhow::Result<TransferPeer> {
         let file = file.display();
         let key = |with: &'static str, without: &'static str| if signed { with } else { without };
         let (port, from) = (addr.port(), primary.port());
@@ -117,7 +117,7 @@ impl Kind {
         zones: &[String],
         text: &str,
         secondary: SocketAddr,
-    ) -> anyhow::Result<Peer> {
+    ) -> anyhow::Result<TransferPeer> {
         let to = secondary.port();
         let before = match self {
             Self::Knot => format!(
@@ -146,7 +146,12 @@ impl Kind {
     }
 
     /// Starts it with a configuration behind the common one, and files.
-    fn start(self, port: u16, configuration: &str, files: &[(&str, &str)]) -> anyhow::Result<Peer> {
+    fn start(
+        self,
+        port: u16,
+        configuration: &str,
+        files: &[(&str, &str)],
+    ) -> anyhow::Result<TransferPeer> {
         let (common, ready) = match self {
             Self::Bind => (
                 format!(
@@ -184,7 +189,7 @@ impl Kind {
             Self::Nsd => &["-d", "-c", "peer.conf"],
             Self::Knot => &["-c", "peer.conf"],
         };
-        let mut launch = Launch::new(self.program())
+        let mut launch = ProcessBuilder::new(self.program())
             .args(arguments.iter().copied())
             .file("peer.conf", &format!("{common}{configuration}"))
             .file("run/.keep", "")
@@ -198,13 +203,13 @@ impl Kind {
         let process = launch.start()?;
         process.wait_for_line(ready)?;
         let addr = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-        Ok(Peer { process, addr })
+        Ok(TransferPeer { process, addr })
     }
 }
 
 // === impl Peer ===
 
-impl Peer {
+impl TransferPeer {
     /// Where it answers.
     pub(crate) fn addr(&self) -> SocketAddr {
         self.addr
@@ -237,7 +242,7 @@ impl Peer {
         wait_for(same).with_context(|| {
             let (own, wanted) = (transfer(self.addr, &[]), wanted());
             format!(
-                "no copy within {PATIENCE:?}: {own:?}\nof {wanted:?}\n{}",
+                "no copy within {TEST_TIMEOUT:?}: {own:?}\nof {wanted:?}\n{}",
                 self.output()
             )
         })
@@ -245,7 +250,7 @@ impl Peer {
 }
 
 /// A port for a server that others have to know before it starts.
-pub(crate) fn place() -> SocketAddr {
+pub(crate) fn free_address() -> SocketAddr {
     SocketAddr::from((Ipv4Addr::LOCALHOST, free_port()))
 }
 

@@ -14,14 +14,14 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use hickory_proto::rr::{RData, RecordType};
-use portolan_testkit::client::Client;
-use portolan_testkit::process::{Process, pause};
+use portolan_testkit::client::DnsClient;
+use portolan_testkit::process::{TestProcess, pause};
 use tempfile::TempDir;
 
-use super::peer::{Kind, NOTIFY, Peer, place, transfer};
+use super::peer::{NOTIFY, PeerKind, TransferPeer, free_address, transfer};
 use crate::dns::docker_names::container;
 use crate::docker::fake::FakeEngine;
-use crate::publish::site::eventually;
+use crate::publish::fixture::eventually;
 use crate::support::portolan;
 
 const PRIMARY: usize = 0;
@@ -31,14 +31,14 @@ const KNOT: usize = 3;
 const SERVERS: usize = 4;
 
 /// The servers, and what their zone should contain.
-struct Fleet {
+struct ServerFleet {
     /// Holds the zone file and the secondaries' copies across restarts.
     directory: TempDir,
     engine: FakeEngine,
     /// Whether `to` lists the secondaries by address, or only their network.
     is_listed: bool,
     addresses: [SocketAddr; SERVERS],
-    running: [Option<Running>; SERVERS],
+    running: [Option<RunningServer>; SERVERS],
     file_serial: u32,
     edits: usize,
     containers: BTreeSet<usize>,
@@ -46,13 +46,13 @@ struct Fleet {
     seen: Option<u32>,
 }
 
-enum Running {
-    Portolan(Process),
-    Other(Peer),
+enum RunningServer {
+    Portolan(TestProcess),
+    Other(TransferPeer),
 }
 
 /// A linear congruential generator with Knuth's MMIX constants.
-struct Random(u64);
+struct SeededRng(u64);
 
 #[test]
 fn timing_listed_secondaries_converge_after_random_restarts() -> anyhow::Result<()> {
@@ -65,12 +65,12 @@ fn timing_secondaries_in_a_network_converge_after_random_restarts() -> anyhow::R
 }
 
 fn run(is_listed: bool) -> anyhow::Result<()> {
-    if !Kind::Bind.is_there() || !Kind::Knot.is_there() {
+    if !PeerKind::Bind.is_installed() || !PeerKind::Knot.is_installed() {
         return Ok(());
     }
     let setting = |name, default| std::env::var(name).map_or(Ok(default), |it| it.parse::<u64>());
     let (rounds, seed) = (setting("RESTART_ROUNDS", 4)?, setting("RESTART_SEED", 1)?);
-    let (mut fleet, mut random) = (Fleet::new(is_listed)?, Random(seed));
+    let (mut fleet, mut random) = (ServerFleet::new(is_listed)?, SeededRng(seed));
     fleet.converge(&mut random)?;
     for round in 1..=rounds {
         let result = fleet.disturb(&mut random);
@@ -82,13 +82,13 @@ fn run(is_listed: bool) -> anyhow::Result<()> {
 
 // === impl Fleet ===
 
-impl Fleet {
+impl ServerFleet {
     fn new(is_listed: bool) -> anyhow::Result<Self> {
         let mut fleet = Self {
             directory: TempDir::new()?,
-            engine: FakeEngine::apart()?,
+            engine: FakeEngine::in_temp_dir()?,
             is_listed,
-            addresses: [(); SERVERS].map(|()| place()),
+            addresses: [(); SERVERS].map(|()| free_address()),
             running: [const { None }; SERVERS],
             file_serial: 2_026_010_100,
             edits: 0,
@@ -101,7 +101,7 @@ impl Fleet {
     }
 
     /// Takes random steps, one of which stops the primary.
-    fn disturb(&mut self, random: &mut Random) -> anyhow::Result<()> {
+    fn disturb(&mut self, random: &mut SeededRng) -> anyhow::Result<()> {
         const STEPS: usize = 8;
         let crash = random.below(STEPS);
         for step in 0..STEPS {
@@ -121,7 +121,7 @@ impl Fleet {
     }
 
     /// Starts all servers, and waits until they have the expected zone.
-    fn converge(&mut self, random: &mut Random) -> anyhow::Result<()> {
+    fn converge(&mut self, random: &mut SeededRng) -> anyhow::Result<()> {
         let mut order: Vec<usize> = (0..SERVERS).collect();
         while !order.is_empty() {
             self.start(order.swap_remove(random.below(order.len())))?;
@@ -155,12 +155,12 @@ impl Fleet {
         let (at, primary) = (self.addresses[server], self.addresses[PRIMARY]);
         let file = self.directory.path().join(format!("copy{server}"));
         self.running[server] = Some(match server {
-            BIND => Running::Other(Kind::Bind.secondary_with(at, primary, false, &file)?),
-            KNOT => Running::Other(Kind::Knot.secondary_with(at, primary, false, &file)?),
+            BIND => RunningServer::Other(PeerKind::Bind.secondary_with(at, primary, false, &file)?),
+            KNOT => RunningServer::Other(PeerKind::Knot.secondary_with(at, primary, false, &file)?),
             _ => {
                 let process = portolan().corefile(&self.corefile(server)).start()?;
                 eventually(|| process.wait_for_line("Portolan-"))?;
-                Running::Portolan(process)
+                RunningServer::Portolan(process)
             }
         });
         Ok(())
@@ -170,8 +170,8 @@ impl Fleet {
     fn stop(&mut self, server: usize) -> anyhow::Result<()> {
         println!("stop server {server}");
         match self.running[server].take() {
-            Some(Running::Other(peer)) => peer.stop(),
-            Some(Running::Portolan(_)) | None => Ok(()),
+            Some(RunningServer::Other(peer)) => peer.stop(),
+            Some(RunningServer::Portolan(_)) | None => Ok(()),
         }
     }
 
@@ -232,7 +232,7 @@ impl Fleet {
         if self.running[PRIMARY].is_none() {
             return Ok(());
         }
-        let client = Client::udp(self.addresses[PRIMARY]);
+        let client = DnsClient::udp(self.addresses[PRIMARY]);
         let response = eventually(|| client.query("example.org", RecordType::SOA))?;
         let Some(RData::SOA(soa)) = response.answers.first().map(|record| &record.data) else {
             anyhow::bail!("no SOA: {response}");
@@ -248,8 +248,8 @@ impl Fleet {
 
     fn output(&self) -> String {
         let outputs = self.running.iter().flatten().map(|server| match server {
-            Running::Portolan(process) => process.lines().join("\n"),
-            Running::Other(peer) => peer.output(),
+            RunningServer::Portolan(process) => process.lines().join("\n"),
+            RunningServer::Other(peer) => peer.output(),
         });
         outputs.collect::<Vec<_>>().join("\n\n")
     }
@@ -257,7 +257,7 @@ impl Fleet {
 
 // === impl Random ===
 
-impl Random {
+impl SeededRng {
     fn below(&mut self, bound: usize) -> usize {
         let product = self.0.wrapping_mul(6_364_136_223_846_793_005);
         self.0 = product.wrapping_add(1_442_695_040_888_963_407);

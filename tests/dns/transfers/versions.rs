@@ -7,22 +7,22 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use hickory_proto::op::{Message, OpCode};
 use hickory_proto::rr::RData;
-use portolan_testkit::process::{PATIENCE, clock, pause};
+use portolan_testkit::process::{TEST_TIMEOUT, clock, pause};
 
-use super::peer::{Kind, place};
+use super::peer::{PeerKind, free_address};
 use super::serve;
-use crate::dns::clock::library;
+use crate::dns::clock::find_libfaketime;
 use crate::dns::docker_names::container;
 use crate::docker::fake::FakeEngine;
-use crate::publish::site::eventually;
+use crate::publish::fixture::eventually;
 use crate::support::{dig, needs, portolan};
 
 #[test]
-fn timing_a_hundred_containers_in_ten_seconds_are_four_notices() -> anyhow::Result<()> {
+fn timing_hundred_containers_in_ten_seconds_cause_at_most_four_notifies() -> anyhow::Result<()> {
     if !needs(&["dig"]) {
         return Ok(());
     }
-    let engine = FakeEngine::apart()?;
+    let engine = FakeEngine::in_temp_dir()?;
     let sockets = [
         UdpSocket::bind("127.0.0.1:0")?,
         UdpSocket::bind("127.0.0.1:0")?,
@@ -33,7 +33,7 @@ fn timing_a_hundred_containers_in_ten_seconds_are_four_notices() -> anyhow::Resu
         sockets[0].local_addr()?,
         sockets[1].local_addr()?
     );
-    let secondaries = sockets.map(|socket| thread::spawn(move || notices(&socket)));
+    let secondaries = sockets.map(|socket| thread::spawn(move || collect_notifies(&socket)));
     let (server, _) = serve("", &lines)?;
     let serial_with = |name: &str| {
         eventually(|| {
@@ -78,15 +78,15 @@ fn timing_a_hundred_containers_in_ten_seconds_are_four_notices() -> anyhow::Resu
 
 #[test]
 fn timing_a_secondary_follows_a_restart_with_the_clock_an_hour_back() -> anyhow::Result<()> {
-    let Some(library) = library().filter(|_| Kind::Knot.is_there()) else {
+    let Some(library) = find_libfaketime().filter(|_| PeerKind::Knot.is_installed()) else {
         return Ok(());
     };
-    let (primary, at) = (place(), place());
+    let (primary, at) = (free_address(), free_address());
     let corefile = format!(
         "example.org:{} {{\n zone\n hosts hosts\n transfer {{\n to {at}\n }}\n}}\n",
         primary.port()
     );
-    let secondary = Kind::Knot.secondary(at, primary, false)?;
+    let secondary = PeerKind::Knot.secondary(at, primary, false)?;
     for (offset, address) in [("+0h", "192.0.2.1"), ("-1h", "192.0.2.2")] {
         let _server = portolan()
             .corefile(&corefile)
@@ -109,8 +109,8 @@ fn timing_a_secondary_follows_a_restart_with_the_clock_an_hour_back() -> anyhow:
 }
 
 /// Acknowledges all messages until none has come for long. Gives the serial of each NOTIFY.
-fn notices(socket: &UdpSocket) -> anyhow::Result<Vec<u32>> {
-    socket.set_read_timeout(Some(PATIENCE))?;
+fn collect_notifies(socket: &UdpSocket) -> anyhow::Result<Vec<u32>> {
+    socket.set_read_timeout(Some(TEST_TIMEOUT))?;
     let (mut serials, mut buffer) = (Vec::new(), [0; 512]);
     while let Ok((length, server)) = socket.recv_from(&mut buffer) {
         let message = Message::from_vec(&buffer[..length])?;

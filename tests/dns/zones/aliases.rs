@@ -4,18 +4,23 @@ use anyhow::Context as _;
 use hickory_proto::rr::RecordType;
 use portolan_proto::Rcode;
 use portolan_testkit::client::Query;
-use portolan_testkit::upstream::Reply;
+use portolan_testkit::upstream::ReplyBuilder;
 
-use super::{serve, told};
-use crate::console::house::Engine;
-use crate::dns::upstream::Upstream;
+use super::{serve, summarize};
+use crate::console::fixture::EngineFixture;
+use crate::dns::upstream::ScriptedUpstream;
 
 const ZONE: &str = "out CNAME gone.example.net.\nmoved DNAME example.net.\n\
                     in CNAME gone.lan.test.\n";
 
 /// Starts an upstream that denies every name, with a SOA record that allows caching for 2 s.
-fn denying() -> anyhow::Result<Upstream> {
-    Upstream::start(|query| Reply::to(query).rcode(Rcode::NXDOMAIN).soa(2, 2).send())
+fn denying() -> anyhow::Result<ScriptedUpstream> {
+    ScriptedUpstream::start(|query| {
+        ReplyBuilder::to(query)
+            .rcode(Rcode::NXDOMAIN)
+            .soa(2, 2)
+            .send()
+    })
 }
 
 fn without_rd(name: &str) -> Query {
@@ -23,7 +28,7 @@ fn without_rd(name: &str) -> Query {
 }
 
 #[test]
-fn a_denial_behind_an_alias_has_the_soa_of_the_target() -> anyhow::Result<()> {
+fn nxdomain_after_an_alias_has_the_soa_of_the_target() -> anyhow::Result<()> {
     let upstream = denying()?;
     let corefile = format!(
         ".:PORT {{\nfile db lan.test\nforward . {}\ncache\n}}",
@@ -60,9 +65,9 @@ fn without_rd_the_aliases_of_a_zone_are_not_followed_upstream() -> anyhow::Resul
         ),
     ] {
         let server = serve(ZONE, &corefile)?;
-        let ask = |name| server.udp().ask(&without_rd(name));
+        let ask = |name| server.udp().send_query(&without_rd(name));
         assert_eq!(
-            told(&ask("out.lan.test")?),
+            summarize(&ask("out.lan.test")?),
             "NoError aa, CNAME, , ",
             "{corefile}"
         );
@@ -71,15 +76,15 @@ fn without_rd_the_aliases_of_a_zone_are_not_followed_upstream() -> anyhow::Resul
             true => "NoError aa, CNAME, , ",
             false => "NXDomain aa, CNAME, SOA, ",
         };
-        assert_eq!(told(&ask("in.lan.test")?), expected, "{corefile}");
+        assert_eq!(summarize(&ask("in.lan.test")?), expected, "{corefile}");
     }
-    assert_eq!(asked_about_gone(&upstream), 0);
+    assert_eq!(target_query_count(&upstream), 0);
     Ok(())
 }
 
 #[test]
 fn without_rd_the_alias_of_a_container_is_not_followed_upstream() -> anyhow::Result<()> {
-    let (upstream, engine) = (denying()?, Engine::start()?);
+    let (upstream, engine) = (denying()?, EngineFixture::start()?);
     let target = ("portolan.target", "gone.example.net");
     engine.run_with(
         "alias",
@@ -93,35 +98,39 @@ fn without_rd_the_alias_of_a_container_is_not_followed_upstream() -> anyhow::Res
     )?;
     site.ports
         .await_address("web.example.org", [192, 0, 2, 10])?;
-    let response = site.ports.client().ask(&without_rd("alias.example.org"))?;
-    assert_eq!(told(&response), "NoError aa, CNAME, , ");
-    assert_eq!(asked_about_gone(&upstream), 0);
+    let response = site
+        .ports
+        .client()
+        .send_query(&without_rd("alias.example.org"))?;
+    assert_eq!(summarize(&response), "NoError aa, CNAME, , ");
+    assert_eq!(target_query_count(&upstream), 0);
     let response = site
         .ports
         .client()
         .query("alias.example.org", RecordType::A)?;
-    assert_eq!(told(&response), "NXDomain aa, CNAME, SOA, ");
-    assert_eq!(asked_about_gone(&upstream), 1);
+    assert_eq!(summarize(&response), "NXDomain aa, CNAME, SOA, ");
+    assert_eq!(target_query_count(&upstream), 1);
     Ok(())
 }
 
 #[test]
 fn without_rd_the_alias_of_a_template_survives_a_refusing_upstream() -> anyhow::Result<()> {
-    let upstream = Upstream::start(|query| Reply::to(query).rcode(Rcode::REFUSED).send())?;
+    let upstream =
+        ScriptedUpstream::start(|query| ReplyBuilder::to(query).rcode(Rcode::REFUSED).send())?;
     let corefile = format!(
         ".:PORT {{\ntemplate IN A old.test {{\nanswer \"old.test 60 CNAME gone.example.net\"\n}}\n\
          forward . {}\n}}",
         upstream.addr()
     );
     let server = serve("", &corefile)?;
-    let response = server.udp().ask(&without_rd("old.test"))?;
-    assert_eq!(told(&response), "NoError aa, CNAME, , ");
+    let response = server.udp().send_query(&without_rd("old.test"))?;
+    assert_eq!(summarize(&response), "NoError aa, CNAME, , ");
     Ok(())
 }
 
 /// Counts the queries for targets, as opposed to health checks.
-fn asked_about_gone(upstream: &Upstream) -> usize {
-    let asked = upstream.asked();
+fn target_query_count(upstream: &ScriptedUpstream) -> usize {
+    let asked = upstream.received_queries();
     let names = asked.iter().map(|it| it.qname.to_string());
     names.filter(|name| name.starts_with("gone.")).count()
 }

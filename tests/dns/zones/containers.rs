@@ -10,18 +10,18 @@ use portolan_testkit::process::clock;
 use portolan_testkit::process::pause;
 use portolan_testkit::process::wait_for;
 
-use super::TOP;
+use super::ZONE_HEADER;
 use super::await_addresses;
-use super::told;
+use super::summarize;
 use crate::dns::answer::addresses;
 use crate::dns::answer::ips;
 use crate::dns::docker_names::container;
-use crate::dns::server::Server;
+use crate::dns::server::DnsServer;
 use crate::docker::fake::FakeEngine;
 use crate::support::portolan;
 
 /// The serial of a zone.
-fn serial(server: &Server, zone: &str) -> anyhow::Result<u32> {
+fn serial(server: &DnsServer, zone: &str) -> anyhow::Result<u32> {
     let response = server.udp().query(zone, RecordType::SOA)?;
     let soa = response.answers.first().context("a SOA")?.data.to_string();
     let serial = soa.split(' ').nth(2).context("a serial")?;
@@ -29,22 +29,22 @@ fn serial(server: &Server, zone: &str) -> anyhow::Result<u32> {
 }
 
 /// A server with a zone file and the containers of an engine.
-fn server(engine: &FakeEngine, file: &str, hosts: &str, zone: &str) -> anyhow::Result<Server> {
+fn server(engine: &FakeEngine, file: &str, hosts: &str, zone: &str) -> anyhow::Result<DnsServer> {
     let corefile = format!(
         "example.org:PORT 168.192.in-addr.arpa:PORT other.test:PORT {{\n {zone}\n hosts hosts\n \
          docker-cluster {{\n {}\n host_ip 192.168.16.61\n }}\n}}\n",
         engine.property()
     );
-    let file = format!("{TOP}{file}");
-    Server::launch(
+    let file = format!("{ZONE_HEADER}{file}");
+    DnsServer::launch(
         || portolan().file("db", &file).file("hosts", hosts),
         &corefile,
     )
 }
 
 #[test]
-fn each_rrset_of_a_zone_is_the_operators_or_a_containers() -> anyhow::Result<()> {
-    let engine = FakeEngine::apart()?;
+fn each_rrset_comes_from_either_the_operator_or_a_container() -> anyhow::Result<()> {
+    let engine = FakeEngine::in_temp_dir()?;
     let file = "@ MX 1 mail\nwww A 192.0.2.1\ntext TXT x\nsub NS ns.sub\nns.sub A 192.0.2.54\n\
                 *.dev A 192.0.2.2\nto CNAME new\ndown CNAME x.sub\n";
     let hosts = "192.0.2.7 www.example.org\n192.0.2.8 nas.example.org\n";
@@ -75,7 +75,7 @@ fn each_rrset_of_a_zone_is_the_operators_or_a_containers() -> anyhow::Result<()>
     ] {
         for client in server.both() {
             let response = client.query(name, qtype)?;
-            assert_eq!(told(&response), expected, "{name} {qtype}");
+            assert_eq!(summarize(&response), expected, "{name} {qtype}");
         }
     }
     for (name, expected) in [
@@ -95,7 +95,7 @@ fn each_rrset_of_a_zone_is_the_operators_or_a_containers() -> anyhow::Result<()>
     engine.control().destroy("c1");
     wait_for(|| {
         let response = server.udp().query("new.example.org", RecordType::A).ok()?;
-        (told(&response) == "NXDomain aa, , SOA, ").then_some(())
+        (summarize(&response) == "NXDomain aa, , SOA, ").then_some(())
     })
     .context("the name stays")?;
     await_addresses(&server, "a.dev.example.org", &["192.0.2.2"])?;
@@ -111,7 +111,7 @@ fn each_rrset_of_a_zone_is_the_operators_or_a_containers() -> anyhow::Result<()>
 
 #[test]
 fn an_address_of_the_file_hides_both_families_of_a_container() -> anyhow::Result<()> {
-    let engine = FakeEngine::apart()?;
+    let engine = FakeEngine::in_temp_dir()?;
     let both = container("c1", "example.org, www.example.org, new.example.org");
     engine
         .control()
@@ -126,11 +126,14 @@ fn an_address_of_the_file_hides_both_families_of_a_container() -> anyhow::Result
     );
     for name in ["example.org", "www.example.org"] {
         assert_eq!(addresses(&ask(name, RecordType::A)?), ips(&["192.0.2.1"]));
-        assert_eq!(told(&ask(name, RecordType::AAAA)?), "NoError aa, , SOA, ");
+        assert_eq!(
+            summarize(&ask(name, RecordType::AAAA)?),
+            "NoError aa, , SOA, "
+        );
     }
     for qtype in [RecordType::TXT, RecordType::SOA] {
         assert_eq!(
-            told(&ask("example.org", qtype)?),
+            summarize(&ask("example.org", qtype)?),
             format!("NoError aa, {qtype}, NS, ")
         );
     }
@@ -138,8 +141,8 @@ fn an_address_of_the_file_hides_both_families_of_a_container() -> anyhow::Result
 }
 
 #[test]
-fn a_zone_is_made_of_the_names_known_here() -> anyhow::Result<()> {
-    let engine = FakeEngine::apart()?;
+fn zone_is_synthesized_from_local_names() -> anyhow::Result<()> {
+    let engine = FakeEngine::in_temp_dir()?;
     engine
         .control()
         .run(container("c1", "app.example.org, *.apps.example.org"));
@@ -168,7 +171,7 @@ fn a_zone_is_made_of_the_names_known_here() -> anyhow::Result<()> {
         ("168.192.in-addr.arpa", RecordType::NS, "NoError aa, NS, , "),
     ] {
         let response = server.udp().query(name, qtype)?;
-        assert_eq!(told(&response), expected, "{name} {qtype}");
+        assert_eq!(summarize(&response), expected, "{name} {qtype}");
     }
     // The first version comes when all containers are known.
     wait_for(|| {
@@ -193,8 +196,8 @@ fn a_zone_is_made_of_the_names_known_here() -> anyhow::Result<()> {
 }
 
 #[test]
-fn timing_many_changes_are_few_versions() -> anyhow::Result<()> {
-    let engine = FakeEngine::apart()?;
+fn timing_many_changes_are_coalesced_into_few_versions() -> anyhow::Result<()> {
+    let engine = FakeEngine::in_temp_dir()?;
     let server = server(&engine, "", "", "file db example.org")?;
     let first = serial(&server, "example.org")?;
     let begin = clock();

@@ -7,15 +7,15 @@ use std::process::Command;
 use anyhow::{Context as _, ensure};
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::{RData, RecordType};
-use portolan_testkit::client::{Client, Query};
+use portolan_testkit::client::{DnsClient, Query};
 use portolan_testkit::exposition::sum;
-use portolan_testkit::process::{Process, free_port, wait_for};
+use portolan_testkit::process::{TestProcess, free_port, wait_for};
 
-use crate::cli::site::Site;
+use crate::cli::fixture::ServerFixture;
 use crate::dns::answer::rcode;
-use crate::dns::dnssec::keys::{Key, run};
-use crate::dns::server::Server;
-use crate::dns::transfers::peer::{Kind, SECRET, place};
+use crate::dns::dnssec::keys::{DnssecKeyFiles, run};
+use crate::dns::server::DnsServer;
+use crate::dns::transfers::peer::{PeerKind, SECRET, free_address};
 use crate::dns::unbound::Unbound;
 use crate::observe::http::get;
 use crate::problems::{await_cleared, await_raised};
@@ -71,9 +71,9 @@ fn compare_with_bind(options: &[&str]) -> anyhow::Result<()> {
     if !needs(&["named", "unbound", "dnssec-signzone"]) {
         return Ok(());
     }
-    let (key, at, metrics) = (Key::usual()?, place(), free_port());
+    let (key, at, metrics) = (DnssecKeyFiles::recommended()?, free_address(), free_port());
     let mut text = sign(&key, ZONE, options, "-")?;
-    let bind = Kind::Bind.primary(&["example.org".to_owned()], &text, at)?;
+    let bind = PeerKind::Bind.primary(&["example.org".to_owned()], &text, at)?;
     let corefile = format!(
         "example.org:{} {{\nsecondary {{\ntransfer from {} key xfr\n}}\n\
          tsig {{\nsecret xfr {SECRET}\n}}\nprometheus 127.0.0.1:{metrics}\n}}\n",
@@ -82,7 +82,7 @@ fn compare_with_bind(options: &[&str]) -> anyhow::Result<()> {
     );
     let _secondary = portolan().corefile(&corefile).start()?;
     let corefile = format!(".:PORT {{\nfile db example.org\n{OTHER_NAMES}\n}}\n");
-    let file = Server::launch(|| portolan().file("db", &text), &corefile)?;
+    let file = DnsServer::launch(|| portolan().file("db", &text), &corefile)?;
     let compare = |serial| -> anyhow::Result<()> {
         let expected = verdicts(bind.addr(), serial, &key)?;
         let secure = expected.iter().filter(|it| it.ends_with("true")).count();
@@ -118,7 +118,7 @@ fn compare_with_bind(options: &[&str]) -> anyhow::Result<()> {
 
     // The proof for a wildcard stays with an alias that another stage completes.
     let unbound = Unbound::validating(file.addr(), &[key.ds()?])?;
-    let response = Client::tcp(unbound.addr()).query("x.out.example.org", RecordType::A)?;
+    let response = DnsClient::tcp(unbound.addr()).query("x.out.example.org", RecordType::A)?;
     ensure!(response.answers.len() == 2, "{response}");
     Ok(())
 }
@@ -128,7 +128,7 @@ fn too_many_iterations_make_denials_insecure_and_are_a_problem() -> anyhow::Resu
     if !needs(&["unbound", "dnssec-keygen", "ldns-signzone"]) {
         return Ok(());
     }
-    let key = Key::usual()?;
+    let key = DnssecKeyFiles::recommended()?;
     let sign = |iterations| {
         let (zone, _) = ZONE.split_once("$GENERATE").context("no $GENERATE")?;
         fs::write(key.directory.path().join("db"), zone)?;
@@ -149,7 +149,7 @@ fn too_many_iterations_make_denials_insecure_and_are_a_problem() -> anyhow::Resu
     };
     let text = sign("151")?;
     let corefile = "example.org:@dns {\nbind 127.0.0.1\nhealth 127.0.0.1:@health\nfile db\n}\n";
-    let site = Site::start_with(corefile, |launch, _| launch.file("db", &text))?;
+    let site = ServerFixture::start_with(corefile, |launch, _| launch.file("db", &text))?;
     await_raised(&site, "bad_nsec3", "151 iterations")?;
     let unbound = Unbound::validating(site.ports.server(), &[key.ds()?])?;
     for (name, qtype, expected) in [
@@ -169,14 +169,14 @@ fn too_many_iterations_make_denials_insecure_and_are_a_problem() -> anyhow::Resu
     await_cleared(&site, "bad_nsec3")
 }
 
-fn replace_zone(server: &Process, text: &str) -> anyhow::Result<()> {
+fn replace_zone(server: &TestProcess, text: &str) -> anyhow::Result<()> {
     let directory = server.directory();
     fs::write(directory.join(".aside"), text)?;
     Ok(fs::rename(directory.join(".aside"), directory.join("db"))?)
 }
 
 /// Signs a zone and raises its serial. Signatures that are still valid are kept.
-fn sign(key: &Key, text: &str, options: &[&str], salt: &str) -> anyhow::Result<String> {
+fn sign(key: &DnssecKeyFiles, text: &str, options: &[&str], salt: &str) -> anyhow::Result<String> {
     fs::write(key.directory.path().join("db"), text)?;
     run(Command::new("dnssec-signzone")
         .current_dir(&key.directory)
@@ -187,9 +187,9 @@ fn sign(key: &Key, text: &str, options: &[&str], salt: &str) -> anyhow::Result<S
 }
 
 /// Waits until a server has a serial, and returns what a new Unbound makes of its answers.
-fn verdicts(server: SocketAddr, serial: u32, key: &Key) -> anyhow::Result<Vec<String>> {
+fn verdicts(server: SocketAddr, serial: u32, key: &DnssecKeyFiles) -> anyhow::Result<Vec<String>> {
     let has_serial = || {
-        let response = Client::udp(server)
+        let response = DnsClient::udp(server)
             .query("example.org", RecordType::SOA)
             .ok()?;
         matches!(&response.answers.first()?.data, RData::SOA(soa) if soa.serial == serial)
@@ -217,6 +217,6 @@ fn verdict(
     qtype: RecordType,
 ) -> anyhow::Result<(ResponseCode, bool)> {
     let query = Query::new(&format!("{name}.example.org"), qtype).authentic_data(true);
-    let response = Client::tcp(unbound.addr()).ask(&query)?;
+    let response = DnsClient::tcp(unbound.addr()).send_query(&query)?;
     Ok((rcode(&response), response.metadata.authentic_data))
 }

@@ -8,24 +8,24 @@ use anyhow::Context as _;
 use anyhow::ensure;
 use tempfile::TempDir;
 
-use super::super::engine::Engine;
+use super::super::engine::DockerEngine;
 use crate::support::skip;
 
 /// An image that was built.
 #[derive(Clone, Debug)]
-pub(super) struct Image {
+pub(super) struct BuiltImage {
     /// Its name.
     name: String,
     /// Where it is.
-    engine: Engine,
+    engine: DockerEngine,
 }
 
 // === impl Image ===
 
-impl Image {
+impl BuiltImage {
     /// Builds the target `prebuilt` of the Dockerfile; nothing if there is no
     /// binary for it, which is said.
-    pub(super) fn build(engine: &Engine) -> anyhow::Result<Option<Self>> {
+    pub(super) fn build(engine: &DockerEngine) -> anyhow::Result<Option<Self>> {
         let source = Path::new(env!("CARGO_MANIFEST_DIR"));
         let binary = source.join("dist/portolan");
         if !binary.exists() {
@@ -76,7 +76,7 @@ impl Image {
     }
 
     /// Takes it to another engine.
-    pub(super) fn copy_to(&self, other: &Engine) -> anyhow::Result<()> {
+    pub(super) fn copy_to(&self, other: &DockerEngine) -> anyhow::Result<()> {
         let directory = TempDir::new()?;
         let archive = directory.path().join("image.tar");
         let archive = archive.to_str().context("a path")?;
@@ -103,7 +103,7 @@ impl Image {
     }
 }
 
-impl Drop for Image {
+impl Drop for BuiltImage {
     fn drop(&mut self) {
         drop(self.engine.docker(&["image", "rm", "--force", &self.name]));
     }
@@ -111,7 +111,7 @@ impl Drop for Image {
 
 /// Makes the stand-in for the base images: this machine's static busybox, and
 /// the certificates of authorities that it trusts.
-fn import_base(engine: &Engine) -> anyhow::Result<&'static str> {
+fn import_base(engine: &DockerEngine) -> anyhow::Result<&'static str> {
     engine.import(BASE, |root| {
         let certificates = root.join("etc/ssl/certs");
         fs::create_dir_all(&certificates)?;

@@ -11,13 +11,13 @@ use anyhow::ensure;
 use portolan_testkit::process::wait_for;
 use tempfile::TempDir;
 
-use super::super::engine::Container;
-use super::super::machine::Machine;
-use super::super::machine::Site;
+use super::super::engine::TestContainer;
+use super::super::machine::SimulatedHost;
+use super::super::machine::SimulatedLan;
 use super::super::upstream::OUTSIDE;
-use super::super::upstream::Upstream;
-use super::build::Image;
-use super::project::write_open;
+use super::super::upstream::PublicUpstream;
+use super::build::BuiltImage;
+use super::project::write_world_readable;
 
 /// The compose file.
 const COMPOSE: &str = "\
@@ -75,15 +75,16 @@ const ROUTER: &str = "192.168.16.1";
 const UPSTREAMS: [&str; 2] = ["8.8.8.8", "1.1.1.1"];
 
 #[test]
-fn the_brief_s_files_of_a_cluster_share_the_names_of_two_hosts() -> anyhow::Result<()> {
-    let Some(home) = Home::start()? else {
+fn typical_cluster_files_share_the_names_of_two_hosts() -> anyhow::Result<()> {
+    let Some(fixture) = ClusterFixture::start()? else {
         return Ok(());
     };
-    let [one, two] = home.up(|text| text.to_owned())?;
-    home.ensure_shared()?;
+    let [one, two] = fixture.up(|text| text.to_owned())?;
+    fixture.ensure_shared()?;
     for host in HOSTS {
         // A name that nobody has is asked for upstream, over TCP too.
-        home.site
+        fixture
+            .site
             .await_answer(host, "www.example.org", &outside())?;
         let server = format!("@{host}");
         let query = [
@@ -94,28 +95,28 @@ fn the_brief_s_files_of_a_cluster_share_the_names_of_two_hosts() -> anyhow::Resu
             "+short",
             "elsewhere.example.org",
         ];
-        let output = String::from_utf8(home.site.dig(&query)?.stdout)?;
+        let output = String::from_utf8(fixture.site.dig(&query)?.stdout)?;
         ensure!(output.trim() == outside(), "{host}: {output}");
     }
     // A host that is shut down takes its names along, and no others.
-    let _first = home.named(0, "first.example.org")?;
-    let _second = home.named(1, "second.example.org")?;
-    home.await_everywhere("first.example.org", HOSTS[0])?;
-    home.await_everywhere("second.example.org", HOSTS[1])?;
+    let _first = fixture.named(0, "first.example.org")?;
+    let _second = fixture.named(1, "second.example.org")?;
+    fixture.await_everywhere("first.example.org", HOSTS[0])?;
+    fixture.await_everywhere("second.example.org", HOSTS[1])?;
     two.down()?;
-    home.await_answer(HOSTS[0], "second.example.org", &outside())?;
-    home.await_answer(HOSTS[0], "first.example.org", HOSTS[0])?;
+    fixture.await_answer(HOSTS[0], "second.example.org", &outside())?;
+    fixture.await_answer(HOSTS[0], "first.example.org", HOSTS[0])?;
     one.down()
 }
 
 #[test]
 fn two_hosts_that_were_given_no_node_name_share_names() -> anyhow::Result<()> {
-    let Some(home) = Home::start()? else {
+    let Some(fixture) = ClusterFixture::start()? else {
         return Ok(());
     };
-    let projects = home.up(without_name)?;
-    home.ensure_shared()?;
-    projects.iter().try_for_each(Project::down)
+    let projects = fixture.up(without_name)?;
+    fixture.ensure_shared()?;
+    projects.iter().try_for_each(MachineProject::down)
 }
 
 /// The default is the name of the host then, which these two have in common.
@@ -123,19 +124,20 @@ fn two_hosts_that_were_given_no_node_name_share_names() -> anyhow::Result<()> {
 /// on sending it what comes from a member that never falls silent.
 #[test]
 fn two_hosts_of_one_name_share_names_in_the_network_of_the_host() -> anyhow::Result<()> {
-    let Some(home) = Home::start()? else {
+    let Some(fixture) = ClusterFixture::start()? else {
         return Ok(());
     };
-    let projects = home.up(|text| in_host_network(&without_name(text)))?;
-    home.ensure_shared()?;
+    let projects = fixture.up(|text| in_host_network(&without_name(text)))?;
+    fixture.ensure_shared()?;
     for project in &projects {
-        let told = || {
-            let said = logs(project.machine).ok()?;
-            said.contains("two members have the same name")
+        let has_warning = || {
+            let output = logs(project.machine).ok()?;
+            output
+                .contains("two members have the same name")
                 .then_some(())
         };
         // Only after both have been there for ten seconds.
-        let found = (0..3).find_map(|_| wait_for(told));
+        let found = (0..3).find_map(|_| wait_for(has_warning));
         found.with_context(|| format!("{:?}", logs(project.machine)))?;
         project.down()?;
     }
@@ -143,26 +145,26 @@ fn two_hosts_of_one_name_share_names_in_the_network_of_the_host() -> anyhow::Res
 }
 
 /// The hosts, and what is around them.
-struct Home {
+struct ClusterFixture {
     /// Servers of the outside.
-    _upstreams: Vec<Upstream>,
+    _upstreams: Vec<PublicUpstream>,
     /// The hosts, and a client, which is the router too.
-    site: Site,
+    site: SimulatedLan,
     /// What they run.
-    image: Image,
+    image: BuiltImage,
 }
 
 /// A compose file at work.
-struct Project<'a> {
+struct MachineProject<'a> {
     /// Where it runs.
-    machine: &'a Machine,
+    machine: &'a SimulatedHost,
     /// Where the file is, and the Corefile.
     directory: TempDir,
 }
 
 // === impl Home ===
 
-impl Home {
+impl ClusterFixture {
     /// Starts it; nothing where something is missing, which is said.
     fn start() -> anyhow::Result<Option<Self>> {
         let Some((site, image)) = super::machines(HOSTS.len())? else {
@@ -178,7 +180,7 @@ impl Home {
             ip(&format!("addr add {ROUTER}/24 brd + dev eth0"))?;
             let upstream = |address: &str| {
                 ip(&format!("addr add {address}/32 dev lo"))?;
-                Upstream::start_at(SocketAddr::new(address.parse()?, 53))
+                PublicUpstream::start_at(SocketAddr::new(address.parse()?, 53))
             };
             UPSTREAMS.into_iter().map(upstream).collect()
         })?;
@@ -191,20 +193,24 @@ impl Home {
 
     /// Brings both hosts' files up, changed like this, and waits until the
     /// servers are healthy.
-    fn up(&self, change: impl Fn(&str) -> String) -> anyhow::Result<[Project<'_>; 2]> {
+    fn up(&self, change: impl Fn(&str) -> String) -> anyhow::Result<[MachineProject<'_>; 2]> {
         let [one, two] = [0, 1].map(|number| {
             let fill = |text: &str| {
                 let text = change(text);
-                if number == 0 { text } else { of_second(&text) }
+                if number == 0 {
+                    text
+                } else {
+                    for_second_host(&text)
+                }
             };
-            let project = Project {
+            let project = MachineProject {
                 machine: &self.site.machines[number],
                 directory: TempDir::new()?,
             };
             let image = format!("image: {}", self.image.name());
             let compose = fill(COMPOSE).replace("build: .", &image);
-            write_open(project.directory.path(), "docker-compose.yml", &compose)?;
-            write_open(project.directory.path(), "Corefile", &fill(COREFILE))?;
+            write_world_readable(project.directory.path(), "docker-compose.yml", &compose)?;
+            write_world_readable(project.directory.path(), "Corefile", &fill(COREFILE))?;
             project.compose(&["up", "--detach"])?;
             anyhow::Ok(project)
         });
@@ -216,7 +222,7 @@ impl Home {
     }
 
     /// Runs a container with a name on a host.
-    fn named(&self, host: usize, name: &str) -> anyhow::Result<Container> {
+    fn named(&self, host: usize, name: &str) -> anyhow::Result<TestContainer> {
         self.site.machines[host]
             .engine()
             .run_labelled(&[("coredns.host.name", name)])
@@ -255,7 +261,7 @@ impl Home {
 
 // === impl Project ===
 
-impl Project<'_> {
+impl MachineProject<'_> {
     /// Takes it down.
     fn down(&self) -> anyhow::Result<()> {
         self.compose(&["down"])
@@ -268,7 +274,7 @@ impl Project<'_> {
 }
 
 /// The container of the compose file on a machine.
-fn server(machine: &Machine) -> anyhow::Result<String> {
+fn server(machine: &SimulatedHost) -> anyhow::Result<String> {
     let filter = "label=com.docker.compose.service";
     let arguments = ["ps", "--all", "--quiet", "--filter", filter];
     let ids = machine.engine().docker(&arguments)?;
@@ -277,12 +283,12 @@ fn server(machine: &Machine) -> anyhow::Result<String> {
 }
 
 /// What it wrote.
-fn logs(machine: &Machine) -> anyhow::Result<String> {
+fn logs(machine: &SimulatedHost) -> anyhow::Result<String> {
     machine.engine().docker(&["logs", &server(machine)?])
 }
 
 /// A file of the first host, made one of the second.
-fn of_second(text: &str) -> String {
+fn for_second_host(text: &str) -> String {
     let [one, two] = HOSTS;
     text.replace(one, "FIRST")
         .replace(two, one)
@@ -322,7 +328,7 @@ fn ip(arguments: &str) -> anyhow::Result<()> {
         .args(arguments.split(' '))
         .env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin")
         .output()?;
-    let complaint = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "ip {arguments}: {complaint}");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "ip {arguments}: {stderr}");
     Ok(())
 }

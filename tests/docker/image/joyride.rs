@@ -11,11 +11,11 @@ use portolan_testkit::process::clock;
 use portolan_testkit::process::wait_for;
 use tempfile::TempDir;
 
-use super::super::engine::Container;
+use super::super::engine::TestContainer;
 use super::super::joyride::COREFILE_CLUSTER;
-use super::super::machine::Machine;
+use super::super::machine::SimulatedHost;
 use super::super::machine::ensure_silence;
-use super::build::Image;
+use super::build::BuiltImage;
 
 /// The compose file of one host. The mount of Traefik's files is what it has as
 /// a comment, to be uncommented.
@@ -159,12 +159,12 @@ fn the_compose_file_of_one_host_runs_with_another_image() -> anyhow::Result<()> 
         return Ok(());
     };
     let (machine, host) = (&site.machines[0], site.machines[0].address());
-    let files = Files::new(&image, SINGLE)?;
+    let files = JoyrideFiles::new(&image, SINGLE)?;
     machine.compose(files.path(), &[("HOSTIP", host)], &["up", "--detach"])?;
-    let _new = named(machine, "coredns.host.name", "test-coredns.example.com")?;
-    let _old = named(machine, "joyride.host.name", "test-joyride.example.com")?;
+    let _new = run_labeled_container(machine, "coredns.host.name", "test-coredns.example.com")?;
+    let _old = run_labeled_container(machine, "joyride.host.name", "test-joyride.example.com")?;
     let three = "app1.example.com,app2.example.com,app3.example.com";
-    let _three = named(machine, "coredns.host.name", three)?;
+    let _three = run_labeled_container(machine, "coredns.host.name", three)?;
 
     for (name, address) in [
         ("test-coredns.example.com", host),
@@ -207,12 +207,11 @@ fn the_compose_file_of_one_host_runs_with_another_image() -> anyhow::Result<()> 
 }
 
 #[test]
-fn the_compose_file_of_the_host_s_network_makes_a_cluster_with_another_image() -> anyhow::Result<()>
-{
+fn host_network_compose_file_forms_a_cluster_with_another_image() -> anyhow::Result<()> {
     let Some((site, image)) = super::machines(2)? else {
         return Ok(());
     };
-    let files = Files::new(&image, HOST)?;
+    let files = JoyrideFiles::new(&image, HOST)?;
     let mut apps = Vec::new();
     for (machine, label) in site.machines.iter().zip(["one", "two"]) {
         machine.compose(files.path(), &[], &["up", "--detach"])?;
@@ -221,9 +220,9 @@ fn the_compose_file_of_the_host_s_network_makes_a_cluster_with_another_image() -
         let healthy = start.elapsed();
         ensure!(healthy < Duration::from_secs(10), "after {healthy:?}");
         let names = format!("{label}.example.com, both.example.com");
-        apps.push(named(machine, "joyride.host.name", &names)?);
+        apps.push(run_labeled_container(machine, "joyride.host.name", &names)?);
     }
-    let [one, two] = [&site.machines[0], &site.machines[1]].map(Machine::address);
+    let [one, two] = [&site.machines[0], &site.machines[1]].map(SimulatedHost::address);
     for at in [one, two] {
         // The same name on both hosts is no obstacle, as it was for Joyride.
         site.await_answer(at, "one.example.com", one)?;
@@ -254,16 +253,16 @@ fn the_cluster_test_passes_its_five_checks_with_another_image() -> anyhow::Resul
         return Ok(());
     };
     let machine = &site.machines[0];
-    let files = Files::new(&image, CLUSTER)?;
+    let files = JoyrideFiles::new(&image, CLUSTER)?;
     let nodes = ["coredns-node1", "coredns-node2", "coredns-node3"];
     for node in nodes {
         // By itself: the condition that it waits for can never be met.
         let up = ["up", "--detach", "--no-deps", node];
         machine.compose(files.path(), &[], &up)?;
     }
-    let _app = named(machine, "coredns.host.name", "app-from-node1.example.com")?;
+    let _app = run_labeled_container(machine, "coredns.host.name", "app-from-node1.example.com")?;
     // Started later: where it is known from everywhere, so is the other.
-    let _later = named(machine, "coredns.host.name", "later.example.com")?;
+    let _later = run_labeled_container(machine, "coredns.host.name", "later.example.com")?;
     let servers = ["10.10.0.11", "10.10.0.12", "10.10.0.13"];
     let ask = |server: &str, name: &str| -> anyhow::Result<String> {
         let server = format!("@{server}");
@@ -272,18 +271,21 @@ fn the_cluster_test_passes_its_five_checks_with_another_image() -> anyhow::Resul
     };
     for server in servers {
         let knows_all = || {
-            let said = ask(server, "later.example.com").ok()?;
-            (said.lines().count() == servers.len()).then_some(())
+            let replies = ask(server, "later.example.com").ok()?;
+            (replies.lines().count() == servers.len()).then_some(())
         };
         wait_for(knows_all).with_context(|| format!("{server}: {:?}", logs(machine, &nodes)))?;
     }
-    let mut said = Vec::new();
+    let mut replies = Vec::new();
     for server in servers {
         let answer = ask(server, "app-from-node1.example.com")?;
         ensure!(!answer.is_empty(), "{server} does not have the record");
-        said.push(answer);
+        replies.push(answer);
     }
-    ensure!(said.iter().all(|answer| *answer == said[0]), "{said:?}");
+    ensure!(
+        replies.iter().all(|answer| *answer == replies[0]),
+        "{replies:?}"
+    );
     for server in servers {
         let query = unknown(server, "unknown.example.com", "+notcp");
         ensure_silence(&machine.dig(&query)?)?;
@@ -292,16 +294,16 @@ fn the_cluster_test_passes_its_five_checks_with_another_image() -> anyhow::Resul
 }
 
 /// A directory of Joyride's.
-struct Files {
+struct JoyrideFiles {
     /// Where it is.
     directory: TempDir,
 }
 
 // === impl Files ===
 
-impl Files {
+impl JoyrideFiles {
     /// Writes what a compose file needs beside it.
-    fn new(image: &Image, compose: &str) -> anyhow::Result<Self> {
+    fn new(image: &BuiltImage, compose: &str) -> anyhow::Result<Self> {
         let files = Self {
             directory: TempDir::new()?,
         };
@@ -325,12 +327,16 @@ impl Files {
 
     /// Writes a file that everybody may read.
     fn write(&self, path: &str, text: &str) -> anyhow::Result<()> {
-        super::project::write_open(self.path(), path, text)
+        super::project::write_world_readable(self.path(), path, text)
     }
 }
 
 /// Runs a container with a label on a machine.
-fn named(machine: &Machine, label: &str, names: &str) -> anyhow::Result<Container> {
+fn run_labeled_container(
+    machine: &SimulatedHost,
+    label: &str,
+    names: &str,
+) -> anyhow::Result<TestContainer> {
     machine.engine().run_labelled(&[(label, names)])
 }
 
@@ -347,7 +353,7 @@ fn rule(label: &str) -> String {
 }
 
 /// What containers wrote.
-fn logs(machine: &Machine, containers: &[&str]) -> Vec<String> {
+fn logs(machine: &SimulatedHost, containers: &[&str]) -> Vec<String> {
     let logs = |name: &&str| machine.engine().docker(&["logs", "--tail", "20", name]);
     containers.iter().flat_map(logs).collect()
 }

@@ -15,20 +15,20 @@ use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_proto::Name;
 use portolan_proto::Rtype;
-use portolan_testkit::client::Client;
-use portolan_testkit::client::Load;
-use portolan_testkit::client::Plan;
+use portolan_testkit::client::DnsClient;
+use portolan_testkit::client::LoadGenerator;
+use portolan_testkit::client::LoadPlan;
 use portolan_testkit::client::Query;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::free_port;
 use portolan_testkit::process::pause;
-use portolan_testkit::upstream::Action;
 use portolan_testkit::upstream::FakeUpstream;
-use portolan_testkit::upstream::Received;
-use portolan_testkit::upstream::Reply;
+use portolan_testkit::upstream::ReceivedQuery;
+use portolan_testkit::upstream::ReplyBuilder;
+use portolan_testkit::upstream::UpstreamAction;
 use tokio::runtime::Runtime;
 
-use super::project::Project;
+use super::project::ImageProject;
 use super::ready;
 use super::report;
 
@@ -76,18 +76,18 @@ const RATE: u32 = 2_000;
 const IDLE: usize = 250;
 
 /// Clients that ask for large answers and do not take them.
-const DEAF: usize = 40;
+const STALLED_CLIENTS: usize = 40;
 
 /// Queries of each of these at a time.
 const PIPELINED: usize = 128;
 
 /// An answer of 60,000 octets over TCP, of which the names that begin with
 /// `large` have one; silence about those that begin with `void`.
-fn say(query: &Received) -> Action {
-    let reply = Reply::to(query).a([192, 0, 2, 1], 60);
+fn respond(query: &ReceivedQuery) -> UpstreamAction {
+    let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 60);
     let name = query.qname.to_string();
     match name.split(|c: char| c.is_ascii_digit()).next() {
-        Some("void") => Action::Drop,
+        Some("void") => UpstreamAction::Drop,
         Some("large") if query.tcp => {
             let owner: Name = "record.large.test".parse().expect("a name");
             let text = [&[250][..], &[b'x'; 250]].concat();
@@ -96,7 +96,7 @@ fn say(query: &Received) -> Action {
             });
             whole.send()
         }
-        Some("large") => Reply::to(query).truncated().send(),
+        Some("large") => ReplyBuilder::to(query).truncated().send(),
         _ => reply.send(),
     }
 }
@@ -107,13 +107,13 @@ fn fifty_megabytes_suffice_under_every_load_at_once() -> anyhow::Result<()> {
         return Ok(());
     };
     let runtime = Runtime::new()?;
-    let upstream = runtime.block_on(FakeUpstream::start(say))?;
+    let upstream = runtime.block_on(FakeUpstream::start(respond))?;
     let addr = SocketAddr::from((Ipv4Addr::new(127, 86, 3, 1), free_port()));
     let corefile = COREFILE
         .replace("PORT", &addr.port().to_string())
         .replace("UPSTREAM", &upstream.addr().to_string());
-    let project =
-        Project::up(&engine, &image, COMPOSE, &[("Corefile", &corefile)])?.at(&addr.to_string())?;
+    let project = ImageProject::up(&engine, &image, COMPOSE, &[("Corefile", &corefile)])?
+        .at(&addr.to_string())?;
     project.await_addresses("local.test", &["192.0.2.7"])?;
     ensure!(
         project.inspect("{{.HostConfig.Memory}}")? == LIMIT,
@@ -125,9 +125,9 @@ fn fifty_megabytes_suffice_under_every_load_at_once() -> anyhow::Result<()> {
     let done = AtomicBool::new(false);
     let sent = std::thread::scope(|scope| -> anyhow::Result<usize> {
         let _idle: Vec<_> = (0..IDLE).map(|_| TcpStream::connect(addr)).collect();
-        for number in 0..DEAF {
+        for number in 0..STALLED_CLIENTS {
             let done = &done;
-            scope.spawn(move || deaf(addr, number, done));
+            scope.spawn(move || run_stalled_client(addr, number, done));
         }
         for number in 0..4 {
             let (done, large) = (&done, &large);
@@ -137,24 +137,24 @@ fn fifty_megabytes_suffice_under_every_load_at_once() -> anyhow::Result<()> {
                         return;
                     }
                     let name = format!("large{round}.n{number}.test");
-                    let response = Client::tcp(addr).query(&name, RecordType::A);
+                    let response = DnsClient::tcp(addr).query(&name, RecordType::A);
                     large.fetch_add(usize::from(response.is_ok()), Ordering::Relaxed);
                 }
             });
         }
         for kind in ["n", "void"] {
             // What the upstream says nothing to waits for three seconds.
-            let plan = Plan {
+            let plan = LoadPlan {
                 names: (0..60_000).map(|n| format!("{kind}{n}.test")).collect(),
-                ..Plan::new("", RATE, DURATION)
+                ..LoadPlan::new("", RATE, DURATION)
             };
-            let load = Load::start(addr, &plan, |_, _| Ok(()))?;
+            let load = LoadGenerator::start(addr, &plan, |_, _| Ok(()))?;
             scope.spawn(move || load.wait());
         }
         let start = clock();
         let mut asked = 0;
         while start.elapsed() < DURATION {
-            let response = Client::udp(addr).query("local.test", RecordType::A);
+            let response = DnsClient::udp(addr).query("local.test", RecordType::A);
             let right = response.is_ok_and(|r| r.metadata.response_code == ResponseCode::NoError);
             local.fetch_add(usize::from(right), Ordering::Relaxed);
             asked += 1;
@@ -186,7 +186,7 @@ fn fifty_megabytes_suffice_under_every_load_at_once() -> anyhow::Result<()> {
     project.await_addresses("after.test", &["192.0.2.1"])?;
     let query = Query::new("large1.after.test", RecordType::A);
     ensure!(
-        Client::tcp(addr).ask(&query)?.answers.len() == 211,
+        DnsClient::tcp(addr).send_query(&query)?.answers.len() == 211,
         "not all of it"
     );
     project.stop()
@@ -194,7 +194,7 @@ fn fifty_megabytes_suffice_under_every_load_at_once() -> anyhow::Result<()> {
 
 /// Asks for many large answers on one connection and takes none, again and
 /// again.
-fn deaf(addr: SocketAddr, number: usize, done: &AtomicBool) {
+fn run_stalled_client(addr: SocketAddr, number: usize, done: &AtomicBool) {
     for round in 0.. {
         let Ok(mut stream) = TcpStream::connect(addr) else {
             pause(Duration::from_millis(100));

@@ -12,40 +12,40 @@ use std::time::Duration;
 use anyhow::Context as _;
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;
-use portolan_testkit::client::Client;
+use portolan_testkit::client::DnsClient;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::pause;
 use portolan_testkit::process::wait_for;
 use tempfile::TempDir;
 
-use super::super::engine::Engine;
+use super::super::engine::DockerEngine;
 use super::super::server::addresses;
 use super::super::server::ips;
-use super::build::Image;
+use super::build::BuiltImage;
 
 /// A project of one container, taken down in the end.
 #[derive(Debug)]
-pub(super) struct Project {
+pub(super) struct ImageProject {
     /// Its directory.
     directory: TempDir,
     /// Name of the project and of the container.
     name: String,
     /// Where it runs.
-    engine: Engine,
+    engine: DockerEngine,
     /// When it was told to start.
-    told: std::time::Instant,
+    started_at: std::time::Instant,
     /// Where it answers, if that is not a port that is published.
     dns: Option<SocketAddr>,
 }
 
 // === impl Project ===
 
-impl Project {
+impl ImageProject {
     /// Brings a compose file up, with files beside it. In it, `IMAGE` and
     /// `PROJECT` stand for names.
     pub(super) fn up(
-        engine: &Engine,
-        image: &Image,
+        engine: &DockerEngine,
+        image: &BuiltImage,
         compose: &str,
         files: &[(&str, &str)],
     ) -> anyhow::Result<Self> {
@@ -58,7 +58,7 @@ impl Project {
             directory,
             name,
             engine: engine.clone(),
-            told: clock(),
+            started_at: clock(),
             dns: None,
         };
         project.write("docker-compose.yml", &compose)?;
@@ -78,7 +78,7 @@ impl Project {
 
     /// Writes a file that everybody may read.
     pub(super) fn write(&self, path: &str, text: &str) -> anyhow::Result<()> {
-        write_open(self.directory.path(), path, text)
+        write_world_readable(self.directory.path(), path, text)
     }
 
     /// Its name.
@@ -87,13 +87,13 @@ impl Project {
     }
 
     /// Asks over UDP.
-    pub(super) fn udp(&self) -> anyhow::Result<Client> {
-        Ok(Client::udp(self.dns("54/udp")?))
+    pub(super) fn udp(&self) -> anyhow::Result<DnsClient> {
+        Ok(DnsClient::udp(self.dns("54/udp")?))
     }
 
     /// Asks over TCP.
-    pub(super) fn tcp(&self) -> anyhow::Result<Client> {
-        Ok(Client::tcp(self.dns("54/tcp")?))
+    pub(super) fn tcp(&self) -> anyhow::Result<DnsClient> {
+        Ok(DnsClient::tcp(self.dns("54/tcp")?))
     }
 
     /// Runs a command of docker.
@@ -118,7 +118,7 @@ impl Project {
         // Longer than a test waits as a rule: the engine asks in its own time.
         for _ in 0..300 {
             if self.inspect("{{.State.Health.Status}}")? == "healthy" {
-                return Ok(self.told.elapsed());
+                return Ok(self.started_at.elapsed());
             }
             pause(Duration::from_millis(100));
         }
@@ -146,7 +146,7 @@ impl Project {
 
     /// Checks that every thread is an ordinary user with no more than the right
     /// to low ports, and that there is no way back.
-    pub(super) fn ensure_ordinary(&self) -> anyhow::Result<()> {
+    pub(super) fn ensure_unprivileged(&self) -> anyhow::Result<()> {
         const NET_BIND_SERVICE: u64 = 1 << 10;
         let tasks = format!("/proc/{}/task", self.pid()?);
         for task in fs::read_dir(tasks)? {
@@ -184,8 +184,8 @@ impl Project {
     pub(super) fn resident_kib(&self) -> anyhow::Result<u64> {
         let status = fs::read_to_string(format!("/proc/{}/status", self.pid()?))?;
         let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
-        let figure = line.context("no VmRSS")?.trim();
-        Ok(figure.trim_end_matches(" kB").parse()?)
+        let value = line.context("no VmRSS")?.trim();
+        Ok(value.trim_end_matches(" kB").parse()?)
     }
 
     /// The most memory that the container ever had, in KiB, as its control
@@ -244,16 +244,16 @@ impl Project {
             .args(arguments)
             .current_dir(self.directory.path())
             .output()?;
-        let complaint = String::from_utf8_lossy(&output.stderr);
+        let stderr = String::from_utf8_lossy(&output.stderr);
         ensure!(
             output.status.success(),
-            "docker-compose {arguments:?}: {complaint}"
+            "docker-compose {arguments:?}: {stderr}"
         );
         Ok(())
     }
 }
 
-impl Drop for Project {
+impl Drop for ImageProject {
     fn drop(&mut self) {
         drop(self.compose(&["down", "--timeout", "1", "--volumes"]));
     }
@@ -269,7 +269,7 @@ fn time_of_day(stamp: &str) -> anyhow::Result<Duration> {
 }
 
 /// Writes a file into a directory, and lets everybody read it.
-pub(super) fn write_open(root: &Path, path: &str, text: &str) -> anyhow::Result<()> {
+pub(super) fn write_world_readable(root: &Path, path: &str, text: &str) -> anyhow::Result<()> {
     let path = root.join(path);
     let parent = path.parent().unwrap_or(root);
     fs::create_dir_all(parent)?;

@@ -5,7 +5,7 @@ use std::fs;
 use anyhow::ensure;
 use portolan_testkit::process::free_port;
 
-use super::project::Project;
+use super::project::ImageProject;
 use super::ready;
 
 /// In the network of the host, with a quota of the scheduler's, which is not a
@@ -49,7 +49,7 @@ fn a_quota_of_cores_decides_the_number_of_sockets() -> anyhow::Result<()> {
         let port = free_port();
         let corefile = COREFILE.replace("PORT", &port.to_string());
         let compose = COMPOSE.replace("QUOTA", quota);
-        let project = Project::up(&engine, &image, &compose, &[("Corefile", &corefile)])?
+        let project = ImageProject::up(&engine, &image, &compose, &[("Corefile", &corefile)])?
             .at(&format!("127.86.4.1:{port}"))?;
         project.await_addresses("local.test", &["192.0.2.7"])?;
         let readers = readers(&project)?;
@@ -63,7 +63,7 @@ fn a_quota_of_cores_decides_the_number_of_sockets() -> anyhow::Result<()> {
 }
 
 /// How many threads read UDP sockets.
-fn readers(project: &Project) -> anyhow::Result<usize> {
+fn readers(project: &ImageProject) -> anyhow::Result<usize> {
     let pid = project.inspect("{{.State.Pid}}")?;
     let mut readers = 0;
     for thread in fs::read_dir(format!("/proc/{pid}/task"))? {

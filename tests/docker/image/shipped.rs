@@ -9,9 +9,9 @@ use anyhow::Context as _;
 use anyhow::ensure;
 use tempfile::TempDir;
 
-use super::super::engine::Container;
-use super::super::machine::Machine;
-use super::super::machine::Site;
+use super::super::engine::TestContainer;
+use super::super::machine::SimulatedHost;
+use super::super::machine::SimulatedLan;
 
 /// The image that the files name.
 const NAME: &str = "ghcr.io/portolan-dns/portolan:latest";
@@ -53,7 +53,7 @@ fn the_compose_file_of_a_cluster_joins_hosts_by_their_own_addresses() -> anyhow:
     };
     let [one, two] = [&site.machines[0], &site.machines[1]];
     let seeds = format!("{},{}", one.address(), two.address());
-    let settings = |machine: &Machine, name: &str| -> anyhow::Result<Vec<(String, String)>> {
+    let settings = |machine: &SimulatedHost, name: &str| -> anyhow::Result<Vec<(String, String)>> {
         let cluster = [
             ("NODE_NAME", name),
             ("CLUSTER_SEEDS", seeds.as_str()),
@@ -83,7 +83,7 @@ fn the_compose_file_of_a_cluster_joins_hosts_by_their_own_addresses() -> anyhow:
 
 /// Machines with the image, and the files; nothing where something is missing,
 /// which is said.
-fn ready(count: usize) -> anyhow::Result<Option<(Site, TempDir)>> {
+fn ready(count: usize) -> anyhow::Result<Option<(SimulatedLan, TempDir)>> {
     let Some((site, image)) = super::machines(count)? else {
         return Ok(None);
     };
@@ -108,7 +108,7 @@ fn ready(count: usize) -> anyhow::Result<Option<(Site, TempDir)>> {
 }
 
 /// What every file asks for.
-fn settings(machine: &Machine) -> anyhow::Result<Vec<(String, String)>> {
+fn settings(machine: &SimulatedHost) -> anyhow::Result<Vec<(String, String)>> {
     let host = machine.engine().host().to_owned();
     let socket = host.strip_prefix("unix://").map(PathBuf::from);
     let group = std::fs::metadata(socket.context("no socket")?)?.gid();
@@ -128,7 +128,7 @@ fn owned(variables: &[(&str, &str)]) -> Vec<(String, String)> {
 
 /// Brings a file up and waits until the server is healthy.
 fn up(
-    machine: &Machine,
+    machine: &SimulatedHost,
     directory: &Path,
     file: &str,
     variables: &[(String, String)],
@@ -142,7 +142,7 @@ fn up(
 
 /// Takes it down again.
 fn down(
-    machine: &Machine,
+    machine: &SimulatedHost,
     directory: &Path,
     file: &str,
     variables: &[(String, String)],
@@ -152,7 +152,7 @@ fn down(
 
 /// Runs docker-compose.
 fn compose(
-    machine: &Machine,
+    machine: &SimulatedHost,
     directory: &Path,
     variables: &[(String, String)],
     arguments: &[&str],
@@ -165,14 +165,14 @@ fn compose(
 }
 
 /// Runs a container with a name.
-fn named(machine: &Machine, name: &str) -> anyhow::Result<Container> {
+fn named(machine: &SimulatedHost, name: &str) -> anyhow::Result<TestContainer> {
     machine
         .engine()
         .run_labelled(&[("joyride.host.name", name)])
 }
 
 /// What the server wrote last.
-fn logs(machine: &Machine) -> String {
+fn logs(machine: &SimulatedHost) -> String {
     let logs = machine
         .engine()
         .docker(&["logs", "--tail", "20", "portolan"]);

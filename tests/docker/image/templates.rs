@@ -11,7 +11,7 @@ use portolan_testkit::process::wait_for;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::super::machine::Site;
+use super::super::machine::SimulatedLan;
 use crate::deploy::python;
 use crate::deploy::python::items;
 use crate::support::portolan;
@@ -54,7 +54,7 @@ fn each_template_keeps_to_its_format_and_gives_a_working_server() -> anyhow::Res
 }
 
 /// Fills in the form of an app, starts it, and asks for each kind of name.
-fn try_app(site: &Site, mut app: Value, data: &Path, upstream: &str) -> anyhow::Result<()> {
+fn try_app(site: &SimulatedLan, mut app: Value, data: &Path, upstream: &str) -> anyhow::Result<()> {
     for (name, value) in [
         ("DOMAIN", "lab.example"),
         ("DNS_PORT", "53"),
@@ -70,7 +70,7 @@ fn try_app(site: &Site, mut app: Value, data: &Path, upstream: &str) -> anyhow::
 }
 
 /// Builds the add-on, edits the Corefile of its first start, and restarts it.
-fn try_add_on(site: &Site, app: &Value, data: &Path, upstream: &str) -> anyhow::Result<()> {
+fn try_add_on(site: &SimulatedLan, app: &Value, data: &Path, upstream: &str) -> anyhow::Result<()> {
     let engine = site.machines[0].engine();
     let source = concat!(
         env!("CARGO_MANIFEST_DIR"),
@@ -87,7 +87,7 @@ fn try_add_on(site: &Site, app: &Value, data: &Path, upstream: &str) -> anyhow::
 }
 
 /// Runs the container, with `data` in place of the platform's directory.
-fn start(site: &Site, app: &Value, data: &Path) -> anyhow::Result<()> {
+fn start(site: &SimulatedLan, app: &Value, data: &Path) -> anyhow::Result<()> {
     let mut settings = Vec::new();
     for (name, value) in app["environment"].as_object().context("no environment")? {
         settings.push(format!("--env={name}={}", text(value)));
@@ -107,7 +107,7 @@ fn start(site: &Site, app: &Value, data: &Path) -> anyhow::Result<()> {
 }
 
 /// Fails unless the server forwards, follows its hosts files, is healthy and is not root.
-fn ensure_serving(site: &Site, app: &Value, data: &Path) -> anyhow::Result<()> {
+fn ensure_serving(site: &SimulatedLan, app: &Value, data: &Path) -> anyhow::Result<()> {
     await_answer(site, "www.example.net", "192.0.2.53")?;
     fs::write(data.join("hosts"), HOSTS)?;
     await_answer(site, "nas.example.org", "192.0.2.20")?;
@@ -122,7 +122,7 @@ fn ensure_serving(site: &Site, app: &Value, data: &Path) -> anyhow::Result<()> {
 }
 
 /// Waits until a client on another host gets this address at port 53.
-fn await_answer(site: &Site, name: &str, address: &str) -> anyhow::Result<()> {
+fn await_answer(site: &SimulatedLan, name: &str, address: &str) -> anyhow::Result<()> {
     let server = format!("@{}", site.machines[0].address());
     let answered = wait_for(|| {
         let output = site
@@ -134,7 +134,7 @@ fn await_answer(site: &Site, name: &str, address: &str) -> anyhow::Result<()> {
 }
 
 /// Fetches a path at the port that the template links to.
-fn fetch(site: &Site, app: &Value, path: &str) -> anyhow::Result<String> {
+fn fetch(site: &SimulatedLan, app: &Value, path: &str) -> anyhow::Result<String> {
     let host = site.machines[0].address();
     site.fetch(&format!("http://{host}:{}/{path}", app["console"]))
 }

@@ -6,18 +6,18 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use portolan_testkit::kubernetes::kubeconfig;
-use portolan_testkit::process::{Launch, Process, clock, free_port, pause};
+use portolan_testkit::process::{ProcessBuilder, TestProcess, clock, free_port, pause};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
 /// A control plane without controllers.
 pub(super) struct ControlPlane {
     /// The API server, while it runs.
-    server: Option<Process>,
+    server: Option<TestProcess>,
     /// Its port.
     port: u16,
     /// Its store, and the URL of that.
-    etcd: (Process, String),
+    etcd: (TestProcess, String),
     /// Certificates and keys.
     directory: TempDir,
 }
@@ -147,8 +147,8 @@ impl ControlPlane {
 }
 
 /// Starts a program that is in `PATH`.
-fn launch(line: &str) -> anyhow::Result<Process> {
-    Launch::new("/usr/bin/env")
+fn launch(line: &str) -> anyhow::Result<TestProcess> {
+    ProcessBuilder::new("/usr/bin/env")
         .env("PATH", &std::env::var("PATH")?)
         .args(line.split(' '))
         .start()

@@ -3,7 +3,7 @@
 use anyhow::ensure;
 use portolan_testkit::process::free_port;
 
-use crate::cli::site::Site;
+use crate::cli::fixture::ServerFixture;
 use crate::observe::http;
 
 /// A server with all endpoints, that of the version too.
@@ -34,10 +34,10 @@ const JSON: Option<&str> = Some("application/json");
 const OTHERS: [&str; 5] = ["PUT", "DELETE", "OPTIONS", "PATCH", "TRACE"];
 
 #[test]
-fn every_path_answers_its_method_and_says_which_it_takes() -> anyhow::Result<()> {
+fn every_path_accepts_its_methods_and_lists_them_in_allow() -> anyhow::Result<()> {
     let version = free_port();
     let address = format!("127.0.0.1:{version}");
-    let site = Site::start_with(COREFILE, |launch, _| {
+    let site = ServerFixture::start_with(COREFILE, |launch, _| {
         let launch = launch.args(["-log-format", "text"]);
         launch.env("COREDNS_VERSION_PORT", &address)
     })?;
@@ -80,8 +80,8 @@ fn every_path_answers_its_method_and_says_which_it_takes() -> anyhow::Result<()>
 }
 
 #[test]
-fn answers_are_what_programs_of_others_read() -> anyhow::Result<()> {
-    let site = Site::start(COREFILE)?;
+fn responses_have_the_exact_status_type_and_body() -> anyhow::Result<()> {
+    let site = ServerFixture::start(COREFILE)?;
     for (method, path, fields, status, content_type, body) in [
         ("GET", "/health", &[][..], 200, TEXT, "OK"),
         ("GET", "/members", &[], 200, JSON, "[]"),

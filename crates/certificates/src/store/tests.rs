@@ -4,18 +4,21 @@ use std::path::Path;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use portolan_testkit::tls::Identity;
+use portolan_testkit::tls::PemIdentity;
 use serde_json::json;
 
 use super::*;
 
 #[test]
-fn half_a_file_of_traefik_is_no_error_until_it_stays() {
+fn a_partial_acme_json_is_an_error_only_if_it_persists() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("acme.json");
     fs::write(&path, "").unwrap();
-    let (store, errors) = Store::load(Origin::Traefik(path.clone()));
-    assert!(matches!(errors[..], [LoadError::Empty(_)]), "{errors:?}");
+    let (store, errors) = CertificateStore::load(CertificateSource::Traefik(path.clone()));
+    assert!(
+        matches!(errors[..], [CertificateLoadError::Empty(_)]),
+        "{errors:?}"
+    );
 
     fs::write(&path, acme(&[])).unwrap();
     assert_eq!([(); 2].map(|()| store.refresh().errors.len()), [0, 0]);
@@ -31,14 +34,14 @@ fn half_a_file_of_traefik_is_no_error_until_it_stays() {
 }
 
 #[test]
-fn a_certificate_with_another_key_holds_no_other_up() {
+fn a_mismatched_key_does_not_block_other_renewals() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("acme.json");
     let (a, b) = (identity("a.example"), identity("b.example"));
     fs::write(&path, acme(&[("a", &a), ("b", &b)])).unwrap();
-    let (store, _) = Store::load(Origin::Traefik(path.clone()));
+    let (store, _) = CertificateStore::load(CertificateSource::Traefik(path.clone()));
 
-    let wrong = Identity {
+    let wrong = PemIdentity {
         key: b.key,
         ..identity("renewed.a.example")
     };
@@ -57,10 +60,11 @@ fn a_certificate_with_another_key_holds_no_other_up() {
 }
 
 #[test]
-fn sites_of_caddy_come_and_go() {
+fn caddy_sites_are_added_and_removed() {
     let volume = tempfile::tempdir().unwrap();
     let issuer = volume.path().join("caddy/certificates/local");
-    let (store, errors) = Store::load(Origin::Caddy(volume.path().to_owned()));
+    let (store, errors) =
+        CertificateStore::load(CertificateSource::Caddy(volume.path().to_owned()));
     assert_eq!(errors.len(), 1);
     for (site, name) in [
         ("a.example", "a.example"),
@@ -82,7 +86,7 @@ fn sites_of_caddy_come_and_go() {
 }
 
 #[test]
-fn ten_thousand_renewals_by_a_link_leave_nothing_behind() {
+fn ten_thousand_symlink_renewals_leak_nothing() {
     let directory = tempfile::tempdir().unwrap();
     let live = directory.path().join("live");
     for name in ["a", "b"] {
@@ -90,7 +94,7 @@ fn ten_thousand_renewals_by_a_link_leave_nothing_behind() {
     }
     symlink("a", &live).unwrap();
     let (chain, key) = (live.join("dns.crt"), live.join("dns.key"));
-    let (store, _) = Store::load(Origin::Files { chain, key });
+    let (store, _) = CertificateStore::load(CertificateSource::Files { chain, key });
     for name in ["b", "a"].into_iter().cycle().take(10_000) {
         let old = Arc::downgrade(&store.certificates()[0].key);
         fs::remove_file(&live).unwrap();
@@ -105,19 +109,19 @@ fn ten_thousand_renewals_by_a_link_leave_nothing_behind() {
 }
 
 /// A certificate for a name.
-fn identity(name: &str) -> Identity {
-    Identity::self_signed(&[name]).unwrap()
+fn identity(name: &str) -> PemIdentity {
+    PemIdentity::self_signed(&[name]).unwrap()
 }
 
 /// Writes `STEM.crt` and `STEM.key`.
-fn save(directory: &Path, stem: &str, identity: &Identity) {
+fn save(directory: &Path, stem: &str, identity: &PemIdentity) {
     fs::create_dir_all(directory).unwrap();
     fs::write(directory.join(format!("{stem}.crt")), &identity.certificate).unwrap();
     fs::write(directory.join(format!("{stem}.key")), &identity.key).unwrap();
 }
 
 /// An `acme.json`, with a second resolver that has obtained nothing.
-fn acme(certificates: &[(&str, &Identity)]) -> Vec<u8> {
+fn acme(certificates: &[(&str, &PemIdentity)]) -> Vec<u8> {
     let stored = certificates.iter().map(|(main, identity)| {
         let [chain, key] = [&identity.certificate, &identity.key].map(|pem| STANDARD.encode(pem));
         json!({"domain": {"main": main}, "certificate": chain, "key": key})
@@ -128,6 +132,6 @@ fn acme(certificates: &[(&str, &Identity)]) -> Vec<u8> {
 }
 
 /// What the certificates of a store are called.
-fn labels(store: &Store) -> Vec<String> {
+fn labels(store: &CertificateStore) -> Vec<String> {
     store.certificates().iter().map(|it| it.label()).collect()
 }

@@ -4,12 +4,12 @@ use super::*;
 
 #[test]
 fn the_address_is_the_one_that_seeds_reach_us_by() {
-    let host = Case {
+    let host = AdvertiseCase {
         interfaces: &[LO, DOCKER0, ETH0, WIFI],
         default: &["192.0.2.10"],
         ..CASE
     };
-    let container = Case {
+    let container = AdvertiseCase {
         interfaces: &[LO, ("eth0", "172.18.0.5/16")],
         default: &["172.18.0.5"],
         container: true,
@@ -17,35 +17,35 @@ fn the_address_is_the_one_that_seeds_reach_us_by() {
     };
     #[rustfmt::skip]
     let table = [
-        ("configured wins", Case { configured: Some(("198.51.100.1", None)), bind: "192.0.2.10:7946", ..host }, "198.51.100.1:7946"),
-        ("with its port", Case { configured: Some(("198.51.100.1", Some(17_946))), ..host }, "198.51.100.1:17946"),
-        ("but not 0.0.0.0", Case { configured: Some(("0.0.0.0", None)), ..host }, "cannot be 0.0.0.0"),
-        ("what is bound", Case { bind: "192.0.2.10:7000", host_ips: &["203.0.113.7"], ..host }, "192.0.2.10:7000"),
-        ("host_ip of ours", Case { host_ips: &["198.51.100.9", "203.0.113.7"], ..host }, "203.0.113.7:7946"),
-        ("host_ip of a bridge", Case { host_ips: &["172.17.0.1"], ..host }, "192.0.2.10:7946"),
-        ("on-link seed", Case { seed: Some(("203.0.113.9", "203.0.113.7")), ..host }, "203.0.113.7:7946"),
-        ("seed beyond a router", Case { seed: Some(("198.51.100.9", "192.0.2.10")), ..host }, "192.0.2.10:7946"),
-        ("seed in a bridge", Case { seed: Some(("172.17.0.2", "172.17.0.1")), ..host }, "172.17.0.1:7946"),
-        ("seed beyond a bridge", Case { seed: Some(("172.30.0.2", "172.17.0.1")), ..host }, "192.0.2.10:7946"),
-        ("seed on this machine", Case { seed: Some(("127.0.0.5", "127.0.0.1")), ..host }, "127.0.0.1:7946"),
-        ("loopback to elsewhere", Case { seed: Some(("192.0.2.9", "127.0.0.1")), ..host }, "192.0.2.10:7946"),
-        ("seed is ourselves", Case { seed: Some(("192.0.2.10", "192.0.2.10")), ..host }, "192.0.2.10:7946"),
+        ("configured wins", AdvertiseCase { configured: Some(("198.51.100.1", None)), bind: "192.0.2.10:7946", ..host }, "198.51.100.1:7946"),
+        ("with its port", AdvertiseCase { configured: Some(("198.51.100.1", Some(17_946))), ..host }, "198.51.100.1:17946"),
+        ("but not 0.0.0.0", AdvertiseCase { configured: Some(("0.0.0.0", None)), ..host }, "cannot be 0.0.0.0"),
+        ("what is bound", AdvertiseCase { bind: "192.0.2.10:7000", host_ips: &["203.0.113.7"], ..host }, "192.0.2.10:7000"),
+        ("host_ip of ours", AdvertiseCase { host_ips: &["198.51.100.9", "203.0.113.7"], ..host }, "203.0.113.7:7946"),
+        ("host_ip of a bridge", AdvertiseCase { host_ips: &["172.17.0.1"], ..host }, "192.0.2.10:7946"),
+        ("on-link seed", AdvertiseCase { seed: Some(("203.0.113.9", "203.0.113.7")), ..host }, "203.0.113.7:7946"),
+        ("seed beyond a router", AdvertiseCase { seed: Some(("198.51.100.9", "192.0.2.10")), ..host }, "192.0.2.10:7946"),
+        ("seed in a bridge", AdvertiseCase { seed: Some(("172.17.0.2", "172.17.0.1")), ..host }, "172.17.0.1:7946"),
+        ("seed beyond a bridge", AdvertiseCase { seed: Some(("172.30.0.2", "172.17.0.1")), ..host }, "192.0.2.10:7946"),
+        ("seed on this machine", AdvertiseCase { seed: Some(("127.0.0.5", "127.0.0.1")), ..host }, "127.0.0.1:7946"),
+        ("loopback to elsewhere", AdvertiseCase { seed: Some(("192.0.2.9", "127.0.0.1")), ..host }, "192.0.2.10:7946"),
+        ("seed is ourselves", AdvertiseCase { seed: Some(("192.0.2.10", "192.0.2.10")), ..host }, "192.0.2.10:7946"),
         ("no seed", host, "192.0.2.10:7946"),
-        ("published port", Case { host_ips: &["192.0.2.20"], seed: Some(("192.0.2.30", "172.18.0.5")), ..container }, "192.0.2.20:7946"),
-        ("published port, own host as seed", Case { host_ips: &["192.0.2.20"], seed: Some(("192.0.2.20", "172.18.0.5")), ..container }, "192.0.2.20:7946"),
-        ("container's neighbor", Case { host_ips: &["192.0.2.20"], seed: Some(("172.18.0.9", "172.18.0.5")), ..container }, "172.18.0.5:7946"),
-        ("no host_ip", Case { seed: Some(("192.0.2.30", "172.18.0.5")), ..container }, "172.18.0.5:7946"),
-        ("host_ip of the other family", Case { host_ips: &["2001:db8::1"], seed: Some(("192.0.2.30", "172.18.0.5")), ..container }, "172.18.0.5:7946"),
-        ("container without seed", Case { host_ips: &["192.0.2.20"], ..container }, "172.18.0.5:7946"),
-        ("not a container", Case { host_ips: &["192.0.2.20"], seed: Some(("198.51.100.9", "192.0.2.10")), ..host }, "192.0.2.10:7946"),
-        ("no default route, one address", Case { interfaces: &[LO, DOCKER0, ETH0], ..CASE }, "192.0.2.10:7946"),
-        ("no default route, two addresses", Case { interfaces: &[LO, ETH0, WIFI], ..CASE }, "several addresses"),
-        ("nothing but a bridge", Case { interfaces: &[LO, DOCKER0], default: &["172.17.0.1"], ..CASE }, "no address"),
+        ("published port", AdvertiseCase { host_ips: &["192.0.2.20"], seed: Some(("192.0.2.30", "172.18.0.5")), ..container }, "192.0.2.20:7946"),
+        ("published port, own host as seed", AdvertiseCase { host_ips: &["192.0.2.20"], seed: Some(("192.0.2.20", "172.18.0.5")), ..container }, "192.0.2.20:7946"),
+        ("container's neighbor", AdvertiseCase { host_ips: &["192.0.2.20"], seed: Some(("172.18.0.9", "172.18.0.5")), ..container }, "172.18.0.5:7946"),
+        ("no host_ip", AdvertiseCase { seed: Some(("192.0.2.30", "172.18.0.5")), ..container }, "172.18.0.5:7946"),
+        ("host_ip of the other family", AdvertiseCase { host_ips: &["2001:db8::1"], seed: Some(("192.0.2.30", "172.18.0.5")), ..container }, "172.18.0.5:7946"),
+        ("container without seed", AdvertiseCase { host_ips: &["192.0.2.20"], ..container }, "172.18.0.5:7946"),
+        ("not a container", AdvertiseCase { host_ips: &["192.0.2.20"], seed: Some(("198.51.100.9", "192.0.2.10")), ..host }, "192.0.2.10:7946"),
+        ("no default route, one address", AdvertiseCase { interfaces: &[LO, DOCKER0, ETH0], ..CASE }, "192.0.2.10:7946"),
+        ("no default route, two addresses", AdvertiseCase { interfaces: &[LO, ETH0, WIFI], ..CASE }, "several addresses"),
+        ("nothing but a bridge", AdvertiseCase { interfaces: &[LO, DOCKER0], default: &["172.17.0.1"], ..CASE }, "no address"),
         ("nothing at all", CASE, "no address"),
-        ("IPv6 is not bound", Case { interfaces: &[LO, ("eth0", "2001:db8::7/64")], default: &["2001:db8::7"], ..CASE }, "no address"),
-        ("IPv6", Case { bind: "[::]:7946", interfaces: &[("eth0", "2001:db8::7/64")], default: &["2001:db8::7"], ..CASE }, "[2001:db8::7]:7946"),
-        ("both families", Case { bind: "[::]:7946", default: &["192.0.2.10", "2001:db8::7"], ..host }, "192.0.2.10:7946"),
-        ("link-local", Case { bind: "[::]:7946", interfaces: &[("eth0", "fe80::1/64")], ..CASE }, "no address"),
+        ("IPv6 is not bound", AdvertiseCase { interfaces: &[LO, ("eth0", "2001:db8::7/64")], default: &["2001:db8::7"], ..CASE }, "no address"),
+        ("IPv6", AdvertiseCase { bind: "[::]:7946", interfaces: &[("eth0", "2001:db8::7/64")], default: &["2001:db8::7"], ..CASE }, "[2001:db8::7]:7946"),
+        ("both families", AdvertiseCase { bind: "[::]:7946", default: &["192.0.2.10", "2001:db8::7"], ..host }, "192.0.2.10:7946"),
+        ("link-local", AdvertiseCase { bind: "[::]:7946", interfaces: &[("eth0", "fe80::1/64")], ..CASE }, "no address"),
     ];
     for (what, case, expected) in table {
         match case.facts().choose() {
@@ -56,8 +56,8 @@ fn the_address_is_the_one_that_seeds_reach_us_by() {
 }
 
 #[test]
-fn what_was_found_out_is_followed_on_its_interface_and_the_rest_is_not() {
-    let host = Case {
+fn only_detected_addresses_are_followed_on_their_interface() {
+    let host = AdvertiseCase {
         interfaces: &[LO, ETH0],
         default: &["192.0.2.10"],
         ..CASE
@@ -69,15 +69,15 @@ fn what_was_found_out_is_followed_on_its_interface_and_the_rest_is_not() {
         (&[LO, WIFI, ("eth0", "169.254.3.4/16")], None),
         (&[LO, ("eth0", "2001:db8::7/64")], None),
     ] {
-        let facts = Case { interfaces, ..CASE }.facts();
+        let facts = AdvertiseCase { interfaces, ..CASE }.facts();
         let next = successor(&found, &facts.interfaces);
         assert_eq!(next, expected.map(|text| text.parse().unwrap()));
     }
-    let configured = Case {
+    let configured = AdvertiseCase {
         configured: Some(("192.0.2.10", None)),
         ..host
     };
-    let bound = Case {
+    let bound = AdvertiseCase {
         bind: "192.0.2.10:7946",
         ..host
     };
@@ -95,19 +95,19 @@ fn the_error_says_what_to_set() {
 }
 
 #[test]
-fn this_machine_has_loopback_and_a_way_to_it() {
+fn real_host_has_a_loopback_interface_and_route() {
     let interfaces = interfaces().unwrap();
     let lo = interfaces
         .iter()
         .find(|interface| interface.address.to_string() == "127.0.0.1");
     assert_eq!(lo.unwrap().network, "127.0.0.1/8".parse().unwrap());
     let to = "127.3.2.1".parse().unwrap();
-    assert!(source(to).unwrap().is_loopback());
+    assert!(source_address_for(to).unwrap().is_loopback());
 }
 
 #[tokio::test]
-async fn a_seed_on_loopback_is_reached_from_there() {
-    let config = Config {
+async fn loopback_seed_selects_the_loopback_address() {
+    let config = ClusterConfig {
         name: "a".to_owned(),
         bind: "0.0.0.0:7946".parse().unwrap(),
         advertise: None,
@@ -115,22 +115,22 @@ async fn a_seed_on_loopback_is_reached_from_there() {
         label: String::new(),
         networks: Vec::new(),
         discovery_port: 8_889,
-        settings: crate::config::Settings {
+        settings: crate::config::ClusterSettings {
             seeds: vec![crate::config::Seed {
                 host: "localhost".to_owned(),
                 port: 7_946,
             }],
-            ..crate::config::Settings::default()
+            ..crate::config::ClusterSettings::default()
         },
     };
-    let found = decide(&config, &Seeds::default()).await.unwrap();
+    let found = decide(&config, &SeedResolver::default()).await.unwrap();
     assert_eq!(found.address, "127.0.0.1:7946".parse().unwrap());
     assert_eq!(found.reason, "the seed 127.0.0.1 is on this machine");
 }
 
 /// What a decision is made from, as it is easily written.
 #[derive(Clone, Copy)]
-struct Case {
+struct AdvertiseCase {
     bind: &'static str,
     configured: Option<(&'static str, Option<u16>)>,
     host_ips: &'static [&'static str],
@@ -140,12 +140,12 @@ struct Case {
     default: &'static [&'static str],
 }
 
-impl Case {
-    fn facts(self) -> Facts {
+impl AdvertiseCase {
+    fn facts(self) -> AdvertiseInputs {
         let ip = |text: &str| text.parse::<IpAddr>().unwrap();
         let interface = |(name, network): &(&str, &str)| {
             let network: IpNet = network.parse().unwrap();
-            Interface {
+            LocalInterface {
                 name: (*name).to_owned(),
                 address: network.addr(),
                 network,
@@ -153,13 +153,13 @@ impl Case {
                 can_broadcast: true,
             }
         };
-        Facts {
+        AdvertiseInputs {
             bind: self.bind.parse().unwrap(),
             configured: self.configured.map(|(text, port)| (ip(text), port)),
             host_ips: self.host_ips.iter().map(|text| ip(text)).collect(),
             interfaces: self.interfaces.iter().map(interface).collect(),
             container: self.container,
-            seed: self.seed.map(|(to, source)| Route {
+            seed: self.seed.map(|(to, source)| SeedRoute {
                 to: ip(to),
                 source: ip(source),
             }),
@@ -169,7 +169,7 @@ impl Case {
 }
 
 /// A machine with nothing.
-const CASE: Case = Case {
+const CASE: AdvertiseCase = AdvertiseCase {
     bind: "0.0.0.0:7946",
     configured: None,
     host_ips: &[],
@@ -185,7 +185,7 @@ const ETH0: (&str, &str) = ("eth0", "192.0.2.10/24");
 const WIFI: (&str, &str) = ("wlan0", "203.0.113.7/24");
 
 #[test]
-fn addresses_that_anybody_reaches_are_told_apart() {
+fn public_and_private_addresses_are_distinguished() {
     for public in ["198.51.101.1", "100.128.0.1", "2a00::1", "::ffff:8.8.8.8"] {
         assert!(is_public(public.parse().unwrap()), "{public}");
     }

@@ -8,7 +8,7 @@ use crate::member::MemberId;
 
 /// A datagram of discovery.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Packet {
+pub(super) struct DiscoveryPacket {
     /// [`MAGIC`].
     m: String,
     /// Name of the sender.
@@ -23,7 +23,7 @@ pub(super) struct Packet {
 
 /// Who a datagram is from.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Sender {
+pub(super) enum PacketSender {
     /// A member.
     Member(MemberId),
     /// A Joyride server of that name.
@@ -34,11 +34,11 @@ pub(super) enum Sender {
 const MAGIC: &str = "COREDNS-CLUSTER";
 
 /// Octets that a datagram has at most.
-pub(super) const MAX: usize = 512;
+pub(super) const MAX_PACKET_SIZE: usize = 512;
 
 // === impl Packet ===
 
-impl Packet {
+impl DiscoveryPacket {
     /// What a member sends.
     pub(super) fn new(me: &MemberId, port: u16) -> Self {
         let boot = me
@@ -56,7 +56,7 @@ impl Packet {
     /// Reads what was sent, if it is what it should be.
     pub(super) fn parse(octets: &[u8]) -> Option<Self> {
         // Most of what is none does not get any further.
-        if octets.len() > MAX || octets.first() != Some(&b'{') {
+        if octets.len() > MAX_PACKET_SIZE || octets.first() != Some(&b'{') {
             return None;
         }
         let packet: Self = serde_json::from_slice(octets).ok()?;
@@ -74,18 +74,18 @@ impl Packet {
     }
 
     /// Who it is from, if that can be.
-    pub(super) fn sender(&self) -> Option<Sender> {
+    pub(super) fn sender(&self) -> Option<PacketSender> {
         let Some(boot) = &self.b else {
             let name = MemberId::new(&self.n, 0).name().to_owned();
-            return Some(Sender::Joyride(name));
+            return Some(PacketSender::Joyride(name));
         };
         let number = u64::from_str_radix(boot, 16).ok()?;
         let fits = self.n.len() <= MAX_NAME && boot.len() <= 16;
-        fits.then(|| Sender::Member(MemberId::new(&self.n, number)))
+        fits.then(|| PacketSender::Member(MemberId::new(&self.n, number)))
     }
 
     /// Whether both are from the same process.
-    pub(super) fn is(&self, other: &Self) -> bool {
+    pub(super) fn has_same_sender(&self, other: &Self) -> bool {
         self.b.is_some() && self.b == other.b
     }
 }
@@ -107,30 +107,39 @@ mod tests {
     }
 
     #[test]
-    fn the_datagram_is_that_of_joyride_and_a_number() {
-        let packet = Packet::new(&MemberId::new("node1", 0xab), 7_946);
+    fn datagram_is_joyride_format_plus_a_number() {
+        let packet = DiscoveryPacket::new(&MemberId::new("node1", 0xab), 7_946);
         let text = String::from_utf8(packet.encode()).unwrap();
         let expected = r#"{"m":"COREDNS-CLUSTER","n":"node1","p":7946,"b":"00000000000000ab"}"#;
         assert_eq!(text, expected);
-        assert_eq!(Packet::parse(text.as_bytes()), Some(packet.clone()));
+        assert_eq!(
+            DiscoveryPacket::parse(text.as_bytes()),
+            Some(packet.clone())
+        );
         let id = MemberId::new("node1", 0xab);
-        assert_eq!(packet.sender(), Some(Sender::Member(id)));
-        assert!(packet.is(&Packet::new(&MemberId::new("other", 0xab), 1)));
-        assert!(!packet.is(&Packet::new(&MemberId::new("node1", 0xac), 7_946)));
+        assert_eq!(packet.sender(), Some(PacketSender::Member(id)));
+        assert!(packet.has_same_sender(&DiscoveryPacket::new(&MemberId::new("other", 0xab), 1)));
+        assert!(
+            !packet.has_same_sender(&DiscoveryPacket::new(&MemberId::new("node1", 0xac), 7_946))
+        );
     }
 
     #[test]
-    fn without_a_number_it_is_from_joyride() {
-        let packet = Packet::parse(br#"{"m":"COREDNS-CLUSTER","n":"no\nde","p":7946}"#).unwrap();
-        assert_eq!(packet.sender(), Some(Sender::Joyride("node".to_owned())));
-        assert!(!packet.is(&packet));
+    fn datagram_without_a_number_is_from_joyride() {
+        let packet =
+            DiscoveryPacket::parse(br#"{"m":"COREDNS-CLUSTER","n":"no\nde","p":7946}"#).unwrap();
+        assert_eq!(
+            packet.sender(),
+            Some(PacketSender::Joyride("node".to_owned()))
+        );
+        assert!(!packet.has_same_sender(&packet));
     }
 
     #[test]
-    fn what_is_not_as_it_should_be_is_none() {
+    fn malformed_datagrams_are_rejected() {
         let long = format!(
             r#"{{"m":"COREDNS-CLUSTER","n":"{}","p":1}}"#,
-            "x".repeat(MAX)
+            "x".repeat(MAX_PACKET_SIZE)
         );
         let table = [
             "",
@@ -144,11 +153,11 @@ mod tests {
             &long,
         ];
         for text in table {
-            assert_eq!(Packet::parse(text.as_bytes()), None, "{text}");
+            assert_eq!(DiscoveryPacket::parse(text.as_bytes()), None, "{text}");
         }
         for boot in ["", "x", "-1", "00000000000000000"] {
             let text = format!(r#"{{"m":"COREDNS-CLUSTER","n":"a","p":1,"b":"{boot}"}}"#);
-            let packet = Packet::parse(text.as_bytes()).unwrap();
+            let packet = DiscoveryPacket::parse(text.as_bytes()).unwrap();
             assert_eq!(packet.sender(), None, "{boot}");
         }
     }

@@ -19,10 +19,10 @@ async fn two_servers_of_one_host_and_one_name_find_each_other() {
 }
 
 #[tokio::test]
-async fn a_joyride_server_is_heard_and_junk_is_not() {
+async fn joyride_server_is_discovered_and_junk_is_ignored() {
     let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
     let port = free_port();
-    let mut heard = start(
+    let mut discovered = start(
         plan(port, &MemberId::new("a", 1), 7_946),
         &tasks,
         stop.clone(),
@@ -43,43 +43,43 @@ async fn a_joyride_server_is_heard_and_junk_is_not() {
     }
     let began = Instant::now();
     let joyride = br#"{"m":"COREDNS-CLUSTER","n":"node1","p":7946}"#;
-    let mut told = None;
-    while told.is_none() && began.elapsed() < Duration::from_secs(5) {
+    let mut report = None;
+    while report.is_none() && began.elapsed() < Duration::from_secs(5) {
         other.send_to(joyride, to).await.unwrap();
-        told = timeout(Duration::from_millis(100), heard.recv())
+        report = timeout(Duration::from_millis(100), discovered.recv())
             .await
             .ok()
             .flatten();
     }
     let address = SocketAddr::from(([127, 0, 0, 1], 7_946));
     let name = "node1".to_owned();
-    assert_eq!(told, Some(Heard::Joyride { name, address }));
-    assert!(heard.try_recv().is_err());
+    assert_eq!(report, Some(DiscoveredPeer::Joyride { name, address }));
+    assert!(discovered.try_recv().is_err());
     stop.cancel();
 }
 
 #[tokio::test]
-async fn a_stranger_is_answered_at_once() {
+async fn new_member_is_answered_immediately() {
     let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
     let port = free_port();
     let id = MemberId::new("a", 1);
     let mut quiet = plan(port, &id, 7_946);
-    quiet.targets = Targets::These(Vec::new());
+    quiet.targets = BroadcastTargets::Fixed(Vec::new());
     quiet.listen = SocketAddrV4::new(Ipv4Addr::new(127, 45, 0, 1), port);
-    let _heard = start(quiet, &tasks, stop.clone());
-    let stranger = UdpSocket::bind(("127.45.0.2", port)).await.unwrap();
-    let packet = Packet::new(&MemberId::new("b", 2), 7_947).encode();
+    let _discovered = start(quiet, &tasks, stop.clone());
+    let newcomer = UdpSocket::bind(("127.45.0.2", port)).await.unwrap();
+    let packet = DiscoveryPacket::new(&MemberId::new("b", 2), 7_947).encode();
     sleep(Duration::from_millis(50)).await;
-    stranger
+    newcomer
         .send_to(&packet, ("127.45.0.1", port))
         .await
         .unwrap();
     let mut buffer = [0; 600];
-    let answer = timeout(Duration::from_secs(1), stranger.recv_from(&mut buffer));
+    let answer = timeout(Duration::from_secs(1), newcomer.recv_from(&mut buffer));
     let (length, _) = answer.await.unwrap().unwrap();
     assert_eq!(
-        Packet::parse(&buffer[..length]),
-        Some(Packet::new(&id, 7_946))
+        DiscoveryPacket::parse(&buffer[..length]),
+        Some(DiscoveryPacket::new(&id, 7_946))
     );
     stop.cancel();
 }
@@ -92,20 +92,20 @@ async fn a_port_in_use_is_tried_again() {
     let port = taken.local_addr().unwrap().port();
     assert!(open(SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, port)).is_err());
     let id = MemberId::new("a", 1);
-    let mut heard = start(plan(port, &id, 7_946), &tasks, stop.clone());
+    let mut discovered = start(plan(port, &id, 7_946), &tasks, stop.clone());
     sleep(Duration::from_secs(1)).await;
     drop(taken);
-    sleep(RETRY).await;
+    sleep(RETRY_DELAY).await;
     tokio::time::resume();
     let other = MemberId::new("b", 2);
     let _other = start(plan(port, &other, 7_947), &tasks, stop.clone());
-    assert_eq!(next(&mut heard).await, member(&other, 7_947));
+    assert_eq!(next(&mut discovered).await, member(&other, 7_947));
     stop.cancel();
 }
 
 #[tokio::test]
 async fn broadcasts_go_everywhere_but_to_bridges() {
-    let targets = Targets::Networks.addresses(8_889);
+    let targets = BroadcastTargets::Networks.addresses(8_889);
     assert_eq!(targets[0], "255.255.255.255:8889".parse().unwrap());
     assert!(targets.len() <= MAX_LANS + 1);
     assert!(
@@ -115,23 +115,23 @@ async fn broadcasts_go_everywhere_but_to_bridges() {
 }
 
 /// Discovery that stays on this host.
-fn plan(port: u16, me: &MemberId, joined_at: u16) -> Plan {
-    Plan {
+fn plan(port: u16, me: &MemberId, joined_at: u16) -> DiscoveryOptions {
+    DiscoveryOptions {
         listen: SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, port),
-        targets: Targets::These(vec![Ipv4Addr::new(127, 255, 255, 255)]),
-        packet: Packet::new(me, joined_at),
+        targets: BroadcastTargets::Fixed(vec![Ipv4Addr::new(127, 255, 255, 255)]),
+        packet: DiscoveryPacket::new(me, joined_at),
     }
 }
 
-async fn next(heard: &mut mpsc::Receiver<Heard>) -> Heard {
-    timeout(Duration::from_secs(3), heard.recv())
+async fn next(discovered: &mut mpsc::Receiver<DiscoveredPeer>) -> DiscoveredPeer {
+    timeout(Duration::from_secs(3), discovered.recv())
         .await
         .unwrap()
         .unwrap()
 }
 
-fn member(id: &MemberId, port: u16) -> Heard {
-    Heard::Member {
+fn member(id: &MemberId, port: u16) -> DiscoveredPeer {
+    DiscoveredPeer::Member {
         id: id.clone(),
         address: SocketAddr::from(([127, 0, 0, 1], port)),
     }
@@ -146,7 +146,7 @@ fn free_port() -> u16 {
 fn datagrams_are_those_of_the_first_release() {
     let released = include_bytes!("../../tests/released/discovery");
     let id = MemberId::new("old", 1);
-    let packet = Packet::new(&id, 7_946);
+    let packet = DiscoveryPacket::new(&id, 7_946);
     assert_eq!(packet.encode(), released);
-    assert_eq!(Packet::parse(released), Some(packet));
+    assert_eq!(DiscoveryPacket::parse(released), Some(packet));
 }

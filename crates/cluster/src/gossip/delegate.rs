@@ -29,41 +29,41 @@ use memberlist_proto::Meta;
 use memberlist_proto::NodeState;
 use tokio::sync::mpsc;
 
-use crate::features::Features;
-use crate::ledger::MAX_MEMBERS;
+use crate::features::ProtocolFeatures;
 use crate::member::MemberId;
+use crate::replication::MAX_MEMBERS;
 
-use super::Event;
-use super::Refusals;
-use super::gate::Gate;
+use super::DropCounts;
+use super::GossipEvent;
+use super::gate::AdmissionGate;
 use super::gate::MAX_MESSAGE;
-use super::queue::Queue;
+use super::queue::BroadcastQueue;
 
 /// A member as memberlist has it.
-pub(super) type State = Arc<NodeState<Arc<str>, SocketAddr>>;
+pub(super) type MemberlistNode = Arc<NodeState<Arc<str>, SocketAddr>>;
 
 /// Hears what memberlist has to tell, and passes it on.
 #[derive(Debug)]
-pub(super) struct Delegate {
+pub(super) struct GossipDelegate {
     /// This member.
     me: MemberId,
     /// Where events go.
-    events: mpsc::Sender<Event>,
+    events: mpsc::Sender<GossipEvent>,
     /// Our state, for an exchange of whole states.
     exchange: Arc<ArcSwap<Bytes>>,
     /// What is to be gossiped.
-    queue: Arc<Queue>,
+    queue: Arc<BroadcastQueue>,
     /// Who may be a member.
-    gate: Arc<Gate>,
+    gate: Arc<AdmissionGate>,
     /// What was not taken.
-    counts: Arc<Counts>,
+    counts: Arc<DelegateCounters>,
     /// The members that are there.
     present: Mutex<BTreeMap<MemberId, SocketAddr>>,
 }
 
 /// What was not taken.
 #[derive(Debug, Default)]
-pub(super) struct Counts {
+pub(super) struct DelegateCounters {
     /// Events that nobody took in time.
     dropped: AtomicU64,
     /// Members that may not be.
@@ -73,11 +73,11 @@ pub(super) struct Counts {
 }
 
 /// So many octets of messages may wait: two of the longest.
-pub(super) const MAX_WAITING: usize = 2 * MAX_MESSAGE;
+pub(super) const MAX_QUEUED_OCTETS: usize = 2 * MAX_MESSAGE;
 
 /// Why a member may not be one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum NoMember {
+pub(super) enum MemberRejection {
     /// Its id is none of ours.
     #[error("invalid member ID")]
     Id,
@@ -91,15 +91,15 @@ pub(super) enum NoMember {
 
 // === impl Delegate ===
 
-impl Delegate {
+impl GossipDelegate {
     /// Passes on to `events`.
     pub(super) fn new(
         me: MemberId,
-        events: mpsc::Sender<Event>,
+        events: mpsc::Sender<GossipEvent>,
         exchange: Arc<ArcSwap<Bytes>>,
-        queue: Arc<Queue>,
-        gate: Arc<Gate>,
-        counts: Arc<Counts>,
+        queue: Arc<BroadcastQueue>,
+        gate: Arc<AdmissionGate>,
+        counts: Arc<DelegateCounters>,
     ) -> Self {
         Self {
             me,
@@ -113,7 +113,7 @@ impl Delegate {
     }
 
     /// Passes an event of membership on, as long as there is any room.
-    fn tell(&self, event: Event) -> bool {
+    fn send_event(&self, event: GossipEvent) -> bool {
         let passed = self.events.try_send(event).is_ok();
         if !passed {
             self.counts.dropped.fetch_add(1, Ordering::Relaxed);
@@ -123,30 +123,30 @@ impl Delegate {
 
     /// Passes octets on, unless that would take the last room: what is lost of
     /// them is repaired sooner than a lost event of membership.
-    fn pass(&self, event: Event) {
+    fn send_message(&self, event: GossipEvent) {
         let octets = event.octets();
         let is_full = self.events.capacity() <= self.events.max_capacity() / 8;
         if is_full || !self.counts.claim(octets) {
             self.counts.dropped.fetch_add(1, Ordering::Relaxed);
-        } else if !self.tell(event) {
+        } else if !self.send_event(event) {
             self.counts.release(octets);
         }
     }
 
     /// Whether a member may be one.
-    fn examine(&self, id: &str, address: SocketAddr) -> Result<(), NoMember> {
-        let id = MemberId::parse(id).ok_or(NoMember::Id)?;
+    fn validate_member(&self, id: &str, address: SocketAddr) -> Result<(), MemberRejection> {
+        let id = MemberId::parse(id).ok_or(MemberRejection::Id)?;
         if id == self.me {
             return Ok(());
         }
         let ip = address.ip();
         let unfit = ip.is_unspecified() || ip.is_multicast() || address.port() == 0;
         if unfit || !self.gate.allows(ip) {
-            return Err(NoMember::Address);
+            return Err(MemberRejection::Address);
         }
         let present = self.present();
         if present.len() >= MAX_MEMBERS && !present.contains_key(&id) {
-            return Err(NoMember::TooMany);
+            return Err(MemberRejection::TooMany);
         }
         Ok(())
     }
@@ -157,28 +157,29 @@ impl Delegate {
     }
 }
 
-impl MemberlistDelegate for Delegate {
+impl MemberlistDelegate for GossipDelegate {
     type Id = Arc<str>;
     type Address = SocketAddr;
 }
 
-impl AliveDelegate for Delegate {
-    type Error = NoMember;
+impl AliveDelegate for GossipDelegate {
+    type Error = MemberRejection;
     type Id = Arc<str>;
     type Address = SocketAddr;
 
-    async fn notify_alive(&self, peer: State) -> Result<(), NoMember> {
-        self.examine(peer.id(), *peer.address()).inspect_err(|_| {
-            self.counts.members.fetch_add(1, Ordering::Relaxed);
-        })
+    async fn notify_alive(&self, peer: MemberlistNode) -> Result<(), MemberRejection> {
+        self.validate_member(peer.id(), *peer.address())
+            .inspect_err(|_| {
+                self.counts.members.fetch_add(1, Ordering::Relaxed);
+            })
     }
 }
 
-impl EventDelegate for Delegate {
+impl EventDelegate for GossipDelegate {
     type Id = Arc<str>;
     type Address = SocketAddr;
 
-    async fn notify_join(&self, node: State) {
+    async fn notify_join(&self, node: MemberlistNode) {
         let Some(id) = MemberId::parse(node.id()) else {
             return;
         };
@@ -188,11 +189,11 @@ impl EventDelegate for Delegate {
             present.len()
         };
         self.queue.set_members(members);
-        let features = Features::read(node.meta());
-        self.tell(Event::Joined(id, *node.address(), features));
+        let features = ProtocolFeatures::read(node.meta());
+        self.send_event(GossipEvent::Joined(id, *node.address(), features));
     }
 
-    async fn notify_leave(&self, node: State) {
+    async fn notify_leave(&self, node: MemberlistNode) {
         let Some(id) = MemberId::parse(node.id()) else {
             return;
         };
@@ -202,22 +203,22 @@ impl EventDelegate for Delegate {
             present.len()
         };
         self.queue.set_members(members);
-        self.tell(Event::Left(id));
+        self.send_event(GossipEvent::Left(id));
     }
 
-    async fn notify_update(&self, _node: State) {}
+    async fn notify_update(&self, _node: MemberlistNode) {}
 }
 
-impl ConflictDelegate for Delegate {
+impl ConflictDelegate for GossipDelegate {
     type Id = Arc<str>;
     type Address = SocketAddr;
 
-    async fn notify_conflict(&self, _existing: State, _other: State) {
+    async fn notify_conflict(&self, _existing: MemberlistNode, _other: MemberlistNode) {
         self.counts.members.fetch_add(1, Ordering::Relaxed);
     }
 }
 
-impl MergeDelegate for Delegate {
+impl MergeDelegate for GossipDelegate {
     type Error = Infallible;
     type Id = Arc<str>;
     type Address = SocketAddr;
@@ -231,7 +232,7 @@ impl MergeDelegate for Delegate {
     }
 }
 
-impl PingDelegate for Delegate {
+impl PingDelegate for GossipDelegate {
     type Id = Arc<str>;
     type Address = SocketAddr;
 
@@ -239,17 +240,17 @@ impl PingDelegate for Delegate {
         Bytes::new()
     }
 
-    async fn notify_ping_complete(&self, _node: State, _rtt: Duration, _payload: Bytes) {}
+    async fn notify_ping_complete(&self, _node: MemberlistNode, _rtt: Duration, _payload: Bytes) {}
 }
 
-impl NodeDelegate for Delegate {
+impl NodeDelegate for GossipDelegate {
     async fn node_meta(&self, _limit: usize) -> Meta {
-        Meta::try_from(&Features::OURS.write()[..]).unwrap_or_default()
+        Meta::try_from(&ProtocolFeatures::OURS.write()[..]).unwrap_or_default()
     }
 
     async fn notify_message(&self, message: Cow<'_, [u8]>) {
         if !message.is_empty() {
-            self.pass(Event::Message(Bytes::copy_from_slice(&message)));
+            self.send_message(GossipEvent::Message(Bytes::copy_from_slice(&message)));
         }
     }
 
@@ -269,16 +270,17 @@ impl NodeDelegate for Delegate {
     }
 
     async fn merge_remote_state(&self, octets: &[u8], _join: bool) {
-        self.pass(Event::Exchange(Bytes::copy_from_slice(octets)));
+        self.send_message(GossipEvent::Exchange(Bytes::copy_from_slice(octets)));
     }
 }
 
 // === impl Counts ===
 
-impl Counts {
+impl DelegateCounters {
     /// Makes room for so many octets, if there is some.
     fn claim(&self, octets: usize) -> bool {
-        let fits = |all: usize| Some(all.saturating_add(octets)).filter(|all| *all <= MAX_WAITING);
+        let fits =
+            |all: usize| Some(all.saturating_add(octets)).filter(|all| *all <= MAX_QUEUED_OCTETS);
         let (set, fetch) = (Ordering::AcqRel, Ordering::Acquire);
         self.waiting.fetch_update(set, fetch, fits).is_ok()
     }
@@ -292,7 +294,7 @@ impl Counts {
     }
 
     /// Adds what was counted here.
-    pub(super) fn add_to(&self, refusals: &mut Refusals) {
+    pub(super) fn add_to(&self, refusals: &mut DropCounts) {
         refusals.dropped += self.dropped.load(Ordering::Relaxed);
         refusals.members += self.members.load(Ordering::Relaxed);
     }
@@ -303,25 +305,29 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_can_be_a_member_is_one() {
+    fn invalid_ids_and_addresses_are_rejected() {
         let (delegate, _events) = delegate(&["192.0.2.0/24"], 16);
         let id = "b#0000000000000002";
         let table = [
             (id, "192.0.2.1:7946", Ok(())),
-            ("b", "192.0.2.1:7946", Err(NoMember::Id)),
-            ("b\n#0000000000000002", "192.0.2.1:7946", Err(NoMember::Id)),
-            ("", "192.0.2.1:7946", Err(NoMember::Id)),
-            (id, "192.0.2.1:0", Err(NoMember::Address)),
-            (id, "0.0.0.0:7946", Err(NoMember::Address)),
-            (id, "224.0.0.1:7946", Err(NoMember::Address)),
-            (id, "198.51.100.1:7946", Err(NoMember::Address)),
-            (id, "[2001:db8::1]:7946", Err(NoMember::Address)),
+            ("b", "192.0.2.1:7946", Err(MemberRejection::Id)),
+            (
+                "b\n#0000000000000002",
+                "192.0.2.1:7946",
+                Err(MemberRejection::Id),
+            ),
+            ("", "192.0.2.1:7946", Err(MemberRejection::Id)),
+            (id, "192.0.2.1:0", Err(MemberRejection::Address)),
+            (id, "0.0.0.0:7946", Err(MemberRejection::Address)),
+            (id, "224.0.0.1:7946", Err(MemberRejection::Address)),
+            (id, "198.51.100.1:7946", Err(MemberRejection::Address)),
+            (id, "[2001:db8::1]:7946", Err(MemberRejection::Address)),
             // Ourselves, as memberlist has us first of all.
             ("me#0000000000000001", "198.51.100.1:7946", Ok(())),
         ];
         for (id, address, expected) in table {
             assert_eq!(
-                delegate.examine(id, address.parse().unwrap()),
+                delegate.validate_member(id, address.parse().unwrap()),
                 expected,
                 "{id} {address}"
             );
@@ -329,21 +335,21 @@ mod tests {
     }
 
     #[test]
-    fn there_are_no_more_members_than_may_be() {
+    fn member_count_is_limited() {
         let (delegate, _events) = delegate(&[], 16);
         let address = SocketAddr::from(([192, 0, 2, 1], 7_946));
         for n in 0..MAX_MEMBERS {
             let id = MemberId::new("m", n.try_into().unwrap());
-            assert_eq!(delegate.examine(id.as_str(), address), Ok(()));
+            assert_eq!(delegate.validate_member(id.as_str(), address), Ok(()));
             delegate.present().insert(id, address);
         }
         let more = MemberId::new("more", 1);
         assert_eq!(
-            delegate.examine(more.as_str(), address),
-            Err(NoMember::TooMany)
+            delegate.validate_member(more.as_str(), address),
+            Err(MemberRejection::TooMany)
         );
         assert_eq!(
-            delegate.examine(MemberId::new("m", 7).as_str(), address),
+            delegate.validate_member(MemberId::new("m", 7).as_str(), address),
             Ok(())
         );
     }
@@ -352,53 +358,56 @@ mod tests {
     fn messages_leave_room_for_events_of_membership() {
         let (delegate, mut events) = delegate(&[], 16);
         for _ in 0..100 {
-            delegate.pass(Event::Message(Bytes::from_static(b"x")));
+            delegate.send_message(GossipEvent::Message(Bytes::from_static(b"x")));
         }
-        delegate.tell(Event::Left(MemberId::new("b", 2)));
-        delegate.tell(Event::Left(MemberId::new("c", 3)));
-        delegate.tell(Event::Left(MemberId::new("d", 4)));
-        let heard: Vec<Event> = std::iter::from_fn(|| events.try_recv().ok()).collect();
-        assert_eq!(heard.len(), 16);
-        assert_eq!(heard.last(), Some(&Event::Left(MemberId::new("c", 3))));
-        let mut refusals = Refusals::default();
+        delegate.send_event(GossipEvent::Left(MemberId::new("b", 2)));
+        delegate.send_event(GossipEvent::Left(MemberId::new("c", 3)));
+        delegate.send_event(GossipEvent::Left(MemberId::new("d", 4)));
+        let received: Vec<GossipEvent> = std::iter::from_fn(|| events.try_recv().ok()).collect();
+        assert_eq!(received.len(), 16);
+        assert_eq!(
+            received.last(),
+            Some(&GossipEvent::Left(MemberId::new("c", 3)))
+        );
+        let mut refusals = DropCounts::default();
         delegate.counts.add_to(&mut refusals);
         assert_eq!(refusals.dropped, 100 - 14 + 1);
     }
 
     #[test]
-    fn no_more_octets_wait_than_two_of_the_longest_messages_have() {
+    fn queued_octets_are_limited_to_two_maximum_size_messages() {
         let (delegate, mut events) = delegate(&[], 4_096);
         let large = Bytes::from(vec![0; 20 << 20]);
         for _ in 0..10 {
-            delegate.pass(Event::Message(large.clone()));
+            delegate.send_message(GossipEvent::Message(large.clone()));
         }
         // There is room for a small one all the same.
-        delegate.pass(Event::Exchange(Bytes::from_static(b"x")));
-        let heard: Vec<Event> = std::iter::from_fn(|| events.try_recv().ok()).collect();
-        assert_eq!(heard.len(), 4);
-        let mut refusals = Refusals::default();
+        delegate.send_message(GossipEvent::Exchange(Bytes::from_static(b"x")));
+        let received: Vec<GossipEvent> = std::iter::from_fn(|| events.try_recv().ok()).collect();
+        assert_eq!(received.len(), 4);
+        let mut refusals = DropCounts::default();
         delegate.counts.add_to(&mut refusals);
         assert_eq!(refusals.dropped, 7);
         // What was taken makes room.
-        for event in &heard {
+        for event in &received {
             delegate.counts.release(event.octets());
         }
-        delegate.pass(Event::Message(large));
+        delegate.send_message(GossipEvent::Message(large));
         assert!(events.try_recv().is_ok());
     }
 
-    fn delegate(networks: &[&str], room: usize) -> (Delegate, mpsc::Receiver<Event>) {
+    fn delegate(networks: &[&str], room: usize) -> (GossipDelegate, mpsc::Receiver<GossipEvent>) {
         let (events, receiver) = mpsc::channel(room);
         let networks = networks
             .iter()
             .map(|network| network.parse().unwrap())
             .collect();
-        let delegate = Delegate::new(
+        let delegate = GossipDelegate::new(
             MemberId::new("me", 1),
             events,
             Arc::default(),
             Arc::default(),
-            Arc::new(Gate::new(networks, b"home", Vec::new())),
+            Arc::new(AdmissionGate::new(networks, b"home", Vec::new())),
             Arc::default(),
         );
         (delegate, receiver)

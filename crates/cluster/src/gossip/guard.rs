@@ -25,25 +25,25 @@ use tokio::net::tcp::OwnedWriteHalf;
 use tokio::time::Instant;
 use tokio::time::timeout_at;
 
-use super::gate::Claim;
+use super::gate::AdmissionGate;
+use super::gate::BufferReservation;
+use super::gate::ConnectionPermit;
 use super::gate::ENCRYPTED;
-use super::gate::Gate;
 use super::gate::LABELED;
-use super::gate::Opening;
-use super::gate::Permit;
+use super::gate::PrefixMatch;
 
 /// A connection that ends in time.
 #[derive(Debug)]
-pub(super) struct Guarded {
+pub(super) struct GuardedConnection {
     /// What comes in.
-    reader: GuardReader,
+    reader: GuardedReader,
     /// What goes out.
-    writer: GuardWriter,
+    writer: GuardedWriter,
 }
 
 /// The half that reads.
 #[derive(Debug)]
-pub(super) struct GuardReader {
+pub(super) struct GuardedReader {
     /// The socket.
     half: OwnedReadHalf,
     /// What was read and not yet taken.
@@ -55,33 +55,33 @@ pub(super) struct GuardReader {
     /// Whether the other opened the connection.
     inbound: bool,
     /// Whether it has been looked at how the connection begins.
-    begun: bool,
+    is_prefix_checked: bool,
     /// Whether it began as no member of ours does.
     foreign: bool,
     /// Room for the message that is read.
-    claim: Option<Claim>,
+    claim: Option<BufferReservation>,
     /// How the message that is read next is encrypted, if the other wants
     /// something of us.
     sealed: Option<u8>,
     /// What the limits are.
-    gate: Arc<Gate>,
+    gate: Arc<AdmissionGate>,
     /// The right to be open.
-    _permit: Option<Arc<Permit>>,
+    _permit: Option<Arc<ConnectionPermit>>,
 }
 
 /// The half that writes.
 #[derive(Debug)]
-pub(super) struct GuardWriter {
+pub(super) struct GuardedWriter {
     /// The socket.
     half: OwnedWriteHalf,
     /// When the connection ends.
     deadline: Instant,
     /// The right to be open.
-    _permit: Option<Arc<Permit>>,
+    _permit: Option<Arc<ConnectionPermit>>,
 }
 
 /// No connection lives longer.
-const LIFE: Duration = Duration::from_secs(10);
+const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// memberlist's tag of several messages in one.
 const COMPOUND: u8 = 1;
@@ -93,44 +93,44 @@ const CHECKSUMED: u8 = 13;
 const COMPRESSED: u8 = 14;
 
 /// Octets before a message of one of those tags, the length last.
-const HEADER: usize = 6;
+const HEADER_LEN: usize = 6;
 
 /// Whether our key opens a message is tried up to this length, to tell people:
 /// what somebody who wants to join sends first is short.
-const MAX_TRIED: usize = 64 << 10;
+const MAX_TEST_DECRYPT_LEN: usize = 64 << 10;
 
 /// Octets that a length of 32 bits takes at most, seven bits each.
 const MAX_VARINT: usize = 5;
 
 // === impl Guarded ===
 
-impl Guarded {
+impl GuardedConnection {
     /// A connection with `peer`, which has a permit if the other opened it.
     pub(super) fn new(
         stream: TcpStream,
         peer: SocketAddr,
-        gate: Arc<Gate>,
-        permit: Option<Permit>,
+        gate: Arc<AdmissionGate>,
+        permit: Option<ConnectionPermit>,
     ) -> Self {
-        let deadline = Instant::now() + LIFE;
+        let deadline = Instant::now() + CONNECTION_TIMEOUT;
         let inbound = permit.is_some();
         let permit = permit.map(Arc::new);
         let (reader, writer) = stream.into_split();
         Self {
-            reader: GuardReader {
+            reader: GuardedReader {
                 half: reader,
                 buffer: BytesMut::new(),
                 deadline,
                 peer,
                 inbound,
-                begun: !inbound,
+                is_prefix_checked: !inbound,
                 foreign: false,
                 claim: None,
                 sealed: None,
                 gate,
                 _permit: permit.clone(),
             },
-            writer: GuardWriter {
+            writer: GuardedWriter {
                 half: writer,
                 deadline,
                 _permit: permit,
@@ -139,11 +139,11 @@ impl Guarded {
     }
 }
 
-impl Connection for Guarded {
-    type Reader = GuardReader;
-    type Writer = GuardWriter;
+impl Connection for GuardedConnection {
+    type Reader = GuardedReader;
+    type Writer = GuardedWriter;
 
-    fn split(self) -> (GuardReader, GuardWriter) {
+    fn split(self) -> (GuardedReader, GuardedWriter) {
         (self.reader, self.writer)
     }
 
@@ -178,34 +178,34 @@ impl Connection for Guarded {
 
 // === impl GuardReader ===
 
-impl GuardReader {
+impl GuardedReader {
     /// Reads on; false at the end.
     async fn fill(&mut self) -> io::Result<bool> {
         let read = self.half.read_buf(&mut self.buffer);
         let read = timeout_at(self.deadline, read)
             .await
-            .map_err(|_| late())??;
+            .map_err(|_| timed_out())??;
         Ok(read > 0)
     }
 
     /// Looks at how the connection begins, to tell people. What is wrong with
     /// it is memberlist's to say, which tells the other.
-    async fn begin(&mut self) -> io::Result<()> {
-        while !self.begun {
-            let opening = self.gate.opening(&self.buffer);
-            if opening != Opening::Ours {
+    async fn check_prefix(&mut self) -> io::Result<()> {
+        while !self.is_prefix_checked {
+            let opening = self.gate.match_prefix(&self.buffer);
+            if opening != PrefixMatch::Ours {
                 self.foreign = true;
-                self.gate.foreign(self.peer.ip(), opening);
+                self.gate.report_foreign(self.peer.ip(), opening);
             }
-            let known = self.foreign || self.gate.is_opened(&self.buffer);
-            self.begun = known || !self.fill().await?;
+            let known = self.foreign || self.gate.has_full_prefix(&self.buffer);
+            self.is_prefix_checked = known || !self.fill().await?;
         }
         Ok(())
     }
 
     /// Reads until so many octets are there.
-    async fn need(&mut self, octets: usize) -> io::Result<()> {
-        self.begin().await?;
+    async fn fill_to(&mut self, octets: usize) -> io::Result<()> {
+        self.check_prefix().await?;
         while self.buffer.len() < octets {
             if !self.fill().await? {
                 return Err(io::ErrorKind::UnexpectedEof.into());
@@ -215,8 +215,8 @@ impl GuardReader {
     }
 
     /// Makes room for the message that begins here, if its length is there.
-    fn examine(&mut self) -> io::Result<bool> {
-        let Some(length) = announced(&self.buffer)? else {
+    fn reserve_message(&mut self) -> io::Result<bool> {
+        let Some(length) = announced_length(&self.buffer)? else {
             return Ok(false);
         };
         // Given back first: the same header may be looked at twice.
@@ -235,9 +235,9 @@ impl GuardReader {
     }
 }
 
-impl ProtoReader for GuardReader {
+impl ProtoReader for GuardedReader {
     async fn read(&mut self, octets: &mut [u8]) -> io::Result<usize> {
-        self.begin().await?;
+        self.check_prefix().await?;
         if self.buffer.is_empty() && !octets.is_empty() {
             self.fill().await?;
         }
@@ -248,9 +248,9 @@ impl ProtoReader for GuardReader {
 
     async fn read_exact(&mut self, octets: &mut [u8]) -> io::Result<()> {
         let sealed = self.sealed.take();
-        if octets.len() == HEADER {
-            self.need(HEADER).await?;
-            self.examine()?;
+        if octets.len() == HEADER_LEN {
+            self.fill_to(HEADER_LEN).await?;
+            self.reserve_message()?;
             if let [ENCRYPTED, algorithm, ..] = *self.buffer {
                 self.sealed = Some(algorithm).filter(|_| self.inbound && !self.foreign);
             }
@@ -263,12 +263,12 @@ impl ProtoReader for GuardReader {
             let read = self.half.read_exact(rest);
             timeout_at(self.deadline, read)
                 .await
-                .map_err(|_| late())??;
+                .map_err(|_| timed_out())??;
         }
-        if let Some(algorithm) = sealed.filter(|_| octets.len() <= MAX_TRIED)
-            && !self.gate.opens(algorithm, octets)
+        if let Some(algorithm) = sealed.filter(|_| octets.len() <= MAX_TEST_DECRYPT_LEN)
+            && !self.gate.can_decrypt(algorithm, octets)
         {
-            self.gate.foreign(self.peer.ip(), Opening::Ours);
+            self.gate.report_foreign(self.peer.ip(), PrefixMatch::Ours);
         }
         Ok(())
     }
@@ -276,8 +276,8 @@ impl ProtoReader for GuardReader {
     /// Only used for a header whose length memberlist then allocates: does not
     /// return before that length is known.
     async fn peek(&mut self, octets: &mut [u8]) -> io::Result<usize> {
-        self.begin().await?;
-        while !self.examine()? {
+        self.check_prefix().await?;
+        while !self.reserve_message()? {
             if !self.fill().await? {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
@@ -286,8 +286,8 @@ impl ProtoReader for GuardReader {
     }
 
     async fn peek_exact(&mut self, octets: &mut [u8]) -> io::Result<()> {
-        self.need(octets.len()).await?;
-        self.examine()?;
+        self.fill_to(octets.len()).await?;
+        self.reserve_message()?;
         self.copy(octets);
         Ok(())
     }
@@ -295,10 +295,12 @@ impl ProtoReader for GuardReader {
 
 // === impl GuardWriter ===
 
-impl ProtoWriter for GuardWriter {
+impl ProtoWriter for GuardedWriter {
     async fn write_all(&mut self, octets: &[u8]) -> io::Result<()> {
         let write = self.half.write_all(octets);
-        timeout_at(self.deadline, write).await.map_err(|_| late())?
+        timeout_at(self.deadline, write)
+            .await
+            .map_err(|_| timed_out())?
     }
 
     async fn flush(&mut self) -> io::Result<()> {
@@ -312,7 +314,7 @@ impl ProtoWriter for GuardWriter {
 
 /// The length that a message announces, which begins here: none as long as it
 /// is not all there.
-fn announced(octets: &[u8]) -> io::Result<Option<usize>> {
+fn announced_length(octets: &[u8]) -> io::Result<Option<usize>> {
     let Some((tag, rest)) = octets.split_first() else {
         return Ok(None);
     };
@@ -320,17 +322,17 @@ fn announced(octets: &[u8]) -> io::Result<Option<usize>> {
         LABELED => Ok(Some(0)),
         COMPOUND | ENCRYPTED | CHECKSUMED => {
             let length = rest
-                .get(1..HEADER - 1)
+                .get(1..HEADER_LEN - 1)
                 .and_then(|octets| octets.try_into().ok());
-            length.map_or(Ok(None), |length| fits(u32::from_be_bytes(length)))
+            length.map_or(Ok(None), |length| to_length(u32::from_be_bytes(length)))
         }
         COMPRESSED => Err(io::Error::new(io::ErrorKind::InvalidData, "compressed")),
         _ => {
             let mut length = 0_u64;
-            for (place, octet) in rest.iter().take(MAX_VARINT).enumerate() {
-                length |= u64::from(octet & 0x7f) << (7 * place);
+            for (index, octet) in rest.iter().take(MAX_VARINT).enumerate() {
+                length |= u64::from(octet & 0x7f) << (7 * index);
                 if octet & 0x80 == 0 {
-                    return u32::try_from(length).map_or_else(|_| Err(too_long()), fits);
+                    return u32::try_from(length).map_or_else(|_| Err(too_long()), to_length);
                 }
             }
             if rest.len() < MAX_VARINT {
@@ -343,7 +345,7 @@ fn announced(octets: &[u8]) -> io::Result<Option<usize>> {
 }
 
 /// A length as it is counted here.
-fn fits(length: u32) -> io::Result<Option<usize>> {
+fn to_length(length: u32) -> io::Result<Option<usize>> {
     usize::try_from(length).map(Some).map_err(|_| too_long())
 }
 
@@ -353,7 +355,7 @@ fn too_long() -> io::Error {
 }
 
 /// A connection took too long.
-fn late() -> io::Error {
+fn timed_out() -> io::Error {
     io::Error::new(io::ErrorKind::TimedOut, "connection took too long")
 }
 
@@ -362,7 +364,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_length_is_known_when_all_of_it_is_there() {
+    fn length_is_parsed_once_it_is_complete() {
         let table: [(&[u8], Option<usize>); 12] = [
             (b"", None),
             (b"\x02", None),
@@ -378,18 +380,18 @@ mod tests {
             (b"\x0c\xff", Some(0)),
         ];
         for (octets, expected) in table {
-            assert_eq!(announced(octets).unwrap(), expected, "{octets:?}");
+            assert_eq!(announced_length(octets).unwrap(), expected, "{octets:?}");
         }
     }
 
     #[test]
-    fn a_length_without_end_is_none() {
+    fn overlong_length_is_an_error() {
         for octets in [
             &b"\x02\xff\xff\xff\xff\xff"[..],
             b"\x02\xff\xff\xff\xff\x1f",
             b"\x0e...",
         ] {
-            assert!(announced(octets).is_err(), "{octets:?}");
+            assert!(announced_length(octets).is_err(), "{octets:?}");
         }
     }
 }

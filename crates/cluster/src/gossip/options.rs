@@ -10,27 +10,27 @@ use memberlist_proto::SecretKey;
 use ring::digest;
 
 use super::JoinError;
-use super::Mismatch;
+use super::PeerMismatch;
 
 /// Version of our protocol, in every label: what does not speak it is another
 /// cluster.
-const PREFIX: &str = "portolan/1/";
+const LABEL_PREFIX: &str = "portolan/1/";
 
 /// Labels longer than this are hashed: each octet is missing in every datagram.
-const LONGEST_LABEL: usize = 48;
+const MAX_LABEL_LEN: usize = 48;
 
 /// So many octets of what went wrong are told.
-const LONGEST_ERROR: usize = 300;
+const MAX_ERROR_LEN: usize = 300;
 
 /// So many octets has a datagram at most, so that it is not fragmented on an
 /// overlay network: 1,450 less the headers of IPv4 and UDP.
-const DATAGRAM: usize = 1_450 - 28;
+const MAX_UDP_PAYLOAD: usize = 1_450 - 28;
 
 /// The most that memberlist puts into a datagram, its own octets included.
 const MAX_PACKET: usize = 1_380;
 
 /// What AES-GCM adds to a datagram: header, nonce and tag.
-const ENCRYPTION: usize = 6 + 12 + 16;
+const ENCRYPTION_OVERHEAD: usize = 6 + 12 + 16;
 
 /// How often a member probes one of the others, each of them once in a round,
 /// and how long a probe takes that is not answered.
@@ -53,17 +53,17 @@ const STREAM_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A suspect has so many probe intervals to object, times the decimal logarithm
 /// of the number of members, if enough others suspect it too.
-const SUSPICION: usize = 6;
+const SUSPICION_MULTIPLIER: usize = 6;
 
 /// And so many times as long if nobody else does. memberlist's own 6 let the
 /// death of one of two take 18 s: it counts restarted members as witnesses that
 /// are still to be heard.
-const LONE_SUSPICION: usize = 2;
+const UNCONFIRMED_MULTIPLIER: usize = 2;
 
 /// The label on the wire.
 pub(super) fn label(name: &str) -> Result<Label, String> {
-    let text = if name.len() <= LONGEST_LABEL {
-        format!("{PREFIX}{name}")
+    let text = if name.len() <= MAX_LABEL_LEN {
+        format!("{LABEL_PREFIX}{name}")
     } else {
         let hash = digest::digest(&digest::SHA256, name.as_bytes());
         let hex: String = hash
@@ -71,7 +71,7 @@ pub(super) fn label(name: &str) -> Result<Label, String> {
             .iter()
             .map(|octet| format!("{octet:02x}"))
             .collect();
-        format!("{PREFIX}#{hex}")
+        format!("{LABEL_PREFIX}#{hex}")
     };
     Label::try_from(text).map_err(|error| error.to_string())
 }
@@ -79,8 +79,8 @@ pub(super) fn label(name: &str) -> Result<Label, String> {
 /// The most that memberlist may put into a datagram, label and encryption not
 /// included: it does not reckon with either.
 pub(super) fn max_packet(label: &Label, encrypted: bool) -> usize {
-    let encryption = if encrypted { ENCRYPTION } else { 0 };
-    (DATAGRAM - encryption - label.encoded_overhead()).min(MAX_PACKET)
+    let encryption = if encrypted { ENCRYPTION_OVERHEAD } else { 0 };
+    (MAX_UDP_PAYLOAD - encryption - label.encoded_overhead()).min(MAX_PACKET)
 }
 
 /// How memberlist is to behave. Its own `lan()` has two values swapped, so that
@@ -91,8 +91,8 @@ pub(super) fn options(label: Label, keys: &[SecretKey]) -> Options {
         .with_probe_interval(PROBE_INTERVAL)
         .with_probe_timeout(PROBE_TIMEOUT)
         .with_timeout(STREAM_TIMEOUT)
-        .with_suspicion_mult(SUSPICION)
-        .with_suspicion_max_timeout_mult(LONE_SUSPICION)
+        .with_suspicion_mult(SUSPICION_MULTIPLIER)
+        .with_suspicion_max_timeout_mult(UNCONFIRMED_MULTIPLIER)
         .with_gossip_interval(Duration::from_millis(100))
         .with_push_pull_interval(Duration::from_secs(15))
         .with_dead_node_reclaim_time(Duration::from_secs(1));
@@ -109,7 +109,7 @@ pub(super) fn options(label: Label, keys: &[SecretKey]) -> Options {
 }
 
 /// Makes `keys` the keys of a ring: new ones come before old ones go.
-pub(super) fn turn(ring: &Keyring, first: SecretKey, keys: &[SecretKey]) {
+pub(super) fn rotate_keys(ring: &Keyring, first: SecretKey, keys: &[SecretKey]) {
     for key in keys {
         if *key != ring.primary_key() {
             ring.insert(*key);
@@ -129,24 +129,24 @@ pub(super) fn turn(ring: &Keyring, first: SecretKey, keys: &[SecretKey]) {
 /// What memberlist says about a join, with what it means in front.
 pub(super) fn join_error(error: &str) -> JoinError {
     // The other may have written it.
-    let end = error.floor_char_boundary(LONGEST_ERROR);
+    let end = error.floor_char_boundary(MAX_ERROR_LEN);
     let error = error.get(..end).unwrap_or_default();
     let lower = error.to_ascii_lowercase();
     let means = |words: &[&str]| words.iter().any(|word| lower.contains(word));
     let (mismatch, plain) = if means(&["label"]) {
         (
-            Mismatch::Label,
+            PeerMismatch::Label,
             "it belongs to another cluster: cluster_label or version differ",
         )
     } else if means(&["no installed keys"]) {
-        (Mismatch::Secret, "it uses a different cluster secret")
+        (PeerMismatch::Secret, "it uses a different cluster secret")
     } else if means(&["key not found", "not encrypted", "encrypt"]) {
         (
-            Mismatch::Encryption,
+            PeerMismatch::Encryption,
             "only one of the two servers has a cluster secret",
         )
     } else {
-        return JoinError::Unreached(error.to_owned());
+        return JoinError::Unreachable(error.to_owned());
     };
     JoinError::Foreign(mismatch, format!("{plain} ({error})"))
 }
@@ -154,7 +154,7 @@ pub(super) fn join_error(error: &str) -> JoinError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ledger::MAX_GOSSIP;
+    use crate::replication::MAX_GOSSIP;
 
     #[test]
     fn a_gossip_message_fits_a_datagram_with_any_label() {
@@ -182,18 +182,18 @@ mod tests {
             let wait = PROBE_INTERVAL.mul_f64(longest);
             // A prober that was late before gives a probe more time.
             let probe = PROBE_INTERVAL * 4;
-            let told = Duration::from_millis(400);
-            let all = wait + probe + suspicion(members) + told;
+            let propagation = Duration::from_millis(400);
+            let all = wait + probe + suspicion(members) + propagation;
             assert!(all < Duration::from_secs(7), "{members}: {all:?}");
             // In a small cluster there may be nobody else to say so.
-            let alone = suspicion(members) * u32::try_from(LONE_SUSPICION).unwrap();
-            let all = wait + PROBE_INTERVAL + alone + told;
+            let alone = suspicion(members) * u32::try_from(UNCONFIRMED_MULTIPLIER).unwrap();
+            let all = wait + PROBE_INTERVAL + alone + propagation;
             assert!(members > 5 || all < Duration::from_secs(7), "{all:?}");
         }
     }
 
     #[test]
-    fn a_member_that_is_held_up_for_three_seconds_is_not_given_up() {
+    fn member_stalled_for_three_seconds_is_not_declared_dead() {
         let shortest = PROBE_INTERVAL + STREAM_TIMEOUT + suspicion(2);
         assert!(shortest > Duration::from_secs(3) + Duration::from_millis(500));
     }
@@ -206,11 +206,11 @@ mod tests {
     /// How long a suspect has to object, as memberlist reckons.
     fn suspicion(members: u32) -> Duration {
         let scale = f64::from(members).log10().max(1.0);
-        (PROBE_INTERVAL * u32::try_from(SUSPICION).unwrap()).mul_f64(scale)
+        (PROBE_INTERVAL * u32::try_from(SUSPICION_MULTIPLIER).unwrap()).mul_f64(scale)
     }
 
     #[test]
-    fn no_more_is_said_of_a_failure_than_fits_a_line() {
+    fn join_error_text_is_truncated() {
         for (start, foreign) in [("remote error: label ", true), ("remote error: é", false)] {
             let error = join_error(&format!("{start}{}", "é".repeat(1 << 20)));
             assert_eq!(matches!(error, JoinError::Foreign(..)), foreign);
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn long_labels_are_told_apart_too() {
+    fn long_labels_stay_distinct() {
         assert_eq!(label("home").unwrap().as_str(), "portolan/1/home");
         let long = |last: &str| label(&format!("{}{last}", "x".repeat(100))).unwrap();
         assert!(long("a") != long("b"));

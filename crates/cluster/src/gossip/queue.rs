@@ -13,14 +13,14 @@ use bytes::Bytes;
 ///
 /// Takes the place of memberlist's own queue, which waits for a lock.
 #[derive(Debug, Default)]
-pub(super) struct Queue {
+pub(super) struct BroadcastQueue {
     /// All of it.
-    state: Mutex<State>,
+    state: Mutex<BroadcastQueueState>,
 }
 
 /// What a lock is needed for.
 #[derive(Debug, Default)]
-struct State {
+struct BroadcastQueueState {
     /// Messages by how often they were handed out, and when they came.
     messages: BTreeMap<(usize, u64), Bytes>,
     /// How many messages came.
@@ -32,20 +32,20 @@ struct State {
 }
 
 /// Each message goes out so often, times the digits of the number of members.
-const TIMES: usize = 6;
+const RETRANSMIT_MULTIPLIER: usize = 6;
 
 /// So many messages are held.
 const MAX_MESSAGES: usize = 4_096;
 
 /// What memberlist adds to a message: its tag and its length.
-const OVERHEAD: usize = 1 + 3;
+const MESSAGE_OVERHEAD: usize = 1 + 3;
 
 /// What memberlist adds to a datagram of several messages.
 const BATCH_OVERHEAD: usize = 6;
 
 // === impl Queue ===
 
-impl Queue {
+impl BroadcastQueue {
     /// Adds a message, if there is somebody to tell it to.
     pub(super) fn push(&self, message: Bytes) {
         let mut state = self.lock();
@@ -57,10 +57,10 @@ impl Queue {
         state.messages.insert(key, message);
         if state.messages.len() > MAX_MESSAGES {
             // What most have heard goes first; for the rest there are digests.
-            let heard = state.messages.last_key_value().map(|(key, _)| *key);
-            let told = heard.filter(|(times, _)| *times > 0);
+            let last = state.messages.last_key_value().map(|(key, _)| *key);
+            let most_sent = last.filter(|(times, _)| *times > 0);
             let oldest = state.messages.first_key_value().map(|(key, _)| *key);
-            if let Some(key) = told.or(oldest) {
+            if let Some(key) = most_sent.or(oldest) {
                 state.messages.remove(&key);
                 state.pruned += 1;
             }
@@ -79,14 +79,14 @@ impl Queue {
     /// The messages for one datagram that has room for `room` octets.
     pub(super) fn take(&self, room: usize) -> Vec<Bytes> {
         let mut state = self.lock();
-        let limit = limit(state.members);
+        let limit = transmit_limit(state.members);
         let mut left = room.saturating_sub(BATCH_OVERHEAD);
         let mut keys = Vec::new();
         for (key, message) in &state.messages {
-            if left <= OVERHEAD {
+            if left <= MESSAGE_OVERHEAD {
                 break;
             }
-            let size = message.len() + OVERHEAD;
+            let size = message.len() + MESSAGE_OVERHEAD;
             if size <= left {
                 left -= size;
                 keys.push(*key);
@@ -111,16 +111,16 @@ impl Queue {
     }
 
     /// The state; nothing panics while it is held.
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, BroadcastQueueState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// How often a message is handed out.
-fn limit(members: usize) -> usize {
+fn transmit_limit(members: usize) -> usize {
     // The rounded-up decimal logarithm of `members + 1`.
     let digits = usize::try_from(members.max(1).ilog10()).unwrap_or(0) + 1;
-    TIMES * digits
+    RETRANSMIT_MULTIPLIER * digits
 }
 
 #[cfg(test)]
@@ -128,20 +128,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_message_goes_out_so_often_and_no_more() {
-        let queue = Queue::default();
+    fn each_message_is_sent_a_limited_number_of_times() {
+        let queue = BroadcastQueue::default();
         queue.set_members(3);
         queue.push(Bytes::from_static(b"a"));
         let times = (0..20).filter(|_| !queue.take(1_000).is_empty()).count();
-        assert_eq!(times, TIMES);
+        assert_eq!(times, RETRANSMIT_MULTIPLIER);
         for (members, expected) in [(1, 6), (3, 6), (9, 6), (10, 12), (99, 12), (100, 18)] {
-            assert_eq!(limit(members), expected, "{members}");
+            assert_eq!(transmit_limit(members), expected, "{members}");
         }
     }
 
     #[test]
-    fn what_was_told_least_goes_first_and_the_oldest_of_that() {
-        let queue = Queue::default();
+    fn least_sent_and_oldest_message_goes_first() {
+        let queue = BroadcastQueue::default();
         queue.set_members(2);
         queue.push(Bytes::from_static(b"aaaa"));
         assert_eq!(queue.take(14), [Bytes::from_static(b"aaaa")]);
@@ -155,8 +155,8 @@ mod tests {
     }
 
     #[test]
-    fn alone_there_is_nobody_to_tell_and_nothing_to_keep() {
-        let queue = Queue::default();
+    fn nothing_is_queued_without_other_members() {
+        let queue = BroadcastQueue::default();
         queue.push(Bytes::from_static(b"a"));
         queue.set_members(2);
         queue.push(Bytes::from_static(b"b"));
@@ -167,7 +167,7 @@ mod tests {
 
     #[test]
     fn the_queue_is_bounded_and_the_newest_stay() {
-        let queue = Queue::default();
+        let queue = BroadcastQueue::default();
         queue.set_members(2);
         for n in 0..10_000_u32 {
             queue.push(Bytes::copy_from_slice(&n.to_be_bytes()));

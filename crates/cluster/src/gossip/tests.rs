@@ -12,21 +12,21 @@ use tokio::time::Instant;
 use tokio::time::sleep;
 
 use super::*;
-use crate::features::Features;
+use crate::features::ProtocolFeatures;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn members_join_talk_and_leave() {
     for keys in [vec![], vec![KEY.to_vec()]] {
-        let mut a = Node::start(ip(1, 1), &keys).await;
-        let mut b = Node::start(ip(1, 2), &keys).await;
+        let mut a = TestNode::start(ip(1, 1), &keys).await;
+        let mut b = TestNode::start(ip(1, 2), &keys).await;
         let began = Instant::now();
         b.gossip.join(a.gossip.address()).await.unwrap();
         println!("join {:?}", began.elapsed());
         a.expect(&b.joined()).await;
         b.expect(&a.joined()).await;
         println!("both know {:?}", began.elapsed());
-        a.expect(&Event::Exchange(b.state())).await;
-        b.expect(&Event::Exchange(a.state())).await;
+        a.expect(&GossipEvent::Exchange(b.state())).await;
+        b.expect(&GossipEvent::Exchange(a.state())).await;
 
         for (n, reliable) in [(1, false), (2, true)] {
             for (from, to) in [(&a, &b), (&b, &a)] {
@@ -36,17 +36,17 @@ async fn members_join_talk_and_leave() {
                     .await
                     .unwrap();
             }
-            a.expect(&Event::Message(vec![n; 1_250].into())).await;
-            b.expect(&Event::Message(vec![n; 1_250].into())).await;
+            a.expect(&GossipEvent::Message(vec![n; 1_250].into())).await;
+            b.expect(&GossipEvent::Message(vec![n; 1_250].into())).await;
         }
         a.gossip.broadcast(Bytes::from_static(b"gossip"));
-        b.expect(&Event::Message(Bytes::from_static(b"gossip")))
+        b.expect(&GossipEvent::Message(Bytes::from_static(b"gossip")))
             .await;
 
         let began = Instant::now();
         b.gossip.leave(Duration::from_secs(2)).await;
         println!("leave {:?}", began.elapsed());
-        a.expect(&Event::Left(b.id.clone())).await;
+        a.expect(&GossipEvent::Left(b.id.clone())).await;
         println!("left {:?}", began.elapsed());
         assert!(
             b.gossip
@@ -61,18 +61,18 @@ async fn members_join_talk_and_leave() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn leaving_is_quick_and_heard_by_all() {
-    let mut a = Node::start(ip(2, 1), &[]).await;
-    let mut b = Node::start(ip(2, 2), &[]).await;
-    let c = Node::start(ip(2, 3), &[]).await;
+async fn leaving_is_quick_and_seen_by_all() {
+    let mut a = TestNode::start(ip(2, 1), &[]).await;
+    let mut b = TestNode::start(ip(2, 2), &[]).await;
+    let c = TestNode::start(ip(2, 3), &[]).await;
     b.gossip.join(a.gossip.address()).await.unwrap();
     c.gossip.join(b.gossip.address()).await.unwrap();
     a.expect(&c.joined()).await;
     let began = Instant::now();
     c.gossip.leave(Duration::from_secs(2)).await;
     let took = began.elapsed();
-    a.expect(&Event::Left(c.id.clone())).await;
-    b.expect(&Event::Left(c.id.clone())).await;
+    a.expect(&GossipEvent::Left(c.id.clone())).await;
+    b.expect(&GossipEvent::Left(c.id.clone())).await;
     println!("leave {took:?}, heard {:?}", began.elapsed());
     assert!(took < Duration::from_millis(1_500), "{took:?}");
     // Nobody is left to tell.
@@ -85,7 +85,7 @@ async fn leaving_is_quick_and_heard_by_all() {
 async fn a_member_that_dies_is_gone_for_all_others() {
     let mut nodes = Vec::new();
     for n in 1..=4 {
-        nodes.push(Node::start(ip(3, n), &[]).await);
+        nodes.push(TestNode::start(ip(3, n), &[]).await);
     }
     let seed = nodes[0].gossip.address();
     for node in &nodes[1..] {
@@ -98,7 +98,7 @@ async fn a_member_that_dies_is_gone_for_all_others() {
     let began = Instant::now();
     dead.gossip.shutdown().await;
     for node in &mut nodes {
-        node.expect_within(&Event::Left(dead.id.clone()), Duration::from_secs(15))
+        node.expect_within(&GossipEvent::Left(dead.id.clone()), Duration::from_secs(15))
             .await;
         println!("gone after {:?}", began.elapsed());
     }
@@ -108,29 +108,29 @@ async fn a_member_that_dies_is_gone_for_all_others() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn restarts_before_do_not_delay_that_a_death_is_found() {
-    let mut a = Node::start(ip(17, 1), &[]).await;
+async fn earlier_restarts_do_not_delay_failure_detection() {
+    let mut a = TestNode::start(ip(17, 1), &[]).await;
     // Members that are gone are remembered for half a minute.
     for n in 3..=4 {
-        let former = Node::start(ip(17, n), &[]).await;
+        let former = TestNode::start(ip(17, n), &[]).await;
         former.gossip.join(a.gossip.address()).await.unwrap();
         a.expect(&former.joined()).await;
         former.gossip.leave(Duration::from_secs(2)).await;
-        a.expect(&Event::Left(former.id.clone())).await;
+        a.expect(&GossipEvent::Left(former.id.clone())).await;
         former.stop().await;
     }
-    let b = Node::start(ip(17, 2), &[]).await;
+    let b = TestNode::start(ip(17, 2), &[]).await;
     b.gossip.join(a.gossip.address()).await.unwrap();
     a.expect(&b.joined()).await;
     b.gossip.shutdown().await;
-    a.expect_within(&Event::Left(b.id.clone()), Duration::from_secs(11))
+    a.expect_within(&GossipEvent::Left(b.id.clone()), Duration::from_secs(11))
         .await;
     a.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_port_is_free_after_shutdown() {
-    let a = Node::start(ip(4, 1), &[]).await;
+    let a = TestNode::start(ip(4, 1), &[]).await;
     let address = a.gossip.address();
     // Somebody still has a part of it.
     let clone = a.gossip.clone();
@@ -138,10 +138,10 @@ async fn a_port_is_free_after_shutdown() {
     let mut config = config(ip(4, 1), &[], "home");
     config.bind = address;
     let (events, _keep) = mpsc::channel(16);
-    let again = Gossip::start(config.clone(), events.clone(), Arc::default())
+    let again = GossipNode::start(config.clone(), events.clone(), Arc::default())
         .await
         .unwrap();
-    let refused = Gossip::start(config, events, Arc::default())
+    let refused = GossipNode::start(config, events, Arc::default())
         .await
         .unwrap_err();
     assert!(
@@ -155,7 +155,7 @@ async fn a_port_is_free_after_shutdown() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_kills_memberlist_does_nothing_here() {
+async fn inputs_that_crash_memberlist_are_harmless() {
     let killers: [&[u8]; 10] = [
         b"\x02",
         b"\x02\x80",
@@ -169,15 +169,15 @@ async fn what_kills_memberlist_does_nothing_here() {
         b"\x08\xff\xff\xff\xff\xff\xff",
     ];
     for keys in [vec![], vec![KEY.to_vec()]] {
-        let a = Node::start(ip(5, 1), &keys).await;
-        let b = Node::start(ip(5, 2), &keys).await;
+        let a = TestNode::start(ip(5, 1), &keys).await;
+        let b = TestNode::start(ip(5, 2), &keys).await;
         let label = [&b"\x0c\x0fportolan/1/home"[..], &[]].concat();
         let mut open = Vec::new();
         let before = memory();
         for killer in killers {
             for prefix in [&label[..], b""] {
                 for close in [false, true] {
-                    let mut stream = from(ip(5, 9), a.gossip.address()).await;
+                    let mut stream = connect_from(ip(5, 9), a.gossip.address()).await;
                     stream.write_all(prefix).await.unwrap();
                     stream.write_all(killer).await.unwrap();
                     if close {
@@ -199,9 +199,9 @@ async fn what_kills_memberlist_does_nothing_here() {
         assert!(memory() < before + (1 << 30), "{} MiB", memory() >> 20);
         let least = if keys.is_empty() { 8 } else { 4 };
         assert!(
-            a.gossip.refusals().oversized >= least,
+            a.gossip.drop_counts().oversized >= least,
             "{:?}",
-            a.gossip.refusals()
+            a.gossip.drop_counts()
         );
         let began = Instant::now();
         b.gossip.join(a.gossip.address()).await.unwrap();
@@ -216,12 +216,12 @@ async fn what_kills_memberlist_does_nothing_here() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn garbage_harms_nobody() {
+async fn garbage_input_is_harmless() {
     for keys in [vec![], vec![KEY.to_vec()]] {
-        let mut a = Node::start(ip(6, 1), &keys).await;
-        let b = Node::start(ip(6, 2), &keys).await;
+        let mut a = TestNode::start(ip(6, 1), &keys).await;
+        let b = TestNode::start(ip(6, 2), &keys).await;
         b.gossip.join(a.gossip.address()).await.unwrap();
-        let mut random = Random(7);
+        let mut random = JunkGenerator(7);
         let udp = UdpSocket::bind((ip(6, 9), 0)).await.unwrap();
         for n in 0..20_000 {
             let mut junk = random.junk(1_400);
@@ -234,7 +234,8 @@ async fn garbage_harms_nobody() {
             }
         }
         for n in 0..600_u16 {
-            let mut stream = from(ip(6, 10 + n.to_le_bytes()[0] % 20), a.gossip.address()).await;
+            let mut stream =
+                connect_from(ip(6, 10 + n.to_le_bytes()[0] % 20), a.gossip.address()).await;
             let mut junk = random.junk(3_000);
             if n % 2 == 0 {
                 junk.splice(..0, *b"\x0c\x0fportolan/1/home");
@@ -245,7 +246,7 @@ async fn garbage_harms_nobody() {
         sleep(Duration::from_millis(2_500)).await;
         let burnt = cpu_during(Duration::from_millis(500)).await;
         assert!(burnt < Duration::from_millis(150), "{burnt:?} of a core");
-        let refusals = a.gossip.refusals();
+        let refusals = a.gossip.drop_counts();
         println!("{refusals:?}");
         assert!(refusals.foreign > 9_000, "{refusals:?}");
         assert_eq!(a.online().await, [a.id.clone(), b.id.clone()]);
@@ -253,7 +254,7 @@ async fn garbage_harms_nobody() {
             .send(a.gossip.address(), true, Bytes::from_static(b"still"))
             .await
             .unwrap();
-        a.expect(&Event::Message(Bytes::from_static(b"still")))
+        a.expect(&GossipEvent::Message(Bytes::from_static(b"still")))
             .await;
         a.stop().await;
         b.stop().await;
@@ -261,10 +262,10 @@ async fn garbage_harms_nobody() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_is_not_of_the_cluster_is_told_why() {
+async fn foreign_peer_gets_the_reason_for_its_rejection() {
     let table: [(&str, &[u8], &str); 5] = [
         ("home", KEY, ""),
-        ("home", OTHER, "it uses a different cluster secret"),
+        ("home", OTHER_KEY, "it uses a different cluster secret"),
         (
             "home",
             b"",
@@ -274,12 +275,12 @@ async fn who_is_not_of_the_cluster_is_told_why() {
         ("away", b"", "it belongs to another cluster"),
     ];
     for (label, key, expected) in table {
-        let secret = Node::start(ip(7, 1), &[KEY.to_vec()]).await;
+        let secret = TestNode::start(ip(7, 1), &[KEY.to_vec()]).await;
         let keys: Vec<Vec<u8>> = (!key.is_empty())
             .then(|| key.to_vec())
             .into_iter()
             .collect();
-        let other = Node::with(config(ip(7, 2), &keys, label)).await;
+        let other = TestNode::with(config(ip(7, 2), &keys, label)).await;
         for (from, to) in [(&other, &secret), (&secret, &other)] {
             let joined = from.gossip.join(to.gossip.address()).await;
             println!("{label} {expected}: {joined:?}");
@@ -289,7 +290,7 @@ async fn who_is_not_of_the_cluster_is_told_why() {
                 let error = joined.unwrap_err().to_string();
                 assert!(error.starts_with(expected), "{error}");
                 assert_eq!(from.online().await.len(), 1);
-                assert_eq!(to.gossip.refusals().foreign, 1, "told there, too");
+                assert_eq!(to.gossip.drop_counts().foreign, 1, "told there, too");
                 let message = Bytes::from_static(b"x");
                 drop(
                     from.gossip
@@ -304,7 +305,7 @@ async fn who_is_not_of_the_cluster_is_told_why() {
             let messages = node
                 .drain()
                 .into_iter()
-                .filter(|e| matches!(e, Event::Message(_)));
+                .filter(|e| matches!(e, GossipEvent::Message(_)));
             assert_eq!(messages.count(), 0);
             node.stop().await;
         }
@@ -312,19 +313,19 @@ async fn who_is_not_of_the_cluster_is_told_why() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn keys_turn_without_a_gap() {
-    let mut a = Node::start(ip(8, 1), &[KEY.to_vec()]).await;
-    let b = Node::start(ip(8, 2), &[KEY.to_vec()]).await;
+async fn keys_rotate_without_interruption() {
+    let mut a = TestNode::start(ip(8, 1), &[KEY.to_vec()]).await;
+    let b = TestNode::start(ip(8, 2), &[KEY.to_vec()]).await;
     b.gossip.join(a.gossip.address()).await.unwrap();
     let keys = |keys: &[&[u8]]| keys.iter().map(|key| key.to_vec()).collect::<Vec<_>>();
     let (ours, theirs) = (a.gossip.clone(), b.gossip.clone());
     let steps = [
-        (&ours, keys(&[KEY, OTHER])),
-        (&theirs, keys(&[KEY, OTHER])),
-        (&ours, keys(&[OTHER, KEY])),
-        (&theirs, keys(&[OTHER, KEY])),
-        (&ours, keys(&[OTHER])),
-        (&theirs, keys(&[OTHER])),
+        (&ours, keys(&[KEY, OTHER_KEY])),
+        (&theirs, keys(&[KEY, OTHER_KEY])),
+        (&ours, keys(&[OTHER_KEY, KEY])),
+        (&theirs, keys(&[OTHER_KEY, KEY])),
+        (&ours, keys(&[OTHER_KEY])),
+        (&theirs, keys(&[OTHER_KEY])),
     ];
     for (n, (gossip, keys)) in (0_u8..).zip(steps) {
         gossip.set_keys(&keys).unwrap();
@@ -333,9 +334,9 @@ async fn keys_turn_without_a_gap() {
             .send(a.gossip.address(), reliable, Bytes::from(vec![n; 9]))
             .await
             .unwrap();
-        a.expect(&Event::Message(vec![n; 9].into())).await;
+        a.expect(&GossipEvent::Message(vec![n; 9].into())).await;
     }
-    let late = Node::start(ip(8, 3), &[KEY.to_vec()]).await;
+    let late = TestNode::start(ip(8, 3), &[KEY.to_vec()]).await;
     let error = late.gossip.join(a.gossip.address()).await.unwrap_err();
     assert!(
         error
@@ -343,39 +344,42 @@ async fn keys_turn_without_a_gap() {
             .starts_with("it uses a different cluster secret"),
         "{error}"
     );
-    assert_eq!(a.gossip.set_keys(&[]), Err(KeyError::Restart));
-    assert_eq!(a.gossip.set_keys(&[vec![0; 5]]), Err(KeyError::Length(5)));
+    assert_eq!(a.gossip.set_keys(&[]), Err(KeyChangeError::Restart));
+    assert_eq!(
+        a.gossip.set_keys(&[vec![0; 5]]),
+        Err(KeyChangeError::Length(5))
+    );
     for node in [a, b, late] {
         node.stop().await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_comes_octet_by_octet_is_read_all_the_same() {
-    let mut a = Node::start(ip(14, 1), &[]).await;
-    let mut stream = from(ip(14, 9), a.gossip.address()).await;
+async fn message_sent_one_octet_at_a_time_is_read() {
+    let mut a = TestNode::start(ip(14, 1), &[]).await;
+    let mut stream = connect_from(ip(14, 9), a.gossip.address()).await;
     stream.set_nodelay(true).unwrap();
     let message = [&b"\x0c\x0fportolan/1/home\x09\x05"[..], b"hello"].concat();
     for octet in message {
         stream.write_all(&[octet]).await.unwrap();
         sleep(Duration::from_millis(5)).await;
     }
-    a.expect(&Event::Message(Bytes::from_static(b"hello")))
+    a.expect(&GossipEvent::Message(Bytes::from_static(b"hello")))
         .await;
-    assert_eq!(a.gossip.refusals(), Refusals::default());
+    assert_eq!(a.gossip.drop_counts(), DropCounts::default());
     a.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn silent_connections_are_few_and_short() {
-    let a = Node::start(ip(9, 1), &[]).await;
-    let b = Node::start(ip(9, 2), &[]).await;
+async fn idle_connections_are_limited_and_time_out() {
+    let a = TestNode::start(ip(9, 1), &[]).await;
+    let b = TestNode::start(ip(9, 2), &[]).await;
     let mut silent = Vec::new();
     for _ in 0..40 {
-        silent.push(from(ip(9, 9), a.gossip.address()).await);
+        silent.push(connect_from(ip(9, 9), a.gossip.address()).await);
     }
     sleep(Duration::from_millis(200)).await;
-    assert_eq!(a.gossip.refusals().connections, 24);
+    assert_eq!(a.gossip.drop_counts().connections, 24);
     b.gossip.join(a.gossip.address()).await.unwrap();
     let began = Instant::now();
     for mut stream in silent {
@@ -383,20 +387,20 @@ async fn silent_connections_are_few_and_short() {
         drop(end.expect("closed in time"));
     }
     println!("closed after {:?}", began.elapsed());
-    let mut again = from(ip(9, 9), a.gossip.address()).await;
+    let mut again = connect_from(ip(9, 9), a.gossip.address()).await;
     again.write_all(b"x").await.unwrap();
-    assert_eq!(a.gossip.refusals().connections, 24);
+    assert_eq!(a.gossip.drop_counts().connections, 24);
     a.stop().await;
     b.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn outside_the_networks_there_is_nobody() {
+async fn peers_outside_the_allowed_networks_are_rejected() {
     let mut inside = config(ip(10, 1), &[], "home");
     inside.networks = vec!["127.44.10.0/29".parse().unwrap()];
-    let mut a = Node::with(inside).await;
-    let b = Node::start(ip(10, 2), &[]).await;
-    let c = Node::start(ip(10, 9), &[]).await;
+    let mut a = TestNode::with(inside).await;
+    let b = TestNode::start(ip(10, 2), &[]).await;
+    let c = TestNode::start(ip(10, 9), &[]).await;
     assert!(c.gossip.join(a.gossip.address()).await.is_err());
     let error = a.gossip.join(c.gossip.address()).await.unwrap_err();
     assert!(
@@ -412,7 +416,7 @@ async fn outside_the_networks_there_is_nobody() {
     c.gossip.join(b.gossip.address()).await.unwrap();
     sleep(Duration::from_millis(600)).await;
     assert_eq!(a.online().await, [a.id.clone(), b.id.clone()]);
-    let refusals = a.gossip.refusals();
+    let refusals = a.gossip.drop_counts();
     assert!(
         refusals.connections >= 1 && refusals.datagrams >= 1,
         "{refusals:?}"
@@ -420,7 +424,7 @@ async fn outside_the_networks_there_is_nobody() {
     assert!(
         a.drain()
             .iter()
-            .all(|event| !matches!(event, Event::Message(_)))
+            .all(|event| !matches!(event, GossipEvent::Message(_)))
     );
     for node in [a, b, c] {
         node.stop().await;
@@ -428,16 +432,16 @@ async fn outside_the_networks_there_is_nobody() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cut_that_ends_is_healed_by_one_join() {
-    let mut a = Node::start(ip(11, 1), &[]).await;
-    let mut b = Node::start(ip(11, 2), &[]).await;
+async fn one_join_heals_a_partition() {
+    let mut a = TestNode::start(ip(11, 1), &[]).await;
+    let mut b = TestNode::start(ip(11, 2), &[]).await;
     b.gossip.join(a.gossip.address()).await.unwrap();
     a.expect(&b.joined()).await;
     a.gossip.gate.cut(&[IpAddr::V4(ip(11, 2))]);
     let began = Instant::now();
-    a.expect_within(&Event::Left(b.id.clone()), Duration::from_secs(15))
+    a.expect_within(&GossipEvent::Left(b.id.clone()), Duration::from_secs(15))
         .await;
-    b.expect_within(&Event::Left(a.id.clone()), Duration::from_secs(15))
+    b.expect_within(&GossipEvent::Left(a.id.clone()), Duration::from_secs(15))
         .await;
     println!("cut noticed after {:?}", began.elapsed());
     assert!(a.gossip.join(b.gossip.address()).await.is_err());
@@ -457,8 +461,8 @@ async fn the_largest_message_is_gossiped_with_the_longest_label() {
         ("home", vec![KEY.to_vec()]),
         (&*"x".repeat(200), vec![KEY.to_vec()]),
     ] {
-        let a = Node::with(config(ip(12, 1), &keys, label)).await;
-        let mut b = Node::with(config(ip(12, 2), &keys, label)).await;
+        let a = TestNode::with(config(ip(12, 1), &keys, label)).await;
+        let mut b = TestNode::with(config(ip(12, 2), &keys, label)).await;
         b.gossip.join(a.gossip.address()).await.unwrap();
         b.expect(&a.joined()).await;
         let room = options::max_packet(&options::label(label).unwrap(), true) - 6 - 4;
@@ -466,23 +470,23 @@ async fn the_largest_message_is_gossiped_with_the_longest_label() {
         assert!(room >= 1_250);
         let message = Bytes::from(vec![7; room]);
         a.gossip.broadcast(message.clone());
-        b.expect(&Event::Message(message)).await;
+        b.expect(&GossipEvent::Message(message)).await;
         a.stop().await;
         b.stop().await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn both_families_are_spoken() {
+async fn ipv4_and_ipv6_both_work() {
     let mut any = config(ip(13, 1), &[], "home");
     any.bind = "[::]:0".parse().unwrap();
     any.advertise = SocketAddr::new(IpAddr::V4(ip(13, 1)), 0);
-    let a = Node::with(any).await;
-    let mut b = Node::start(ip(13, 2), &[]).await;
+    let a = TestNode::with(any).await;
+    let mut b = TestNode::start(ip(13, 2), &[]).await;
     let mut six = config(ip(13, 3), &[], "home");
     six.bind = "[::1]:0".parse().unwrap();
     six.advertise = six.bind;
-    let mut c = Node::with(six).await;
+    let mut c = TestNode::with(six).await;
     b.gossip.join(a.gossip.address()).await.unwrap();
     let port = a.gossip.address().port();
     c.gossip
@@ -493,25 +497,27 @@ async fn both_families_are_spoken() {
         .send(b.gossip.address(), false, Bytes::from_static(b"4"))
         .await
         .unwrap();
-    b.expect(&Event::Message(Bytes::from_static(b"4"))).await;
+    b.expect(&GossipEvent::Message(Bytes::from_static(b"4")))
+        .await;
     a.gossip
         .send(c.gossip.address(), false, Bytes::from_static(b"6"))
         .await
         .unwrap();
-    c.expect(&Event::Message(Bytes::from_static(b"6"))).await;
+    c.expect(&GossipEvent::Message(Bytes::from_static(b"6")))
+        .await;
     for node in [a, b, c] {
         node.stop().await;
     }
 }
 
 /// A member, and what it hears.
-struct Node {
+struct TestNode {
     id: MemberId,
-    gossip: Gossip,
-    events: mpsc::Receiver<Event>,
+    gossip: GossipNode,
+    events: mpsc::Receiver<GossipEvent>,
 }
 
-impl Node {
+impl TestNode {
     async fn start(ip: Ipv4Addr, keys: &[Vec<u8>]) -> Self {
         Self::with(config(ip, keys, "home")).await
     }
@@ -520,12 +526,16 @@ impl Node {
         let (sender, events) = mpsc::channel(10_000);
         let id = config.id.clone();
         let exchange = Arc::new(ArcSwap::from_pointee(Bytes::from(id.as_str().to_owned())));
-        let gossip = Gossip::start(config, sender, exchange).await.unwrap();
+        let gossip = GossipNode::start(config, sender, exchange).await.unwrap();
         Self { id, gossip, events }
     }
 
-    fn joined(&self) -> Event {
-        Event::Joined(self.id.clone(), self.gossip.address(), Features::OURS)
+    fn joined(&self) -> GossipEvent {
+        GossipEvent::Joined(
+            self.id.clone(),
+            self.gossip.address(),
+            ProtocolFeatures::OURS,
+        )
     }
 
     fn state(&self) -> Bytes {
@@ -545,12 +555,12 @@ impl Node {
     }
 
     /// Waits for an event, whatever comes before.
-    async fn expect(&mut self, expected: &Event) {
+    async fn expect(&mut self, expected: &GossipEvent) {
         self.expect_within(expected, Duration::from_secs(3)).await;
     }
 
-    async fn expect_within(&mut self, expected: &Event, within: Duration) {
-        let heard = async {
+    async fn expect_within(&mut self, expected: &GossipEvent, within: Duration) {
+        let received = async {
             while let Some(event) = self.events.recv().await {
                 if event == *expected {
                     return;
@@ -558,12 +568,12 @@ impl Node {
             }
             panic!("no more events");
         };
-        let heard = timeout(within, heard).await;
-        assert!(heard.is_ok(), "{} has not heard {expected:?}", self.id);
+        let received = timeout(within, received).await;
+        assert!(received.is_ok(), "{} has not heard {expected:?}", self.id);
     }
 
     /// What was heard and not yet looked at.
-    fn drain(&mut self) -> Vec<Event> {
+    fn drain(&mut self) -> Vec<GossipEvent> {
         std::iter::from_fn(|| self.events.try_recv().ok()).collect()
     }
 
@@ -573,9 +583,9 @@ impl Node {
 }
 
 /// Reproducible junk.
-struct Random(u64);
+struct JunkGenerator(u64);
 
-impl Random {
+impl JunkGenerator {
     fn next(&mut self) -> u64 {
         self.0 = self
             .0
@@ -614,7 +624,7 @@ fn ip(test: u8, node: u8) -> Ipv4Addr {
 }
 
 /// A connection from an address.
-async fn from(ip: Ipv4Addr, to: SocketAddr) -> TcpStream {
+async fn connect_from(ip: Ipv4Addr, to: SocketAddr) -> TcpStream {
     let socket = TcpSocket::new_v4().unwrap();
     socket.bind(SocketAddr::new(IpAddr::V4(ip), 0)).unwrap();
     socket.connect(to).await.unwrap()
@@ -650,4 +660,4 @@ fn memory() -> usize {
 const KEY: &[u8] = &[1; 32];
 
 /// Another.
-const OTHER: &[u8] = &[2; 16];
+const OTHER_KEY: &[u8] = &[2; 16];

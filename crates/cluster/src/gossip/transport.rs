@@ -40,11 +40,11 @@ use tokio::time::timeout_at;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::gate::Gate;
-use super::guard::Guarded;
+use super::gate::AdmissionGate;
+use super::guard::GuardedConnection;
 
 /// UDP and TCP on one port.
-pub(super) struct Transport {
+pub(super) struct GossipTransport {
     /// This member.
     id: Arc<str>,
     /// Address that is bound.
@@ -54,13 +54,13 @@ pub(super) struct Transport {
     /// The most that memberlist puts into a datagram.
     max_packet: usize,
     /// Who may talk to us.
-    gate: Arc<Gate>,
+    gate: Arc<AdmissionGate>,
     /// The socket for datagrams, until shutdown.
     datagrams: ArcSwapOption<UdpSocket>,
     /// Datagrams that came.
     packets: PacketSubscriber<SocketAddr, Instant>,
     /// Connections that came.
-    streams: StreamSubscriber<SocketAddr, Guarded>,
+    streams: StreamSubscriber<SocketAddr, GuardedConnection>,
     /// Tells the tasks to end.
     stop: CancellationToken,
     /// Tasks that listen.
@@ -68,7 +68,7 @@ pub(super) struct Transport {
 }
 
 /// What a transport is told.
-pub(super) struct Options {
+pub(super) struct TransportOptions {
     /// This member.
     pub(super) id: Arc<str>,
     /// Address to bind.
@@ -78,12 +78,12 @@ pub(super) struct Options {
     /// The most that memberlist may put into a datagram.
     pub(super) max_packet: usize,
     /// Who may talk to us.
-    pub(super) gate: Arc<Gate>,
+    pub(super) gate: Arc<AdmissionGate>,
 }
 
 /// What goes wrong with sockets.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Error {
+pub(super) enum GossipTransportError {
     /// Something did.
     #[error(transparent)]
     Io(#[from] io::Error),
@@ -96,7 +96,7 @@ pub(super) enum Error {
 }
 
 /// So many datagrams wait to be read.
-const MAX_WAITING: usize = 1_024;
+const MAX_QUEUED_PACKETS: usize = 1_024;
 
 /// Longer datagrams are none of ours.
 const MAX_DATAGRAM: usize = 4_096;
@@ -108,24 +108,24 @@ const RECEIVE_BUFFER: usize = 2 << 20;
 const BACKLOG: u32 = 128;
 
 /// Pause after an error, so that one that stays does not take a core.
-const PAUSE: Duration = Duration::from_millis(50);
+const ERROR_DELAY: Duration = Duration::from_millis(50);
 
 /// How often a free port is looked for.
-const TRIES: usize = 16;
+const MAX_BIND_ATTEMPTS: usize = 16;
 
 // === impl Transport ===
 
-impl MemberlistTransport for Transport {
-    type Error = Error;
+impl MemberlistTransport for GossipTransport {
+    type Error = GossipTransportError;
     type Id = Arc<str>;
     type Address = SocketAddr;
     type ResolvedAddress = SocketAddr;
     type Resolver = SocketAddrResolver<TokioRuntime>;
-    type Connection = Guarded;
+    type Connection = GuardedConnection;
     type Runtime = TokioRuntime;
-    type Options = Options;
+    type Options = TransportOptions;
 
-    async fn new(options: Options) -> Result<Self, Error> {
+    async fn new(options: TransportOptions) -> Result<Self, GossipTransportError> {
         let (listener, datagrams) = bind(options.bind)?;
         let bound = listener.local_addr()?;
         let mut advertise = options.advertise;
@@ -133,7 +133,7 @@ impl MemberlistTransport for Transport {
             advertise.set_port(bound.port());
         }
         let datagrams = Arc::new(datagrams);
-        let (packet_tx, packets) = packet_stream::<Self>(MAX_WAITING);
+        let (packet_tx, packets) = packet_stream::<Self>(MAX_QUEUED_PACKETS);
         let (stream_tx, streams) = promised_stream::<Self>();
         let stop = CancellationToken::new();
         let tasks = TaskTracker::new();
@@ -157,7 +157,7 @@ impl MemberlistTransport for Transport {
         })
     }
 
-    async fn resolve(&self, address: &SocketAddr) -> Result<SocketAddr, Error> {
+    async fn resolve(&self, address: &SocketAddr) -> Result<SocketAddr, GossipTransportError> {
         Ok(*address)
     }
 
@@ -181,11 +181,11 @@ impl MemberlistTransport for Transport {
         0
     }
 
-    fn blocked_address(&self, address: &SocketAddr) -> Result<(), Error> {
+    fn blocked_address(&self, address: &SocketAddr) -> Result<(), GossipTransportError> {
         if self.gate.allows(address.ip()) {
             Ok(())
         } else {
-            Err(Error::Network(address.ip()))
+            Err(GossipTransportError::Network(address.ip()))
         }
     }
 
@@ -193,17 +193,21 @@ impl MemberlistTransport for Transport {
         &self,
         address: &SocketAddr,
         payload: Payload,
-    ) -> Result<(usize, Instant), Error> {
+    ) -> Result<(usize, Instant), GossipTransportError> {
         self.blocked_address(address)?;
         let Some(socket) = self.datagrams.load_full() else {
-            return Err(Error::Custom(Cow::Borrowed("shut down")));
+            return Err(GossipTransportError::Custom(Cow::Borrowed("shut down")));
         };
         let start = Instant::now();
         let sent = socket.send_to(payload.as_slice(), address).await?;
         Ok((sent, start))
     }
 
-    async fn open(&self, address: &SocketAddr, deadline: Instant) -> Result<Guarded, Error> {
+    async fn open(
+        &self,
+        address: &SocketAddr,
+        deadline: Instant,
+    ) -> Result<GuardedConnection, GossipTransportError> {
         self.blocked_address(address)?;
         let socket = if address.is_ipv4() {
             TcpSocket::new_v4()
@@ -221,14 +225,19 @@ impl MemberlistTransport for Transport {
                 io::Error::new(io::ErrorKind::TimedOut, "the connection attempt timed out")
             })??;
         stream.set_nodelay(true)?;
-        Ok(Guarded::new(stream, *address, Arc::clone(&self.gate), None))
+        Ok(GuardedConnection::new(
+            stream,
+            *address,
+            Arc::clone(&self.gate),
+            None,
+        ))
     }
 
     fn packet(&self) -> PacketSubscriber<SocketAddr, Instant> {
         self.packets.clone()
     }
 
-    fn stream(&self) -> StreamSubscriber<SocketAddr, Guarded> {
+    fn stream(&self) -> StreamSubscriber<SocketAddr, GuardedConnection> {
         self.streams.clone()
     }
 
@@ -244,7 +253,7 @@ impl MemberlistTransport for Transport {
         false
     }
 
-    async fn shutdown(&self) -> Result<(), Error> {
+    async fn shutdown(&self) -> Result<(), GossipTransportError> {
         self.stop.cancel();
         self.datagrams.store(None);
         if timeout(Duration::from_secs(1), self.tasks.wait())
@@ -260,7 +269,7 @@ impl MemberlistTransport for Transport {
     }
 }
 
-impl Drop for Transport {
+impl Drop for GossipTransport {
     fn drop(&mut self) {
         self.stop.cancel();
     }
@@ -268,7 +277,7 @@ impl Drop for Transport {
 
 // === impl Error ===
 
-impl TransportError for Error {
+impl TransportError for GossipTransportError {
     /// Whether a member may be to blame: all that a socket reports, since a
     /// member that no route leads to is not there.
     fn is_remote_failure(&self) -> bool {
@@ -283,15 +292,15 @@ impl TransportError for Error {
 /// Accepts connections, and closes at once those that may not be.
 async fn accept(
     listener: TcpListener,
-    gate: Arc<Gate>,
-    streams: StreamProducer<SocketAddr, Guarded>,
+    gate: Arc<AdmissionGate>,
+    streams: StreamProducer<SocketAddr, GuardedConnection>,
 ) {
     loop {
         let (stream, peer) = match listener.accept().await {
             Ok(accepted) => accepted,
             Err(error) => {
                 tracing::debug!(plugin = "docker-cluster", %error, "accept");
-                sleep(PAUSE).await;
+                sleep(ERROR_DELAY).await;
                 continue;
             }
         };
@@ -301,7 +310,7 @@ async fn accept(
         // Without it answers wait, nothing else.
         let _ = stream.set_nodelay(true);
         let peer = SocketAddr::new(peer.ip().to_canonical(), peer.port());
-        let guarded = Guarded::new(stream, peer, Arc::clone(&gate), Some(permit));
+        let guarded = GuardedConnection::new(stream, peer, Arc::clone(&gate), Some(permit));
         if streams.send(peer, guarded).await.is_err() {
             return;
         }
@@ -311,7 +320,7 @@ async fn accept(
 /// Receives datagrams, and drops those that may not be or find no room.
 async fn receive(
     socket: Arc<UdpSocket>,
-    gate: Arc<Gate>,
+    gate: Arc<AdmissionGate>,
     packets: PacketProducer<SocketAddr, Instant>,
 ) {
     let mut buffer = [0; MAX_DATAGRAM];
@@ -320,7 +329,7 @@ async fn receive(
             Ok(received) => received,
             Err(error) => {
                 tracing::debug!(plugin = "docker-cluster", %error, "receive");
-                sleep(PAUSE).await;
+                sleep(ERROR_DELAY).await;
                 continue;
             }
         };
@@ -328,7 +337,7 @@ async fn receive(
             .get(..length)
             .filter(|octets| octets.len() < MAX_DATAGRAM)
         else {
-            gate.no_room();
+            gate.count_overflow();
             continue;
         };
         if !gate.admit_datagram(from.ip(), octets) {
@@ -340,7 +349,7 @@ async fn receive(
             if packets.is_closed() {
                 return;
             }
-            gate.no_room();
+            gate.count_overflow();
         }
     }
 }
@@ -348,7 +357,11 @@ async fn receive(
 /// Both sockets, on the same port.
 fn bind(address: SocketAddr) -> io::Result<(TcpListener, UdpSocket)> {
     let mut last = io::Error::from(io::ErrorKind::AddrInUse);
-    let tries = if address.port() == 0 { TRIES } else { 1 };
+    let tries = if address.port() == 0 {
+        MAX_BIND_ATTEMPTS
+    } else {
+        1
+    };
     for _ in 0..tries {
         let tcp = socket(address, Type::STREAM, Protocol::TCP)?;
         // Or a restart would have to wait for connections that were closed.

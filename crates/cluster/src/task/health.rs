@@ -4,76 +4,79 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Instant;
 
-use portolan_problems::{Problem, Reporter};
+use portolan_problems::{Problem, ProblemReporter};
 use portolan_proto::Name;
 
 use super::{ClusterTask, now};
 use crate::advertise;
 use crate::config::Seed;
-use crate::gossip::{JoinError, Mismatch};
-use crate::ledger::{Ledger, MAX_MEMBERS, MISSED, Notice, Refusals, TOO_MANY_RECORDS, View};
+use crate::gossip::{JoinError, PeerMismatch};
 use crate::member::MemberId;
-use crate::problems::{self, Isolation, PLUGIN};
-use crate::seeds::Lookup;
+use crate::problems::{self, IsolationCause, PLUGIN};
+use crate::replication::{
+    MAX_MEMBERS, MISSING_GRACE, MemberView, RejectionCounts, ReplicationNotice, ReplicationState,
+    TOO_MANY_RECORDS,
+};
+use crate::seeds::SeedLookup;
 
 /// The problems of a member, and the state that only they need.
 #[derive(Debug, Default)]
-pub(super) struct Health {
-    pub(super) reporter: Reporter,
+pub(super) struct ClusterHealth {
+    pub(super) reporter: ProblemReporter,
     /// Failed members, with their address and the time of the failure. The ledger forgets them
     /// after a minute, but their names are still missing.
     failed: BTreeMap<MemberId, (SocketAddr, Instant)>,
     /// Members whose sets exceed the limit, with the number of their records.
     oversized: BTreeMap<MemberId, usize>,
     /// Members with records that fail validation.
-    invalid: BTreeMap<MemberId, Invalid>,
-    sensitive: BTreeMap<MemberId, Searched>,
+    invalid: BTreeMap<MemberId, InvalidRecordCounts>,
+    sensitive: BTreeMap<MemberId, SensitiveNameSearch>,
 }
 
 /// The result of searching the set of a member for a sensitive name.
 #[derive(Debug)]
-struct Searched {
+struct SensitiveNameSearch {
     /// The epoch and version of the set.
     version: Option<(u64, u64)>,
     name: Option<Name>,
 }
 
 #[derive(Debug, Default)]
-struct Invalid {
+struct InvalidRecordCounts {
     /// The epoch and version of the set that was counted. Counting reads the whole set.
     counted: Option<(u64, u64)>,
-    refusals: Refusals,
+    refusals: RejectionCounts,
 }
 
 /// The peers with which a connection fails because of different settings.
-type Mismatches = BTreeMap<IpAddr, Mismatch>;
+type PeerMismatches = BTreeMap<IpAddr, PeerMismatch>;
 
 // === impl ClusterTask ===
 
 impl ClusterTask {
     /// Takes the notices of the ledger that begin or end a problem.
-    pub(super) fn note_problems(&mut self, notices: &[Notice]) {
+    pub(super) fn note_problems(&mut self, notices: &[ReplicationNotice]) {
         let health = &mut self.health;
         for notice in notices {
             match notice {
-                Notice::Joined(id, address) => {
+                ReplicationNotice::Joined(id, address) => {
                     self.gossip.forget_mismatch(address.ip());
                     // A member that returns does not send its records again.
                     health.invalid.entry(id.clone()).or_default();
                 }
-                Notice::TooMany {
+                ReplicationNotice::TooMany {
                     unshared,
                     shared,
                     limit,
                     source,
                 } => health.report_unshared(*unshared, *shared, *limit, source.as_deref()),
-                Notice::Left(id) => drop(health.failed.remove(id)),
-                Notice::Refused {
+                ReplicationNotice::Left(id) => drop(health.failed.remove(id)),
+                ReplicationNotice::Refused {
                     member,
                     records,
                     why: TOO_MANY_RECORDS,
                 } => drop(health.oversized.insert(member.clone(), *records)),
-                Notice::Refused { member, .. } => {
+                ReplicationNotice::Refused { member, .. } => {
                     health.invalid.entry(member.clone()).or_default().counted = None;
                 }
                 _ => {}
@@ -82,10 +85,10 @@ impl ClusterTask {
     }
 
     /// Raises and clears the problems that concern other members and seeds.
-    pub(super) fn report_membership(&mut self, views: &[View]) {
+    pub(super) fn report_membership(&mut self, views: &[MemberView]) {
         self.health.track_failures(views, now());
         for view in views.iter().filter(|view| is_live(view)) {
-            self.unjoined
+            self.join_errors
                 .retain(|address| Some(*address) != view.address);
         }
         let seeds = self.seeds.lookups();
@@ -109,41 +112,43 @@ impl ClusterTask {
 
     /// Raises and clears the problems that concern records. This can read whole sets.
     pub(super) fn report_records(&mut self) {
-        let (health, ledger) = (&mut self.health, &self.ledger);
-        health.oversized.retain(|id, _| ledger.is_oversized(id));
-        health.invalid.entry(self.finder.me.clone()).or_default();
+        let (health, replication) = (&mut self.health, &self.replication);
+        health
+            .oversized
+            .retain(|id, _| replication.is_oversized(id));
+        health.invalid.entry(self.discovery.me.clone()).or_default();
         health.invalid.retain(|id, invalid| {
-            let version = ledger.version_of(id);
+            let version = replication.version_of(id);
             if version.is_none() || std::mem::replace(&mut invalid.counted, version) != version {
-                invalid.refusals = ledger.refusals(id);
+                invalid.refusals = replication.refusals(id);
             }
             !invalid.refusals.is_empty()
         });
-        health.report_limits(ledger);
-        health.report_sensitive(ledger);
-        health.report_invalid(&self.finder.me);
+        health.report_limits(replication);
+        health.report_sensitive(replication);
+        health.report_invalid(&self.discovery.me);
     }
 
     /// Returns the mismatches that indicate a mistake.
     ///
     /// Another label or an excluded network is how separate clusters share a network, so these
     /// count only for a peer that is expected to be a member.
-    fn mismatches(&self, seeds: &[Lookup], is_alone: bool) -> Mismatches {
+    fn mismatches(&self, seeds: &[SeedLookup], is_alone: bool) -> PeerMismatches {
         let failed = self.health.failed.values().map(|(address, _)| address);
         let expected = seeds.iter().flat_map(|it| &it.addresses).chain(failed);
         let is_expected = |ip| expected.clone().any(|address| address.ip() == ip);
-        let mut all = Mismatches::new();
+        let mut all = PeerMismatches::new();
         for (ip, mismatch) in self.gossip.mismatches() {
             if mismatch.concerns_secret() || is_expected(ip) {
                 all.insert(ip, mismatch);
             }
         }
-        for (address, error) in self.unjoined.failures() {
+        for (address, error) in self.join_errors.failures() {
             let ip = address.ip();
             let mismatch = match error {
                 JoinError::Foreign(mismatch, _) => *mismatch,
-                JoinError::Unreached(_) if !self.gossip.allows(ip) => Mismatch::Network,
-                JoinError::Unreached(_) => continue,
+                JoinError::Unreachable(_) if !self.gossip.allows(ip) => PeerMismatch::Network,
+                JoinError::Unreachable(_) => continue,
             };
             let is_needed = match seeds.iter().find(|it| it.addresses.contains(address)) {
                 Some(seed) => self.join_error(seed).is_some(),
@@ -156,19 +161,23 @@ impl ClusterTask {
         all
     }
 
-    fn isolation<'s>(&self, seeds: &'s [Lookup], mismatches: &Mismatches) -> Isolation<'s> {
+    fn isolation<'s>(
+        &self,
+        seeds: &'s [SeedLookup],
+        mismatches: &PeerMismatches,
+    ) -> IsolationCause<'s> {
         if let Some((ip, mismatch)) = mismatches.first_key_value() {
-            Isolation::Refused(*ip, *mismatch)
+            IsolationCause::Refused(*ip, *mismatch)
         } else if let Some((address, error)) = seeds.iter().find_map(|it| self.join_error(it)) {
-            Isolation::SeedUnreachable(address, error.to_string())
+            IsolationCause::SeedUnreachable(address, error.to_string())
         } else if let Some(lookup) = seeds.iter().find(|it| it.failure.is_some()) {
-            Isolation::SeedUnresolved(&lookup.seed)
+            IsolationCause::SeedUnresolved(&lookup.seed)
         } else if let Some(address) = self.former_peer(seeds) {
-            Isolation::SeedUnreachable(address, "it is not currently a member".to_owned())
-        } else if self.heard.is_none() {
-            Isolation::NoOtherSeed
+            IsolationCause::SeedUnreachable(address, "it is not currently a member".to_owned())
+        } else if self.discovered.is_none() {
+            IsolationCause::NoOtherSeed
         } else {
-            Isolation::NothingDiscovered {
+            IsolationCause::NothingDiscovered {
                 port: self.config.bind.port(),
                 discovery_port: self.config.discovery_port,
             }
@@ -176,21 +185,21 @@ impl ClusterTask {
     }
 
     /// Returns the address of a seed that has not been tried since it left the cluster.
-    fn former_peer(&self, seeds: &[Lookup]) -> Option<SocketAddr> {
+    fn former_peer(&self, seeds: &[SeedLookup]) -> Option<SocketAddr> {
         let own = self.advertised.address;
         let others = seeds.iter().filter(|it| !it.addresses.contains(&own));
         others.flat_map(|it| &it.addresses).copied().next()
     }
 
     /// Returns an address of a seed and its error, if none of its addresses can be joined.
-    fn join_error(&self, seed: &Lookup) -> Option<(SocketAddr, &JoinError)> {
+    fn join_error(&self, seed: &SeedLookup) -> Option<(SocketAddr, &JoinError)> {
         let errors = seed.addresses.iter();
-        let errors = errors.map(|address| Some((*address, self.unjoined.failure(address)?)));
+        let errors = errors.map(|address| Some((*address, self.join_errors.failure(address)?)));
         errors.collect::<Option<Vec<_>>>()?.first().copied()
     }
 
     /// Returns the problem of a seed that cannot be joined, unless another problem covers it.
-    fn unreachable(&self, seed: &Lookup, mismatches: &Mismatches) -> Option<Problem> {
+    fn unreachable(&self, seed: &SeedLookup, mismatches: &PeerMismatches) -> Option<Problem> {
         let (address, error) = self.join_error(seed)?;
         let mut failed = self.health.failed.values();
         let is_covered = mismatches.contains_key(&address.ip())
@@ -198,7 +207,7 @@ impl ClusterTask {
         (!is_covered).then(|| problems::seed_unreachable(&seed.seed, address, &error.to_string()))
     }
 
-    fn report_unresolved(&self, seeds: &[Lookup]) {
+    fn report_unresolved(&self, seeds: &[SeedLookup]) {
         let reporter = &self.health.reporter;
         let failures = seeds.iter();
         let failures = failures.filter_map(|it| Some((&it.seed, it.failure.as_deref()?)));
@@ -222,7 +231,7 @@ impl ClusterTask {
 
     fn report_clashes(&self) {
         let reporter = &self.health.reporter;
-        let clashes: Vec<_> = self.ledger.clashes().collect();
+        let clashes: Vec<_> = self.replication.clashes().collect();
         reporter.retain(problems::NAME_CLASH, |name| {
             clashes.iter().any(|(one, _)| one.name() == name)
         });
@@ -262,10 +271,10 @@ impl ClusterTask {
 
 // === impl Health ===
 
-impl Health {
+impl ClusterHealth {
     /// Remembers failed members until they are back, possibly as a new process, or for an hour.
-    fn track_failures(&mut self, views: &[View], now: Instant) {
-        let is_failed = |view: &View| matches!(view.state, "failed" | "silent");
+    fn track_failures(&mut self, views: &[MemberView], now: Instant) {
+        let is_failed = |view: &MemberView| matches!(view.state, "failed" | "silent");
         for view in views.iter().filter(|view| is_failed(view)) {
             if let Some(address) = view.address.filter(|_| self.failed.len() < MAX_MEMBERS) {
                 self.failed.entry(view.id.clone()).or_insert((address, now));
@@ -275,11 +284,11 @@ impl Health {
             let mut live = views.iter().filter(|view| is_live(view));
             let is_back = live.any(|it| it.id.name() == id.name() || it.address == Some(*address));
             let is_listed = views.iter().any(|view| view.id == *id);
-            !is_back && (is_listed || now < *since + MISSED)
+            !is_back && (is_listed || now < *since + MISSING_GRACE)
         });
     }
 
-    fn report_failures(&self, views: &[View], mismatches: &Mismatches) {
+    fn report_failures(&self, views: &[MemberView], mismatches: &PeerMismatches) {
         // A host whose server keeps crashing has one entry for each process.
         let mut latest: Vec<_> = self.failed.iter().collect();
         latest.sort_by_key(|(_, (_, since))| *since);
@@ -324,7 +333,7 @@ impl Health {
         });
     }
 
-    fn report_limits(&self, ledger: &Ledger) {
+    fn report_limits(&self, replication: &ReplicationState) {
         // The empty subject belongs to `report_unshared`.
         let mut subjects = vec![String::new()];
         for (id, records) in &self.oversized {
@@ -332,8 +341,8 @@ impl Health {
             subjects.push(problem.subject.clone());
             self.raise_ignored(problem, id, *records, TOO_MANY_RECORDS);
         }
-        for id in ledger.oversized_statements() {
-            let problem = problems::too_many_wishes(id);
+        for id in replication.oversized_desired_sets() {
+            let problem = problems::too_many_desired_records(id);
             subjects.push(problem.subject.clone());
             self.reporter.raise_with(problem, |problem| {
                 tracing::warn!(
@@ -350,14 +359,14 @@ impl Health {
         self.reporter.retain(problems::RECORD_LIMIT, is_current);
     }
 
-    fn report_sensitive(&mut self, ledger: &Ledger) {
+    fn report_sensitive(&mut self, replication: &ReplicationState) {
         let mut before = std::mem::take(&mut self.sensitive);
-        for id in ledger.unrestricted() {
-            let version = ledger.version_of(id);
+        for id in replication.unrestricted() {
+            let version = replication.version_of(id);
             let current = before.remove(id).filter(|it| it.version == version);
-            let searched = current.unwrap_or_else(|| Searched {
+            let searched = current.unwrap_or_else(|| SensitiveNameSearch {
                 version,
-                name: ledger.sensitive_name(id),
+                name: replication.sensitive_name(id),
             });
             self.sensitive.insert(id.clone(), searched);
         }
@@ -401,7 +410,7 @@ impl Health {
     }
 }
 
-fn is_live(view: &View) -> bool {
+fn is_live(view: &MemberView) -> bool {
     matches!(view.state, "self" | "alive")
 }
 
@@ -411,8 +420,8 @@ mod tests {
 
     use super::*;
 
-    fn view(name: &str, boot: u64, port: u16, state: &'static str) -> View {
-        View {
+    fn view(name: &str, boot: u64, port: u16, state: &'static str) -> MemberView {
+        MemberView {
             id: MemberId::new(name, boot),
             address: Some(SocketAddr::from(([192, 0, 2, 1], port))),
             state,
@@ -425,22 +434,25 @@ mod tests {
         }
     }
 
-    fn reported(health: &mut Health, views: &[View], now: Instant) -> usize {
+    fn reported(health: &mut ClusterHealth, views: &[MemberView], now: Instant) -> usize {
         health.track_failures(views, now);
-        health.report_failures(views, &Mismatches::new());
+        health.report_failures(views, &PeerMismatches::new());
         health.reporter.active().len()
     }
 
     #[test]
-    fn a_failed_member_is_reported_for_an_hour_after_the_ledger_forgets_it() {
-        let (mut health, start) = (Health::default(), now());
+    fn failed_member_is_reported_for_an_hour_after_replication_forgets_it() {
+        let (mut health, start) = (ClusterHealth::default(), now());
         assert_eq!(
             reported(&mut health, &[view("b", 1, 2, "failed")], start),
             1
         );
         let second = Duration::from_secs(1);
-        assert_eq!(reported(&mut health, &[], start + MISSED - second), 1);
-        assert_eq!(reported(&mut health, &[], start + MISSED), 0);
+        assert_eq!(
+            reported(&mut health, &[], start + MISSING_GRACE - second),
+            1
+        );
+        assert_eq!(reported(&mut health, &[], start + MISSING_GRACE), 0);
     }
 
     #[test]
@@ -450,7 +462,7 @@ mod tests {
             (view("c", 2, 2, "alive"), 0),
             (view("c", 2, 3, "alive"), 1),
         ] {
-            let (mut health, failed) = (Health::default(), view("b", 1, 2, "failed"));
+            let (mut health, failed) = (ClusterHealth::default(), view("b", 1, 2, "failed"));
             assert_eq!(
                 reported(&mut health, std::slice::from_ref(&failed), now()),
                 1

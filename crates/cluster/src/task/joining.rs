@@ -11,12 +11,12 @@ use super::ClusterTask;
 use super::now;
 use crate::config::Seed;
 use crate::discovery;
-use crate::discovery::Heard;
+use crate::discovery::DiscoveredPeer;
 use crate::gossip::JoinError;
 use crate::member::MemberId;
 
 /// How an attempt to join went.
-pub(super) struct Joined {
+pub(super) struct JoinResult {
     /// The member.
     pub(super) address: SocketAddr,
     /// Why it was not joined.
@@ -24,7 +24,7 @@ pub(super) struct Joined {
 }
 
 /// Finds members on the network.
-pub(super) struct Finder {
+pub(super) struct DiscoveryControl {
     /// This member.
     pub(super) me: MemberId,
     /// Where others reach it.
@@ -40,48 +40,48 @@ pub(super) struct Finder {
 impl ClusterTask {
     /// Begins to listen for members on the network, or ends it.
     pub(super) fn set_discovery(&mut self, wanted: bool) {
-        if wanted == self.heard.is_some() {
+        if wanted == self.discovered.is_some() {
             return;
         }
-        let Finder {
+        let DiscoveryControl {
             me,
             advertised,
             port,
             stop,
-        } = &mut self.finder;
+        } = &mut self.discovery;
         if wanted {
             *stop = self.stop.child_token();
-            let heard = discovery::listen(me, *advertised, *port, &self.tasks, stop.clone());
-            self.heard = Some(heard);
+            let discovered = discovery::listen(me, *advertised, *port, &self.tasks, stop.clone());
+            self.discovered = Some(discovered);
         } else {
             stop.cancel();
-            self.heard = None;
+            self.discovered = None;
         }
     }
 
     /// An attempt to join is over.
-    pub(super) fn on_join(&mut self, joined: &Joined) {
-        let led = joined.failure.is_none();
-        self.outlet.metrics.tried_to_join(led);
-        self.joiner.tried(joined.address, led, now());
-        self.tell_failure(joined);
-        self.start.stirred = Instant::now();
+    pub(super) fn on_join(&mut self, joined: &JoinResult) {
+        let succeeded = joined.failure.is_none();
+        self.notice_reporter.metrics.tried_to_join(succeeded);
+        self.joiner.record_attempt(joined.address, succeeded, now());
+        self.log_failure(joined);
+        self.start.last_change = Instant::now();
         if let Some(waiting) = &mut self.start.waiting {
             *waiting = waiting.saturating_sub(1);
         }
     }
 
     /// Says why a member could not be joined, once.
-    pub(super) fn tell_failure(&mut self, joined: &Joined) {
-        let Joined { address, failure } = joined;
-        if !self.unjoined.note(*address, failure.as_ref()) {
+    pub(super) fn log_failure(&mut self, joined: &JoinResult) {
+        let JoinResult { address, failure } = joined;
+        if !self.join_errors.record(*address, failure.as_ref()) {
             return;
         }
         match failure {
             Some(error @ JoinError::Foreign(..)) => {
                 tracing::warn!(plugin = "docker-cluster", %address, %error, "cannot join");
             }
-            Some(error @ JoinError::Unreached(_)) => {
+            Some(error @ JoinError::Unreachable(_)) => {
                 tracing::info!(plugin = "docker-cluster", %address, %error, "cannot join yet");
             }
             None => {}
@@ -97,13 +97,13 @@ impl ClusterTask {
     }
 
     /// Somebody was heard.
-    pub(super) async fn on_heard(&mut self, heard: Heard) {
-        match heard {
-            Heard::Member { id, address } => {
-                self.joiner.heard(id, address, now());
+    pub(super) async fn on_discovered(&mut self, discovered: DiscoveredPeer) {
+        match discovered {
+            DiscoveredPeer::Member { id, address } => {
+                self.joiner.on_discovered(id, address, now());
                 self.join().await;
             }
-            Heard::Joyride { address, name } => tracing::info!(
+            DiscoveredPeer::Joyride { address, name } => tracing::info!(
                 plugin = "docker-cluster",
                 %address,
                 member = name,
@@ -139,23 +139,26 @@ impl ClusterTask {
         let online = self.gossip.online().await.into_iter();
         let online: Vec<_> = online.map(|(id, address, _)| (id, address)).collect();
         let addresses = self.joiner.round(&online, now());
-        self.unjoined.retain(|address| self.joiner.knows(address));
+        self.join_errors
+            .retain(|address| self.joiner.knows(address));
         *self.start.waiting.get_or_insert(0) += addresses.len();
         for address in addresses {
             let (gossip, result) = (Arc::clone(&self.gossip), self.join_results.clone());
             self.tasks.spawn(async move {
                 let failure = gossip.join(address).await.err();
                 // Nobody waits for it after the end.
-                drop(result.send(Joined { address, failure }).await);
+                drop(result.send(JoinResult { address, failure }).await);
             });
         }
     }
 }
 
 /// Waits for somebody to be heard; for ever if nobody listens.
-pub(super) async fn hear(heard: &mut Option<mpsc::Receiver<Heard>>) -> Option<Heard> {
-    match heard {
-        Some(heard) => heard.recv().await,
+pub(super) async fn next_discovered(
+    discovered: &mut Option<mpsc::Receiver<DiscoveredPeer>>,
+) -> Option<DiscoveredPeer> {
+    match discovered {
+        Some(discovered) => discovered.recv().await,
         None => std::future::pending().await,
     }
 }

@@ -2,56 +2,57 @@
 
 use std::sync::Arc;
 
-use portolan_feed::Listener;
-use portolan_table::Batch;
-use portolan_table::Caption;
-use portolan_table::Change;
-use portolan_table::Source;
+use portolan_feed::FeedSubscription;
+use portolan_table::ChangeBatch;
+use portolan_table::RecordSource;
+use portolan_table::SourceCaption;
+use portolan_table::SourceChange;
 
 use super::ClusterTask;
 use super::now;
-use crate::attachment::SharedLayer;
-use crate::attachment::Stage;
+use crate::attachment::AttachmentStage;
+use crate::attachment::AttachmentState;
 use crate::features::is_derived;
-use crate::ledger::Actions;
-use crate::ledger::LocalChange;
-use crate::ledger::Notice;
-use crate::ledger::RemoteChange;
-use crate::ledger::Send;
+use crate::replication::LocalChange;
+use crate::replication::OutgoingMessage;
+use crate::replication::RemoteChange;
+use crate::replication::ReplicationActions;
+use crate::replication::ReplicationNotice;
 
 /// The layer whose sources are what this member says.
-pub(super) struct Published {
+pub(super) struct AnnouncedLayer {
     /// The layer.
-    pub(super) layer: Arc<SharedLayer>,
+    pub(super) layer: Arc<AttachmentState>,
     /// Gives the sources that changed.
-    sources: Listener,
+    sources: FeedSubscription,
     /// Gives those of derived names.
-    derived: Listener,
+    derived: FeedSubscription,
 }
 
 // === impl ClusterTask ===
 
 impl ClusterTask {
     /// Sources of this server, or layers, have changed.
-    pub(super) async fn look_at_layers(&mut self) {
+    pub(super) async fn sync_layers(&mut self) {
         let layers = {
             let mut layers = self.shared.layers();
-            layers.retain(|layer| layer.stage() != Stage::Detached);
+            layers.retain(|layer| layer.stage() != AttachmentStage::Detached);
             layers.clone()
         };
         for layer in &layers {
             if !self.known.iter().any(|known| Arc::ptr_eq(known, layer)) {
-                pass_on(layer, &self.ledger.remote()).await;
+                send_to_table(layer, &self.replication.remote()).await;
             }
         }
-        let is_published = |layer: &&Arc<SharedLayer>| layer.stage() >= Stage::Published;
+        let is_published =
+            |layer: &&Arc<AttachmentState>| layer.stage() >= AttachmentStage::Published;
         let current = layers.iter().rfind(is_published).map(Arc::clone);
         self.known = layers;
         let Some(current) = current else {
             return;
         };
         // Asked first: the records of a complete layer have all been noted.
-        let is_complete = current.stage() == Stage::Complete;
+        let is_complete = current.stage() == AttachmentStage::Complete;
         let changes = match &self.published {
             Some(same) if Arc::ptr_eq(&same.layer, &current) => {
                 let mut changes = self.locals.apply(same.sources.take());
@@ -60,12 +61,12 @@ impl ClusterTask {
             }
             _ => {
                 let changed = || Arc::clone(&self.shared.changed);
-                let sources = current.written.feed.listen(changed());
-                let derived = current.derived.feed.listen(changed());
+                let sources = current.written.feed.subscribe(changed());
+                let derived = current.derived.feed.subscribe(changed());
                 let mut changes = self.locals.replace(sources.take());
                 changes.extend(self.derived.replace(derived.take()));
-                self.wished.follow(&current.wishes);
-                self.published = Some(Published {
+                self.local_desired.follow(&current.desired);
+                self.published = Some(AnnouncedLayer {
                     layer: current,
                     sources,
                     derived,
@@ -75,35 +76,35 @@ impl ClusterTask {
         };
         for change in &changes {
             let LocalChange { key, origin, rows } = change;
-            self.namesakes.note(None, *key, origin, rows);
+            self.collisions.note(None, *key, origin, rows);
         }
-        let actions = self.ledger.local(changes, now());
+        let actions = self.replication.apply_local(changes, now());
         self.perform(actions).await;
         if is_complete {
-            let actions = self.ledger.complete(now());
+            let actions = self.replication.complete(now());
             self.perform(actions).await;
         }
     }
 
     /// Does what the protocol decided.
-    pub(super) async fn perform(&mut self, actions: Actions) {
-        self.stirred = true;
-        let Actions {
+    pub(super) async fn perform(&mut self, actions: ReplicationActions) {
+        self.is_dirty = true;
+        let ReplicationActions {
             changes,
             sends,
             gossip,
             notices,
             versions,
         } = actions;
-        self.shared.versions.hear(versions);
+        self.shared.versions.on_versions(versions);
         for change in &changes {
             let (member, origin) = (Some(&change.member), &change.origin);
-            self.namesakes
+            self.collisions
                 .note(member, change.key, origin, &change.rows);
         }
         if !changes.is_empty() {
             for layer in &self.known {
-                pass_on(layer, &changes).await;
+                send_to_table(layer, &changes).await;
             }
         }
         for send in sends {
@@ -113,25 +114,25 @@ impl ClusterTask {
             self.gossip.broadcast(octets);
         }
         for notice in &notices {
-            if let Notice::Left(id) = notice {
+            if let ReplicationNotice::Left(id) = notice {
                 self.joiner.forget(id);
             }
         }
         self.note_problems(&notices);
-        self.outlet.tell(notices);
+        self.notice_reporter.report(notices);
     }
 
     /// Tells others which versions of zones are served: those that are new, or some of all.
-    pub(super) async fn tell_versions(&mut self, are_new: bool) {
+    pub(super) async fn announce_versions(&mut self, are_new: bool) {
         loop {
             let versions = match are_new {
-                true => self.shared.versions.fresh(),
-                false => self.shared.versions.again(),
+                true => self.shared.versions.take_unannounced(),
+                false => self.shared.versions.next_page(),
             };
             if versions.is_empty() {
                 return;
             }
-            let actions = self.ledger.tell_versions(&versions, now());
+            let actions = self.replication.announce_versions(&versions, now());
             self.perform(actions).await;
             if !are_new {
                 return;
@@ -140,14 +141,14 @@ impl ClusterTask {
     }
 
     /// Sends a message to one member.
-    pub(super) async fn send(&self, send: Send) {
-        let Send {
+    pub(super) async fn send(&self, send: OutgoingMessage) {
+        let OutgoingMessage {
             address,
             reliable,
             octets,
             ..
         } = send;
-        let errors = self.outlet.metrics.send_errors.clone();
+        let errors = self.notice_reporter.metrics.send_errors.clone();
         if !reliable {
             if self.gossip.send(address, false, octets).await.is_err() {
                 errors.inc();
@@ -170,23 +171,23 @@ impl ClusterTask {
 }
 
 /// Tells a layer what other members assert.
-async fn pass_on(to: &SharedLayer, changes: &[RemoteChange]) {
+async fn send_to_table(to: &AttachmentState, changes: &[RemoteChange]) {
     if changes.is_empty() {
         return;
     }
-    let change = |change: &RemoteChange| Change {
+    let change = |change: &RemoteChange| SourceChange {
         layer: match is_derived(change.key) {
             true => to.derived.layer,
             false => to.written.layer,
         },
-        source: Source::Remote {
+        source: RecordSource::Remote {
             member: change.member.shared(),
             key: change.key,
-            caption: Caption(format!("{} on {}", change.origin, change.member.name()).into()),
+            caption: SourceCaption(format!("{} on {}", change.origin, change.member.name()).into()),
         },
         rows: change.rows.clone(),
     };
-    let batch = Batch {
+    let batch = ChangeBatch {
         changes: changes.iter().map(change).collect(),
         published: None,
     };

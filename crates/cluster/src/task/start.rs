@@ -4,15 +4,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_table::Batch;
+use portolan_table::ChangeBatch;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::ClusterTask;
-use crate::attachment::SharedLayer;
+use crate::attachment::AttachmentState;
 
 /// How far the start has come.
-pub(super) struct Start {
+pub(super) struct StartupProgress {
     /// Tells when it is over.
     pub(super) settled: watch::Sender<bool>,
     /// When it began.
@@ -21,23 +21,23 @@ pub(super) struct Start {
     /// a first round.
     pub(super) waiting: Option<usize>,
     /// When membership last had something new.
-    pub(super) stirred: Instant,
+    pub(super) last_change: Instant,
     /// Whether it is over but for the tables, which do not yet show all.
     pub(super) is_over: bool,
 }
 
 /// Says that the start is over once the last layer has let go of it.
-struct Settling(watch::Sender<bool>);
+struct SettledGuard(watch::Sender<bool>);
 
 /// However much is missing then, the start is over.
-const LONGEST: Duration = Duration::from_secs(10);
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long the start waits for somebody to be heard, without seeds.
-const LISTEN: Duration = Duration::from_millis(500);
+const DISCOVERY_WAIT: Duration = Duration::from_millis(500);
 
 /// How long membership has to be quiet before the start is over: what a member
 /// that was joined knows of others arrives within.
-pub(super) const QUIET: Duration = Duration::from_millis(60);
+pub(super) const QUIET_PERIOD: Duration = Duration::from_millis(60);
 
 // === impl ClusterTask ===
 
@@ -45,11 +45,11 @@ impl ClusterTask {
     /// Notes whether the start is over: whoever could be joined was, and what
     /// they know has arrived.
     pub(super) async fn note_start(&mut self) {
-        let Start {
+        let StartupProgress {
             settled,
             began,
             waiting,
-            stirred,
+            last_change,
             is_over,
         } = &self.start;
         if *is_over {
@@ -57,16 +57,16 @@ impl ClusterTask {
         }
         let now = Instant::now();
         let tried = *waiting == Some(0);
-        let listened = self.heard.is_none()
-            || self.ledger.views(now.into_std()).len() > 1
-            || now.duration_since(*began) >= LISTEN;
-        let quiet = now.duration_since(*stirred) >= QUIET;
-        let complete = tried && listened && quiet && self.ledger.is_settled();
-        if complete || now.duration_since(*began) >= LONGEST {
-            let settling = Arc::new(Settling(settled.clone()));
+        let listened = self.discovered.is_none()
+            || self.replication.views(now.into_std()).len() > 1
+            || now.duration_since(*began) >= DISCOVERY_WAIT;
+        let quiet = now.duration_since(*last_change) >= QUIET_PERIOD;
+        let complete = tried && listened && quiet && self.replication.is_settled();
+        if complete || now.duration_since(*began) >= STARTUP_TIMEOUT {
+            let settling = Arc::new(SettledGuard(settled.clone()));
             self.start.is_over = true;
             // Before the server counts as ready, so that it is not called healthy while alone.
-            self.report_membership(&self.ledger.views(now.into_std()));
+            self.report_membership(&self.replication.views(now.into_std()));
             for layer in &self.known {
                 await_table(layer, Arc::clone(&settling)).await;
             }
@@ -76,15 +76,15 @@ impl ClusterTask {
 
 // === impl Settling ===
 
-impl Drop for Settling {
+impl Drop for SettledGuard {
     fn drop(&mut self) {
         self.0.send_replace(true);
     }
 }
 
 /// Lets go of `settling` once a layer shows what it was told.
-async fn await_table(layer: &SharedLayer, settling: Arc<Settling>) {
-    let batch = Batch {
+async fn await_table(layer: &AttachmentState, settling: Arc<SettledGuard>) {
+    let batch = ChangeBatch {
         changes: Vec::new(),
         published: Some(Box::new(move || drop(settling))),
     };

@@ -4,7 +4,7 @@
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum WireError {
     /// The octets end within the message.
-    Short,
+    Truncated,
     /// Octets follow the message.
     Trailing,
     /// The message is of another version of the protocol.
@@ -14,7 +14,7 @@ pub(crate) enum WireError {
     /// A number is too large, or written in more octets than it needs.
     Number,
     /// A list or a text is longer than it may be.
-    TooMuch,
+    LimitExceeded,
     /// A text or a member's id is none.
     Text,
     /// A record is none.
@@ -29,12 +29,12 @@ impl WireError {
     /// The error for people.
     pub(crate) fn text(self) -> &'static str {
         match self {
-            Self::Short => "truncated message",
+            Self::Truncated => "truncated message",
             Self::Trailing => "trailing bytes after the message",
             Self::Protocol => "message of another protocol version",
             Self::Kind => "message of an unknown kind",
             Self::Number => "bad number in a message",
-            Self::TooMuch => "a count or length in a message exceeds its limit",
+            Self::LimitExceeded => "a count or length in a message exceeds its limit",
             Self::Text => "bad text in a message",
             Self::Row => "bad record in a message",
             Self::Source => "bad source in a message",

@@ -4,44 +4,44 @@ use std::net::Ipv4Addr;
 use std::net::Ipv6Addr;
 use std::sync::Arc;
 
-use portolan_feed::Ground;
+use portolan_feed::DesiredBySource;
+use portolan_feed::DesiredRecord;
+use portolan_feed::JobOffers;
 use portolan_feed::MAX_PROPERTIES;
 use portolan_feed::MAX_PROPERTY_LENGTH;
-use portolan_feed::Offers;
+use portolan_feed::Precedence;
 use portolan_feed::ProviderSpecific;
-use portolan_feed::Wanted;
-use portolan_feed::Wish;
 use portolan_proto::Name;
 use portolan_proto::Rdata;
-use portolan_table::Caption;
-use portolan_table::Row;
-use portolan_table::Source;
-use portolan_target::Ballot;
+use portolan_table::RecordRow;
+use portolan_table::RecordSource;
+use portolan_table::SourceCaption;
+use portolan_target::HealthBallot;
 use portolan_target::MAX_VOTES;
 
-use super::Assertion;
-use super::Bye;
+use super::BallotMessage;
+use super::BallotPoll;
 use super::Delta;
+use super::DesiredSet;
+use super::DesiredSetRequest;
 use super::Digest;
-use super::Entry;
-use super::Inquiry;
+use super::DigestEntry;
+use super::LeaveNotice;
 use super::MAX_ENTRIES;
 use super::MAX_EPOCH;
 use super::MAX_ORIGIN;
 use super::MAX_ROWS;
 use super::MAX_VERSION;
 use super::Message;
-use super::Op;
 use super::PROTOCOL;
-use super::Poll;
-use super::Pull;
-use super::Restarted;
-use super::Snapshot;
-use super::Stamp;
-use super::Statement;
-use super::Votes;
+use super::PullRequest;
+use super::RestartNotice;
+use super::SetChange;
+use super::SetSnapshot;
+use super::SetVersion;
+use super::SourceRecords;
 use super::WireError;
-use super::Zones;
+use super::ZoneAnnouncement;
 use super::kind;
 use super::op;
 use super::write::rtype;
@@ -65,7 +65,7 @@ const MIN_VERSION: usize = 13;
 const MAX_ID: usize = MAX_NAME + 17;
 
 /// Octets that are still to be read.
-struct Reader<'a> {
+struct WireReader<'a> {
     /// The octets.
     rest: &'a [u8],
     /// So many records may still follow.
@@ -77,7 +77,7 @@ struct Reader<'a> {
 impl Message {
     /// Reads a message.
     pub(crate) fn decode(octets: &[u8]) -> Result<Self, WireError> {
-        let mut reader = Reader {
+        let mut reader = WireReader {
             rest: octets,
             rows_left: MAX_ROWS,
         };
@@ -87,25 +87,25 @@ impl Message {
         let message = match reader.octet()? {
             kind::DELTA => Self::Delta(reader.delta()?),
             kind::DIGEST => Self::Digest(reader.digest()?),
-            kind::PULL => Self::Pull(Pull {
+            kind::PULL => Self::Pull(PullRequest {
                 from: reader.member()?,
                 owner: reader.member()?,
-                have: reader.stamp()?,
+                have: reader.set_version()?,
             }),
             kind::SNAPSHOT => Self::Snapshot(reader.snapshot()?),
-            kind::BYE => Self::Bye(Bye {
+            kind::BYE => Self::Bye(LeaveNotice {
                 owner: reader.member()?,
-                stamp: reader.stamp()?,
+                stamp: reader.set_version()?,
                 hold_ms: reader.number()?,
             }),
-            kind::RESTARTED => Self::Restarted(Restarted {
+            kind::RESTARTED => Self::Restarted(RestartNotice {
                 owner: reader.member()?,
                 former: reader.member()?,
             }),
             kind::ZONES => Self::Zones(reader.zones()?),
-            kind::INQUIRY => Self::Inquiry(reader.inquiry()?),
-            kind::STATEMENT => Self::Statement(reader.statement(false)?),
-            kind::STATEMENT_WITH_PROPERTIES => Self::Statement(reader.statement(true)?),
+            kind::DESIRED_SET_REQUEST => Self::DesiredSetRequest(reader.desired_set_request()?),
+            kind::DESIRED_SET => Self::DesiredSet(reader.desired_set(false)?),
+            kind::DESIRED_SET_WITH_PROPERTIES => Self::DesiredSet(reader.desired_set(true)?),
             kind::POLL => Self::Poll(reader.poll()?),
             kind::VOTES => Self::Votes(reader.votes()?),
             _ => return Err(WireError::Kind),
@@ -120,13 +120,13 @@ impl Message {
 
 /// What is left of a message behind parts of kinds that are not known; `None` if
 /// that is nothing.
-pub(crate) fn pass_over(octets: &[u8]) -> Option<&[u8]> {
-    let mut reader = Reader {
+pub(crate) fn skip_unknown_kinds(octets: &[u8]) -> Option<&[u8]> {
+    let mut reader = WireReader {
         rest: octets,
         rows_left: 0,
     };
     let mut left = octets;
-    while reader.unknown().is_ok() {
+    while reader.skip_unknown().is_ok() {
         left = reader.rest;
         if left.is_empty() {
             return None;
@@ -137,17 +137,20 @@ pub(crate) fn pass_over(octets: &[u8]) -> Option<&[u8]> {
 
 // === impl Reader ===
 
-impl<'a> Reader<'a> {
+impl<'a> WireReader<'a> {
     /// So many octets.
     fn take(&mut self, count: usize) -> Result<&'a [u8], WireError> {
-        let (taken, rest) = self.rest.split_at_checked(count).ok_or(WireError::Short)?;
+        let (taken, rest) = self
+            .rest
+            .split_at_checked(count)
+            .ok_or(WireError::Truncated)?;
         self.rest = rest;
         Ok(taken)
     }
 
     /// So many octets, known in advance.
     fn array<const N: usize>(&mut self) -> Result<[u8; N], WireError> {
-        self.take(N)?.try_into().map_err(|_| WireError::Short)
+        self.take(N)?.try_into().map_err(|_| WireError::Truncated)
     }
 
     /// One octet.
@@ -157,11 +160,11 @@ impl<'a> Reader<'a> {
     }
 
     /// A part of a kind that is not known.
-    fn unknown(&mut self) -> Result<(), WireError> {
+    fn skip_unknown(&mut self) -> Result<(), WireError> {
         if self.octet()? != PROTOCOL {
             return Err(WireError::Protocol);
         }
-        if self.octet()? <= kind::STATEMENT_WITH_PROPERTIES {
+        if self.octet()? <= kind::DESIRED_SET_WITH_PROPERTIES {
             return Err(WireError::Kind);
         }
         let length = self.count(1, usize::MAX)?;
@@ -191,9 +194,9 @@ impl<'a> Reader<'a> {
     }
 
     /// A varint that is at most so large.
-    fn number_to(&mut self, most: u64) -> Result<u64, WireError> {
+    fn bounded_number(&mut self, max: u64) -> Result<u64, WireError> {
         let number = self.number()?;
-        if number > most {
+        if number > max {
             Err(WireError::Number)
         } else {
             Ok(number)
@@ -201,13 +204,13 @@ impl<'a> Reader<'a> {
     }
 
     /// How many items follow, of so many octets each at least.
-    fn count(&mut self, item: usize, most: usize) -> Result<usize, WireError> {
-        let count = usize::try_from(self.number()?).map_err(|_| WireError::TooMuch)?;
-        if count > most {
-            return Err(WireError::TooMuch);
+    fn count(&mut self, min_item_size: usize, max: usize) -> Result<usize, WireError> {
+        let count = usize::try_from(self.number()?).map_err(|_| WireError::LimitExceeded)?;
+        if count > max {
+            return Err(WireError::LimitExceeded);
         }
-        if count.saturating_mul(item) > self.rest.len() {
-            return Err(WireError::Short);
+        if count.saturating_mul(min_item_size) > self.rest.len() {
+            return Err(WireError::Truncated);
         }
         Ok(count)
     }
@@ -222,8 +225,8 @@ impl<'a> Reader<'a> {
     }
 
     /// A text of so many octets at most.
-    fn text(&mut self, most: usize) -> Result<&'a str, WireError> {
-        let length = self.count(1, most)?;
+    fn text(&mut self, max: usize) -> Result<&'a str, WireError> {
+        let length = self.count(1, max)?;
         std::str::from_utf8(self.take(length)?).map_err(|_| WireError::Text)
     }
 
@@ -233,10 +236,10 @@ impl<'a> Reader<'a> {
     }
 
     /// Where a set is.
-    fn stamp(&mut self) -> Result<Stamp, WireError> {
-        Ok(Stamp {
-            epoch: self.number_to(MAX_EPOCH)?,
-            version: self.number_to(MAX_VERSION)?,
+    fn set_version(&mut self) -> Result<SetVersion, WireError> {
+        Ok(SetVersion {
+            epoch: self.bounded_number(MAX_EPOCH)?,
+            version: self.bounded_number(MAX_VERSION)?,
         })
     }
 
@@ -244,7 +247,7 @@ impl<'a> Reader<'a> {
     fn name(&mut self) -> Result<Name, WireError> {
         let mut length = 0;
         loop {
-            let label = *self.rest.get(length).ok_or(WireError::Short)?;
+            let label = *self.rest.get(length).ok_or(WireError::Truncated)?;
             length += 1 + usize::from(label);
             if label == 0 {
                 break;
@@ -254,12 +257,12 @@ impl<'a> Reader<'a> {
     }
 
     /// A record.
-    fn row(&mut self) -> Result<Row, WireError> {
+    fn row(&mut self) -> Result<RecordRow, WireError> {
         let owner = self.name()?;
         let rtype = self.octet()?;
         let ttl = u32::try_from(self.number()?).map_err(|_| WireError::Number)?;
         let rdata = self.rdata(rtype)?;
-        Ok(Row { owner, rdata, ttl })
+        Ok(RecordRow { owner, rdata, ttl })
     }
 
     /// The data of a record.
@@ -274,7 +277,7 @@ impl<'a> Reader<'a> {
     }
 
     /// What a source asserts.
-    fn assertion(&mut self) -> Result<Assertion, WireError> {
+    fn source_records(&mut self) -> Result<SourceRecords, WireError> {
         let origin = Arc::from(self.text(MAX_ORIGIN)?);
         let count = self.count(MIN_ROW, self.rows_left)?;
         if count == 0 {
@@ -285,15 +288,15 @@ impl<'a> Reader<'a> {
         for _ in 0..count {
             rows.push(self.row()?);
         }
-        Ok(Assertion { origin, rows })
+        Ok(SourceRecords { origin, rows })
     }
 
     /// A change.
-    fn op(&mut self) -> Result<Op, WireError> {
+    fn op(&mut self) -> Result<SetChange, WireError> {
         match self.octet()? {
-            op::PUT => Ok(Op::Put(self.number()?, self.assertion()?)),
-            op::REMOVE => Ok(Op::Remove(self.number()?)),
-            op::COMPLETE => Ok(Op::Complete),
+            op::PUT => Ok(SetChange::Put(self.number()?, self.source_records()?)),
+            op::REMOVE => Ok(SetChange::Remove(self.number()?)),
+            op::COMPLETE => Ok(SetChange::Complete),
             _ => Err(WireError::Kind),
         }
     }
@@ -301,8 +304,8 @@ impl<'a> Reader<'a> {
     /// A delta, after its kind.
     fn delta(&mut self) -> Result<Delta, WireError> {
         let owner = self.member()?;
-        let epoch = self.number_to(MAX_EPOCH)?;
-        let first = self.number_to(MAX_VERSION)?;
+        let epoch = self.bounded_number(MAX_EPOCH)?;
+        let first = self.bounded_number(MAX_VERSION)?;
         if first == 0 {
             return Err(WireError::Number);
         }
@@ -326,10 +329,10 @@ impl<'a> Reader<'a> {
         let count = self.count(MIN_ID + 3, MAX_ENTRIES)?;
         let mut entries = Vec::with_capacity(count);
         for _ in 0..count {
-            entries.push(Entry {
+            entries.push(DigestEntry {
                 owner: self.member()?,
-                stamp: self.stamp()?,
-                beat: self.number_to(MAX_VERSION)?,
+                stamp: self.set_version()?,
+                beat: self.bounded_number(MAX_VERSION)?,
             });
         }
         Ok(Digest {
@@ -362,56 +365,56 @@ impl<'a> Reader<'a> {
     }
 
     /// An inquiry, after its kind.
-    fn inquiry(&mut self) -> Result<Inquiry, WireError> {
+    fn desired_set_request(&mut self) -> Result<DesiredSetRequest, WireError> {
         self.length()?;
-        Ok(Inquiry {
+        Ok(DesiredSetRequest {
             from: self.member()?,
-            have: self.number_to(MAX_VERSION)?,
+            have: self.bounded_number(MAX_VERSION)?,
         })
     }
 
     /// A statement, after its kind.
-    fn statement(&mut self, with_properties: bool) -> Result<Statement, WireError> {
+    fn desired_set(&mut self, with_properties: bool) -> Result<DesiredSet, WireError> {
         self.length()?;
         let from = self.member()?;
-        let version = self.number_to(MAX_VERSION)?;
+        let version = self.bounded_number(MAX_VERSION)?;
         let is_complete = self.flag()?;
         let missing = self.flag()?.then(|| self.member()).transpose()?;
         let offers = self.list(|it| Ok((it.number()?, it.flag()?)))?;
         if !offers.is_sorted_by(|one, next| one.0 < next.0) {
             return Err(WireError::Number);
         }
-        let wish = |reader: &mut Self| reader.wish(with_properties);
-        let sources = self.list(|it| Ok((it.text(MAX_ORIGIN)?, it.list(wish)?)))?;
-        let mut wanted = Wanted::new();
-        for (key, (origin, wishes)) in (0..).zip(sources) {
-            let (member, caption) = (from.shared(), Caption(origin.into()));
+        let read_record = |reader: &mut Self| reader.desired_record(with_properties);
+        let sources = self.list(|it| Ok((it.text(MAX_ORIGIN)?, it.list(read_record)?)))?;
+        let mut wanted = DesiredBySource::new();
+        for (key, (origin, records)) in (0..).zip(sources) {
+            let (member, caption) = (from.shared(), SourceCaption(origin.into()));
             wanted.insert(
-                Source::Remote {
+                RecordSource::Remote {
                     member,
                     key,
                     caption,
                 },
-                wishes.into(),
+                records.into(),
             );
         }
-        let statement = Statement {
+        let desired_set = DesiredSet {
             from,
             version,
             is_complete,
             missing,
-            offers: Offers::from_iter(offers),
+            offers: JobOffers::from_iter(offers),
             wanted: Arc::new(wanted),
         };
-        match statement.has_properties() == with_properties {
-            true => Ok(statement),
+        match desired_set.has_properties() == with_properties {
+            true => Ok(desired_set),
             false => Err(WireError::Kind),
         }
     }
 
     /// A wish.
-    fn wish(&mut self, with_properties: bool) -> Result<Wish, WireError> {
-        Ok(Wish {
+    fn desired_record(&mut self, with_properties: bool) -> Result<DesiredRecord, WireError> {
+        Ok(DesiredRecord {
             name: self.name()?,
             data: self.list(|it| it.octet().and_then(|rtype| it.rdata(rtype)))?,
             ttl: self
@@ -420,10 +423,10 @@ impl<'a> Reader<'a> {
                 .transpose()?,
             proxied: self.flag()?.then(|| self.flag()).transpose()?,
             publishers: self.list(|it| it.text(MAX_ORIGIN).map(Arc::from))?,
-            ground: match self.octet()? {
-                0 => Ground::Labelled,
-                1 => Ground::Written,
-                2 => Ground::Derived,
+            precedence: match self.octet()? {
+                0 => Precedence::Labelled,
+                1 => Precedence::Explicit,
+                2 => Precedence::Derived,
                 _ => return Err(WireError::Number),
             },
             provider_specific: match with_properties {
@@ -447,22 +450,22 @@ impl<'a> Reader<'a> {
     }
 
     /// A poll, after its kind.
-    fn poll(&mut self) -> Result<Poll, WireError> {
+    fn poll(&mut self) -> Result<BallotPoll, WireError> {
         self.length()?;
-        Ok(Poll {
+        Ok(BallotPoll {
             from: self.member()?,
-            version: self.number_to(MAX_VERSION)?,
-            have: self.number_to(MAX_VERSION)?,
+            version: self.bounded_number(MAX_VERSION)?,
+            have: self.bounded_number(MAX_VERSION)?,
         })
     }
 
     /// A ballot, after its kind.
-    fn votes(&mut self) -> Result<Votes, WireError> {
+    fn votes(&mut self) -> Result<BallotMessage, WireError> {
         self.length()?;
-        let (from, version) = (self.member()?, self.number_to(MAX_VERSION)?);
-        let mut ballot = Ballot::new();
-        for _ in 0..self.count(Votes::OCTETS, MAX_VOTES)? {
-            let (target, vote) = (u64::from_be_bytes(self.array()?), self.number_to(2)?);
+        let (from, version) = (self.member()?, self.bounded_number(MAX_VERSION)?);
+        let mut ballot = HealthBallot::new();
+        for _ in 0..self.count(BallotMessage::VOTE_SIZE, MAX_VOTES)? {
+            let (target, vote) = (u64::from_be_bytes(self.array()?), self.bounded_number(2)?);
             if ballot
                 .last_key_value()
                 .is_some_and(|(last, _)| *last >= target)
@@ -471,7 +474,7 @@ impl<'a> Reader<'a> {
             }
             ballot.insert(target, (vote < 2).then_some(vote == 1));
         }
-        Ok(Votes {
+        Ok(BallotMessage {
             from,
             version,
             ballot,
@@ -479,7 +482,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Versions of zones, after their kind.
-    fn zones(&mut self) -> Result<Zones, WireError> {
+    fn zones(&mut self) -> Result<ZoneAnnouncement, WireError> {
         self.length()?;
         let from = self.member()?;
         let count = self.count(MIN_VERSION, MAX_ENTRIES)?;
@@ -491,24 +494,24 @@ impl<'a> Reader<'a> {
                 content: u64::from_be_bytes(self.array()?),
             });
         }
-        Ok(Zones { from, versions })
+        Ok(ZoneAnnouncement { from, versions })
     }
 
     /// A snapshot, after its kind.
-    fn snapshot(&mut self) -> Result<Snapshot, WireError> {
+    fn snapshot(&mut self) -> Result<SetSnapshot, WireError> {
         let owner = self.member()?;
-        let stamp = self.stamp()?;
+        let stamp = self.set_version()?;
         let complete = self.flag()?;
         let count = self.count(MIN_SOURCE, MAX_ROWS)?;
-        let mut entries: Vec<(u64, Assertion)> = Vec::new();
+        let mut entries: Vec<(u64, SourceRecords)> = Vec::new();
         for _ in 0..count {
             let key = self.number()?;
             if entries.last().is_some_and(|(last, _)| *last >= key) {
                 return Err(WireError::Source);
             }
-            entries.push((key, self.assertion()?));
+            entries.push((key, self.source_records()?));
         }
-        Ok(Snapshot {
+        Ok(SetSnapshot {
             owner,
             stamp,
             complete,

@@ -9,19 +9,19 @@ use super::*;
 
 proptest! {
     #[test]
-    fn a_message_reads_as_it_is_written(message in messages()) {
+    fn messages_round_trip(message in messages()) {
         prop_assert_eq!(Message::decode(&message.encode()), Ok(message));
     }
 
     #[test]
-    fn any_octets_are_a_message_that_encodes_to_them_or_an_error(octets in any_octets()) {
+    fn arbitrary_input_round_trips_or_is_an_error(octets in any_octets()) {
         if let Ok(message) = Message::decode(&octets) {
             prop_assert_eq!(message.encode().to_ascii_lowercase(), octets.to_ascii_lowercase());
         }
     }
 
     #[test]
-    fn a_message_that_ends_too_soon_or_too_late_is_an_error(
+    fn truncated_or_overlong_messages_are_errors(
         message in messages(),
         end in any::<prop::sample::Index>(),
         more in 0u8..,
@@ -34,10 +34,10 @@ proptest! {
     }
 
     #[test]
-    fn changes_are_packed_in_their_order_into_messages_that_fit(ops in vec(op(), 1..80)) {
+    fn changes_are_packed_in_order_within_the_size_limit(ops in vec(op(), 1..80)) {
         let owner = MemberId::new("node", 7);
-        let encoded: Vec<Vec<u8>> = ops.iter().map(Op::encode).collect();
-        let deltas = Deltas { owner: &owner, epoch: 3, most: 1_250 };
+        let encoded: Vec<Vec<u8>> = ops.iter().map(SetChange::encode).collect();
+        let deltas = DeltaPacker { owner: &owner, epoch: 3, max_size: 1_250 };
         let Some(messages) = deltas.pack(10, &encoded) else {
             prop_assert!(encoded.iter().any(|op| op.len() > 1_100));
             return Ok(());
@@ -56,7 +56,7 @@ proptest! {
 }
 
 #[test]
-fn counts_that_the_octets_cannot_fill_are_refused_before_they_are_believed() {
+fn counts_larger_than_the_input_are_rejected_before_allocating() {
     let id = b"\x12n#0000000000000001";
     for (head, tail) in [
         // So many changes.
@@ -74,22 +74,26 @@ fn counts_that_the_octets_cannot_fill_are_refused_before_they_are_believed() {
         let octets = [head, id, tail].concat();
         assert_eq!(
             Message::decode(&octets),
-            Err(WireError::Short),
+            Err(WireError::Truncated),
             "{octets:?}"
         );
         let mut more = octets.clone();
         // More than there may ever be.
         more.truncate(octets.len() - if tail.len() == 3 { 2 } else { 3 });
         more.extend([0xff, 0xff, 0xff, 0xff, 0x0f]);
-        assert_eq!(Message::decode(&more), Err(WireError::TooMuch), "{more:?}");
+        assert_eq!(
+            Message::decode(&more),
+            Err(WireError::LimitExceeded),
+            "{more:?}"
+        );
     }
 }
 
 #[test]
-fn what_is_no_message_is_told_apart() {
+fn malformed_messages_give_specific_errors() {
     let id = b"\x12n#0000000000000001";
     let with = |head: &[u8], tail: &[u8]| Message::decode(&[head, id, tail].concat());
-    assert_eq!(Message::decode(&[]), Err(WireError::Short));
+    assert_eq!(Message::decode(&[]), Err(WireError::Truncated));
     assert_eq!(Message::decode(&[2, 1]), Err(WireError::Protocol));
     assert_eq!(Message::decode(&[1, 99]), Err(WireError::Kind));
     // Numbers: padded, too long, too high.
@@ -122,7 +126,7 @@ fn what_is_no_message_is_told_apart() {
 }
 
 #[test]
-fn a_source_takes_no_more_octets_than_it_weighs() {
+fn the_size_estimate_of_a_source_is_a_tight_upper_bound() {
     let name = |label: &str| {
         [label; 40]
             .join(".")
@@ -135,17 +139,17 @@ fn a_source_takes_no_more_octets_than_it_weighs() {
         Rdata::Cname(name("alias")),
         Rdata::Ptr(name("host")),
     ] {
-        let row = Row {
+        let row = RecordRow {
             owner: name("owner"),
             rdata,
             ttl: u32::MAX,
         };
-        let source = Assertion {
+        let source = SourceRecords {
             origin: "a source".into(),
             rows: vec![row; 100],
         };
-        let octets = Op::Put(7, source.clone()).encode().len();
-        let weight = source.weight();
+        let octets = SetChange::Put(7, source.clone()).encode().len();
+        let weight = source.encoded_size();
         assert!(
             octets <= weight && weight < octets + 12,
             "{octets} {weight}"
@@ -183,8 +187,8 @@ pub(crate) fn messages() -> impl Strategy<Value = Message> {
             ops,
         })
     });
-    let entry = (member(), stamp(), 0..MAX_VERSION);
-    let entry = entry.prop_map(|(owner, stamp, beat)| Entry { owner, stamp, beat });
+    let entry = (member(), set_version(), 0..MAX_VERSION);
+    let entry = entry.prop_map(|(owner, stamp, beat)| DigestEntry { owner, stamp, beat });
     let digest = (member(), any::<bool>(), vec(entry, 0..5));
     let digest = digest.prop_map(|(from, reply, entries)| {
         Message::Digest(Digest {
@@ -193,13 +197,14 @@ pub(crate) fn messages() -> impl Strategy<Value = Message> {
             entries,
         })
     });
-    let pull = (member(), member(), stamp());
-    let pull = pull.prop_map(|(from, owner, have)| Message::Pull(Pull { from, owner, have }));
-    let sources = prop::collection::btree_map(any::<u64>(), assertion(), 0..5);
-    let snapshot = (member(), stamp(), any::<bool>(), sources);
+    let pull = (member(), member(), set_version());
+    let pull =
+        pull.prop_map(|(from, owner, have)| Message::Pull(PullRequest { from, owner, have }));
+    let sources = prop::collection::btree_map(any::<u64>(), source_records(), 0..5);
+    let snapshot = (member(), set_version(), any::<bool>(), sources);
     let snapshot = snapshot.prop_map(|(owner, stamp, complete, sources)| {
         let entries = sources.into_iter().collect();
-        Message::Snapshot(Snapshot {
+        Message::Snapshot(SetSnapshot {
             owner,
             stamp,
             complete,
@@ -213,10 +218,11 @@ pub(crate) fn messages() -> impl Strategy<Value = Message> {
         content,
     });
     let zones = (member(), vec(version, 0..5));
-    let zones = zones.prop_map(|(from, versions)| Message::Zones(Zones { from, versions }));
-    let bye = (member(), stamp(), any::<u64>());
+    let zones =
+        zones.prop_map(|(from, versions)| Message::Zones(ZoneAnnouncement { from, versions }));
+    let bye = (member(), set_version(), any::<u64>());
     let bye = bye.prop_map(|(owner, stamp, hold_ms)| {
-        Message::Bye(Bye {
+        Message::Bye(LeaveNotice {
             owner,
             stamp,
             hold_ms,
@@ -224,7 +230,7 @@ pub(crate) fn messages() -> impl Strategy<Value = Message> {
     });
     let restarted = (member(), member());
     let restarted =
-        restarted.prop_map(|(owner, former)| Message::Restarted(Restarted { owner, former }));
+        restarted.prop_map(|(owner, former)| Message::Restarted(RestartNotice { owner, former }));
     prop_oneof![delta, digest, pull, snapshot, bye, restarted, zones]
 }
 
@@ -234,35 +240,40 @@ fn member() -> impl Strategy<Value = MemberId> {
 }
 
 /// Where a set may be.
-fn stamp() -> impl Strategy<Value = Stamp> {
+fn set_version() -> impl Strategy<Value = SetVersion> {
     let near = (0..3u64, 0..20u64);
     let stamp = prop_oneof![near, (0..=MAX_EPOCH, 0..=MAX_VERSION)];
-    stamp.prop_map(|(epoch, version)| Stamp { epoch, version })
+    stamp.prop_map(|(epoch, version)| SetVersion { epoch, version })
 }
 
 /// Any change.
-fn op() -> impl Strategy<Value = Op> {
-    let put = (any::<u64>(), assertion()).prop_map(|(key, source)| Op::Put(key, source));
-    prop_oneof![put, any::<u64>().prop_map(Op::Remove), Just(Op::Complete)]
+fn op() -> impl Strategy<Value = SetChange> {
+    let put =
+        (any::<u64>(), source_records()).prop_map(|(key, source)| SetChange::Put(key, source));
+    prop_oneof![
+        put,
+        any::<u64>().prop_map(SetChange::Remove),
+        Just(SetChange::Complete)
+    ]
 }
 
 /// What a source may assert.
-fn assertion() -> impl Strategy<Value = Assertion> {
+fn source_records() -> impl Strategy<Value = SourceRecords> {
     ("[a-zé ]{0,20}", vec(row(), 1..4)).prop_map(|(origin, rows)| {
         let origin = origin.into();
-        Assertion { origin, rows }
+        SourceRecords { origin, rows }
     })
 }
 
 /// Any record.
-fn row() -> impl Strategy<Value = Row> {
+fn row() -> impl Strategy<Value = RecordRow> {
     let rdata = prop_oneof![
         any::<[u8; 4]>().prop_map(|octets| Rdata::A(Ipv4Addr::from(octets))),
         any::<[u8; 16]>().prop_map(|octets| Rdata::Aaaa(Ipv6Addr::from(octets))),
         name().prop_map(Rdata::Cname),
         name().prop_map(Rdata::Ptr),
     ];
-    (name(), rdata, any::<u32>()).prop_map(|(owner, rdata, ttl)| Row { owner, rdata, ttl })
+    (name(), rdata, any::<u32>()).prop_map(|(owner, rdata, ttl)| RecordRow { owner, rdata, ttl })
 }
 
 /// Any name.

@@ -1,20 +1,20 @@
 //! Messages to octets.
 
 use bytes::Bytes;
-use portolan_feed::Ground;
+use portolan_feed::DesiredRecord;
+use portolan_feed::Precedence;
 use portolan_feed::ProviderSpecific;
-use portolan_feed::Wish;
 use portolan_proto::Rdata;
-use portolan_table::Row;
+use portolan_table::RecordRow;
 
-use super::Assertion;
-use super::Entry;
+use super::DesiredSet;
+use super::DigestEntry;
 use super::MAX_ORIGIN;
 use super::Message;
-use super::Op;
 use super::PROTOCOL;
-use super::Stamp;
-use super::Statement;
+use super::SetChange;
+use super::SetVersion;
+use super::SourceRecords;
 use super::kind;
 use super::op;
 use crate::member::MemberId;
@@ -33,18 +33,18 @@ pub(super) mod rtype {
 
 /// Packs changes of one set into messages of limited size.
 #[derive(Debug)]
-pub(crate) struct Deltas<'a> {
+pub(crate) struct DeltaPacker<'a> {
     /// The member whose set it is.
     pub(crate) owner: &'a MemberId,
     /// Epoch of the set.
     pub(crate) epoch: u64,
     /// Largest message, in octets.
-    pub(crate) most: usize,
+    pub(crate) max_size: usize,
 }
 
 /// Packs entries into one digest of limited size.
 #[derive(Debug)]
-pub(crate) struct Digests {
+pub(crate) struct DigestBuilder {
     /// What comes before the number of entries.
     head: Vec<u8>,
     /// The entries.
@@ -52,7 +52,7 @@ pub(crate) struct Digests {
     /// Their number.
     count: usize,
     /// Largest message, in octets.
-    most: usize,
+    max_size: usize,
 }
 
 // === impl Message ===
@@ -62,11 +62,11 @@ impl Message {
     pub(crate) fn encode(&self) -> Bytes {
         let out = match self {
             Self::Delta(delta) => {
-                let ops: Vec<Vec<u8>> = delta.ops.iter().map(Op::encode).collect();
+                let ops: Vec<Vec<u8>> = delta.ops.iter().map(SetChange::encode).collect();
                 write_delta(&delta.owner, delta.epoch, delta.first, &ops)
             }
             Self::Digest(digest) => {
-                let mut all = Digests::new(&digest.from, digest.reply, usize::MAX);
+                let mut all = DigestBuilder::new(&digest.from, digest.reply, usize::MAX);
                 for entry in &digest.entries {
                     all.push(entry);
                 }
@@ -76,7 +76,7 @@ impl Message {
                 let mut out = start(kind::PULL);
                 write_member(&mut out, &pull.from);
                 write_member(&mut out, &pull.owner);
-                write_stamp(&mut out, pull.have);
+                write_set_version(&mut out, pull.have);
                 out
             }
             Self::Snapshot(set) => {
@@ -86,7 +86,7 @@ impl Message {
             Self::Bye(bye) => {
                 let mut out = start(kind::BYE);
                 write_member(&mut out, &bye.owner);
-                write_stamp(&mut out, bye.stamp);
+                write_set_version(&mut out, bye.stamp);
                 write_number(&mut out, bye.hold_ms);
                 out
             }
@@ -107,13 +107,13 @@ impl Message {
                 }
                 with_length(kind::ZONES, &fields)
             }
-            Self::Inquiry(inquiry) => {
+            Self::DesiredSetRequest(request) => {
                 let mut fields = Vec::new();
-                write_member(&mut fields, &inquiry.from);
-                write_number(&mut fields, inquiry.have);
-                with_length(kind::INQUIRY, &fields)
+                write_member(&mut fields, &request.from);
+                write_number(&mut fields, request.have);
+                with_length(kind::DESIRED_SET_REQUEST, &fields)
             }
-            Self::Statement(statement) => return statement.encode(true),
+            Self::DesiredSet(desired_set) => return desired_set.encode(true),
             Self::Poll(poll) => {
                 let mut fields = Vec::new();
                 write_member(&mut fields, &poll.from);
@@ -139,24 +139,24 @@ impl Message {
 
 // === impl Statement ===
 
-impl Statement {
+impl DesiredSet {
     /// Encodes the statement, without provider-specific properties unless they are `understood`.
     pub(crate) fn encode(&self, understood: bool) -> Bytes {
-        write_statement(self, understood && self.has_properties()).into()
+        write_desired_set(self, understood && self.has_properties()).into()
     }
 }
 
 // === impl Op ===
 
-impl Op {
+impl SetChange {
     /// The change as octets.
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut out = Vec::new();
         match self {
-            Self::Put(key, assertion) => {
+            Self::Put(key, source) => {
                 out.push(op::PUT);
                 write_number(&mut out, *key);
-                write_assertion(&mut out, assertion);
+                write_source_records(&mut out, source);
             }
             Self::Remove(key) => {
                 out.push(op::REMOVE);
@@ -170,13 +170,13 @@ impl Op {
 
 // === impl Deltas ===
 
-impl Deltas<'_> {
+impl DeltaPacker<'_> {
     /// The messages for changes that make versions `first` and on; none if one
     /// of them does not fit into a message.
     pub(crate) fn pack(&self, first: u64, ops: &[Vec<u8>]) -> Option<Vec<Bytes>> {
         // Length and digits of the id, kind, protocol, three numbers.
         let head = self.owner.as_str().len() + 32;
-        let room = self.most.checked_sub(head)?;
+        let room = self.max_size.checked_sub(head)?;
         let mut messages = Vec::new();
         let mut from = 0;
         while from < ops.len() {
@@ -205,9 +205,9 @@ impl Deltas<'_> {
 
 // === impl Digests ===
 
-impl Digests {
+impl DigestBuilder {
     /// A digest of `from` without entries, to grow to so many octets at most.
-    pub(crate) fn new(from: &MemberId, reply: bool, most: usize) -> Self {
+    pub(crate) fn new(from: &MemberId, reply: bool, max_size: usize) -> Self {
         let mut head = start(kind::DIGEST);
         write_member(&mut head, from);
         head.push(u8::from(reply));
@@ -215,18 +215,18 @@ impl Digests {
             head,
             body: Vec::new(),
             count: 0,
-            most,
+            max_size,
         }
     }
 
     /// Adds an entry; false if there is no room for it.
-    pub(crate) fn push(&mut self, entry: &Entry) -> bool {
+    pub(crate) fn push(&mut self, entry: &DigestEntry) -> bool {
         let before = self.body.len();
         write_member(&mut self.body, &entry.owner);
-        write_stamp(&mut self.body, entry.stamp);
+        write_set_version(&mut self.body, entry.stamp);
         write_number(&mut self.body, entry.beat);
         // Two octets count up to 16,383 entries.
-        if self.head.len() + 2 + self.body.len() > self.most {
+        if self.head.len() + 2 + self.body.len() > self.max_size {
             self.body.truncate(before);
             return false;
         }
@@ -251,18 +251,18 @@ impl Digests {
 /// The message with a whole set, its sources by ascending number.
 pub(crate) fn snapshot<'a>(
     owner: &MemberId,
-    stamp: Stamp,
+    stamp: SetVersion,
     complete: bool,
-    entries: impl ExactSizeIterator<Item = (u64, &'a Assertion)>,
+    entries: impl ExactSizeIterator<Item = (u64, &'a SourceRecords)>,
 ) -> Bytes {
     let mut out = start(kind::SNAPSHOT);
     write_member(&mut out, owner);
-    write_stamp(&mut out, stamp);
+    write_set_version(&mut out, stamp);
     out.push(u8::from(complete));
     write_count(&mut out, entries.len());
-    for (key, assertion) in entries {
+    for (key, source) in entries {
         write_number(&mut out, key);
-        write_assertion(&mut out, assertion);
+        write_source_records(&mut out, source);
     }
     out.into()
 }
@@ -312,22 +312,22 @@ fn write_member(out: &mut Vec<u8>, member: &MemberId) {
 }
 
 /// Where a set is.
-fn write_stamp(out: &mut Vec<u8>, stamp: Stamp) {
+fn write_set_version(out: &mut Vec<u8>, stamp: SetVersion) {
     write_number(out, stamp.epoch);
     write_number(out, stamp.version);
 }
 
 /// What a source asserts.
-fn write_assertion(out: &mut Vec<u8>, assertion: &Assertion) {
-    write_text(out, &assertion.origin);
-    write_count(out, assertion.rows.len());
-    for row in &assertion.rows {
+fn write_source_records(out: &mut Vec<u8>, source: &SourceRecords) {
+    write_text(out, &source.origin);
+    write_count(out, source.rows.len());
+    for row in &source.rows {
         write_row(out, row);
     }
 }
 
 /// A record.
-fn write_row(out: &mut Vec<u8>, row: &Row) {
+fn write_row(out: &mut Vec<u8>, row: &RecordRow) {
     out.extend_from_slice(row.owner.as_wire());
     out.push(type_of(&row.rdata));
     write_number(out, u64::from(row.ttl));
@@ -353,39 +353,39 @@ fn with_length(kind: u8, fields: &[u8]) -> Vec<u8> {
 }
 
 /// A statement.
-fn write_statement(statement: &Statement, with_properties: bool) -> Vec<u8> {
+fn write_desired_set(desired_set: &DesiredSet, with_properties: bool) -> Vec<u8> {
     let mut out = Vec::new();
-    write_member(&mut out, &statement.from);
-    write_number(&mut out, statement.version);
-    out.push(statement.is_complete.into());
-    out.push(statement.missing.is_some().into());
-    if let Some(missing) = &statement.missing {
+    write_member(&mut out, &desired_set.from);
+    write_number(&mut out, desired_set.version);
+    out.push(desired_set.is_complete.into());
+    out.push(desired_set.missing.is_some().into());
+    if let Some(missing) = &desired_set.missing {
         write_member(&mut out, missing);
     }
-    write_count(&mut out, statement.offers.len());
-    for (job, is_able) in &statement.offers {
+    write_count(&mut out, desired_set.offers.len());
+    for (job, is_able) in &desired_set.offers {
         write_number(&mut out, *job);
         out.push((*is_able).into());
     }
-    write_count(&mut out, statement.wanted.len());
-    for (source, wishes) in statement.wanted.iter() {
-        write_short(&mut out, &source.to_string());
-        write_count(&mut out, wishes.len());
-        for wish in wishes.iter() {
-            write_wish(&mut out, wish);
+    write_count(&mut out, desired_set.wanted.len());
+    for (source, records) in desired_set.wanted.iter() {
+        write_truncated(&mut out, &source.to_string());
+        write_count(&mut out, records.len());
+        for record in records.iter() {
+            write_desired_record(&mut out, record);
             if with_properties {
-                write_properties(&mut out, wish);
+                write_properties(&mut out, record);
             }
         }
     }
     match with_properties {
-        true => with_length(kind::STATEMENT_WITH_PROPERTIES, &out),
-        false => with_length(kind::STATEMENT, &out),
+        true => with_length(kind::DESIRED_SET_WITH_PROPERTIES, &out),
+        false => with_length(kind::DESIRED_SET, &out),
     }
 }
 
-fn write_properties(out: &mut Vec<u8>, wish: &Wish) {
-    let properties = wish.provider_specific.as_deref();
+fn write_properties(out: &mut Vec<u8>, record: &DesiredRecord) {
+    let properties = record.provider_specific.as_deref();
     write_count(out, properties.map_or(0, ProviderSpecific::len));
     for (name, value) in properties.into_iter().flatten() {
         write_text(out, name);
@@ -394,29 +394,29 @@ fn write_properties(out: &mut Vec<u8>, wish: &Wish) {
 }
 
 /// A wish.
-fn write_wish(out: &mut Vec<u8>, wish: &Wish) {
-    out.extend_from_slice(wish.name.as_wire());
-    write_count(out, wish.data.len());
-    for rdata in &wish.data {
+fn write_desired_record(out: &mut Vec<u8>, record: &DesiredRecord) {
+    out.extend_from_slice(record.name.as_wire());
+    write_count(out, record.data.len());
+    for rdata in &record.data {
         out.push(type_of(rdata));
         rdata.write_to(out);
     }
-    out.push(wish.ttl.is_some().into());
-    out.extend(wish.ttl.into_iter().flat_map(u32::to_be_bytes));
-    out.push(wish.proxied.is_some().into());
-    out.extend(wish.proxied.map(u8::from));
-    write_count(out, wish.publishers.len());
-    for publisher in &wish.publishers {
-        write_short(out, publisher);
+    out.push(record.ttl.is_some().into());
+    out.extend(record.ttl.into_iter().flat_map(u32::to_be_bytes));
+    out.push(record.proxied.is_some().into());
+    out.extend(record.proxied.map(u8::from));
+    write_count(out, record.publishers.len());
+    for publisher in &record.publishers {
+        write_truncated(out, publisher);
     }
-    out.push(match wish.ground {
-        Ground::Labelled => 0,
-        Ground::Written => 1,
-        Ground::Derived => 2,
+    out.push(match record.precedence {
+        Precedence::Labelled => 0,
+        Precedence::Explicit => 1,
+        Precedence::Derived => 2,
     });
 }
 
 /// A text, cut to what others read.
-fn write_short(out: &mut Vec<u8>, text: &str) {
+fn write_truncated(out: &mut Vec<u8>, text: &str) {
     write_text(out, text.split_at(text.floor_char_boundary(MAX_ORIGIN)).0);
 }

@@ -1,8 +1,8 @@
 //! Words to the text of a Corefile.
 
 use crate::diagnostic::ConfigError;
-use crate::token::Directive;
 use crate::token::RawBlock;
+use crate::token::RawDirective;
 use crate::token::Token;
 
 /// Writes a file.
@@ -27,13 +27,13 @@ pub(super) fn write(blocks: &[RawBlock]) -> Result<String, ConfigError> {
 }
 
 /// Writes a directive.
-fn write_directive(directive: &Directive, into: &mut String) -> Result<(), ConfigError> {
-    words(1, once(&directive.name, &directive.arguments), into)?;
+fn write_directive(directive: &RawDirective, into: &mut String) -> Result<(), ConfigError> {
+    words(1, line_tokens(&directive.name, &directive.arguments), into)?;
     let lines: Vec<_> = directive.block.iter().flatten().collect();
     if !lines.is_empty() {
         into.push_str(" {\n");
         for line in lines {
-            words(2, once(&line.name, &line.arguments), into)?;
+            words(2, line_tokens(&line.name, &line.arguments), into)?;
             into.push('\n');
         }
         into.push_str("    }");
@@ -43,7 +43,7 @@ fn write_directive(directive: &Directive, into: &mut String) -> Result<(), Confi
 }
 
 /// A first word and those behind it.
-fn once<'t>(first: &'t Token, others: &'t [Token]) -> impl Iterator<Item = &'t Token> {
+fn line_tokens<'t>(first: &'t Token, others: &'t [Token]) -> impl Iterator<Item = &'t Token> {
     std::iter::once(first).chain(others)
 }
 
@@ -58,13 +58,13 @@ fn words<'t>(
             0 => into.push_str(&"    ".repeat(depth)),
             _ => into.push(' '),
         }
-        into.push_str(&word(token)?);
+        into.push_str(&format_word(token)?);
     }
     Ok(())
 }
 
 /// A word, in quotes if it needs them.
-fn word(token: &Token) -> Result<String, ConfigError> {
+fn format_word(token: &Token) -> Result<String, ConfigError> {
     let text = &token.text;
     let has_reference = text.contains("{$") || text.contains("{%");
     if !token.literal && has_reference {

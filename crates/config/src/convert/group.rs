@@ -7,47 +7,47 @@ use std::sync::Arc;
 
 use crate::build::build;
 use crate::convert::table;
-use crate::convert::table::Repeated;
+use crate::convert::table::RepeatPolicy;
 use crate::convert::toml;
-use crate::convert::toml::Entry;
-use crate::convert::toml::Server;
+use crate::convert::toml::TomlEntry;
+use crate::convert::toml::TomlServer;
 use crate::diagnostic::ConfigError;
-use crate::diagnostic::Sink;
+use crate::diagnostic::Diagnostics;
 use crate::directive::ServerBlock;
 use crate::directive::bind::Bind;
 use crate::directive::bind::BindTarget;
 use crate::directive::form_of;
 use crate::directive::root;
 use crate::directive::view;
-use crate::form::Form;
-use crate::form::Shape;
-use crate::habits;
+use crate::form::DirectiveForm;
+use crate::form::TomlShape;
 use crate::key::DEFAULT_PORT;
-use crate::load::Options;
+use crate::lint;
+use crate::load::LoadOptions;
 use crate::position::Located;
-use crate::token::Directive;
 use crate::token::RawBlock;
+use crate::token::RawDirective;
 
 /// The occurrences of a directive.
-pub(super) struct Group<'a> {
+pub(super) struct DirectiveGroup<'a> {
     /// As they are written.
-    written: Vec<&'a Directive>,
+    written: Vec<&'a RawDirective>,
     /// With references replaced.
-    replaced: Vec<&'a Directive>,
+    replaced: Vec<&'a RawDirective>,
     /// Their block, with references replaced.
     block: &'a RawBlock,
     /// What the configuration depends on besides.
-    options: &'a Options<'a>,
+    options: &'a LoadOptions<'a>,
 }
 
 // === impl Group ===
 
-impl<'a> Group<'a> {
+impl<'a> DirectiveGroup<'a> {
     /// The groups of a block, in the order of the text.
-    pub(super) fn all_of(
+    pub(super) fn from_block(
         written: &'a RawBlock,
         replaced: &'a RawBlock,
-        options: &'a Options<'a>,
+        options: &'a LoadOptions<'a>,
     ) -> Vec<Self> {
         let mut groups: Vec<Self> = Vec::new();
         for (written, meant) in written.directives.iter().zip(&replaced.directives) {
@@ -72,55 +72,57 @@ impl<'a> Group<'a> {
     }
 
     /// How the directive is written in TOML.
-    pub(super) fn entry(&self) -> Result<Entry, ConfigError> {
-        let meant = self.meaning(self.replaced.iter().copied().cloned().collect());
+    pub(super) fn entry(&self) -> Result<TomlEntry, ConfigError> {
+        let meant = self.evaluate(self.replaced.iter().copied().cloned().collect());
         let form = self
             .written
             .first()
             .and_then(|first| form_of(&first.name.text));
-        let ways = form.map_or_else(Vec::new, |form| self.ways(form));
-        let found = ways.into_iter().find(|entry| self.read(entry) == meant);
+        let candidates = form.map_or_else(Vec::new, |form| self.candidates(form));
+        let found = candidates
+            .into_iter()
+            .find(|entry| self.evaluate_entry(entry) == meant);
         found.ok_or_else(|| {
-            let (name, place) = match self.written.first() {
+            let (name, position) = match self.written.first() {
                 Some(first) => (first.name.text.as_str(), &first.name.position),
                 None => ("", &self.block.position),
             };
-            let several = self.split_by_value();
+            let several = self.multi_word_reference();
             let remedy = several.unwrap_or_else(|| "TOML has no equivalent for it".to_owned());
             ConfigError::parsing(
-                place,
+                position,
                 format!("'{name}' cannot be written in TOML: {remedy}"),
             )
         })
     }
 
     /// The ways in which it may be written, the likeliest first.
-    fn ways(&self, form: &'static Form) -> Vec<Entry> {
+    fn candidates(&self, form: &'static DirectiveForm) -> Vec<TomlEntry> {
         let env = self.options.env;
-        let way = |written: &[&Directive], repeated| {
+        let candidate = |written: &[&RawDirective], repeated| {
             let tables = written.iter();
-            let tables = tables.map(|written| table::of(form, written, repeated, env));
+            let tables = tables.map(|written| table::from_directive(form, written, repeated, env));
             let tables = tables.collect::<Option<Vec<_>>>()?;
-            Some(Entry { form, tables })
+            Some(TomlEntry { form, tables })
         };
-        let together = together(&self.written);
-        let together: Vec<&Directive> = together.iter().collect();
-        let last: Vec<&Directive> = self.written.last().copied().into_iter().collect();
+        let merged = merge_occurrences(&self.written);
+        let merged: Vec<&RawDirective> = merged.iter().collect();
+        let last: Vec<&RawDirective> = self.written.last().copied().into_iter().collect();
         let counted = match form.shape {
-            Shape::Tables | Shape::Lines => vec![self.written.clone()],
-            Shape::Arguments => vec![together],
-            Shape::Table | Shape::Process => vec![last, together],
+            TomlShape::Tables | TomlShape::Lines => vec![self.written.clone()],
+            TomlShape::Arguments => vec![merged],
+            TomlShape::Table | TomlShape::Process => vec![last, merged],
         };
-        let repeated = [Repeated::AllCount, Repeated::LastCounts];
+        let repeated = [RepeatPolicy::Combine, RepeatPolicy::LastWins];
         counted
             .iter()
-            .flat_map(|written| repeated.map(|repeated| way(written, repeated)))
+            .flat_map(|written| repeated.map(|repeated| candidate(written, repeated)))
             .flatten()
             .collect()
     }
 
     /// What directives mean in the block.
-    fn meaning(&self, directives: Vec<Directive>) -> Option<ServerBlock> {
+    fn evaluate(&self, directives: Vec<RawDirective>) -> Option<ServerBlock> {
         let own = |name: &str| directives.iter().any(|written| written.name.text == name);
         let name = root::FORM.name();
         let mut all = Vec::new();
@@ -135,7 +137,7 @@ impl<'a> Group<'a> {
             directives: all,
             position: self.block.position.clone(),
         };
-        let mut sink = Sink::default();
+        let mut sink = Diagnostics::default();
         let port = self.options.default_port.unwrap_or(DEFAULT_PORT);
         let built = build(&block, port, self.options.env, &mut sink);
         let mut built = comparable(&built.value);
@@ -144,8 +146,8 @@ impl<'a> Group<'a> {
     }
 
     /// What an entry means in the block.
-    fn read(&self, entry: &Entry) -> Option<ServerBlock> {
-        let mut server = Server::new(&self.block.keys);
+    fn evaluate_entry(&self, entry: &TomlEntry) -> Option<ServerBlock> {
+        let mut server = TomlServer::new(&self.block.keys);
         let mut process = Vec::new();
         if entry.is_for_process() {
             process.push(entry.clone());
@@ -153,18 +155,18 @@ impl<'a> Group<'a> {
             server.entries.push(entry.clone());
         }
         let text = toml::write(&process, &[server]);
-        let mut sink = Sink::default();
+        let mut sink = Diagnostics::default();
         let file = Arc::from("");
         let mut blocks = crate::toml::parse(&file, &text, self.options.env, &mut sink);
         if sink.has_errors() {
             return None;
         }
-        habits::read(&mut blocks, &mut sink);
-        self.meaning(blocks.pop()?.directives)
+        lint::lint_blocks(&mut blocks, &mut sink);
+        self.evaluate(blocks.pop()?.directives)
     }
 
     /// Says which reference stands for several words.
-    fn split_by_value(&self) -> Option<String> {
+    fn multi_word_reference(&self) -> Option<String> {
         let mut words = self.written.iter().flat_map(|written| {
             let lines = written.block.iter().flatten();
             written
@@ -172,17 +174,17 @@ impl<'a> Group<'a> {
                 .iter()
                 .chain(lines.flat_map(|line| &line.arguments))
         });
-        let word = words.find(|word| table::stands_for_several(word, self.options.env))?;
-        let (text, place) = (&word.text, &word.position);
+        let word = words.find(|word| table::expands_to_several(word, self.options.env))?;
+        let (text, position) = (&word.text, &word.position);
         Some(format!(
-            "{text} at {place} expands to several words; replace the reference with its value"
+            "{text} at {position} expands to several words; replace the reference with its value"
         ))
     }
 }
 
 /// All occurrences as one.
-fn together(written: &[&Directive]) -> Option<Directive> {
-    let mut all = Directive {
+fn merge_occurrences(written: &[&RawDirective]) -> Option<RawDirective> {
+    let mut all = RawDirective {
         name: written.first()?.name.clone(),
         arguments: Vec::new(),
         block: None,
@@ -200,13 +202,13 @@ fn together(written: &[&Directive]) -> Option<Directive> {
 /// A server block without what two forms say in different places, and mean alike.
 pub(super) fn comparable(block: &ServerBlock) -> ServerBlock {
     let mut block = block.clone();
-    if let Some(bind) = one_bind(&block.bind) {
+    if let Some(bind) = merge_binds(&block.bind) {
         block.bind = vec![bind];
     }
     if let Some(view) = &mut block.view
         && let [first, others @ ..] = &*view.conditions
     {
-        let join = |all: String, one: &String| view::together([all.as_str(), one]);
+        let join = |all: String, one: &String| view::join_conditions([all.as_str(), one]);
         view.value.conditions = vec![others.iter().fold(first.clone(), join)];
     }
     block
@@ -214,7 +216,7 @@ pub(super) fn comparable(block: &ServerBlock) -> ServerBlock {
 
 /// Addresses that several directives list as one directive lists them; none if what one of
 /// them leaves out may be an address of another one.
-fn one_bind(written: &[Located<Bind>]) -> Option<Located<Bind>> {
+fn merge_binds(written: &[Located<Bind>]) -> Option<Located<Bind>> {
     let mut all = written.first()?.clone();
     all.value = Bind {
         addresses: written

@@ -1,30 +1,30 @@
 //! A directive of a Corefile as a table of TOML: the way back from `toml::directive`, by the
 //! same forms.
 
-use crate::diagnostic::Sink;
+use crate::diagnostic::Diagnostics;
 use crate::directive::cache;
 use crate::directive::hosts;
 use crate::directive::view;
 use crate::env::expand_all;
 use crate::environment::Env;
-use crate::form::Form;
-use crate::form::Missing;
-use crate::form::Part;
-use crate::form::PartWord;
-use crate::form::Property;
-use crate::form::Shape;
-use crate::form::Value as Kind;
-use crate::token::Directive;
-use crate::token::Property as Line;
+use crate::form::ArgumentFallback;
+use crate::form::ArgumentForm;
+use crate::form::ArgumentKind;
+use crate::form::DirectiveForm;
+use crate::form::PropertyForm;
+use crate::form::TomlShape;
+use crate::form::TomlValueKind as Kind;
+use crate::token::RawDirective;
+use crate::token::RawProperty as Line;
 use crate::token::Token;
-use crate::toml::keys_of;
+use crate::toml::property_keys;
 
 /// A table: its keys, in their order.
-pub(super) type Table = Vec<(String, Value)>;
+pub(super) type TomlTable = Vec<(String, TomlValue)>;
 
 /// A value in TOML.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Value {
+pub(super) enum TomlValue {
     /// Yes or no.
     Flag(bool),
     /// A word.
@@ -34,66 +34,66 @@ pub(super) enum Value {
     /// Strings that are each a line of a Corefile.
     Lines(Vec<String>),
     /// A table.
-    Table(Table),
+    Table(TomlTable),
     /// An array of tables.
-    Tables(Vec<Table>),
+    Tables(Vec<TomlTable>),
 }
 
 /// What a property means that stands there twice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Repeated {
+pub(super) enum RepeatPolicy {
     /// The words of both count.
-    AllCount,
+    Combine,
     /// The last one counts.
-    LastCounts,
+    LastWins,
 }
 
 /// A table that is being written.
-struct Draft<'a> {
+struct TomlTableBuilder<'a> {
     /// How the directive is written.
-    form: &'static Form,
+    form: &'static DirectiveForm,
     /// What a repeated property means.
-    repeated: Repeated,
+    repeated: RepeatPolicy,
     /// The environment.
     env: Env<'a>,
     /// What has been written.
-    table: Table,
+    table: TomlTable,
 }
 
 /// The table of a directive; none if its words have no place in the form.
-pub(super) fn of(
-    form: &'static Form,
-    written: &Directive,
-    repeated: Repeated,
+pub(super) fn from_directive(
+    form: &'static DirectiveForm,
+    written: &RawDirective,
+    repeated: RepeatPolicy,
     env: Env<'_>,
-) -> Option<Table> {
-    let mut draft = Draft {
+) -> Option<TomlTable> {
+    let mut builder = TomlTableBuilder {
         form,
         repeated,
         env,
         table: Vec::new(),
     };
     let lines = written.block.iter().flatten();
-    if form.shape == Shape::Lines {
+    if form.shape == TomlShape::Lines {
         let words = lines.flat_map(|line| std::iter::once(&line.name).chain(&line.arguments));
         let line = line_of(written.arguments.iter().chain(words))?;
-        return Some(vec![(form.name().to_owned(), Value::Word(line))]);
+        return Some(vec![(form.name().to_owned(), TomlValue::Word(line))]);
     }
-    draft.arguments(&written.arguments)?;
+    builder.arguments(&written.arguments)?;
     for line in lines {
-        draft.line(line)?;
+        builder.line(line)?;
     }
-    Some(draft.table)
+    Some(builder.table)
 }
 
 /// Whether a word without quotes becomes several, which no string of TOML does.
-pub(super) fn stands_for_several(word: &Token, env: Env<'_>) -> bool {
-    !word.literal && expand_all(vec![word.clone()], env, &mut Sink::default()).len() > 1
+pub(super) fn expands_to_several(word: &Token, env: Env<'_>) -> bool {
+    !word.literal && expand_all(vec![word.clone()], env, &mut Diagnostics::default()).len() > 1
 }
 
 // === impl Draft ===
 
-impl Draft<'_> {
+impl TomlTableBuilder<'_> {
     /// Writes the arguments of the directive.
     fn arguments(&mut self, words: &[Token]) -> Option<()> {
         let table = match self.form.name() {
@@ -103,32 +103,32 @@ impl Draft<'_> {
                     Some((first, others)) => (Some(first), others),
                     None => (None, words),
                 };
-                let is_file = |word: &&Token| hosts::is_further_file(&self.replaced(word));
+                let is_file = |word: &&Token| hosts::is_further_file(&self.expanded(word));
                 let (files, zones): (Vec<&Token>, Vec<&Token>) = others.iter().partition(is_file);
                 let files = texts(first.into_iter().chain(files));
                 let lists = [("files", files), ("zones", texts(zones))];
                 let lists = lists.into_iter().filter(|(_, words)| !words.is_empty());
                 lists
-                    .map(|(key, words)| (key.to_owned(), Value::Words(words)))
+                    .map(|(key, words)| (key.to_owned(), TomlValue::Words(words)))
                     .collect()
             }
             // The format begins with the first word that has a brace.
             "log" => {
-                let begins = |word: &Token| self.replaced(word).contains('{');
+                let begins = |word: &Token| self.expanded(word).contains('{');
                 let end = words.iter().position(begins).unwrap_or(words.len());
                 let (names, format) = words.split_at(end);
-                let mut table = Table::new();
+                let mut table = TomlTable::new();
                 if !names.is_empty() {
-                    table.push(("names".to_owned(), Value::Words(texts(names))));
+                    table.push(("names".to_owned(), TomlValue::Words(texts(names))));
                 }
                 if !format.is_empty() {
                     let format = texts(format).join(" ");
-                    table.push(("format".to_owned(), Value::Word(format)));
+                    table.push(("format".to_owned(), TomlValue::Word(format)));
                 }
                 table
             }
             // It says nothing there.
-            "errors" => Table::new(),
+            "errors" => TomlTable::new(),
             _ => self.parts(self.form.arguments, words)?,
         };
         self.table.extend(table);
@@ -157,31 +157,31 @@ impl Draft<'_> {
     /// Writes a line that has no key of its own; gives the words that are left.
     fn other<'w>(
         &mut self,
-        found: Option<&Property>,
+        found: Option<&PropertyForm>,
         name: &Token,
         rest: &'w [Token],
     ) -> Option<&'w [Token]> {
         let mut properties = self.form.properties.iter();
         if let Some(lines) = properties.find(|one| matches!(one.value, Kind::Lines)) {
             let line = line_of(std::iter::once(name).chain(rest))?;
-            self.put(lines.key?, Value::Lines(vec![line]));
+            self.put(lines.key?, TomlValue::Lines(vec![line]));
             return Some(&[]);
         }
         let mut arguments = self.form.arguments.iter();
-        let argument = arguments.find(|part| Some(part.key) == found.map(Property::name));
+        let argument = arguments.find(|part| Some(part.key) == found.map(PropertyForm::name));
         // What is accepted, and no property, does nothing.
         if let Some(argument) = argument {
             // It says the same as the argument of its name.
             let (word, others) = rest.split_first()?;
-            self.put(argument.key, Value::Word(word.text.clone()));
+            self.put(argument.key, TomlValue::Word(word.text.clone()));
             return Some(others);
         }
         Some(&[])
     }
 
     /// Writes a property; gives the words that are none of its own.
-    fn property<'w>(&mut self, property: &Property, words: &'w [Token]) -> Option<&'w [Token]> {
-        let keys = keys_of(property);
+    fn property<'w>(&mut self, property: &PropertyForm, words: &'w [Token]) -> Option<&'w [Token]> {
+        let keys = property_keys(property);
         let key = keys.first()?;
         let all = || texts(words);
         let mut rest: &[Token] = &[];
@@ -189,7 +189,7 @@ impl Draft<'_> {
             Kind::None | Kind::Lines => return None,
             Kind::Flag => {
                 rest = words;
-                Value::Flag(true)
+                TomlValue::Flag(true)
             }
             Kind::Switch | Kind::Word => {
                 let (word, others) = words.split_first()?;
@@ -197,8 +197,8 @@ impl Draft<'_> {
                 let mut choices = property.choices();
                 let choice = choices.position(|choice| choice == word.text);
                 match (property.value, choice) {
-                    (Kind::Switch, Some(at)) => Value::Flag(at == 0),
-                    _ => Value::Word(word.text.clone()),
+                    (Kind::Switch, Some(at)) => TomlValue::Flag(at == 0),
+                    _ => TomlValue::Word(word.text.clone()),
                 }
             }
             Kind::Words if property.name() == "expr" => {
@@ -207,67 +207,68 @@ impl Draft<'_> {
                 // All of several have to be true.
                 let mut before = self.table.iter().filter(|(own, _)| own == key);
                 match before.next() {
-                    Some((_, Value::Word(other))) => {
-                        Value::Word(view::together([other.as_str(), &condition]))
+                    Some((_, TomlValue::Word(other))) => {
+                        TomlValue::Word(view::join_conditions([other.as_str(), &condition]))
                     }
-                    _ => Value::Word(condition),
+                    _ => TomlValue::Word(condition),
                 }
             }
-            Kind::Words => Value::Words(all()),
-            Kind::Zones if words.is_empty() => Value::Flag(true),
-            Kind::Zones => Value::Words(all()),
+            Kind::Words => TomlValue::Words(all()),
+            Kind::Zones if words.is_empty() => TomlValue::Flag(true),
+            Kind::Zones => TomlValue::Words(all()),
             Kind::Choice => {
                 let (choice, words) = words.split_first()?;
                 let at = property.choices().position(|one| one == choice.text)?;
-                self.put(keys.get(at)?, Value::Words(texts(words)));
+                self.put(keys.get(at)?, TomlValue::Words(texts(words)));
                 return Some(rest);
             }
-            Kind::Table(_) if words.is_empty() => Value::Flag(true),
-            Kind::Table(parts) => Value::Table(self.parts(parts, words)?),
-            Kind::Tables(parts) => Value::Tables(vec![self.parts(parts, words)?]),
+            Kind::Table(_) if words.is_empty() => TomlValue::Flag(true),
+            Kind::Table(parts) => TomlValue::Table(self.parts(parts, words)?),
+            Kind::Tables(parts) => TomlValue::Tables(vec![self.parts(parts, words)?]),
         };
         self.put(key, value);
         Some(rest)
     }
 
     /// Gives words to the parts that they are.
-    fn parts(&self, parts: &[Part], words: &[Token]) -> Option<Table> {
+    fn parts(&self, parts: &[ArgumentForm], words: &[Token]) -> Option<TomlTable> {
         let named = |word: &Token| {
             let mut parts = parts.iter();
             parts.find(|part| {
-                matches!(part.word, PartWord::Named | PartWord::Flag)
+                matches!(part.word, ArgumentKind::Named | ArgumentKind::Flag)
                     && !word.literal
                     && part.key.replace('-', "_") == word.text
             })
         };
-        let is_by_place = |part: &&Part| matches!(part.word, PartWord::One | PartWord::Several);
-        let mut by_place = parts.iter().filter(is_by_place);
-        let mut table = Table::new();
+        let is_positional =
+            |part: &&ArgumentForm| matches!(part.word, ArgumentKind::One | ArgumentKind::Several);
+        let mut positional = parts.iter().filter(is_positional);
+        let mut table = TomlTable::new();
         let (mut before, mut rest) = ("", words);
         while let Some((word, others)) = rest.split_first() {
             let (part, value) = if let Some(part) = named(word) {
                 rest = others;
-                if part.word == PartWord::Flag {
-                    (part, Value::Flag(true))
+                if part.word == ArgumentKind::Flag {
+                    (part, TomlValue::Flag(true))
                 } else {
                     let (word, others) = rest.split_first()?;
                     rest = others;
-                    (part, Value::Word(word.text.clone()))
+                    (part, TomlValue::Word(word.text.clone()))
                 }
             } else {
                 // The directive ignores surplus words. If it does not, the caller finds that
                 // the table means something else.
-                let Some(part) = by_place.find(|part| self.takes(part, word, before)) else {
+                let Some(part) = positional.find(|part| self.accepts(part, word, before)) else {
                     break;
                 };
-                if part.word == PartWord::One {
+                if part.word == ArgumentKind::One {
                     rest = others;
-                    (part, Value::Word(word.text.clone()))
+                    (part, TomlValue::Word(word.text.clone()))
                 } else {
                     let end = rest.iter().position(|word| named(word).is_some());
                     let (own, others) = rest.split_at(end.unwrap_or(rest.len()));
                     rest = others;
-                    (part, Value::Words(texts(own)))
+                    (part, TomlValue::Words(texts(own)))
                 }
             };
             before = &word.text;
@@ -277,37 +278,41 @@ impl Draft<'_> {
     }
 
     /// Whether a word is the part, which may have been left out.
-    fn takes(&self, part: &Part, word: &Token, before: &str) -> bool {
+    fn accepts(&self, part: &ArgumentForm, word: &Token, before: &str) -> bool {
         match (self.form.name(), part.key) {
             // A number or a duration, and no zone.
-            ("cache", "ttl") if self.table.is_empty() && part.missing == Missing::Nothing => {
-                cache::is_ttl(&self.replaced(word))
+            ("cache", "ttl")
+                if self.table.is_empty() && part.missing == ArgumentFallback::Nothing =>
+            {
+                cache::is_ttl(&self.expanded(word))
             }
             ("cache", "duration") => !matches!(word.text.as_str(), "immediate" | "verify"),
             _ => match part.missing {
-                Missing::After(other, _) => before == other,
+                ArgumentFallback::After(other, _) => before == other,
                 _ => true,
             },
         }
     }
 
     /// What a word says in this environment.
-    fn replaced(&self, word: &Token) -> String {
-        let words = expand_all(vec![word.clone()], self.env, &mut Sink::default());
+    fn expanded(&self, word: &Token) -> String {
+        let words = expand_all(vec![word.clone()], self.env, &mut Diagnostics::default());
         texts(&words).join(" ")
     }
 
     /// Adds a value to the table, or to the value that is there.
-    fn put(&mut self, key: &str, value: Value) {
-        let same = |(own, _): &&mut (String, Value)| own == key;
+    fn put(&mut self, key: &str, value: TomlValue) {
+        let same = |(own, _): &&mut (String, TomlValue)| own == key;
         let Some((_, there)) = self.table.iter_mut().find(same) else {
             self.table.push((key.to_owned(), value));
             return;
         };
         match (there, value) {
-            (Value::Lines(there), Value::Lines(more)) => there.extend(more),
-            (Value::Tables(there), Value::Tables(more)) => there.extend(more),
-            (Value::Words(there), Value::Words(more)) if self.repeated == Repeated::AllCount => {
+            (TomlValue::Lines(there), TomlValue::Lines(more)) => there.extend(more),
+            (TomlValue::Tables(there), TomlValue::Tables(more)) => there.extend(more),
+            (TomlValue::Words(there), TomlValue::Words(more))
+                if self.repeated == RepeatPolicy::Combine =>
+            {
                 there.extend(more);
             }
             (there, value) => *there = value,

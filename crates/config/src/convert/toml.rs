@@ -2,33 +2,33 @@
 
 use std::fmt::Write as _;
 
-use crate::convert::table::Table;
-use crate::convert::table::Value;
-use crate::form::Form;
-use crate::form::Shape;
+use crate::convert::table::TomlTable;
+use crate::convert::table::TomlValue;
+use crate::form::DirectiveForm;
+use crate::form::TomlShape;
 use crate::token::Token;
 
 /// A server.
 #[derive(Clone, Debug)]
-pub(super) struct Server {
+pub(super) struct TomlServer {
     /// Its zones, with their ports.
     zones: Vec<String>,
     /// Its directives.
-    pub(super) entries: Vec<Entry>,
+    pub(super) entries: Vec<TomlEntry>,
 }
 
 /// A directive, with each time that it is there.
 #[derive(Clone, Debug)]
-pub(super) struct Entry {
+pub(super) struct TomlEntry {
     /// How it is written.
-    pub(super) form: &'static Form,
+    pub(super) form: &'static DirectiveForm,
     /// Its tables.
-    pub(super) tables: Vec<Table>,
+    pub(super) tables: Vec<TomlTable>,
 }
 
 // === impl Server ===
 
-impl Server {
+impl TomlServer {
     /// A server without directives.
     pub(super) fn new(keys: &[Token]) -> Self {
         Self {
@@ -40,7 +40,7 @@ impl Server {
 
 // === impl Entry ===
 
-impl Entry {
+impl TomlEntry {
     /// Name of the directive.
     pub(super) fn name(&self) -> &'static str {
         self.form.name()
@@ -48,39 +48,40 @@ impl Entry {
 
     /// Whether it stands outside of the servers.
     pub(super) fn is_for_process(&self) -> bool {
-        self.form.shape == Shape::Process
+        self.form.shape == TomlShape::Process
     }
 
     /// Whether it gets a table of its own.
     fn has_heading(&self) -> bool {
-        let is_long = |table: &Table| {
-            let is_list = |value: &Value| matches!(value, Value::Lines(_) | Value::Tables(_));
+        let is_long = |table: &TomlTable| {
+            let is_list =
+                |value: &TomlValue| matches!(value, TomlValue::Lines(_) | TomlValue::Tables(_));
             let mut values = table.iter().map(|(_, value)| value);
-            values.any(is_list) || inline(table).len() > WIDTH - self.form.name().len()
+            values.any(is_list) || inline(table).len() > MAX_WIDTH - self.form.name().len()
         };
         match self.form.shape {
-            Shape::Table | Shape::Process => self
+            TomlShape::Table | TomlShape::Process => self
                 .tables
                 .iter()
                 .any(|table| table.len() > 1 || is_long(table)),
-            Shape::Tables => true,
-            Shape::Lines | Shape::Arguments => false,
+            TomlShape::Tables => true,
+            TomlShape::Lines | TomlShape::Arguments => false,
         }
     }
 
     /// Writes the keys of a server that it is.
-    fn keys(&self, into: &mut String) {
+    fn write_keys(&self, into: &mut String) {
         let name = self.form.name();
         match self.form.shape {
-            Shape::Lines => {
+            TomlShape::Lines => {
                 let lines = self.tables.iter().flatten();
                 let lines = lines.filter_map(|(_, value)| match value {
-                    Value::Word(line) => Some(line.clone()),
+                    TomlValue::Word(line) => Some(line.clone()),
                     _ => None,
                 });
-                key(name, &Value::Lines(lines.collect()), into);
+                key(name, &TomlValue::Lines(lines.collect()), into);
             }
-            Shape::Arguments => {
+            TomlShape::Arguments => {
                 for (own, value) in self.tables.iter().flatten() {
                     let own = match own == name {
                         true => own.clone(),
@@ -92,8 +93,8 @@ impl Entry {
             _ => {
                 for table in &self.tables {
                     let value = match table.is_empty() {
-                        true => Value::Flag(true),
-                        false => Value::Table(table.clone()),
+                        true => TomlValue::Flag(true),
+                        false => TomlValue::Table(table.clone()),
                     };
                     key(name, &value, into);
                 }
@@ -102,11 +103,11 @@ impl Entry {
     }
 
     /// Writes its tables. `path` is where they stand.
-    fn headings(&self, path: &str, into: &mut String) {
+    fn write_tables(&self, path: &str, into: &mut String) {
         let name = self.form.name();
         for table in &self.tables {
             let heading = match self.form.shape {
-                Shape::Tables => format!("[[{path}{name}]]"),
+                TomlShape::Tables => format!("[[{path}{name}]]"),
                 _ => format!("[{path}{name}]"),
             };
             into.push_str(&format!("\n{heading}\n"));
@@ -118,51 +119,51 @@ impl Entry {
 }
 
 /// Writes a file.
-pub(super) fn write(process: &[Entry], servers: &[Server]) -> String {
+pub(super) fn write(process: &[TomlEntry], servers: &[TomlServer]) -> String {
     let mut text = String::new();
-    section(process, "", &mut text);
+    write_section(process, "", &mut text);
     for server in servers {
         if !text.is_empty() {
             text.push('\n');
         }
         text.push_str("[[server]]\n");
-        key("zones", &Value::Words(server.zones.clone()), &mut text);
-        section(&server.entries, "server.", &mut text);
+        key("zones", &TomlValue::Words(server.zones.clone()), &mut text);
+        write_section(&server.entries, "server.", &mut text);
     }
     text
 }
 
 /// Writes directives: the keys have to come before the tables.
-fn section(entries: &[Entry], path: &str, into: &mut String) {
-    let (tables, keys): (Vec<&Entry>, Vec<&Entry>) =
+fn write_section(entries: &[TomlEntry], path: &str, into: &mut String) {
+    let (tables, keys): (Vec<&TomlEntry>, Vec<&TomlEntry>) =
         entries.iter().partition(|entry| entry.has_heading());
     for entry in keys {
-        entry.keys(into);
+        entry.write_keys(into);
     }
     for entry in tables {
-        entry.headings(path, into);
+        entry.write_tables(path, into);
     }
 }
 
 /// Writes a key with its value.
-fn key(key: &str, value: &Value, into: &mut String) {
+fn key(key: &str, value: &TomlValue, into: &mut String) {
     // Writing to a string does not fail.
-    let _ = writeln!(into, "{key} = {}", shown(value, key.len() + 3));
+    let _ = writeln!(into, "{key} = {}", format_value(value, key.len() + 3));
 }
 
 /// A value behind so many characters.
-fn shown(value: &Value, before: usize) -> String {
+fn format_value(value: &TomlValue, before: usize) -> String {
     let items = match value {
-        Value::Flag(yes) => return yes.to_string(),
-        Value::Word(word) => return number(word).unwrap_or_else(|| quoted(word)),
-        Value::Table(table) => return inline(table),
-        Value::Words(words) | Value::Lines(words) => {
+        TomlValue::Flag(yes) => return yes.to_string(),
+        TomlValue::Word(word) => return number(word).unwrap_or_else(|| quoted(word)),
+        TomlValue::Table(table) => return inline(table),
+        TomlValue::Words(words) | TomlValue::Lines(words) => {
             words.iter().map(|word| quoted(word)).collect()
         }
-        Value::Tables(tables) => tables.iter().map(inline).collect::<Vec<_>>(),
+        TomlValue::Tables(tables) => tables.iter().map(inline).collect::<Vec<_>>(),
     };
-    let is_long = before + line(&items).len() > WIDTH;
-    let is_by_line = items.len() > 1 && matches!(value, Value::Lines(_) | Value::Tables(_));
+    let is_long = before + line(&items).len() > MAX_WIDTH;
+    let is_by_line = items.len() > 1 && matches!(value, TomlValue::Lines(_) | TomlValue::Tables(_));
     if is_long || is_by_line {
         let items = items.iter().map(|item| format!("    {item},\n"));
         return format!("[\n{}]", items.collect::<String>());
@@ -176,10 +177,10 @@ fn line(items: &[String]) -> String {
 }
 
 /// A table on a line.
-fn inline(table: &Table) -> String {
+fn inline(table: &TomlTable) -> String {
     let pairs = table
         .iter()
-        .map(|(key, value)| format!("{key} = {}", shown(value, 0)));
+        .map(|(key, value)| format!("{key} = {}", format_value(value, 0)));
     format!("{{ {} }}", pairs.collect::<Vec<_>>().join(", "))
 }
 
@@ -195,4 +196,4 @@ fn quoted(text: &str) -> String {
 }
 
 /// So long may a line be.
-const WIDTH: usize = 100;
+const MAX_WIDTH: usize = 100;

@@ -6,28 +6,28 @@ use portolan_proto::Rtype;
 
 use crate::diagnostic::ConfigError;
 use crate::directive::loadbalance::network;
-use crate::form::Form;
-use crate::form::Part;
-use crate::form::Property;
-use crate::form::Shape;
+use crate::form::ArgumentForm;
+use crate::form::DirectiveForm;
+use crate::form::PropertyForm;
+use crate::form::TomlShape;
 use crate::mnemonic;
 use crate::position::Located;
-use crate::scope::Scope;
-use crate::token::Directive;
+use crate::scope::DirectiveScope;
+use crate::token::RawDirective;
 use crate::token::Token;
-use crate::words::Words;
+use crate::words::ArgumentCursor;
 use crate::zone::list;
 
 /// How it is written.
-pub(crate) const FORM: Form = Form::new("acl [ZONES...]")
-    .shaped(Shape::Tables)
-    .arguments(&[Part::words("zones")])
+pub(crate) const FORM: DirectiveForm = DirectiveForm::new("acl [ZONES...]")
+    .shaped(TomlShape::Tables)
+    .arguments(&[ArgumentForm::words("zones")])
     .properties(&[
-        Property::line("allow [type TYPE...] [net RANGE...]"),
-        Property::line("block [type TYPE...] [net RANGE...]"),
-        Property::line("filter [type TYPE...] [net RANGE...]"),
-        Property::line("drop [type TYPE...] [net RANGE...]"),
-        Property::lines("", "rules"),
+        PropertyForm::line("allow [type TYPE...] [net RANGE...]"),
+        PropertyForm::line("block [type TYPE...] [net RANGE...]"),
+        PropertyForm::line("filter [type TYPE...] [net RANGE...]"),
+        PropertyForm::line("drop [type TYPE...] [net RANGE...]"),
+        PropertyForm::lines("", "rules"),
     ]);
 
 /// What is done about questions for some names.
@@ -69,10 +69,13 @@ pub(crate) fn note(rule: &Acl) -> String {
 }
 
 /// Reads the occurrences of `acl`.
-pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Located<Acl>> {
+pub(crate) fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Vec<Located<Acl>> {
     let mut rules = Vec::with_capacity(written.len());
     for directive in written {
-        let mut words = Words::arguments(scope.plugin, directive);
+        let mut words = ArgumentCursor::arguments(scope.plugin, directive);
         let tokens = words.rest();
         let zones = scope.zones_or_own(&words, tokens);
         let mut policies = Vec::new();
@@ -80,7 +83,7 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Locate
             policies.push(read_policy(words)?);
             Ok(())
         });
-        if let Some(zones) = scope.sink.keep(zones) {
+        if let Some(zones) = scope.sink.ok_or_record(zones) {
             let rule = Acl { zones, policies };
             rules.push(Located::new(rule, &directive.name.position));
         }
@@ -89,7 +92,7 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Locate
 }
 
 /// Reads `ACTION [type TYPE...] [net RANGE...]`.
-fn read_policy(words: &mut Words<'_>) -> Result<AclPolicy, ConfigError> {
+fn read_policy(words: &mut ArgumentCursor<'_>) -> Result<AclPolicy, ConfigError> {
     let Some(action) = AclAction::parse(&words.current().text) else {
         let word = &words.current().text;
         let message =
@@ -107,7 +110,7 @@ fn read_policy(words: &mut Words<'_>) -> Result<AclPolicy, ConfigError> {
         }
         match section.text.to_ascii_lowercase().as_str() {
             "type" => {
-                for token in section_of(words)? {
+                for token in read_section(words)? {
                     let found = mnemonic::record_type(&token.text).ok_or_else(|| {
                         words.error_at(token, format!("invalid RR type {}", token.text))
                     })?;
@@ -115,7 +118,7 @@ fn read_policy(words: &mut Words<'_>) -> Result<AclPolicy, ConfigError> {
                 }
             }
             "net" => {
-                for token in section_of(words)? {
+                for token in read_section(words)? {
                     policy.networks.push(network(words, token)?);
                 }
             }
@@ -130,7 +133,7 @@ fn read_policy(words: &mut Words<'_>) -> Result<AclPolicy, ConfigError> {
 }
 
 /// Reads the name of a section and its words; none of them if one is `*`.
-fn section_of<'a>(words: &mut Words<'a>) -> Result<Vec<&'a Token>, ConfigError> {
+fn read_section<'a>(words: &mut ArgumentCursor<'a>) -> Result<Vec<&'a Token>, ConfigError> {
     let name = words.expect()?;
     let ends = |token: &Token| {
         let text = token.text.to_ascii_lowercase();

@@ -1,12 +1,12 @@
 //! `any`: questions of type ANY get one small record.
 
-use crate::form::Form;
+use crate::form::DirectiveForm;
 use crate::position::Located;
-use crate::scope::Scope;
-use crate::token::Directive;
+use crate::scope::DirectiveScope;
+use crate::token::RawDirective;
 
 /// How it is written.
-pub(crate) const FORM: Form = Form::new("any");
+pub(crate) const FORM: DirectiveForm = DirectiveForm::new("any");
 
 /// What it does for queries.
 pub(crate) fn note((): &()) -> String {
@@ -14,7 +14,10 @@ pub(crate) fn note((): &()) -> String {
 }
 
 /// Reads the occurrences of `any`.
-pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Located<()>> {
+pub(crate) fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Option<Located<()>> {
     for directive in written {
         scope.warn_of_arguments(directive);
         scope.ignore_properties(directive);

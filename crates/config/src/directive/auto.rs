@@ -6,34 +6,34 @@ use std::time::Duration;
 use portolan_proto::Name;
 
 use crate::diagnostic::ConfigError;
-use crate::diagnostic::Extent;
+use crate::diagnostic::IgnoredExtent;
 use crate::directive::file::DEFAULT_RELOAD;
 use crate::directive::file::read_reload;
-use crate::form::Form;
-use crate::form::Part;
-use crate::form::Property;
-use crate::form::Shape;
+use crate::form::ArgumentForm;
+use crate::form::DirectiveForm;
+use crate::form::PropertyForm;
+use crate::form::TomlShape;
 use crate::pattern;
 use crate::position::Located;
-use crate::scope::Scope;
-use crate::token::Directive;
+use crate::scope::DirectiveScope;
+use crate::token::RawDirective;
 use crate::token::Token;
-use crate::words::Words;
+use crate::words::ArgumentCursor;
 
 /// How it is written.
-pub(crate) const FORM: Form = Form::new("auto [ZONES...]")
-    .shaped(Shape::Tables)
-    .arguments(&[Part::words("zones")])
+pub(crate) const FORM: DirectiveForm = DirectiveForm::new("auto [ZONES...]")
+    .shaped(TomlShape::Tables)
+    .arguments(&[ArgumentForm::words("zones")])
     .properties(&[
-        Property::table(
+        PropertyForm::table(
             "directory DIRECTORY [REGEXP TEMPLATE]",
             &[
-                Part::word("path"),
-                Part::word("pattern"),
-                Part::word("template"),
+                ArgumentForm::word("path"),
+                ArgumentForm::word("pattern"),
+                ArgumentForm::word("template"),
             ],
         ),
-        Property::word("reload DURATION"),
+        PropertyForm::word("reload DURATION"),
     ]);
 
 /// A directory of zone files.
@@ -54,17 +54,20 @@ pub struct ZoneDirectory {
 }
 
 /// Reads the occurrences of `auto`.
-pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Located<ZoneDirectory>> {
+pub(crate) fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Vec<Located<ZoneDirectory>> {
     let mut directories = Vec::with_capacity(written.len());
     for directive in written {
-        let words = &mut Words::arguments(scope.plugin, directive);
+        let words = &mut ArgumentCursor::arguments(scope.plugin, directive);
         let zones = words.rest();
         let zones = scope.zones_or_own(words, zones);
         let mut auto = ZoneDirectory {
             path: PathBuf::new(),
             pattern: r"db\.(.*)".to_owned(),
             template: "{1}".to_owned(),
-            zones: scope.sink.keep(zones).unwrap_or_default(),
+            zones: scope.sink.ok_or_record(zones).unwrap_or_default(),
             reload: Some(DEFAULT_RELOAD),
         };
         scope.properties(directive, |words, scope| {
@@ -85,7 +88,7 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Locate
         if auto.path.as_os_str().is_empty() {
             let message = "'auto' has no directory and serves no zones: remove it, or write \
                            'directory DIRECTORY' into its braces";
-            scope.warn_ignored(&directive.name, Extent::Whole, message);
+            scope.warn_ignored(&directive.name, IgnoredExtent::Whole, message);
             continue;
         }
         directories.push(Located::new(auto, &directive.name.position));
@@ -95,8 +98,8 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Locate
 
 /// Reads `DIRECTORY [REGEXP TEMPLATE]`.
 fn read_directory(
-    words: &mut Words<'_>,
-    scope: &mut Scope<'_>,
+    words: &mut ArgumentCursor<'_>,
+    scope: &mut DirectiveScope<'_>,
     auto: &mut ZoneDirectory,
 ) -> Result<(), ConfigError> {
     let directory = words.expect()?;
@@ -121,7 +124,7 @@ fn read_directory(
 }
 
 /// Warns about a template that uses no group, or one that the expression does not have.
-fn warn_about_template(scope: &mut Scope<'_>, template: &Token, groups: usize) {
+fn warn_about_template(scope: &mut DirectiveScope<'_>, template: &Token, groups: usize) {
     let parts = template.text.split('{').skip(1);
     let numbers = parts.filter_map(|part| part.split_once('}')?.0.parse::<usize>().ok());
     let message = match numbers.max() {

@@ -4,21 +4,21 @@ use std::fmt;
 use std::net::IpAddr;
 
 use crate::diagnostic::ConfigError;
-use crate::form::Form;
-use crate::form::Part;
-use crate::form::Property;
-use crate::form::Shape;
+use crate::form::ArgumentForm;
+use crate::form::DirectiveForm;
+use crate::form::PropertyForm;
+use crate::form::TomlShape;
 use crate::position::Located;
-use crate::scope::Scope;
-use crate::token::Directive;
+use crate::scope::DirectiveScope;
+use crate::token::RawDirective;
 use crate::token::Token;
-use crate::words::Words;
+use crate::words::ArgumentCursor;
 
 /// How it is written.
-pub(crate) const FORM: Form = Form::new("bind ADDRESS|INTERFACE...")
-    .shaped(Shape::Arguments)
-    .arguments(&[Part::words("bind")])
-    .properties(&[Property::words("except ADDRESS|INTERFACE...")]);
+pub(crate) const FORM: DirectiveForm = DirectiveForm::new("bind ADDRESS|INTERFACE...")
+    .shaped(TomlShape::Arguments)
+    .arguments(&[ArgumentForm::words("bind")])
+    .properties(&[PropertyForm::words("except ADDRESS|INTERFACE...")]);
 
 /// One `bind` of a server block. Several add up.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,13 +63,16 @@ impl fmt::Display for BindTarget {
 }
 
 /// Reads the occurrences of `bind`.
-pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Located<Bind>> {
+pub(crate) fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Vec<Located<Bind>> {
     written
         .iter()
         .map(|directive| {
-            let mut words = Words::arguments(scope.plugin, directive);
+            let mut words = ArgumentCursor::arguments(scope.plugin, directive);
             let addresses = targets(&mut words);
-            let addresses = scope.sink.keep(addresses).unwrap_or_default();
+            let addresses = scope.sink.ok_or_record(addresses).unwrap_or_default();
             let mut bind = Bind {
                 addresses,
                 except: Vec::new(),
@@ -87,16 +90,16 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Locate
 }
 
 /// Reads the targets that are left.
-fn targets(words: &mut Words<'_>) -> Result<Vec<BindTarget>, ConfigError> {
+fn targets(words: &mut ArgumentCursor<'_>) -> Result<Vec<BindTarget>, ConfigError> {
     words
-        .some()?
+        .expect_rest()?
         .iter()
         .map(|token| target(words, token))
         .collect()
 }
 
 /// The target a word says.
-fn target(words: &Words<'_>, token: &Token) -> Result<BindTarget, ConfigError> {
+fn target(words: &ArgumentCursor<'_>, token: &Token) -> Result<BindTarget, ConfigError> {
     let text = token.text.as_str();
     let (address, scope) = match text.split_once('%') {
         Some((address, scope)) => (address, Some(scope.to_owned())),

@@ -1,15 +1,16 @@
 //! `bufsize`: how large responses over UDP may be.
 
 use crate::diagnostic::ConfigError;
-use crate::form::Form;
-use crate::form::Part;
+use crate::form::ArgumentForm;
+use crate::form::DirectiveForm;
 use crate::position::Located;
-use crate::scope::Scope;
-use crate::token::Directive;
-use crate::words::Words;
+use crate::scope::DirectiveScope;
+use crate::token::RawDirective;
+use crate::words::ArgumentCursor;
 
 /// How it is written.
-pub(crate) const FORM: Form = Form::new("bufsize [OCTETS]").arguments(&[Part::word("octets")]);
+pub(crate) const FORM: DirectiveForm =
+    DirectiveForm::new("bufsize [OCTETS]").arguments(&[ArgumentForm::word("octets")]);
 
 /// What it does for queries.
 pub(crate) fn note(octets: &u16) -> String {
@@ -17,23 +18,26 @@ pub(crate) fn note(octets: &u16) -> String {
 }
 
 /// Reads the occurrences of `bufsize`.
-pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Located<u16>> {
+pub(crate) fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Option<Located<u16>> {
     let directive = scope.last(written)?;
-    let octets = read(&mut Words::arguments(scope.plugin, directive));
+    let octets = read(&mut ArgumentCursor::arguments(scope.plugin, directive));
     scope.ignore_properties(directive);
-    let octets = scope.sink.keep(octets)?;
+    let octets = scope.sink.ok_or_record(octets)?;
     Some(Located::new(octets, &directive.name.position))
 }
 
 /// Reads `[OCTETS]`.
-fn read(words: &mut Words<'_>) -> Result<u16, ConfigError> {
-    if words.left() == 0 {
-        return Ok(DEFAULT);
+fn read(words: &mut ArgumentCursor<'_>) -> Result<u16, ConfigError> {
+    if words.remaining() == 0 {
+        return Ok(DEFAULT_SIZE);
     }
     let octets: u16 = words.count("bufsize")?;
-    if !RANGE.contains(&octets) {
-        let (least, most) = (RANGE.start(), RANGE.end());
-        let message = format!("bufsize must be within {least} - {most}: {octets}");
+    if !SIZE_RANGE.contains(&octets) {
+        let (min, max) = (SIZE_RANGE.start(), SIZE_RANGE.end());
+        let message = format!("bufsize must be within {min} - {max}: {octets}");
         return Err(words.error(message));
     }
     words.end()?;
@@ -41,7 +45,7 @@ fn read(words: &mut Words<'_>) -> Result<u16, ConfigError> {
 }
 
 /// What passes every path in one piece (RFC 9715).
-const DEFAULT: u16 = 1232;
+const DEFAULT_SIZE: u16 = 1232;
 
 /// What a client may be told to take (RFC 6891 §6.2.5).
-const RANGE: std::ops::RangeInclusive<u16> = 512..=4096;
+const SIZE_RANGE: std::ops::RangeInclusive<u16> = 512..=4096;

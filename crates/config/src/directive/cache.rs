@@ -5,77 +5,77 @@ use std::time::Duration;
 use portolan_proto::Name;
 
 use crate::diagnostic::ConfigError;
-use crate::diagnostic::Extent;
+use crate::diagnostic::IgnoredExtent;
 use crate::duration::SignedDuration;
-use crate::form::Form;
-use crate::form::Missing;
-use crate::form::Part;
-use crate::form::Property;
+use crate::form::ArgumentFallback;
+use crate::form::ArgumentForm;
+use crate::form::DirectiveForm;
+use crate::form::PropertyForm;
 use crate::position::Located;
-use crate::scope::Scope;
-use crate::token::Directive;
+use crate::scope::DirectiveScope;
+use crate::token::RawDirective;
 use crate::token::Token;
-use crate::words::Words;
+use crate::words::ArgumentCursor;
 use crate::words::parse_integer;
 
 /// How it is written.
-pub(crate) const FORM: Form = Form::new("cache [TTL] [ZONES...]")
-    .arguments(&[Part::word("ttl"), Part::words("zones")])
+pub(crate) const FORM: DirectiveForm = DirectiveForm::new("cache [TTL] [ZONES...]")
+    .arguments(&[ArgumentForm::word("ttl"), ArgumentForm::words("zones")])
     .properties(&[
-        Property::table("success CAPACITY [TTL] [MINTTL]", SUCCESS_PARTS),
-        Property::table("denial CAPACITY [TTL] [MINTTL]", DENIAL_PARTS),
-        Property::word("max_size SIZE"),
-        Property::table("prefetch AMOUNT [DURATION] [PERCENTAGE%]", PREFETCH_PARTS),
-        Property::table(
+        PropertyForm::table("success CAPACITY [TTL] [MINTTL]", SUCCESS_PARTS),
+        PropertyForm::table("denial CAPACITY [TTL] [MINTTL]", DENIAL_PARTS),
+        PropertyForm::word("max_size SIZE"),
+        PropertyForm::table("prefetch AMOUNT [DURATION] [PERCENTAGE%]", PREFETCH_PARTS),
+        PropertyForm::table(
             "serve_stale [DURATION] [immediate [REPLY_TTL [RECHECK]] | verify [TIMEOUT [REPLY_TTL [RECHECK]]]]",
             SERVE_STALE_PARTS,
         ),
-        Property::word("serve_stale_policy prefer_positive"),
-        Property::word("servfail DURATION"),
-        Property::choice("disable success|denial [ZONES...]"),
-        Property::flag("keepttl"),
-        Property::flag("flush_on_reload"),
+        PropertyForm::word("serve_stale_policy prefer_positive"),
+        PropertyForm::word("servfail DURATION"),
+        PropertyForm::choice("disable success|denial [ZONES...]"),
+        PropertyForm::flag("keepttl"),
+        PropertyForm::flag("flush_on_reload"),
     ]);
 
 /// `success` in TOML.
-const SUCCESS_PARTS: &[Part] = &[
-    Part::word("capacity").or(Missing::Default("9984")),
-    Part::word("ttl").or(Missing::Argument("ttl", "3600")),
-    Part::word("min-ttl"),
+const SUCCESS_PARTS: &[ArgumentForm] = &[
+    ArgumentForm::word("capacity").or(ArgumentFallback::Default("9984")),
+    ArgumentForm::word("ttl").or(ArgumentFallback::Argument("ttl", "3600")),
+    ArgumentForm::word("min-ttl"),
 ];
 
 /// `denial` in TOML.
-const DENIAL_PARTS: &[Part] = &[
-    Part::word("capacity").or(Missing::Default("9984")),
-    Part::word("ttl").or(Missing::Argument("ttl", "1800")),
-    Part::word("min-ttl"),
+const DENIAL_PARTS: &[ArgumentForm] = &[
+    ArgumentForm::word("capacity").or(ArgumentFallback::Default("9984")),
+    ArgumentForm::word("ttl").or(ArgumentFallback::Argument("ttl", "1800")),
+    ArgumentForm::word("min-ttl"),
 ];
 
 /// `prefetch` in TOML.
-const PREFETCH_PARTS: &[Part] = &[
-    Part::word("amount").or(Missing::Default("")),
-    Part::word("duration").or(Missing::Default("1m")),
-    Part::word("percentage"),
+const PREFETCH_PARTS: &[ArgumentForm] = &[
+    ArgumentForm::word("amount").or(ArgumentFallback::Default("")),
+    ArgumentForm::word("duration").or(ArgumentFallback::Default("1m")),
+    ArgumentForm::word("percentage"),
 ];
 
 /// `serve_stale` in TOML.
-const SERVE_STALE_PARTS: &[Part] = &[
-    Part::word("duration").or(Missing::Default("1h")),
-    Part::word("refresh").or(Missing::Default("immediate")),
-    Part::word("timeout").or(Missing::After("verify", "0s")),
-    Part::word("ttl").or(Missing::Default("auto")),
-    Part::word("recheck"),
+const SERVE_STALE_PARTS: &[ArgumentForm] = &[
+    ArgumentForm::word("duration").or(ArgumentFallback::Default("1h")),
+    ArgumentForm::word("refresh").or(ArgumentFallback::Default("immediate")),
+    ArgumentForm::word("timeout").or(ArgumentFallback::After("verify", "0s")),
+    ArgumentForm::word("ttl").or(ArgumentFallback::Default("auto")),
+    ArgumentForm::word("recheck"),
 ];
 
 /// The cache of a server block.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Cache {
+pub struct CacheSettings {
     /// Names that are cached; by default the block's zones.
     pub zones: Vec<Name>,
     /// Answers that hold what was asked for.
-    pub success: CacheStore,
+    pub success: CacheStoreLimits,
     /// Answers that deny it.
-    pub denial: CacheStore,
+    pub denial: CacheStoreLimits,
     /// So many octets are kept in all, at least 64 KiB. Default: in
     /// proportion to the capacities, 16 MiB for those by default.
     pub max_size: Option<u64>,
@@ -98,7 +98,7 @@ pub struct Cache {
 
 /// One of the two halves of a cache.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct CacheStore {
+pub struct CacheStoreLimits {
     /// So many messages are kept. Default 9984.
     pub capacity: usize,
     /// Longest life in seconds, at least 1. Default 3600, of denials 1800.
@@ -150,17 +150,20 @@ pub enum StaleRefresh {
 }
 
 /// Reads the occurrences of `cache`.
-pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Located<Cache>> {
+pub(crate) fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Option<Located<CacheSettings>> {
     let directive = scope.once(written)?;
-    let mut cache = Cache {
+    let mut cache = CacheSettings {
         zones: Vec::new(),
-        success: CacheStore {
-            capacity: CAPACITY,
+        success: CacheStoreLimits {
+            capacity: DEFAULT_CAPACITY,
             max_ttl: 3600,
             min_ttl: 5,
         },
-        denial: CacheStore {
-            capacity: CAPACITY,
+        denial: CacheStoreLimits {
+            capacity: DEFAULT_CAPACITY,
             max_ttl: 1800,
             min_ttl: 5,
         },
@@ -174,11 +177,11 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Loc
         flush_on_reload: false,
     };
     let arguments = read_arguments(
-        &mut Words::arguments(scope.plugin, directive),
+        &mut ArgumentCursor::arguments(scope.plugin, directive),
         scope,
         &mut cache,
     );
-    scope.sink.keep(arguments);
+    scope.sink.ok_or_record(arguments);
     let mut prefer_positive = None;
     scope.properties(directive, |words, scope| {
         match words.current().text.as_str() {
@@ -194,7 +197,7 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Loc
             Some(serve_stale) => serve_stale.prefer_positive = true,
             None => scope.warn_ignored(
                 &token,
-                Extent::Part,
+                IgnoredExtent::Part,
                 "serve_stale_policy has no effect without serve_stale",
             ),
         }
@@ -204,9 +207,9 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Loc
 
 /// Reads `[TTL] [ZONES…]`.
 fn read_arguments(
-    words: &mut Words<'_>,
-    scope: &mut Scope<'_>,
-    cache: &mut Cache,
+    words: &mut ArgumentCursor<'_>,
+    scope: &mut DirectiveScope<'_>,
+    cache: &mut CacheSettings,
 ) -> Result<(), ConfigError> {
     if let Some(token) = words.peek() {
         let text = &token.text;
@@ -251,9 +254,9 @@ fn ttl_with_unit(text: &str) -> Option<Duration> {
 
 /// Reads one property.
 fn read_property(
-    words: &mut Words<'_>,
-    scope: &mut Scope<'_>,
-    cache: &mut Cache,
+    words: &mut ArgumentCursor<'_>,
+    scope: &mut DirectiveScope<'_>,
+    cache: &mut CacheSettings,
 ) -> Result<(), ConfigError> {
     match words.current().text.as_str() {
         "success" => cache.success = read_store(words, scope, cache.success)?,
@@ -296,13 +299,13 @@ fn read_property(
 
 /// Reads `CAPACITY [TTL] [MINTTL]`.
 fn read_store(
-    words: &mut Words<'_>,
-    scope: &mut Scope<'_>,
-    default: CacheStore,
-) -> Result<CacheStore, ConfigError> {
+    words: &mut ArgumentCursor<'_>,
+    scope: &mut DirectiveScope<'_>,
+    default: CacheStoreLimits,
+) -> Result<CacheStoreLimits, ConfigError> {
     let token = words.expect()?;
     let capacity = scope.clamp(token, words.integer_of(token)?, 0..=u32::MAX);
-    let mut store = CacheStore {
+    let mut store = CacheStoreLimits {
         capacity: usize::try_from(capacity).unwrap_or(usize::MAX),
         ..default
     };
@@ -318,7 +321,7 @@ fn read_store(
 }
 
 /// Reads `SIZE`.
-fn read_max_size(words: &mut Words<'_>) -> Result<u64, ConfigError> {
+fn read_max_size(words: &mut ArgumentCursor<'_>) -> Result<u64, ConfigError> {
     let size = words.size()?;
     if size < MIN_SIZE {
         return Err(words.error(format!(
@@ -331,7 +334,10 @@ fn read_max_size(words: &mut Words<'_>) -> Result<u64, ConfigError> {
 }
 
 /// Reads `AMOUNT [DURATION] [PERCENTAGE%]`.
-fn read_prefetch(words: &mut Words<'_>, scope: &mut Scope<'_>) -> Result<Prefetch, ConfigError> {
+fn read_prefetch(
+    words: &mut ArgumentCursor<'_>,
+    scope: &mut DirectiveScope<'_>,
+) -> Result<Prefetch, ConfigError> {
     let amount = words.count("prefetch amount")?;
     let mut prefetch = Prefetch {
         amount,
@@ -369,7 +375,7 @@ fn read_prefetch(words: &mut Words<'_>, scope: &mut Scope<'_>) -> Result<Prefetc
 }
 
 /// Reads `[WINDOW] [immediate [TTL [RECHECK]] | verify [TIMEOUT [TTL [RECHECK]]]]`.
-fn read_serve_stale(words: &mut Words<'_>) -> Result<Option<ServeStale>, ConfigError> {
+fn read_serve_stale(words: &mut ArgumentCursor<'_>) -> Result<Option<ServeStale>, ConfigError> {
     let mut stale = ServeStale {
         window: Duration::from_secs(3600),
         refresh: StaleRefresh::Immediate,
@@ -421,7 +427,7 @@ fn read_serve_stale(words: &mut Words<'_>) -> Result<Option<ServeStale>, ConfigE
 }
 
 /// Reads `prefer_positive`, in any case, as CoreDNS does.
-fn read_policy(words: &mut Words<'_>) -> Result<(), ConfigError> {
+fn read_policy(words: &mut ArgumentCursor<'_>) -> Result<(), ConfigError> {
     let token = words.expect()?;
     if !token.text.eq_ignore_ascii_case("prefer_positive") {
         return Err(words.error(format!(
@@ -434,9 +440,9 @@ fn read_policy(words: &mut Words<'_>) -> Result<(), ConfigError> {
 
 /// Reads `success|denial [ZONES…]`.
 fn read_disable(
-    words: &mut Words<'_>,
-    scope: &mut Scope<'_>,
-    cache: &mut Cache,
+    words: &mut ArgumentCursor<'_>,
+    scope: &mut DirectiveScope<'_>,
+    cache: &mut CacheSettings,
 ) -> Result<(), ConfigError> {
     let kind = words.expect()?;
     let disabled = match kind.text.as_str() {
@@ -455,8 +461,8 @@ fn read_disable(
 
 /// A TTL in seconds, which must be at least 1.
 fn positive_ttl(
-    words: &Words<'_>,
-    scope: &mut Scope<'_>,
+    words: &ArgumentCursor<'_>,
+    scope: &mut DirectiveScope<'_>,
     token: &Token,
     ttl: i64,
 ) -> Result<u32, ConfigError> {
@@ -468,7 +474,7 @@ fn positive_ttl(
 }
 
 /// A duration of whole seconds.
-fn whole_seconds(words: &Words<'_>, token: &Token) -> Result<u32, ConfigError> {
+fn whole_seconds(words: &ArgumentCursor<'_>, token: &Token) -> Result<u32, ConfigError> {
     let duration = words.duration_of(token, "serve_stale TTL")?;
     u32::try_from(duration.as_secs())
         .ok()
@@ -485,7 +491,7 @@ fn whole_seconds(words: &Words<'_>, token: &Token) -> Result<u32, ConfigError> {
 }
 
 /// Messages a half of the cache keeps by default.
-const CAPACITY: usize = 9984;
+const DEFAULT_CAPACITY: usize = 9984;
 
 /// Octets of the smallest cache.
 const MIN_SIZE: u64 = 64 << 10;

@@ -3,15 +3,16 @@
 use std::time::Duration;
 
 use crate::diagnostic::ConfigError;
-use crate::form::Form;
-use crate::form::Part;
+use crate::form::ArgumentForm;
+use crate::form::DirectiveForm;
 use crate::position::Located;
-use crate::scope::Scope;
-use crate::token::Directive;
-use crate::words::Words;
+use crate::scope::DirectiveScope;
+use crate::token::RawDirective;
+use crate::words::ArgumentCursor;
 
 /// How it is written.
-pub(crate) const FORM: Form = Form::new("cancel [DURATION]").arguments(&[Part::word("duration")]);
+pub(crate) const FORM: DirectiveForm =
+    DirectiveForm::new("cancel [DURATION]").arguments(&[ArgumentForm::word("duration")]);
 
 /// What it does for queries.
 pub(crate) fn note(after: &Duration) -> String {
@@ -19,18 +20,21 @@ pub(crate) fn note(after: &Duration) -> String {
 }
 
 /// Reads the occurrences of `cancel`.
-pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Located<Duration>> {
+pub(crate) fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Option<Located<Duration>> {
     let directive = scope.last(written)?;
-    let duration = read(&mut Words::arguments(scope.plugin, directive));
+    let duration = read(&mut ArgumentCursor::arguments(scope.plugin, directive));
     scope.ignore_properties(directive);
-    let duration = scope.sink.keep(duration)?;
+    let duration = scope.sink.ok_or_record(duration)?;
     Some(Located::new(duration, &directive.name.position))
 }
 
 /// Reads `[DURATION]`.
-fn read(words: &mut Words<'_>) -> Result<Duration, ConfigError> {
-    if words.left() == 0 {
-        return Ok(DEFAULT);
+fn read(words: &mut ArgumentCursor<'_>) -> Result<Duration, ConfigError> {
+    if words.remaining() == 0 {
+        return Ok(DEFAULT_TIMEOUT);
     }
     let duration = words.duration("cancel")?;
     if duration.is_zero() {
@@ -41,4 +45,4 @@ fn read(words: &mut Words<'_>) -> Result<Duration, ConfigError> {
 }
 
 /// What CoreDNS has: stub resolvers ask again after five seconds.
-const DEFAULT: Duration = Duration::from_millis(5001);
+const DEFAULT_TIMEOUT: Duration = Duration::from_millis(5001);

@@ -1,22 +1,23 @@
 //! `chaos`: what the server says of itself to questions of class CH.
 
-use crate::form::Form;
-use crate::form::Missing;
-use crate::form::Part;
+use crate::form::ArgumentFallback;
+use crate::form::ArgumentForm;
+use crate::form::DirectiveForm;
 use crate::position::Located;
-use crate::scope::Scope;
-use crate::token::Directive;
-use crate::words::Words;
+use crate::scope::DirectiveScope;
+use crate::token::RawDirective;
+use crate::words::ArgumentCursor;
 
 /// How it is written.
-pub(crate) const FORM: Form = Form::new("chaos [VERSION] [AUTHORS...]").arguments(&[
-    Part::word("version").or(Missing::Default("")),
-    Part::words("authors"),
-]);
+pub(crate) const FORM: DirectiveForm = DirectiveForm::new("chaos [VERSION] [AUTHORS...]")
+    .arguments(&[
+        ArgumentForm::word("version").or(ArgumentFallback::Default("")),
+        ArgumentForm::words("authors"),
+    ]);
 
 /// What the server says of itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Chaos {
+pub struct ChaosSettings {
     /// Its version; `None` for the true one.
     pub version: Option<String>,
     /// Who has made it.
@@ -24,18 +25,21 @@ pub struct Chaos {
 }
 
 /// What it does for queries.
-pub(crate) fn note(_: &Chaos) -> String {
+pub(crate) fn note(_: &ChaosSettings) -> String {
     "answers CHAOS class queries such as version.bind".to_owned()
 }
 
 /// Reads the occurrences of `chaos`.
-pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Located<Chaos>> {
+pub(crate) fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Option<Located<ChaosSettings>> {
     let directive = scope.last(written)?;
-    let mut words = Words::arguments(scope.plugin, directive);
+    let mut words = ArgumentCursor::arguments(scope.plugin, directive);
     let version = words.take().map(|token| token.text.clone());
     let authors = words.rest().iter().map(|token| token.text.clone());
     scope.ignore_properties(directive);
-    let chaos = Chaos {
+    let chaos = ChaosSettings {
         version: version.filter(|version| !version.is_empty()),
         authors: authors.collect(),
     };

@@ -11,32 +11,32 @@ use crate::diagnostic::ConfigError;
 use crate::directive::forward::AllowFrom;
 use crate::directive::forward::property::read_allow_from;
 use crate::directive::health::read_address;
-use crate::form::Form;
-use crate::form::Part;
-use crate::form::Property;
-use crate::form::Shape;
+use crate::form::ArgumentForm;
+use crate::form::DirectiveForm;
+use crate::form::PropertyForm;
+use crate::form::TomlShape;
 use crate::position::Located;
-use crate::scope::Scope;
+use crate::scope::DirectiveScope;
 use crate::secret_file::read_file;
-use crate::token::Directive;
-use crate::words::Words;
+use crate::token::RawDirective;
+use crate::words::ArgumentCursor;
 
 /// How it is written.
-pub(crate) const FORM: Form = Form::new("console [ADDRESS|off]")
-    .shaped(Shape::Process)
+pub(crate) const FORM: DirectiveForm = DirectiveForm::new("console [ADDRESS|off]")
+    .shaped(TomlShape::Process)
     .negated(OFF)
-    .arguments(&[Part::word("address")])
+    .arguments(&[ArgumentForm::word("address")])
     .properties(&[
-        Property::words("allow_from any | [local] RANGE..."),
-        Property::words("host NAME..."),
-        Property::word("token_file PATH"),
+        PropertyForm::words("allow_from any | [local] RANGE..."),
+        PropertyForm::words("host NAME..."),
+        PropertyForm::word("token_file PATH"),
     ]);
 
 /// The pages and the API. One in any block is enough for the process.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Console {
+pub struct ConsoleSettings {
     /// Where they are.
-    pub place: ConsolePlace,
+    pub endpoint: ConsoleEndpoint,
     /// Who may read them. `None` for clients of this host and of private networks.
     pub allow_from: Option<AllowFrom>,
     /// Names that lead to them, beside those that are known here.
@@ -47,7 +47,7 @@ pub struct Console {
 
 /// Where the pages and the API are.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub enum ConsolePlace {
+pub enum ConsoleEndpoint {
     /// At every `health` address. The default.
     #[default]
     Health,
@@ -62,11 +62,14 @@ pub enum ConsolePlace {
 pub struct ConsoleToken(pub Arc<[u8]>);
 
 /// Reads the occurrences of `console`.
-pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Located<Console>> {
+pub(crate) fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Option<Located<ConsoleSettings>> {
     let directive = scope.last(written)?;
-    let place = read_place(&mut Words::arguments(scope.plugin, directive));
-    let mut console = Console {
-        place: scope.sink.keep(place).unwrap_or_default(),
+    let endpoint = read_console_endpoint(&mut ArgumentCursor::arguments(scope.plugin, directive));
+    let mut console = ConsoleSettings {
+        endpoint: scope.sink.ok_or_record(endpoint).unwrap_or_default(),
         allow_from: None,
         hosts: Vec::new(),
         token: None,
@@ -75,7 +78,7 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Loc
         match words.current().text.as_str() {
             "allow_from" => read_allow_from(words, &mut console.allow_from)?,
             "host" => {
-                for token in words.some()? {
+                for token in words.expect_rest()? {
                     let name = Name::from_ascii_or_idn(&token.text);
                     let wrong = |error| words.error_at(token, format!("'{}': {error}", token.text));
                     console.hosts.push(name.map_err(wrong)?);
@@ -96,14 +99,14 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Loc
 }
 
 /// Reads `[ADDRESS|off]`.
-fn read_place(words: &mut Words<'_>) -> Result<ConsolePlace, ConfigError> {
+fn read_console_endpoint(words: &mut ArgumentCursor<'_>) -> Result<ConsoleEndpoint, ConfigError> {
     if words.peek().is_some_and(|token| token.text == OFF) {
         words.expect()?;
         words.end()?;
-        return Ok(ConsolePlace::Off);
+        return Ok(ConsoleEndpoint::Off);
     }
     let address = read_address(words)?;
-    Ok(address.map_or(ConsolePlace::Health, ConsolePlace::Address))
+    Ok(address.map_or(ConsoleEndpoint::Health, ConsoleEndpoint::Address))
 }
 
 /// Reads the token of a file, which is all that stands there.
@@ -117,9 +120,9 @@ fn read_token(path: &Path) -> Result<ConsoleToken, String> {
             "the token must be a single word of ASCII characters: {REMEDY}"
         ));
     }
-    if length < MIN_LENGTH {
+    if length < MIN_TOKEN_LENGTH {
         return Err(format!(
-            "the token is {length} bytes long, must be at least {MIN_LENGTH}: {REMEDY}"
+            "the token is {length} bytes long, must be at least {MIN_TOKEN_LENGTH}: {REMEDY}"
         ));
     }
     Ok(ConsoleToken(token.into()))
@@ -135,7 +138,7 @@ impl fmt::Debug for ConsoleToken {
 const OFF: &str = "off";
 
 /// So long, in octets, is the shortest token.
-const MIN_LENGTH: usize = 32;
+const MIN_TOKEN_LENGTH: usize = 32;
 
 /// How to have a token.
 const REMEDY: &str = "generate one with 'openssl rand -hex 32'";

@@ -5,22 +5,22 @@ use std::net::Ipv6Addr;
 use ipnet::Ipv6Net;
 
 use crate::diagnostic::ConfigError;
-use crate::form::Form;
-use crate::form::Part;
-use crate::form::Property;
+use crate::form::ArgumentForm;
+use crate::form::DirectiveForm;
+use crate::form::PropertyForm;
 use crate::position::Located;
-use crate::scope::Scope;
-use crate::token::Directive;
+use crate::scope::DirectiveScope;
+use crate::token::RawDirective;
 use crate::token::Token;
-use crate::words::Words;
+use crate::words::ArgumentCursor;
 
 /// How it is written.
-pub(crate) const FORM: Form = Form::new("dns64 [PREFIX]")
-    .arguments(&[Part::word("prefix")])
+pub(crate) const FORM: DirectiveForm = DirectiveForm::new("dns64 [PREFIX]")
+    .arguments(&[ArgumentForm::word("prefix")])
     .properties(&[
-        Property::line("prefix PREFIX"),
-        Property::flag("translate_all"),
-        Property::flag("allow_ipv4"),
+        PropertyForm::line("prefix PREFIX"),
+        PropertyForm::flag("translate_all"),
+        PropertyForm::flag("allow_ipv4"),
     ]);
 
 /// How addresses are translated, and for whom.
@@ -41,17 +41,20 @@ pub(crate) fn note(dns64: &Dns64) -> String {
 }
 
 /// Reads the occurrences of `dns64`.
-pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Located<Dns64>> {
+pub(crate) fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Option<Located<Dns64>> {
     let directive = scope.last(written)?;
     let mut dns64 = Dns64 {
         prefix: well_known(),
         translate_all: false,
         allow_ipv4: false,
     };
-    let mut words = Words::arguments(scope.plugin, directive);
+    let mut words = ArgumentCursor::arguments(scope.plugin, directive);
     if let Some(token) = words.take() {
         let prefix = prefix(&words, token).and_then(|prefix| words.end().map(|()| prefix));
-        dns64.prefix = scope.sink.keep(prefix).unwrap_or(dns64.prefix);
+        dns64.prefix = scope.sink.ok_or_record(prefix).unwrap_or(dns64.prefix);
     }
     scope.properties(directive, |words, _| {
         match words.current().text.as_str() {
@@ -69,7 +72,7 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Loc
 }
 
 /// The prefix that a word says.
-fn prefix(words: &Words<'_>, token: &Token) -> Result<Ipv6Net, ConfigError> {
+fn prefix(words: &ArgumentCursor<'_>, token: &Token) -> Result<Ipv6Net, ConfigError> {
     let text = &token.text;
     let prefix: Ipv6Net = text.parse().map_err(|_| {
         let message = format!("invalid CIDR address: {text} (an IPv6 prefix, as 64:ff9b::/96)");

@@ -5,28 +5,28 @@ use std::path::PathBuf;
 use portolan_proto::Name;
 
 use crate::diagnostic::ConfigError;
-use crate::diagnostic::Extent;
-use crate::form::Form;
-use crate::form::Part;
-use crate::form::Property;
+use crate::diagnostic::IgnoredExtent;
+use crate::form::ArgumentForm;
+use crate::form::DirectiveForm;
+use crate::form::PropertyForm;
 use crate::position::Located;
-use crate::scope::Scope;
-use crate::token::Directive;
-use crate::words::Words;
+use crate::scope::DirectiveScope;
+use crate::token::RawDirective;
+use crate::words::ArgumentCursor;
 use crate::zone::list;
 
 /// How it is written.
-pub(crate) const FORM: Form = Form::new("dnssec [ZONES...]")
-    .arguments(&[Part::words("zones")])
+pub(crate) const FORM: DirectiveForm = DirectiveForm::new("dnssec [ZONES...]")
+    .arguments(&[ArgumentForm::words("zones")])
     .properties(&[
-        Property::choice("key file KEY..."),
-        Property::tables(
+        PropertyForm::choice("key file KEY..."),
+        PropertyForm::tables(
             "pem_key FILE ALGORITHM",
-            &[Part::word("file"), Part::word("algorithm")],
+            &[ArgumentForm::word("file"), ArgumentForm::word("algorithm")],
         ),
-        Property::word("denial nsec|compact"),
-        Property::flag("cds"),
-        Property::word("cache_capacity CAPACITY"),
+        PropertyForm::word("denial nsec|compact"),
+        PropertyForm::flag("cds"),
+        PropertyForm::word("cache_capacity CAPACITY"),
     ]);
 
 /// Which zones are signed, and how.
@@ -92,13 +92,16 @@ pub(crate) fn note(dnssec: &Dnssec) -> String {
 }
 
 /// Reads the occurrences of `dnssec`.
-pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Located<Dnssec>> {
+pub(crate) fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Option<Located<Dnssec>> {
     let directive = scope.once(written)?;
-    let words = &mut Words::arguments(scope.plugin, directive);
+    let words = &mut ArgumentCursor::arguments(scope.plugin, directive);
     let tokens = words.rest();
     let zones = scope.zones_or_own(words, tokens);
     let mut dnssec = Dnssec {
-        zones: scope.sink.keep(zones).unwrap_or_default(),
+        zones: scope.sink.ok_or_record(zones).unwrap_or_default(),
         keys: Vec::new(),
         is_compact: false,
         has_cds: false,
@@ -135,7 +138,7 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Loc
         let message = "'dnssec' has no key, so it signs nothing, and it never validates: remove \
                        it, or make a key with 'dnssec-keygen -a 13 -f KSK ZONE' and write \
                        'key file KEY' into its braces";
-        scope.warn_ignored(&directive.name, Extent::Whole, message);
+        scope.warn_ignored(&directive.name, IgnoredExtent::Whole, message);
         return None;
     }
     Some(Located::new(dnssec, &directive.name.position))
@@ -143,14 +146,14 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Loc
 
 /// Reads `file KEY...`. A key may be named by either of its files, or by both.
 fn read_keys(
-    words: &mut Words<'_>,
-    scope: &Scope<'_>,
+    words: &mut ArgumentCursor<'_>,
+    scope: &DirectiveScope<'_>,
     keys: &mut Vec<Located<DnssecKey>>,
 ) -> Result<(), ConfigError> {
     if words.expect()?.text != "file" {
         return Err(words.error("keys are read from files: write 'key file KEY'"));
     }
-    for token in words.some()? {
+    for token in words.expect_rest()? {
         let text = token.text.as_str();
         let stem = text
             .strip_suffix(".key")
@@ -168,8 +171,8 @@ fn read_keys(
 
 /// Reads `FILE ALGORITHM`.
 fn read_pem_key(
-    words: &mut Words<'_>,
-    scope: &Scope<'_>,
+    words: &mut ArgumentCursor<'_>,
+    scope: &DirectiveScope<'_>,
 ) -> Result<Located<DnssecKey>, ConfigError> {
     let (file, name) = (words.expect()?, words.expect()?);
     let algorithm = DnssecKey::algorithm(&name.text).ok_or_else(|| {

@@ -5,32 +5,33 @@ use std::path::PathBuf;
 
 use crate::address::ListenAddress;
 use crate::diagnostic::ConfigError;
-use crate::diagnostic::Extent;
-use crate::form::Form;
-use crate::form::Missing;
-use crate::form::Part;
-use crate::form::Property;
-use crate::form::Shape;
+use crate::diagnostic::IgnoredExtent;
+use crate::form::ArgumentFallback;
+use crate::form::ArgumentForm;
+use crate::form::DirectiveForm;
+use crate::form::PropertyForm;
+use crate::form::TomlShape;
 use crate::position::Located;
-use crate::scope::Scope;
-use crate::token::Directive;
-use crate::words::Words;
+use crate::scope::DirectiveScope;
+use crate::token::RawDirective;
+use crate::words::ArgumentCursor;
 use crate::words::parse_integer;
 
 /// How it is written.
-pub(crate) const FORM: Form = Form::new("dnstap ENDPOINT [full] [BUFFER [QUEUE]]")
-    .shaped(Shape::Tables)
-    .arguments(&[
-        Part::word("endpoint"),
-        Part::flag("full"),
-        Part::word("buffer").or(Missing::Default("1")),
-        Part::word("queue"),
-    ])
-    .properties(&[
-        Property::word("identity TEXT"),
-        Property::word("version TEXT"),
-        Property::word("extra TEXT"),
-    ]);
+pub(crate) const FORM: DirectiveForm =
+    DirectiveForm::new("dnstap ENDPOINT [full] [BUFFER [QUEUE]]")
+        .shaped(TomlShape::Tables)
+        .arguments(&[
+            ArgumentForm::word("endpoint"),
+            ArgumentForm::flag("full"),
+            ArgumentForm::word("buffer").or(ArgumentFallback::Default("1")),
+            ArgumentForm::word("queue"),
+        ])
+        .properties(&[
+            PropertyForm::word("identity TEXT"),
+            PropertyForm::word("version TEXT"),
+            PropertyForm::word("extra TEXT"),
+        ]);
 
 /// Who is told of queries, and what.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,7 +64,10 @@ pub enum DnstapEndpoint {
 }
 
 /// Reads the occurrences of `dnstap`.
-pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Located<Dnstap>> {
+pub(crate) fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Vec<Located<Dnstap>> {
     written
         .iter()
         .filter_map(|directive| read(scope, directive))
@@ -89,25 +93,27 @@ impl fmt::Display for DnstapEndpoint {
 }
 
 /// Reads one occurrence.
-fn read(scope: &mut Scope<'_>, directive: &Directive) -> Option<Located<Dnstap>> {
-    let mut words = Words::arguments(scope.plugin, directive);
-    let first = scope.sink.keep(words.expect())?;
+fn read(scope: &mut DirectiveScope<'_>, directive: &RawDirective) -> Option<Located<Dnstap>> {
+    let mut words = ArgumentCursor::arguments(scope.plugin, directive);
+    let first = scope.sink.ok_or_record(words.expect())?;
     let endpoint = match read_endpoint(&first.text, scope) {
         Ok(endpoint) => endpoint,
         Err(reason) => {
             let message = format!("{reason}; this 'dnstap' is ignored");
-            scope.warn_ignored(first, Extent::Whole, message);
+            scope.warn_ignored(first, IgnoredExtent::Whole, message);
             return None;
         }
     };
-    let mut dnstap = scope.sink.keep(read_arguments(&mut words, endpoint))?;
+    let mut dnstap = scope
+        .sink
+        .ok_or_record(read_arguments(&mut words, endpoint))?;
     scope.properties(directive, |words, scope| {
         match words.current().text.as_str() {
             "identity" => dnstap.identity = Some(words.expect()?.text.clone()),
             "version" => dnstap.version = Some(words.expect()?.text.clone()),
             "extra" => dnstap.extra.clone_from(&words.expect()?.text),
             "skipverify" | "tls" => {
-                scope.warn_ignored(words.current(), Extent::Part, VERIFIED);
+                scope.warn_ignored(words.current(), IgnoredExtent::Part, TLS_PROPERTY_WARNING);
                 words.rest();
             }
             _ => scope.ignore_property(words),
@@ -118,7 +124,10 @@ fn read(scope: &mut Scope<'_>, directive: &Directive) -> Option<Located<Dnstap>>
 }
 
 /// Reads the arguments after the endpoint.
-fn read_arguments(words: &mut Words<'_>, endpoint: DnstapEndpoint) -> Result<Dnstap, ConfigError> {
+fn read_arguments(
+    words: &mut ArgumentCursor<'_>,
+    endpoint: DnstapEndpoint,
+) -> Result<Dnstap, ConfigError> {
     let full = words.peek().is_some_and(|it| it.text == "full") && words.take().is_some();
     let mut number = || {
         let Some(token) = words.take() else {
@@ -149,7 +158,7 @@ fn read_arguments(words: &mut Words<'_>, endpoint: DnstapEndpoint) -> Result<Dns
 }
 
 /// Reads an endpoint.
-fn read_endpoint(text: &str, scope: &Scope<'_>) -> Result<DnstapEndpoint, String> {
+fn read_endpoint(text: &str, scope: &DirectiveScope<'_>) -> Result<DnstapEndpoint, String> {
     let address = |text| ListenAddress::parse(text).map_err(|error| error.to_string());
     match text.split_once("://").unwrap_or(("unix", text)) {
         _ if text == "listen" => Err(
@@ -167,5 +176,5 @@ fn read_endpoint(text: &str, scope: &Scope<'_>) -> Result<DnstapEndpoint, String
 }
 
 /// What is said of CoreDNS's properties about TLS.
-const VERIFIED: &str = "this line is ignored: the collector is always verified with the system's CA certificates; \
+const TLS_PROPERTY_WARNING: &str = "this line is ignored: the collector is always verified with the system's CA certificates; \
      set SSL_CERT_FILE to use a private CA";

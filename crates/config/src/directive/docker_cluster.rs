@@ -16,9 +16,9 @@ use std::time::Duration;
 
 use ipnet::IpNet;
 use portolan_proto::Name;
-use portolan_target::Target;
-use portolan_text::Pattern;
-use portolan_text::Selector;
+use portolan_target::AddressTarget;
+use portolan_text::LabelSelector;
+use portolan_text::NamePattern;
 
 use crate::diagnostic::ConfigError;
 use crate::directive::fallthrough;
@@ -26,55 +26,55 @@ use crate::directive::fallthrough::Fallthrough;
 use crate::directive::loadbalance::networks;
 use crate::directive::unknown_action::UnknownAction;
 use crate::directive::unknown_action::VALID_ACTIONS;
-use crate::form::Form;
-use crate::form::Property;
+use crate::form::DirectiveForm;
+use crate::form::PropertyForm;
 use crate::position::Located;
-use crate::scope::Scope;
-use crate::token::Directive;
+use crate::scope::DirectiveScope;
+use crate::token::RawDirective;
 use crate::token::Token;
-use crate::words::Words;
+use crate::words::ArgumentCursor;
 use crate::words::parse_integer;
 
 /// How it is written.
-pub(crate) const FORM: Form = Form::new("docker-cluster").properties(&[
-    Property::words("docker_socket URL..."),
-    Property::words("host_ip ADDRESS..."),
-    Property::words("label LABEL...").called("labels"),
-    Property::flag("traefik_labels"),
-    Property::words("names PATTERN..."),
-    Property::words("names_of traefik|caddy|nginx-proxy..."),
-    Property::words("only SELECTOR..."),
-    Property::words("label_allowed_zones ZONE..."),
-    Property::words("target host|container [NETWORK...]"),
-    Property::flag("swarm"),
-    Property::word("ttl SECONDS"),
-    Property::word("linger DURATION|until-removed"),
-    Property::flag("healthy_only"),
-    Property::word("label_checks local|any"),
-    Property::flag("no_reverse"),
-    Property::word("negative_ttl SECONDS"),
-    Property::zones("localise_queries [NETWORK...]"),
-    Property::word("max_names NUMBER"),
-    Property::word("unknown_action drop|nxdomain|refused|nodata|servfail"),
-    Property::zones("fallthrough [ZONES...]"),
-    Property::flag("fallthrough_unsupported"),
-    Property::switch("cluster_enabled true|false").called("cluster.enabled"),
-    Property::word("cluster_port PORT").called("cluster.port"),
-    Property::words("cluster_seeds HOST[:PORT],...").called("cluster.seeds"),
-    Property::word("node_name NAME").called("cluster.node-name"),
-    Property::word("cluster_bind_addr ADDRESS").called("cluster.bind-addr"),
-    Property::word("cluster_advertise_addr ADDRESS[:PORT]").called("cluster.advertise-addr"),
-    Property::word("discovery_port PORT").called("cluster.discovery-port"),
-    Property::word("cluster_label TEXT").called("cluster.label"),
-    Property::words("cluster_networks NETWORK...").called("cluster.networks"),
-    Property::words("cluster_allowed_zones ZONE...").called("cluster.allowed-zones"),
-    Property::word("cluster_dead_hold DURATION").called("cluster.dead-hold"),
-    Property::word("cluster_leave_hold DURATION").called("cluster.leave-hold"),
-    Property::word("cluster_max_records NUMBER").called("cluster.max-records"),
-    Property::word("cluster_secret_file PATH").called("cluster.secret-file"),
+pub(crate) const FORM: DirectiveForm = DirectiveForm::new("docker-cluster").properties(&[
+    PropertyForm::words("docker_socket URL..."),
+    PropertyForm::words("host_ip ADDRESS..."),
+    PropertyForm::words("label LABEL...").with_key("labels"),
+    PropertyForm::flag("traefik_labels"),
+    PropertyForm::words("names PATTERN..."),
+    PropertyForm::words("names_of traefik|caddy|nginx-proxy..."),
+    PropertyForm::words("only SELECTOR..."),
+    PropertyForm::words("label_allowed_zones ZONE..."),
+    PropertyForm::words("target host|container [NETWORK...]"),
+    PropertyForm::flag("swarm"),
+    PropertyForm::word("ttl SECONDS"),
+    PropertyForm::word("linger DURATION|until-removed"),
+    PropertyForm::flag("healthy_only"),
+    PropertyForm::word("label_checks local|any"),
+    PropertyForm::flag("no_reverse"),
+    PropertyForm::word("negative_ttl SECONDS"),
+    PropertyForm::zones("localise_queries [NETWORK...]"),
+    PropertyForm::word("max_names NUMBER"),
+    PropertyForm::word("unknown_action drop|nxdomain|refused|nodata|servfail"),
+    PropertyForm::zones("fallthrough [ZONES...]"),
+    PropertyForm::flag("fallthrough_unsupported"),
+    PropertyForm::switch("cluster_enabled true|false").with_key("cluster.enabled"),
+    PropertyForm::word("cluster_port PORT").with_key("cluster.port"),
+    PropertyForm::words("cluster_seeds HOST[:PORT],...").with_key("cluster.seeds"),
+    PropertyForm::word("node_name NAME").with_key("cluster.node-name"),
+    PropertyForm::word("cluster_bind_addr ADDRESS").with_key("cluster.bind-addr"),
+    PropertyForm::word("cluster_advertise_addr ADDRESS[:PORT]").with_key("cluster.advertise-addr"),
+    PropertyForm::word("discovery_port PORT").with_key("cluster.discovery-port"),
+    PropertyForm::word("cluster_label TEXT").with_key("cluster.label"),
+    PropertyForm::words("cluster_networks NETWORK...").with_key("cluster.networks"),
+    PropertyForm::words("cluster_allowed_zones ZONE...").with_key("cluster.allowed-zones"),
+    PropertyForm::word("cluster_dead_hold DURATION").with_key("cluster.dead-hold"),
+    PropertyForm::word("cluster_leave_hold DURATION").with_key("cluster.leave-hold"),
+    PropertyForm::word("cluster_max_records NUMBER").with_key("cluster.max-records"),
+    PropertyForm::word("cluster_secret_file PATH").with_key("cluster.secret-file"),
 ]);
 
-pub use cluster::Cluster;
+pub use cluster::ClusterOptions;
 pub(crate) use environment::host_of_environment;
 pub use secret::ClusterSecret;
 pub use values::ClusterAddress;
@@ -100,13 +100,13 @@ pub struct DockerCluster {
     /// Whether the variables that nginx-proxy reads name containers as well. Default no.
     pub nginx_proxy: bool,
     /// Patterns that make names of what is known of a container. Default none.
-    pub names: Vec<Pattern>,
+    pub names: Vec<NamePattern>,
     /// Whether names point to the container's own address instead of the host's, and in
     /// which networks it is looked for; none for the one that is its way out. Default no.
     pub own_networks: Option<Vec<String>>,
     /// Containers that patterns and the labels of other tools name: those that
     /// match one of these. Default all.
-    pub only: Vec<Selector>,
+    pub only: Vec<LabelSelector>,
     /// The zones that the names of local containers must be in. Default none, which allows all
     /// names except those that are too dangerous to redirect.
     pub allowed_zones: Vec<Name>,
@@ -144,7 +144,7 @@ pub struct DockerCluster {
     /// `JOYRIDE_HOSTNAME_DNS_ENTRY` says yes.
     pub host_name: Option<Name>,
     /// Sharing names with other servers.
-    pub cluster: Cluster,
+    pub cluster: ClusterOptions,
 }
 
 /// Where the API of a Docker Engine is: a URL with one of the schemes `unix`,
@@ -158,7 +158,7 @@ pub struct HostAddresses {
     /// Addresses as given, of either family.
     pub addresses: Vec<IpAddr>,
     /// Words for the public address among them.
-    pub public: Vec<Target>,
+    pub public: Vec<AddressTarget>,
     /// Whether the address of the default route is found out and added: when
     /// none is given, or `0.0.0.0` is.
     pub detect: bool,
@@ -214,7 +214,7 @@ impl HostAddresses {
         };
         for text in texts {
             let target = text.parse().map_err(|_| text)?;
-            let Target::Fixed(address) = target else {
+            let AddressTarget::Fixed(address) = target else {
                 host.public.push(target);
                 continue;
             };
@@ -231,8 +231,8 @@ impl HostAddresses {
 
 /// Reads the occurrences of `docker-cluster`, which add up.
 pub(crate) fn setup(
-    scope: &mut Scope<'_>,
-    written: &[&Directive],
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
 ) -> Option<Located<DockerCluster>> {
     let first = written.first()?;
     let mut docker = DockerCluster {
@@ -260,7 +260,7 @@ pub(crate) fn setup(
         localise_queries: None,
         max_names: 100,
         host_name: None,
-        cluster: Cluster::default(),
+        cluster: ClusterOptions::default(),
     };
     let mut secret_file = None;
     let mut unsupported = None;
@@ -310,10 +310,13 @@ pub(crate) fn setup(
 }
 
 /// Reads one property.
-fn read_property(words: &mut Words<'_>, docker: &mut DockerCluster) -> Result<(), ConfigError> {
+fn read_property(
+    words: &mut ArgumentCursor<'_>,
+    docker: &mut DockerCluster,
+) -> Result<(), ConfigError> {
     match words.current().text.as_str() {
         "docker_socket" => {
-            for token in words.some()? {
+            for token in words.expect_rest()? {
                 let endpoint = DockerEndpoint::parse(&token.text).ok_or_else(|| {
                     words.error_at(token, bad_endpoint("docker_socket", &token.text))
                 })?;
@@ -323,7 +326,7 @@ fn read_property(words: &mut Words<'_>, docker: &mut DockerCluster) -> Result<()
         "host_ip" => docker.host = read_host(words)?,
         "label" => docker
             .labels
-            .extend(words.some()?.iter().map(|token| token.text.clone())),
+            .extend(words.expect_rest()?.iter().map(|token| token.text.clone())),
         "label_allowed_zones" => {
             let zones = cluster::read_list(words, values::zones)?;
             docker.allowed_zones.extend(zones);
@@ -379,7 +382,7 @@ fn read_property(words: &mut Words<'_>, docker: &mut DockerCluster) -> Result<()
 }
 
 /// Reads how long names stay.
-fn read_linger(words: &mut Words<'_>) -> Result<Duration, ConfigError> {
+fn read_linger(words: &mut ArgumentCursor<'_>) -> Result<Duration, ConfigError> {
     let word = words.peek().filter(|word| !word.text.is_empty());
     match word.filter(|word| word.text.chars().all(char::is_alphabetic)) {
         Some(word) => Err(words.error_at(
@@ -394,14 +397,14 @@ fn read_linger(words: &mut Words<'_>) -> Result<Duration, ConfigError> {
 }
 
 /// Reads `IP…`.
-pub(crate) fn read_host(words: &mut Words<'_>) -> Result<HostAddresses, ConfigError> {
-    let tokens = words.some()?;
+pub(crate) fn read_host(words: &mut ArgumentCursor<'_>) -> Result<HostAddresses, ConfigError> {
+    let tokens = words.expect_rest()?;
     HostAddresses::parse(tokens.iter().map(|token| token.text.as_str()))
         .map_err(|text| words.error(format!("invalid host_ip: {text} (an IPv4 or IPv6 address)")))
 }
 
 /// Reads a TTL.
-pub(crate) fn read_ttl(words: &mut Words<'_>) -> Result<u32, ConfigError> {
+pub(crate) fn read_ttl(words: &mut ArgumentCursor<'_>) -> Result<u32, ConfigError> {
     let token = words.expect()?;
     parse_ttl(&token.text).ok_or_else(|| {
         words.error(format!(

@@ -3,23 +3,23 @@
 use std::time::Duration;
 
 use crate::diagnostic::ConfigError;
-use crate::form::Form;
-use crate::form::Property;
+use crate::form::DirectiveForm;
+use crate::form::PropertyForm;
 use crate::position::Located;
-use crate::scope::Scope;
-use crate::token::Directive;
-use crate::words::Words;
+use crate::scope::DirectiveScope;
+use crate::token::RawDirective;
+use crate::words::ArgumentCursor;
 
 /// How it is written.
-pub(crate) const FORM: Form = Form::new("erratic").properties(&[
-    Property::word("drop [AMOUNT]"),
-    Property::word("truncate [AMOUNT]"),
-    Property::words("delay [AMOUNT [DURATION]]"),
+pub(crate) const FORM: DirectiveForm = DirectiveForm::new("erratic").properties(&[
+    PropertyForm::word("drop [AMOUNT]"),
+    PropertyForm::word("truncate [AMOUNT]"),
+    PropertyForm::words("delay [AMOUNT [DURATION]]"),
 ]);
 
 /// What is done to which responses. They are counted from 0; an amount of 0 is none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Erratic {
+pub struct ErraticSettings {
     /// One in so many queries has no response.
     pub drop: u32,
     /// Responses whose number has no bit in common with this are marked as truncated.
@@ -31,15 +31,18 @@ pub struct Erratic {
 }
 
 /// What it does for queries.
-pub(crate) fn note(_: &Erratic) -> String {
+pub(crate) fn note(_: &ErraticSettings) -> String {
     "drops, truncates or delays responses, for testing".to_owned()
 }
 
 /// Reads the occurrences of `erratic`.
-pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Located<Erratic>> {
+pub(crate) fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Option<Located<ErraticSettings>> {
     let directive = scope.last(written)?;
     scope.warn_of_arguments(directive);
-    let mut erratic = Erratic {
+    let mut erratic = ErraticSettings {
         drop: 0,
         truncate: 0,
         delay: 0,
@@ -65,20 +68,20 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Loc
         words.end()
     });
     let is_something_else = erratic.truncate > 0 || erratic.delay > 0;
-    erratic.drop = drop.unwrap_or(if is_something_else { 0 } else { DEFAULT });
+    erratic.drop = drop.unwrap_or(if is_something_else { 0 } else { DEFAULT_AMOUNT });
     Some(Located::new(erratic, &directive.name.position))
 }
 
 /// Reads `[AMOUNT]`.
-fn amount(words: &mut Words<'_>) -> Result<u32, ConfigError> {
-    if words.left() == 0 {
-        return Ok(DEFAULT);
+fn amount(words: &mut ArgumentCursor<'_>) -> Result<u32, ConfigError> {
+    if words.remaining() == 0 {
+        return Ok(DEFAULT_AMOUNT);
     }
     words.count("an amount")
 }
 
 /// Every other one.
-const DEFAULT: u32 = 2;
+const DEFAULT_AMOUNT: u32 = 2;
 
 /// Nobody waits for longer, and a response that is late takes room.
 const MAX_DELAY: Duration = Duration::from_secs(60);

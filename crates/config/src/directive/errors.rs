@@ -3,26 +3,26 @@
 use std::time::Duration;
 
 use crate::diagnostic::ConfigError;
-use crate::form::Form;
-use crate::form::Part;
-use crate::form::Property;
+use crate::form::ArgumentForm;
+use crate::form::DirectiveForm;
+use crate::form::PropertyForm;
 use crate::pattern;
 use crate::position::Located;
-use crate::scope::Scope;
-use crate::token::Directive;
+use crate::scope::DirectiveScope;
+use crate::token::RawDirective;
 use crate::token::Token;
-use crate::words::Words;
+use crate::words::ArgumentCursor;
 
 /// How it is written.
-pub(crate) const FORM: Form = Form::new("errors [stdout]").properties(&[
-    Property::flag("stacktrace"),
-    Property::tables(
+pub(crate) const FORM: DirectiveForm = DirectiveForm::new("errors [stdout]").properties(&[
+    PropertyForm::flag("stacktrace"),
+    PropertyForm::tables(
         "consolidate DURATION REGEXP [warning|error|info|debug] [show_first]",
         &[
-            Part::word("period"),
-            Part::word("pattern"),
-            Part::word("level"),
-            Part::flag("show-first"),
+            ArgumentForm::word("period"),
+            ArgumentForm::word("pattern"),
+            ArgumentForm::word("level"),
+            ArgumentForm::flag("show-first"),
         ],
     ),
 ]);
@@ -34,12 +34,12 @@ pub struct ErrorLog {
     pub stacktrace: bool,
     /// Which errors are counted instead of logged one by one. The first whose
     /// pattern matches counts.
-    pub consolidate: Vec<Located<Consolidate>>,
+    pub consolidate: Vec<Located<ConsolidateRule>>,
 }
 
 /// Errors that are counted and reported together.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Consolidate {
+pub struct ConsolidateRule {
     /// How long errors are counted before the report.
     pub period: Duration,
     /// Which errors: a regular expression that is known to compile, at most
@@ -71,10 +71,13 @@ pub(crate) fn note(_: &ErrorLog) -> String {
 }
 
 /// Reads the occurrences of `errors`.
-pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Located<ErrorLog>> {
+pub(crate) fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Option<Located<ErrorLog>> {
     let directive = scope.once(written)?;
-    let arguments = read_arguments(&mut Words::arguments(scope.plugin, directive));
-    scope.sink.keep(arguments);
+    let arguments = read_arguments(&mut ArgumentCursor::arguments(scope.plugin, directive));
+    scope.sink.ok_or_record(arguments);
     let mut log = ErrorLog::default();
     scope.properties(directive, |words, scope| {
         match words.current().text.as_str() {
@@ -95,7 +98,7 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Loc
 }
 
 /// Reads `[stdout]`.
-fn read_arguments(words: &mut Words<'_>) -> Result<(), ConfigError> {
+fn read_arguments(words: &mut ArgumentCursor<'_>) -> Result<(), ConfigError> {
     if let Some(token) = words.take() {
         words.end()?;
         if token.text != "stdout" {
@@ -107,13 +110,13 @@ fn read_arguments(words: &mut Words<'_>) -> Result<(), ConfigError> {
 
 /// Reads `DURATION REGEXP [LEVEL] [show_first]`.
 fn read_consolidate(
-    words: &mut Words<'_>,
-    scope: &mut Scope<'_>,
-) -> Result<Consolidate, ConfigError> {
+    words: &mut ArgumentCursor<'_>,
+    scope: &mut DirectiveScope<'_>,
+) -> Result<ConsolidateRule, ConfigError> {
     let [period, pattern, options @ ..] = words.rest() else {
         return Err(words.argument_error());
     };
-    let mut consolidate = Consolidate {
+    let mut consolidate = ConsolidateRule {
         period: scope.duration_or_zero(words, period)?,
         pattern: read_pattern(words, pattern)?,
         level: ReportLevel::default(),
@@ -157,7 +160,7 @@ fn read_consolidate(
 }
 
 /// Reads a pattern that compiles.
-fn read_pattern(words: &Words<'_>, pattern: &Token) -> Result<String, ConfigError> {
+fn read_pattern(words: &ArgumentCursor<'_>, pattern: &Token) -> Result<String, ConfigError> {
     let length = pattern.text.chars().count();
     if length > MAX_PATTERN {
         return Err(words.error_at(

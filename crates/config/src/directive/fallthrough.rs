@@ -4,9 +4,9 @@
 use portolan_proto::Name;
 
 use crate::diagnostic::ConfigError;
-use crate::scope::Scope;
+use crate::scope::DirectiveScope;
 use crate::token::Token;
-use crate::words::Words;
+use crate::words::ArgumentCursor;
 
 /// For which unknown names the next stage is asked.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,7 +24,7 @@ impl Fallthrough {
     }
 
     /// Reads the zones, none for every name.
-    pub(crate) fn read(words: &mut Words<'_>) -> Result<Self, ConfigError> {
+    pub(crate) fn read(words: &mut ArgumentCursor<'_>) -> Result<Self, ConfigError> {
         let tokens = words.rest();
         let zones = if tokens.is_empty() {
             vec![Name::root()]
@@ -38,7 +38,7 @@ impl Fallthrough {
 /// Whether `fallthrough_unsupported` counts: `written` is the property, if it
 /// is there. Without `fallthrough` it is a mistake.
 pub(crate) fn unsupported(
-    scope: &mut Scope<'_>,
+    scope: &mut DirectiveScope<'_>,
     written: Option<&Token>,
     fallthrough: Option<&Fallthrough>,
 ) -> bool {

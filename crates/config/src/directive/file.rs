@@ -7,23 +7,23 @@ use portolan_proto::Name;
 
 use crate::diagnostic::ConfigError;
 use crate::directive::fallthrough::Fallthrough;
-use crate::form::Form;
-use crate::form::Part;
-use crate::form::Property;
-use crate::form::Shape;
+use crate::form::ArgumentForm;
+use crate::form::DirectiveForm;
+use crate::form::PropertyForm;
+use crate::form::TomlShape;
 use crate::position::Located;
-use crate::scope::Scope;
-use crate::token::Directive;
-use crate::words::Words;
+use crate::scope::DirectiveScope;
+use crate::token::RawDirective;
+use crate::words::ArgumentCursor;
 
 /// How it is written.
-pub(crate) const FORM: Form = Form::new("file FILE [ZONES...]")
-    .shaped(Shape::Tables)
-    .arguments(&[Part::word("path"), Part::words("zones")])
+pub(crate) const FORM: DirectiveForm = DirectiveForm::new("file FILE [ZONES...]")
+    .shaped(TomlShape::Tables)
+    .arguments(&[ArgumentForm::word("path"), ArgumentForm::words("zones")])
     .properties(&[
-        Property::word("reload DURATION"),
-        Property::flag("reload_by_mtime"),
-        Property::zones("fallthrough [ZONES...]"),
+        PropertyForm::word("reload DURATION"),
+        PropertyForm::flag("reload_by_mtime"),
+        PropertyForm::zones("fallthrough [ZONES...]"),
     ]);
 
 /// A zone file, and the zones that it is for.
@@ -41,11 +41,17 @@ pub struct ZoneFile {
 }
 
 /// Reads the occurrences of `file`.
-pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Located<ZoneFile>> {
+pub(crate) fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Vec<Located<ZoneFile>> {
     let mut files = Vec::with_capacity(written.len());
     for directive in written {
-        let file = read_arguments(&mut Words::arguments(scope.plugin, directive), scope);
-        let Some(mut file) = scope.sink.keep(file) else {
+        let file = read_arguments(
+            &mut ArgumentCursor::arguments(scope.plugin, directive),
+            scope,
+        );
+        let Some(mut file) = scope.sink.ok_or_record(file) else {
             continue;
         };
         scope.properties(directive, |words, scope| {
@@ -57,7 +63,10 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Locate
 }
 
 /// Reads `FILE [ZONES…]`.
-fn read_arguments(words: &mut Words<'_>, scope: &mut Scope<'_>) -> Result<ZoneFile, ConfigError> {
+fn read_arguments(
+    words: &mut ArgumentCursor<'_>,
+    scope: &mut DirectiveScope<'_>,
+) -> Result<ZoneFile, ConfigError> {
     let path = words.expect()?;
     if path.text.is_empty() {
         return Err(words.error("the name of the zone file is empty"));
@@ -73,8 +82,8 @@ fn read_arguments(words: &mut Words<'_>, scope: &mut Scope<'_>) -> Result<ZoneFi
 
 /// Reads one property.
 fn read_property(
-    words: &mut Words<'_>,
-    scope: &mut Scope<'_>,
+    words: &mut ArgumentCursor<'_>,
+    scope: &mut DirectiveScope<'_>,
     file: &mut ZoneFile,
 ) -> Result<(), ConfigError> {
     match words.current().text.as_str() {
@@ -93,8 +102,8 @@ fn read_property(
 
 /// Reads `DURATION`; zero for never.
 pub(crate) fn read_reload(
-    words: &mut Words<'_>,
-    scope: &mut Scope<'_>,
+    words: &mut ArgumentCursor<'_>,
+    scope: &mut DirectiveScope<'_>,
 ) -> Result<Option<Duration>, ConfigError> {
     let interval = words.duration("reload")?;
     scope.end_property(words);

@@ -15,23 +15,23 @@ use portolan_proto::Name;
 use portolan_proto::Rcode;
 
 use crate::diagnostic::ConfigError;
-use crate::diagnostic::Extent;
-use crate::form::Form;
-use crate::form::Missing;
-use crate::form::Part;
-use crate::form::Shape;
+use crate::diagnostic::IgnoredExtent;
+use crate::form::ArgumentFallback;
+use crate::form::ArgumentForm;
+use crate::form::DirectiveForm;
+use crate::form::TomlShape;
 use crate::position::Located;
-use crate::scope::Scope;
-use crate::token::Directive;
-use crate::words::Words;
-use crate::zone::zones_of;
+use crate::scope::DirectiveScope;
+use crate::token::RawDirective;
+use crate::words::ArgumentCursor;
+use crate::zone::parse_zones;
 
 /// How it is written.
-pub(crate) const FORM: Form = Form::new("forward FROM TO...")
-    .shaped(Shape::Tables)
+pub(crate) const FORM: DirectiveForm = DirectiveForm::new("forward FROM TO...")
+    .shaped(TomlShape::Tables)
     .arguments(&[
-        Part::word("from").or(Missing::Doubtful(".")),
-        Part::words("to"),
+        ArgumentForm::word("from").or(ArgumentFallback::Warn(".")),
+        ArgumentForm::words("to"),
     ])
     .properties(property::PROPERTIES);
 
@@ -43,7 +43,7 @@ pub use upstream::UpstreamTransport;
 /// Forwarding of the names below one zone. Several in a block are tried in
 /// the order of the text.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Forward {
+pub struct ForwardStanza {
     /// Names within this zone are forwarded.
     pub from: Name,
     /// The upstreams, 1..=15 with those of files.
@@ -161,7 +161,10 @@ pub enum AllowFrom {
 }
 
 /// Reads the occurrences of `forward`.
-pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Located<Forward>> {
+pub(crate) fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Vec<Located<ForwardStanza>> {
     written
         .iter()
         .filter_map(|directive| setup_one(scope, directive))
@@ -169,16 +172,19 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Locate
 }
 
 /// Reads one `forward`.
-fn setup_one(scope: &mut Scope<'_>, directive: &Directive) -> Option<Located<Forward>> {
-    let mut words = Words::arguments(scope.plugin, directive);
+fn setup_one(
+    scope: &mut DirectiveScope<'_>,
+    directive: &RawDirective,
+) -> Option<Located<ForwardStanza>> {
+    let mut words = ArgumentCursor::arguments(scope.plugin, directive);
     let from = read_from(&mut words, scope);
-    let from = scope.sink.keep(from);
-    let mut forward = Forward::new(from.clone().unwrap_or_else(Name::root));
+    let from = scope.sink.ok_or_record(from);
+    let mut forward = ForwardStanza::new(from.clone().unwrap_or_else(Name::root));
     let read = read_upstreams(&mut words, scope, &mut forward);
-    scope.sink.keep(read);
+    scope.sink.ok_or_record(read);
     scope.properties(directive, |words, _| property::read(words, &mut forward));
     if let Some(tls) = &mut forward.tls {
-        tls.begin_at(scope.root);
+        tls.resolve_against(scope.root);
     }
     check(scope, directive, &forward);
     from.map(|_| Located::new(forward, &directive.name.position))
@@ -188,7 +194,7 @@ fn setup_one(scope: &mut Scope<'_>, directive: &Directive) -> Option<Located<For
 
 impl TlsFiles {
     /// Has relative paths begin at a directory.
-    fn begin_at(&mut self, root: &Path) {
+    fn resolve_against(&mut self, root: &Path) {
         let identity = self.identity.iter_mut().flat_map(|(cert, key)| [cert, key]);
         for path in identity.chain(&mut self.authority) {
             *path = root.join(&*path);
@@ -198,7 +204,7 @@ impl TlsFiles {
 
 // === impl Forward ===
 
-impl Forward {
+impl ForwardStanza {
     /// A stanza without upstreams and with every default.
     fn new(from: Name) -> Self {
         Self {
@@ -244,9 +250,12 @@ impl Forward {
 }
 
 /// Reads `FROM`.
-fn read_from(words: &mut Words<'_>, scope: &mut Scope<'_>) -> Result<Name, ConfigError> {
+fn read_from(
+    words: &mut ArgumentCursor<'_>,
+    scope: &mut DirectiveScope<'_>,
+) -> Result<Name, ConfigError> {
     let token = words.expect()?;
-    let zones = zones_of(&token.text)
+    let zones = parse_zones(&token.text)
         .map_err(|error| words.error(format!("unable to normalize '{}': {error}", token.text)))?;
     let mut zones = zones.into_iter();
     let first = zones.next().ok_or_else(|| words.argument_error())?;
@@ -264,16 +273,16 @@ fn read_from(words: &mut Words<'_>, scope: &mut Scope<'_>) -> Result<Name, Confi
 
 /// Reads `TO…`.
 fn read_upstreams(
-    words: &mut Words<'_>,
-    scope: &mut Scope<'_>,
-    forward: &mut Forward,
+    words: &mut ArgumentCursor<'_>,
+    scope: &mut DirectiveScope<'_>,
+    forward: &mut ForwardStanza,
 ) -> Result<(), ConfigError> {
-    let tokens = words.some()?;
+    let tokens = words.expect_rest()?;
     let mut count = 0;
     for token in tokens {
         let upstream =
             Upstream::parse(&token.text).map_err(|message| words.error_at(token, message));
-        let Some(upstream) = scope.sink.keep(upstream) else {
+        let Some(upstream) = scope.sink.ok_or_record(upstream) else {
             count += 1;
             continue;
         };
@@ -293,7 +302,7 @@ fn read_upstreams(
 }
 
 /// Checks what only the whole stanza tells.
-fn check(scope: &mut Scope<'_>, directive: &Directive, forward: &Forward) {
+fn check(scope: &mut DirectiveScope<'_>, directive: &RawDirective, forward: &ForwardStanza) {
     if let Some(age) = forward.max_age
         && age < forward.expire
     {
@@ -317,7 +326,7 @@ fn check(scope: &mut Scope<'_>, directive: &Directive, forward: &Forward) {
     if !encrypted && (forward.tls.is_some() || forward.tls_server_name.is_some()) {
         scope.warn_ignored(
             &directive.name,
-            Extent::Part,
+            IgnoredExtent::Part,
             "tls and tls_servername have no effect: no upstream is tls:// or https://",
         );
     }

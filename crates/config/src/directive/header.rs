@@ -3,22 +3,22 @@
 use portolan_proto::Flags;
 
 use crate::diagnostic::ConfigError;
-use crate::form::Form;
-use crate::form::Property;
+use crate::form::DirectiveForm;
+use crate::form::PropertyForm;
 use crate::position::Located;
-use crate::scope::Scope;
-use crate::token::Directive;
-use crate::words::Words;
+use crate::scope::DirectiveScope;
+use crate::token::RawDirective;
+use crate::words::ArgumentCursor;
 
 /// How it is written.
-pub(crate) const FORM: Form = Form::new("header").properties(&[
-    Property::choice("query set|clear aa|ra|rd..."),
-    Property::choice("response set|clear aa|ra|rd..."),
+pub(crate) const FORM: DirectiveForm = DirectiveForm::new("header").properties(&[
+    PropertyForm::choice("query set|clear aa|ra|rd..."),
+    PropertyForm::choice("response set|clear aa|ra|rd..."),
 ]);
 
 /// Bits that are changed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Header {
+pub struct HeaderChanges {
     /// Those of queries.
     pub query: HeaderBits,
     /// Those of responses.
@@ -35,14 +35,17 @@ pub struct HeaderBits {
 }
 
 /// What it does for queries.
-pub(crate) fn note(_: &Header) -> String {
+pub(crate) fn note(_: &HeaderChanges) -> String {
     "changes flags of queries and responses".to_owned()
 }
 
 /// Reads the occurrences of `header`.
-pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Located<Header>> {
+pub(crate) fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Option<Located<HeaderChanges>> {
     let first = written.first()?;
-    let mut header = Header::default();
+    let mut header = HeaderChanges::default();
     for directive in written {
         scope.warn_of_arguments(directive);
         scope.properties(directive, |words, _| {
@@ -58,9 +61,9 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Loc
 }
 
 /// Reads `set|clear FLAG...`. Of two lines about a bit the later one counts.
-fn read_bits(words: &mut Words<'_>, bits: &mut HeaderBits) -> Result<(), ConfigError> {
+fn read_bits(words: &mut ArgumentCursor<'_>, bits: &mut HeaderBits) -> Result<(), ConfigError> {
     let action = words.expect()?;
-    for token in words.some()? {
+    for token in words.expect_rest()? {
         let bit = match token.text.to_ascii_lowercase().as_str() {
             "aa" => Flags::AUTHORITATIVE,
             "ra" => Flags::RECURSION_AVAILABLE,

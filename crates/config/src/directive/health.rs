@@ -5,22 +5,22 @@ use std::time::Duration;
 use crate::address::ListenAddress;
 use crate::address::split_host_port;
 use crate::diagnostic::ConfigError;
-use crate::form::Form;
-use crate::form::Part;
-use crate::form::Property;
+use crate::form::ArgumentForm;
+use crate::form::DirectiveForm;
+use crate::form::PropertyForm;
 use crate::position::Located;
-use crate::scope::Scope;
-use crate::token::Directive;
-use crate::words::Words;
+use crate::scope::DirectiveScope;
+use crate::token::RawDirective;
+use crate::words::ArgumentCursor;
 
 /// How it is written.
-pub(crate) const FORM: Form = Form::new("health [ADDRESS]")
-    .arguments(&[Part::word("address")])
-    .properties(&[Property::word("lameduck DURATION")]);
+pub(crate) const FORM: DirectiveForm = DirectiveForm::new("health [ADDRESS]")
+    .arguments(&[ArgumentForm::word("address")])
+    .properties(&[PropertyForm::word("lameduck DURATION")]);
 
 /// The health endpoint.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Health {
+pub struct HealthSettings {
     /// Where it listens. Default `:8080`.
     pub address: ListenAddress,
     /// How long the server goes on answering after it was told to stop.
@@ -29,15 +29,18 @@ pub struct Health {
 }
 
 /// Reads the occurrences of `health`.
-pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Located<Health>> {
+pub(crate) fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Option<Located<HealthSettings>> {
     let directive = scope.last(written)?;
     let address = read_endpoint(directive, scope);
     let address = scope
         .sink
-        .keep(address)
+        .ok_or_record(address)
         .flatten()
         .unwrap_or_else(|| ListenAddress::any(8080));
-    let mut health = Health {
+    let mut health = HealthSettings {
         address,
         lameduck: Duration::ZERO,
     };
@@ -63,10 +66,10 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Loc
 /// Reads the `[ADDRESS]` of one of CoreDNS's HTTP endpoints, whose port may also be empty or
 /// the name of a service.
 pub(crate) fn read_endpoint(
-    directive: &Directive,
-    scope: &mut Scope<'_>,
+    directive: &RawDirective,
+    scope: &mut DirectiveScope<'_>,
 ) -> Result<Option<ListenAddress>, ConfigError> {
-    let mut words = Words::arguments(scope.plugin, directive);
+    let mut words = ArgumentCursor::arguments(scope.plugin, directive);
     if let [token] = directive.arguments.as_slice()
         && let Ok((host, port)) = split_host_port(&token.text)
         && let Some((_, number)) = SERVICES.iter().find(|(name, _)| *name == port)
@@ -87,7 +90,9 @@ pub(crate) fn read_endpoint(
 }
 
 /// Reads the one argument of an HTTP endpoint, `[ADDRESS]`.
-pub(crate) fn read_address(words: &mut Words<'_>) -> Result<Option<ListenAddress>, ConfigError> {
+pub(crate) fn read_address(
+    words: &mut ArgumentCursor<'_>,
+) -> Result<Option<ListenAddress>, ConfigError> {
     let Some(token) = words.take() else {
         return Ok(None);
     };

@@ -8,40 +8,40 @@ use ipnet::IpNet;
 use portolan_proto::Name;
 
 use crate::diagnostic::ConfigError;
-use crate::diagnostic::Extent;
+use crate::diagnostic::IgnoredExtent;
 use crate::directive::fallthrough;
 use crate::directive::fallthrough::Fallthrough;
 use crate::directive::loadbalance::networks;
 use crate::directive::unknown_action::UnknownAction;
 use crate::directive::unknown_action::VALID_ACTIONS;
 use crate::duration::SignedDuration;
-use crate::form::Form;
-use crate::form::Missing;
-use crate::form::Part;
-use crate::form::Property;
+use crate::form::ArgumentFallback;
+use crate::form::ArgumentForm;
+use crate::form::DirectiveForm;
+use crate::form::PropertyForm;
 use crate::position::Located;
-use crate::scope::Scope;
+use crate::scope::DirectiveScope;
 use crate::suggestion::suggestion;
-use crate::token::Directive;
+use crate::token::RawDirective;
 use crate::token::Token;
-use crate::words::Words;
+use crate::words::ArgumentCursor;
 
 /// How it is written.
-pub(crate) const FORM: Form = Form::new("hosts [FILE... [ZONES...]]")
+pub(crate) const FORM: DirectiveForm = DirectiveForm::new("hosts [FILE... [ZONES...]]")
     .arguments(&[
-        Part::words("files").or(Missing::Default(DEFAULT_FILE)),
-        Part::words("zones"),
+        ArgumentForm::words("files").or(ArgumentFallback::Default(DEFAULT_FILE)),
+        ArgumentForm::words("zones"),
     ])
     .properties(&[
-        Property::lines("[INLINE]", "inline"),
-        Property::word("ttl SECONDS"),
-        Property::flag("no_reverse"),
-        Property::word("reload DURATION"),
-        Property::word("unknown_action drop|nxdomain|refused|nodata|servfail"),
-        Property::word("negative_ttl SECONDS"),
-        Property::zones("localise_queries [NETWORK...]"),
-        Property::zones("fallthrough [ZONES...]"),
-        Property::flag("fallthrough_unsupported"),
+        PropertyForm::lines("[INLINE]", "inline"),
+        PropertyForm::word("ttl SECONDS"),
+        PropertyForm::flag("no_reverse"),
+        PropertyForm::word("reload DURATION"),
+        PropertyForm::word("unknown_action drop|nxdomain|refused|nodata|servfail"),
+        PropertyForm::word("negative_ttl SECONDS"),
+        PropertyForm::zones("localise_queries [NETWORK...]"),
+        PropertyForm::zones("fallthrough [ZONES...]"),
+        PropertyForm::flag("fallthrough_unsupported"),
     ]);
 
 /// Names from hosts files.
@@ -82,7 +82,10 @@ pub struct Hosts {
 }
 
 /// Reads the occurrences of `hosts`.
-pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Located<Hosts>> {
+pub(crate) fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Option<Located<Hosts>> {
     let directive = scope.once(written)?;
     let mut hosts = Hosts {
         files: Vec::new(),
@@ -98,11 +101,11 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Loc
         localise_queries: None,
     };
     let arguments = read_arguments(
-        &mut Words::arguments(scope.plugin, directive),
+        &mut ArgumentCursor::arguments(scope.plugin, directive),
         scope,
         &mut hosts,
     );
-    scope.sink.keep(arguments);
+    scope.sink.ok_or_record(arguments);
     add_directory(scope, &mut hosts.files);
     let mut unsupported = None;
     scope.properties(directive, |words, scope| {
@@ -121,8 +124,8 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Loc
 
 /// Reads `[FILE… [ZONES…]]`.
 fn read_arguments(
-    words: &mut Words<'_>,
-    scope: &mut Scope<'_>,
+    words: &mut ArgumentCursor<'_>,
+    scope: &mut DirectiveScope<'_>,
     hosts: &mut Hosts,
 ) -> Result<(), ConfigError> {
     let tokens = words.rest();
@@ -163,7 +166,7 @@ fn read_arguments(
             "'{word}' is read as a zone, although a file has this name; write './{word}' for the \
              file, or '{word}.' for the zone"
         );
-        scope.warn_ignored(token, Extent::Part, message);
+        scope.warn_ignored(token, IgnoredExtent::Part, message);
     }
     let zones: Vec<Token> = zones.into_iter().cloned().collect();
     hosts.zones = scope.zones_or_own(words, &zones)?;
@@ -172,7 +175,7 @@ fn read_arguments(
 
 /// Adds the directory of the environment, whose files are read beside those
 /// that are named. Joyride 1 read all of /etc/hosts.d, Joyride 2 one file.
-fn add_directory(scope: &Scope<'_>, files: &mut Vec<PathBuf>) {
+fn add_directory(scope: &DirectiveScope<'_>, files: &mut Vec<PathBuf>) {
     if let Some(directory) = scope.variable("HOSTS_DIRECTORY").map(PathBuf::from) {
         // Its files are read once, also the one that is named.
         files.retain(|file| file.parent() != Some(&directory) && *file != directory);
@@ -188,8 +191,8 @@ pub(crate) fn is_further_file(text: &str) -> bool {
 
 /// Reads one property, or a line of data.
 fn read_property(
-    words: &mut Words<'_>,
-    scope: &mut Scope<'_>,
+    words: &mut ArgumentCursor<'_>,
+    scope: &mut DirectiveScope<'_>,
     hosts: &mut Hosts,
 ) -> Result<(), ConfigError> {
     match words.current().text.as_str() {
@@ -233,14 +236,14 @@ fn is_address(text: &str) -> bool {
 }
 
 /// Keeps a line of data.
-fn read_line(words: &mut Words<'_>, scope: &mut Scope<'_>, hosts: &mut Hosts) {
+fn read_line(words: &mut ArgumentCursor<'_>, scope: &mut DirectiveScope<'_>, hosts: &mut Hosts) {
     let first = words.current();
     let rest = words.rest();
     if !is_address(&first.text) {
         let suggestion = suggestion(&first.text, FORM.property_names());
         scope.warn_ignored(
             first,
-            Extent::Part,
+            IgnoredExtent::Part,
             format!(
                 "'{}' is neither an address nor a property of hosts{suggestion}: the line is \
                  ignored",
@@ -251,7 +254,7 @@ fn read_line(words: &mut Words<'_>, scope: &mut Scope<'_>, hosts: &mut Hosts) {
     }
     if rest.is_empty() {
         let message = format!("'{}' has no host name: the line is ignored", first.text);
-        scope.warn_ignored(first, Extent::Part, message);
+        scope.warn_ignored(first, IgnoredExtent::Part, message);
         return;
     }
     let line: Vec<&str> = std::iter::once(first)
@@ -264,7 +267,7 @@ fn read_line(words: &mut Words<'_>, scope: &mut Scope<'_>, hosts: &mut Hosts) {
 }
 
 /// Reads `SECONDS`.
-fn read_ttl(words: &mut Words<'_>) -> Result<u32, ConfigError> {
+fn read_ttl(words: &mut ArgumentCursor<'_>) -> Result<u32, ConfigError> {
     let Some(token) = words.take() else {
         return Err(words.error("ttl needs a time in second"));
     };
@@ -279,7 +282,7 @@ fn read_ttl(words: &mut Words<'_>) -> Result<u32, ConfigError> {
 }
 
 /// Reads `DURATION`; zero for never.
-fn read_reload(words: &mut Words<'_>) -> Result<Option<Duration>, ConfigError> {
+fn read_reload(words: &mut ArgumentCursor<'_>) -> Result<Option<Duration>, ConfigError> {
     let Some(token) = words.take() else {
         return Err(words.error("reload needs a duration (zero seconds to disable)"));
     };

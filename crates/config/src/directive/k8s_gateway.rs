@@ -4,47 +4,47 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use portolan_proto::Name;
-use portolan_target::Target;
-use portolan_text::{Selector, SelectorError};
+use portolan_target::AddressTarget;
+use portolan_text::{LabelSelector, SelectorError};
 
 use crate::diagnostic::ConfigError;
 use crate::directive::docker_cluster::read_ttl;
 use crate::directive::fallthrough::Fallthrough;
-use crate::form::{Form, Part, Property, Shape};
+use crate::form::{ArgumentForm, DirectiveForm, PropertyForm, TomlShape};
 use crate::position::Located;
-use crate::scope::Scope;
+use crate::scope::DirectiveScope;
 use crate::suggestion::suggestion;
-use crate::token::{Directive, Token};
-use crate::words::Words;
+use crate::token::{RawDirective, Token};
+use crate::words::ArgumentCursor;
 
 /// How it is written.
-pub(crate) const FORM: Form = Form::new("k8s_gateway [ZONES...]")
-    .shaped(Shape::Tables)
-    .arguments(&[Part::words("zones")])
+pub(crate) const FORM: DirectiveForm = DirectiveForm::new("k8s_gateway [ZONES...]")
+    .shaped(TomlShape::Tables)
+    .arguments(&[ArgumentForm::words("zones")])
     .properties(&[
-        Property::words("resources KINDS..."),
-        Property::word("ttl SECONDS"),
-        Property::word("negative_ttl SECONDS"),
-        Property::word("apex NAME"),
-        Property::word("secondary NAME"),
-        Property::words("kubeconfig PATH [CONTEXT]"),
-        Property::words("namespaces NAMES..."),
-        Property::words("ingressClasses NAMES..."),
-        Property::words("gatewayClasses NAMES..."),
-        Property::words("gateways [NAMESPACE/]NAME..."),
-        Property::words("gateway_namespaces NAMES..."),
-        Property::word("gateway_labels SELECTOR"),
-        Property::words("serviceLabelSelectors SELECTORS..."),
-        Property::words("service_types TYPES..."),
-        Property::word("labels SELECTOR"),
-        Property::word("annotations SELECTOR"),
-        Property::words("annotation_prefix PREFIXES..."),
-        Property::word("nodeAddressType InternalIP|ExternalIP"),
-        Property::words("target TARGETS..."),
-        Property::word("address_hold DURATION"),
-        Property::word("linger DURATION"),
-        Property::flag("publish_only"),
-        Property::zones("fallthrough [ZONES...]"),
+        PropertyForm::words("resources KINDS..."),
+        PropertyForm::word("ttl SECONDS"),
+        PropertyForm::word("negative_ttl SECONDS"),
+        PropertyForm::word("apex NAME"),
+        PropertyForm::word("secondary NAME"),
+        PropertyForm::words("kubeconfig PATH [CONTEXT]"),
+        PropertyForm::words("namespaces NAMES..."),
+        PropertyForm::words("ingressClasses NAMES..."),
+        PropertyForm::words("gatewayClasses NAMES..."),
+        PropertyForm::words("gateways [NAMESPACE/]NAME..."),
+        PropertyForm::words("gateway_namespaces NAMES..."),
+        PropertyForm::word("gateway_labels SELECTOR"),
+        PropertyForm::words("serviceLabelSelectors SELECTORS..."),
+        PropertyForm::words("service_types TYPES..."),
+        PropertyForm::word("labels SELECTOR"),
+        PropertyForm::word("annotations SELECTOR"),
+        PropertyForm::words("annotation_prefix PREFIXES..."),
+        PropertyForm::word("nodeAddressType InternalIP|ExternalIP"),
+        PropertyForm::words("target TARGETS..."),
+        PropertyForm::word("address_hold DURATION"),
+        PropertyForm::word("linger DURATION"),
+        PropertyForm::flag("publish_only"),
+        PropertyForm::zones("fallthrough [ZONES...]"),
     ]);
 
 /// Names from Kubernetes. An empty list of classes, namespaces or selectors takes all.
@@ -77,21 +77,21 @@ pub struct K8sGateway {
     /// The namespaces in which Gateways are listed. Default `namespaces`.
     pub gateway_namespaces: Vec<String>,
     /// The labels of a Gateway have to match all of these.
-    pub gateway_labels: Vec<Selector>,
+    pub gateway_labels: Vec<LabelSelector>,
     /// The types of Services that count.
     pub service_types: Vec<&'static str>,
     /// The prefixes of the annotations of external-dns, by precedence; empty for the default ones.
     pub annotation_prefixes: Vec<String>,
     /// The labels of a Service have to match one of these.
-    pub service_selectors: Vec<Selector>,
+    pub service_selectors: Vec<LabelSelector>,
     /// The labels of every object have to match all of these.
-    pub labels: Vec<Selector>,
+    pub labels: Vec<LabelSelector>,
     /// The same for annotations.
-    pub annotations: Vec<Selector>,
+    pub annotations: Vec<LabelSelector>,
     /// Whether Nodes have their external addresses, and not the internal ones.
     pub external_nodes: bool,
     /// Where objects without an address point.
-    pub targets: Vec<Target>,
+    pub targets: Vec<AddressTarget>,
     /// The name that they are aliases of instead.
     pub alias: Option<Name>,
     /// How long an object keeps addresses that it has lost. Default 10 minutes.
@@ -135,14 +135,17 @@ impl K8sGateway {
 }
 
 /// Reads the occurrences of `k8s_gateway`, each of which counts.
-pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Located<K8sGateway>> {
+pub(crate) fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Vec<Located<K8sGateway>> {
     let mut all = Vec::new();
     for directive in written {
-        let words = &mut Words::arguments(scope.plugin, directive);
+        let words = &mut ArgumentCursor::arguments(scope.plugin, directive);
         let zones = words.rest();
         let zones = scope.zones_or_own(words, zones);
         let mut gateway = K8sGateway {
-            zones: scope.sink.keep(zones).unwrap_or_default(),
+            zones: scope.sink.ok_or_record(zones).unwrap_or_default(),
             ttl: 60,
             negative_ttl: 30,
             apex: "dns1.kube-system".to_owned(),
@@ -160,8 +163,8 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Locate
 
 /// Reads one property.
 fn read_property(
-    words: &mut Words<'_>,
-    scope: &mut Scope<'_>,
+    words: &mut ArgumentCursor<'_>,
+    scope: &mut DirectiveScope<'_>,
     gateway: &mut K8sGateway,
 ) -> Result<(), ConfigError> {
     match words.current().text.as_str() {
@@ -181,23 +184,23 @@ fn read_property(
             .gateway_labels
             .push(selector(words.expect()?, words)?),
         "service_types" => {
-            for token in words.some()? {
+            for token in words.expect_rest()? {
                 gateway.service_types.push(service_type(token, words)?);
             }
         }
         "annotation_prefix" => {
-            for token in words.some()? {
+            for token in words.expect_rest()? {
                 gateway.annotation_prefixes.push(prefix(token, words)?);
             }
         }
         "ingressClasses" => gateway
             .ingress_classes
-            .extend(words.some()?.iter().map(|it| it.text.clone())),
+            .extend(words.expect_rest()?.iter().map(|it| it.text.clone())),
         "gatewayClasses" => gateway
             .gateway_classes
-            .extend(words.some()?.iter().map(|it| it.text.clone())),
+            .extend(words.expect_rest()?.iter().map(|it| it.text.clone())),
         "serviceLabelSelectors" => {
-            for token in words.some()? {
+            for token in words.expect_rest()? {
                 gateway.service_selectors.push(selector(token, words)?);
             }
         }
@@ -222,11 +225,11 @@ fn read_property(
 
 /// Reads kinds.
 fn read_kinds(
-    words: &mut Words<'_>,
-    scope: &mut Scope<'_>,
+    words: &mut ArgumentCursor<'_>,
+    scope: &mut DirectiveScope<'_>,
     kinds: &mut Vec<&'static str>,
 ) -> Result<(), ConfigError> {
-    for token in words.some()? {
+    for token in words.expect_rest()? {
         let word = &token.text;
         match KINDS
             .into_iter()
@@ -252,7 +255,7 @@ fn read_kinds(
 }
 
 /// Reads the name of a name server.
-fn read_server(words: &mut Words<'_>) -> Result<String, ConfigError> {
+fn read_server(words: &mut ArgumentCursor<'_>) -> Result<String, ConfigError> {
     let text = &words.expect()?.text;
     match Name::from_host(text) {
         Ok(name) if !name.is_wildcard() => Ok(text.to_ascii_lowercase()),
@@ -264,11 +267,11 @@ fn read_server(words: &mut Words<'_>) -> Result<String, ConfigError> {
 
 /// Reads names of objects: lower-case letters, digits and these `others`.
 fn read_names(
-    words: &mut Words<'_>,
+    words: &mut ArgumentCursor<'_>,
     others: &str,
     names: &mut Vec<String>,
 ) -> Result<(), ConfigError> {
-    for token in words.some()? {
+    for token in words.expect_rest()? {
         let text = &token.text;
         let is_allowed =
             |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || others.contains(c);
@@ -282,13 +285,13 @@ fn read_names(
 }
 
 /// The selector that a word is.
-fn selector(token: &Token, words: &Words<'_>) -> Result<Selector, ConfigError> {
+fn selector(token: &Token, words: &ArgumentCursor<'_>) -> Result<LabelSelector, ConfigError> {
     token.text.parse().map_err(|error: SelectorError| {
         words.error_at(token, format!("{error}; quote a selector that has spaces"))
     })
 }
 
-fn service_type(token: &Token, words: &Words<'_>) -> Result<&'static str, ConfigError> {
+fn service_type(token: &Token, words: &ArgumentCursor<'_>) -> Result<&'static str, ConfigError> {
     let word = &token.text;
     let known = SERVICE_TYPES
         .into_iter()
@@ -303,7 +306,7 @@ fn service_type(token: &Token, words: &Words<'_>) -> Result<&'static str, Config
 }
 
 /// Reads the prefix of an annotation key, which is a DNS subdomain and a slash.
-fn prefix(token: &Token, words: &Words<'_>) -> Result<String, ConfigError> {
+fn prefix(token: &Token, words: &ArgumentCursor<'_>) -> Result<String, ConfigError> {
     let text = &token.text;
     let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || "-.".contains(c);
     match text.strip_suffix('/') {
@@ -316,8 +319,11 @@ fn prefix(token: &Token, words: &Words<'_>) -> Result<String, ConfigError> {
 }
 
 /// Reads addresses and words for the public address, or one name.
-fn read_targets(words: &mut Words<'_>, gateway: &mut K8sGateway) -> Result<(), ConfigError> {
-    let tokens = words.some()?;
+fn read_targets(
+    words: &mut ArgumentCursor<'_>,
+    gateway: &mut K8sGateway,
+) -> Result<(), ConfigError> {
+    let tokens = words.expect_rest()?;
     (gateway.targets, gateway.alias) = (Vec::new(), None);
     for token in tokens {
         match (token.text.parse(), portolan_target::alias(&token.text)) {
@@ -335,7 +341,7 @@ fn read_targets(words: &mut Words<'_>, gateway: &mut K8sGateway) -> Result<(), C
 }
 
 /// Reads a duration of a day at most.
-fn read_time(words: &mut Words<'_>, what: &str) -> Result<Duration, ConfigError> {
+fn read_time(words: &mut ArgumentCursor<'_>, what: &str) -> Result<Duration, ConfigError> {
     match words.duration(what)? {
         time if time <= Duration::from_hours(24) => Ok(time),
         _ => Err(words.error(format!("{what} is too long: write 0s to 24h"))),

@@ -7,23 +7,24 @@ use ipnet::IpNet;
 use portolan_expression::parse_range;
 
 use crate::diagnostic::ConfigError;
-use crate::diagnostic::Extent;
-use crate::form::Form;
-use crate::form::Part;
-use crate::form::Property;
+use crate::diagnostic::IgnoredExtent;
+use crate::form::ArgumentForm;
+use crate::form::DirectiveForm;
+use crate::form::PropertyForm;
 use crate::position::Located;
-use crate::scope::Scope;
-use crate::token::Directive;
+use crate::scope::DirectiveScope;
+use crate::token::RawDirective;
 use crate::token::Token;
-use crate::words::Words;
+use crate::words::ArgumentCursor;
 
 /// How it is written.
-pub(crate) const FORM: Form = Form::new("loadbalance [round_robin | weighted WEIGHTFILE]")
-    .arguments(&[Part::word("policy"), Part::word("file")])
-    .properties(&[
-        Property::word("reload DURATION"),
-        Property::words("prefer CIDR..."),
-    ]);
+pub(crate) const FORM: DirectiveForm =
+    DirectiveForm::new("loadbalance [round_robin | weighted WEIGHTFILE]")
+        .arguments(&[ArgumentForm::word("policy"), ArgumentForm::word("file")])
+        .properties(&[
+            PropertyForm::word("reload DURATION"),
+            PropertyForm::words("prefer CIDR..."),
+        ]);
 
 /// How the addresses of an answer are ordered.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -54,12 +55,18 @@ pub(crate) fn note(_: &LoadBalance) -> String {
 }
 
 /// Reads the occurrences of `loadbalance`.
-pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Located<LoadBalance>> {
+pub(crate) fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Option<Located<LoadBalance>> {
     let directive = scope.last(written)?;
-    let policy = read_policy(&mut Words::arguments(scope.plugin, directive), scope);
+    let policy = read_policy(
+        &mut ArgumentCursor::arguments(scope.plugin, directive),
+        scope,
+    );
     let policy = scope
         .sink
-        .keep(policy)
+        .ok_or_record(policy)
         .unwrap_or(LoadBalancePolicy::RoundRobin);
     let mut balance = LoadBalance {
         policy,
@@ -68,7 +75,7 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Loc
     scope.properties(directive, |words, scope| {
         match words.current().text.as_str() {
             "prefer" => {
-                for token in words.some()? {
+                for token in words.expect_rest()? {
                     balance.prefer.push(network(words, token)?);
                 }
                 Ok(())
@@ -76,7 +83,7 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Loc
             "reload" => {
                 let LoadBalancePolicy::Weighted { reload, .. } = &mut balance.policy else {
                     let message = "reload is ignored: it belongs to 'loadbalance weighted FILE'";
-                    scope.warn_ignored(words.current(), Extent::Part, message);
+                    scope.warn_ignored(words.current(), IgnoredExtent::Part, message);
                     words.take();
                     return Ok(());
                 };
@@ -90,7 +97,10 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Loc
 }
 
 /// Reads `[round_robin | weighted FILE]`.
-fn read_policy(words: &mut Words<'_>, scope: &Scope<'_>) -> Result<LoadBalancePolicy, ConfigError> {
+fn read_policy(
+    words: &mut ArgumentCursor<'_>,
+    scope: &DirectiveScope<'_>,
+) -> Result<LoadBalancePolicy, ConfigError> {
     let Some(token) = words.take() else {
         return Ok(LoadBalancePolicy::RoundRobin);
     };
@@ -116,13 +126,13 @@ fn read_policy(words: &mut Words<'_>, scope: &Scope<'_>) -> Result<LoadBalancePo
 }
 
 /// The ranges of addresses that all words left say.
-pub(crate) fn networks(words: &mut Words<'_>) -> Result<Vec<IpNet>, ConfigError> {
+pub(crate) fn networks(words: &mut ArgumentCursor<'_>) -> Result<Vec<IpNet>, ConfigError> {
     let tokens = words.rest().iter();
     tokens.map(|token| network(words, token)).collect()
 }
 
 /// The range of addresses a word says. A single address is a range of one.
-pub(crate) fn network(words: &Words<'_>, token: &Token) -> Result<IpNet, ConfigError> {
+pub(crate) fn network(words: &ArgumentCursor<'_>, token: &Token) -> Result<IpNet, ConfigError> {
     let text = token.text.as_str();
     parse_range(text).ok_or_else(|| {
         words.error_at(

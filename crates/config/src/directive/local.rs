@@ -1,32 +1,35 @@
 //! `local`: names of this very host.
 
-use crate::form::Form;
-use crate::form::Property;
+use crate::form::DirectiveForm;
+use crate::form::PropertyForm;
 use crate::position::Located;
-use crate::scope::Scope;
-use crate::token::Directive;
+use crate::scope::DirectiveScope;
+use crate::token::RawDirective;
 
 /// How it is written.
-pub(crate) const FORM: Form =
-    Form::new("local").properties(&[Property::switch("localhost_prefix on|off")]);
+pub(crate) const FORM: DirectiveForm =
+    DirectiveForm::new("local").properties(&[PropertyForm::switch("localhost_prefix on|off")]);
 
 /// Names of this very host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Local {
+pub struct LocalhostSettings {
     /// Whether `localhost` with any domain behind it is this host as well. Default yes.
     pub localhost_prefix: bool,
 }
 
 /// What it does for queries.
-pub(crate) fn note(_: &Local) -> String {
+pub(crate) fn note(_: &LocalhostSettings) -> String {
     "answers for localhost".to_owned()
 }
 
 /// Reads the occurrences of `local`.
-pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Located<Local>> {
+pub(crate) fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Option<Located<LocalhostSettings>> {
     let directive = scope.last(written)?;
     scope.warn_of_arguments(directive);
-    let mut local = Local {
+    let mut local = LocalhostSettings {
         localhost_prefix: true,
     };
     scope.properties(directive, |words, _| {

@@ -5,27 +5,27 @@ use std::collections::BTreeSet;
 use portolan_proto::Name;
 
 use crate::diagnostic::ConfigError;
-use crate::form::Form;
-use crate::form::Missing;
-use crate::form::Part;
-use crate::form::Property;
-use crate::form::Shape;
+use crate::form::ArgumentFallback;
+use crate::form::ArgumentForm;
+use crate::form::DirectiveForm;
+use crate::form::PropertyForm;
+use crate::form::TomlShape;
 use crate::position::Located;
-use crate::scope::Scope;
-use crate::token::Directive;
+use crate::scope::DirectiveScope;
+use crate::token::RawDirective;
 use crate::token::Token;
-use crate::words::Words;
+use crate::words::ArgumentCursor;
 use crate::zone::list;
-use crate::zone::zones_of;
+use crate::zone::parse_zones;
 
 /// How it is written.
-pub(crate) const FORM: Form = Form::new("log [NAMES...] [FORMAT]")
-    .shaped(Shape::Tables)
+pub(crate) const FORM: DirectiveForm = DirectiveForm::new("log [NAMES...] [FORMAT]")
+    .shaped(TomlShape::Tables)
     .arguments(&[
-        Part::words("names").or(Missing::Default(".")),
-        Part::word("format"),
+        ArgumentForm::words("names").or(ArgumentFallback::Default(".")),
+        ArgumentForm::word("format"),
     ])
-    .properties(&[Property::words("class CLASSES...")]);
+    .properties(&[PropertyForm::words("class CLASSES...")]);
 
 /// A rule for logging queries. The first rule of a block that has the name
 /// decides, also when its classes then suppress the line.
@@ -73,10 +73,16 @@ pub(crate) fn note(rule: &LogRule) -> String {
 }
 
 /// Reads the occurrences of `log`.
-pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Located<LogRule>> {
+pub(crate) fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Vec<Located<LogRule>> {
     let mut rules = Vec::with_capacity(written.len());
     for directive in written {
-        let (names, format) = read_arguments(&mut Words::arguments(scope.plugin, directive), scope);
+        let (names, format) = read_arguments(
+            &mut ArgumentCursor::arguments(scope.plugin, directive),
+            scope,
+        );
         let mut classes = BTreeSet::new();
         scope.properties(directive, |words, _| match words.current().text.as_str() {
             "class" => read_classes(words, &mut classes),
@@ -102,7 +108,10 @@ pub(crate) fn everything() -> LogRule {
 }
 
 /// Reads `[NAMES…] [FORMAT]`.
-fn read_arguments(words: &mut Words<'_>, scope: &mut Scope<'_>) -> (Vec<Name>, String) {
+fn read_arguments(
+    words: &mut ArgumentCursor<'_>,
+    scope: &mut DirectiveScope<'_>,
+) -> (Vec<Name>, String) {
     let tokens = words.rest();
     let format_at = tokens.iter().position(|token| token.text.contains('{'));
     let (names, format) = tokens.split_at(format_at.unwrap_or(tokens.len()));
@@ -121,7 +130,7 @@ fn read_arguments(words: &mut Words<'_>, scope: &mut Scope<'_>) -> (Vec<Name>, S
 }
 
 /// Says which names are none of a query that comes here.
-fn warn_about_names(names: &[Token], scope: &mut Scope<'_>) {
+fn warn_about_names(names: &[Token], scope: &mut DirectiveScope<'_>) {
     for token in names {
         let text = token.text.as_str();
         if STREAMS.contains(&text) {
@@ -132,7 +141,7 @@ fn warn_about_names(names: &[Token], scope: &mut Scope<'_>) {
             scope.sink.warn(&token.position, message);
             continue;
         }
-        let logged = zones_of(text).unwrap_or_default();
+        let logged = parse_zones(text).unwrap_or_default();
         let meets = |name: &Name| {
             let mut zones = scope.zones.iter();
             zones.any(|zone| name.is_within(zone) || zone.is_within(name))
@@ -145,7 +154,7 @@ fn warn_about_names(names: &[Token], scope: &mut Scope<'_>) {
 }
 
 /// The format that words say. Several are one format without its quotes.
-fn read_format(words: &[Token], scope: &mut Scope<'_>) -> String {
+fn read_format(words: &[Token], scope: &mut DirectiveScope<'_>) -> String {
     let Some(first) = words.first() else {
         return DEFAULT_FORMAT.to_owned();
     };
@@ -172,10 +181,10 @@ fn placeholders(format: &str) -> impl Iterator<Item = &str> {
 
 /// Reads `CLASS…`.
 fn read_classes(
-    words: &mut Words<'_>,
+    words: &mut ArgumentCursor<'_>,
     classes: &mut BTreeSet<ResponseClass>,
 ) -> Result<(), ConfigError> {
-    for token in words.some()? {
+    for token in words.expect_rest()? {
         let class = ResponseClass::parse(&token.text).ok_or_else(|| {
             words.error_at(
                 token,

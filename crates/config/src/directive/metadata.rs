@@ -2,17 +2,21 @@
 //!
 //! It is known with and without this directive.
 
-use crate::form::Form;
-use crate::form::Part;
+use crate::form::ArgumentForm;
+use crate::form::DirectiveForm;
 use crate::position::Located;
-use crate::scope::Scope;
-use crate::token::Directive;
+use crate::scope::DirectiveScope;
+use crate::token::RawDirective;
 
 /// How it is written.
-pub(crate) const FORM: Form = Form::new("metadata [ZONES...]").arguments(&[Part::words("zones")]);
+pub(crate) const FORM: DirectiveForm =
+    DirectiveForm::new("metadata [ZONES...]").arguments(&[ArgumentForm::words("zones")]);
 
 /// Reads the occurrences of `metadata`.
-pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Located<()>> {
+pub(crate) fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Option<Located<()>> {
     for directive in written {
         scope.valid_zones(&directive.arguments);
         scope.no_properties(directive);

@@ -1,13 +1,13 @@
 //! `minimal`: answers without what nobody has asked for.
 
 use crate::directive::debug;
-use crate::form::Form;
+use crate::form::DirectiveForm;
 use crate::position::Located;
-use crate::scope::Scope;
-use crate::token::Directive;
+use crate::scope::DirectiveScope;
+use crate::token::RawDirective;
 
 /// How it is written.
-pub(crate) const FORM: Form = Form::new("minimal");
+pub(crate) const FORM: DirectiveForm = DirectiveForm::new("minimal");
 
 /// What it does for queries.
 pub(crate) fn note((): &()) -> String {
@@ -15,6 +15,9 @@ pub(crate) fn note((): &()) -> String {
 }
 
 /// Reads the occurrences of `minimal`.
-pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Located<()>> {
+pub(crate) fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Option<Located<()>> {
     debug::setup(scope, written)
 }

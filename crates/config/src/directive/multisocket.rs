@@ -1,21 +1,21 @@
 //! `multisocket`: the UDP sockets of an address, and how they are read.
 
 use crate::diagnostic::ConfigError;
-use crate::form::Form;
-use crate::form::Part;
-use crate::form::Property;
+use crate::form::ArgumentForm;
+use crate::form::DirectiveForm;
+use crate::form::PropertyForm;
 use crate::position::Located;
-use crate::scope::Scope;
-use crate::token::Directive;
-use crate::words::Words;
+use crate::scope::DirectiveScope;
+use crate::token::RawDirective;
+use crate::words::ArgumentCursor;
 
 /// How it is written.
-pub(crate) const FORM: Form = Form::new("multisocket [SOCKETS]")
-    .arguments(&[Part::word("sockets")])
+pub(crate) const FORM: DirectiveForm = DirectiveForm::new("multisocket [SOCKETS]")
+    .arguments(&[ArgumentForm::word("sockets")])
     .properties(&[
-        Property::word("receive_buffer OCTETS"),
-        Property::word("send_buffer OCTETS"),
-        Property::switch("segmentation on|off"),
+        PropertyForm::word("receive_buffer OCTETS"),
+        PropertyForm::word("send_buffer OCTETS"),
+        PropertyForm::switch("segmentation on|off"),
     ]);
 
 /// The UDP sockets of the addresses of a block. Of several blocks on one
@@ -36,11 +36,14 @@ pub struct Multisocket {
 }
 
 /// Reads the occurrences of `multisocket`.
-pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Located<Multisocket>> {
+pub(crate) fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Option<Located<Multisocket>> {
     let directive = scope.once(written)?;
-    let sockets = sockets(&mut Words::arguments(scope.plugin, directive));
+    let sockets = sockets(&mut ArgumentCursor::arguments(scope.plugin, directive));
     let mut multisocket = Multisocket {
-        sockets: scope.sink.keep(sockets).flatten(),
+        sockets: scope.sink.ok_or_record(sockets).flatten(),
         receive_buffer: None,
         send_buffer: None,
         segmentation: true,
@@ -58,7 +61,7 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Loc
 }
 
 /// Reads `[SOCKETS]`.
-fn sockets(words: &mut Words<'_>) -> Result<Option<u16>, ConfigError> {
+fn sockets(words: &mut ArgumentCursor<'_>) -> Result<Option<u16>, ConfigError> {
     let Some(token) = words.take() else {
         return Ok(None);
     };
@@ -75,7 +78,7 @@ fn sockets(words: &mut Words<'_>) -> Result<Option<u16>, ConfigError> {
 }
 
 /// Reads the size of a buffer.
-fn octets(words: &mut Words<'_>) -> Result<u32, ConfigError> {
+fn octets(words: &mut ArgumentCursor<'_>) -> Result<u32, ConfigError> {
     let property = words.current().text.clone();
     let token = words.expect()?;
     let number = words.integer_of(token)?;
@@ -90,7 +93,7 @@ fn octets(words: &mut Words<'_>) -> Result<u32, ConfigError> {
 }
 
 /// Reads `on` or `off`.
-fn switch(words: &mut Words<'_>) -> Result<bool, ConfigError> {
+fn switch(words: &mut ArgumentCursor<'_>) -> Result<bool, ConfigError> {
     let token = words.expect()?;
     match token.text.as_str() {
         "on" => Ok(true),

@@ -1,13 +1,14 @@
 //! `nsid`: clients may ask for the name of the server.
 
-use crate::form::Form;
-use crate::form::Part;
+use crate::form::ArgumentForm;
+use crate::form::DirectiveForm;
 use crate::position::Located;
-use crate::scope::Scope;
-use crate::token::Directive;
+use crate::scope::DirectiveScope;
+use crate::token::RawDirective;
 
 /// How it is written.
-pub(crate) const FORM: Form = Form::new("nsid [NAME]").arguments(&[Part::words("name")]);
+pub(crate) const FORM: DirectiveForm =
+    DirectiveForm::new("nsid [NAME]").arguments(&[ArgumentForm::words("name")]);
 
 /// What it does for queries.
 pub(crate) fn note(name: &Option<String>) -> String {
@@ -17,23 +18,23 @@ pub(crate) fn note(name: &Option<String>) -> String {
 
 /// Reads the occurrences of `nsid`. `None` is the name of the host.
 pub(crate) fn setup(
-    scope: &mut Scope<'_>,
-    written: &[&Directive],
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
 ) -> Option<Located<Option<String>>> {
     let directive = scope.once(written)?;
     scope.no_properties(directive);
     let words = directive.arguments.iter().map(|token| token.text.as_str());
     let mut name = words.collect::<Vec<_>>().join(" ");
     if let Some(first) = directive.arguments.first()
-        && name.len() > MAX_NAME
+        && name.len() > MAX_NSID_LEN
     {
-        let message = format!("the name is too long: only its first {MAX_NAME} bytes are sent");
+        let message = format!("the name is too long: only its first {MAX_NSID_LEN} bytes are sent");
         scope.warn_at(first, message);
-        name.truncate(name.floor_char_boundary(MAX_NAME));
+        name.truncate(name.floor_char_boundary(MAX_NSID_LEN));
     }
     let name = (!name.is_empty()).then_some(name);
     Some(Located::new(name, &directive.name.position))
 }
 
 /// Longest name: a response of 512 octets has to have room for an answer.
-const MAX_NAME: usize = 128;
+const MAX_NSID_LEN: usize = 128;

@@ -6,60 +6,63 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_proto::Name;
-use portolan_target::{AddressSource, AllDown, Check, MAX_POOL_TARGETS, Pool, PoolTarget, Target};
+use portolan_target::{
+    AddressSource, AddressTarget, AllDownPolicy, HealthCheck, MAX_POOL_TARGETS, PoolDefinition,
+    PoolTarget,
+};
 
 use crate::diagnostic::ConfigError;
 use crate::directive::docker_cluster::read_ttl;
-use crate::form::{Form, Part, Property, Shape};
+use crate::form::{ArgumentForm, DirectiveForm, PropertyForm, TomlShape};
 use crate::position::Located;
-use crate::scope::Scope;
-use crate::token::{Directive, Token};
-use crate::words::Words;
+use crate::scope::DirectiveScope;
+use crate::token::{RawDirective, Token};
+use crate::words::ArgumentCursor;
 
 /// How it is written.
-pub(crate) const FORM: Form = Form::new("pool NAME...")
-    .shaped(Shape::Tables)
-    .arguments(&[Part::words("names")])
+pub(crate) const FORM: DirectiveForm = DirectiveForm::new("pool NAME...")
+    .shaped(TomlShape::Tables)
+    .arguments(&[ArgumentForm::words("names")])
     .properties(&[
-        Property::tables("target ADDRESS|HOST... [weight N] [off]", TARGET),
-        Property::tables("backup ADDRESS|HOST... [weight N] [off]", TARGET),
-        Property::tables(
+        PropertyForm::tables("target ADDRESS|HOST... [weight N] [off]", TARGET_PARTS),
+        PropertyForm::tables("backup ADDRESS|HOST... [weight N] [off]", TARGET_PARTS),
+        PropertyForm::tables(
             "check tcp|http|https|dns PORT[/PATH] [OPTION...]",
             &[
-                Part::word("kind"),
-                Part::word("port"),
-                Part::words("question"),
-                Part::named("status"),
-                Part::named("host"),
-                Part::named("body"),
-                Part::flag("insecure"),
+                ArgumentForm::word("kind"),
+                ArgumentForm::word("port"),
+                ArgumentForm::words("question"),
+                ArgumentForm::named("status"),
+                ArgumentForm::named("host"),
+                ArgumentForm::named("body"),
+                ArgumentForm::flag("insecure"),
             ],
         ),
-        Property::word("interval DURATION"),
-        Property::word("timeout DURATION"),
-        Property::word("rise N"),
-        Property::word("fall N"),
-        Property::word("ttl SECONDS"),
-        Property::word("answer all|N"),
-        Property::word("min_up N"),
-        Property::words("all_down all|last|nodata|ADDRESS..."),
-        Property::word("agree PERCENT|local"),
+        PropertyForm::word("interval DURATION"),
+        PropertyForm::word("timeout DURATION"),
+        PropertyForm::word("rise N"),
+        PropertyForm::word("fall N"),
+        PropertyForm::word("ttl SECONDS"),
+        PropertyForm::word("answer all|N"),
+        PropertyForm::word("min_up N"),
+        PropertyForm::words("all_down all|last|nodata|ADDRESS..."),
+        PropertyForm::word("agree PERCENT|local"),
     ]);
 
 /// The parts of a line of targets.
-const TARGET: &[Part] = &[
-    Part::words("addresses"),
-    Part::named("weight"),
-    Part::flag("off"),
+const TARGET_PARTS: &[ArgumentForm] = &[
+    ArgumentForm::words("addresses"),
+    ArgumentForm::named("weight"),
+    ArgumentForm::flag("off"),
 ];
 
 /// Most checks of a pool.
 const MAX_CHECKS: usize = 8;
 
 /// A pool that is being read.
-struct Draft {
+struct PoolDraft {
     /// What has been read.
-    pool: Pool,
+    pool: PoolDefinition,
     /// The targets that are taken out. Another line may list them as well.
     off: Vec<PoolTarget>,
     /// How many `backup` lines there were.
@@ -69,17 +72,24 @@ struct Draft {
 }
 
 /// Reads the occurrences of `pool`.
-pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Located<Arc<Pool>>> {
-    let mut places = BTreeMap::new();
+pub(crate) fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Vec<Located<Arc<PoolDefinition>>> {
+    let mut positions = BTreeMap::new();
     let mut pools = Vec::with_capacity(written.len());
     for directive in written {
-        let words = &mut Words::arguments(scope.plugin, directive);
-        let mut names = Vec::with_capacity(words.left());
-        for token in scope.sink.keep(words.some()).unwrap_or_default() {
-            match name_of(&token.text, scope.zones) {
+        let words = &mut ArgumentCursor::arguments(scope.plugin, directive);
+        let mut names = Vec::with_capacity(words.remaining());
+        for token in scope
+            .sink
+            .ok_or_record(words.expect_rest())
+            .unwrap_or_default()
+        {
+            match parse_pool_name(&token.text, scope.zones) {
                 Err(message) => scope.error_at(token, message),
                 Ok(name) => {
-                    if let Some(first) = places.insert(name.clone(), &token.position) {
+                    if let Some(first) = positions.insert(name.clone(), &token.position) {
                         scope.error_at(
                             token,
                             format!("{name} is in the pool at {first} already: remove one of them"),
@@ -89,28 +99,28 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Locate
                 }
             }
         }
-        let mut draft = Draft {
-            pool: Pool::new(names),
+        let mut draft = PoolDraft {
+            pool: PoolDefinition::new(names),
             off: Vec::new(),
             backups: 0,
             timeout: None,
         };
-        let mut is_sound = true;
-        let mut idle = Vec::new();
+        let mut is_valid = true;
+        let mut needs_check = Vec::new();
         scope.properties(directive, |words, _| {
             let property = words.current();
             if matches!(
                 &*property.text,
                 "backup" | "interval" | "timeout" | "rise" | "fall"
             ) {
-                idle.push((property.position.clone(), property.text.clone()));
+                needs_check.push((property.position.clone(), property.text.clone()));
             }
-            draft.read(words).inspect_err(|_| is_sound = false)
+            draft.read_property(words).inspect_err(|_| is_valid = false)
         });
-        if is_sound && draft.pool.checks.is_empty() {
+        if is_valid && draft.pool.checks.is_empty() {
             // The interval also says how often host names are looked up.
-            idle.retain(|(_, property)| property != "interval" || !draft.pool.has_hosts());
-            for (position, property) in idle {
+            needs_check.retain(|(_, property)| property != "interval" || !draft.pool.has_hosts());
+            for (position, property) in needs_check {
                 let message = format!(
                     "'{property}' without 'check': targets are never detected as down; add a \
                      check, such as 'check tcp 80'"
@@ -120,7 +130,7 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Locate
         }
         match draft.finish() {
             Ok(pool) => pools.push(Located::new(Arc::new(pool), &directive.name.position)),
-            Err(message) if is_sound => scope.error_at(&directive.name, message),
+            Err(message) if is_valid => scope.error_at(&directive.name, message),
             // It may follow from a mistake that has been told.
             Err(_) => {}
         }
@@ -130,9 +140,9 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Locate
 
 // === impl Draft ===
 
-impl Draft {
+impl PoolDraft {
     /// Reads one property.
-    fn read(&mut self, words: &mut Words<'_>) -> Result<(), ConfigError> {
+    fn read_property(&mut self, words: &mut ArgumentCursor<'_>) -> Result<(), ConfigError> {
         let pool = &mut self.pool;
         match words.current().text.as_str() {
             "target" => self.read_targets(words, 0)?,
@@ -153,17 +163,22 @@ impl Draft {
             "rise" => pool.timing.rise = read_number(words, 100)?,
             "fall" => pool.timing.fall = read_number(words, 100)?,
             "ttl" => pool.ttl = read_ttl(words)?,
-            "answer" if takes(words, "all") => pool.answer = None,
+            "answer" if consume_keyword(words, "all") => pool.answer = None,
             "answer" => pool.answer = Some(read_number(words, MAX_POOL_TARGETS)?),
             "min_up" => pool.min_up = read_number(words, MAX_POOL_TARGETS)?,
-            "agree" if takes(words, "local") => pool.agree = None,
+            "agree" if consume_keyword(words, "local") => pool.agree = None,
             "agree" => pool.agree = Some(read_number(words, 100)?),
-            "all_down" if takes(words, "all") => pool.all_down = AllDown::All,
-            "all_down" if takes(words, "last") => pool.all_down = AllDown::Last,
-            "all_down" if takes(words, "nodata") => pool.all_down = AllDown::Instead(Vec::new()),
+            "all_down" if consume_keyword(words, "all") => pool.all_down = AllDownPolicy::All,
+            "all_down" if consume_keyword(words, "last") => pool.all_down = AllDownPolicy::Last,
+            "all_down" if consume_keyword(words, "nodata") => {
+                pool.all_down = AllDownPolicy::Fallback(Vec::new())
+            }
             "all_down" => {
-                let targets = words.some()?.iter().map(|token| fallback_of(words, token));
-                pool.all_down = AllDown::Instead(targets.collect::<Result<_, _>>()?);
+                let targets = words
+                    .expect_rest()?
+                    .iter()
+                    .map(|token| parse_fallback(words, token));
+                pool.all_down = AllDownPolicy::Fallback(targets.collect::<Result<_, _>>()?);
             }
             _ => return Err(words.unknown_property()),
         }
@@ -171,7 +186,11 @@ impl Draft {
     }
 
     /// Reads `ADDRESS|HOST... [weight N] [off]`.
-    fn read_targets(&mut self, words: &mut Words<'_>, tier: u8) -> Result<(), ConfigError> {
+    fn read_targets(
+        &mut self,
+        words: &mut ArgumentCursor<'_>,
+        tier: u8,
+    ) -> Result<(), ConfigError> {
         let first = words.expect()?;
         if matches!(&*first.text, "weight" | "off") {
             let message = format!("write an address or a host name before '{}'", first.text);
@@ -184,22 +203,22 @@ impl Draft {
         {
             // The first word may be the name of a property: a service can be called `backup`.
             let token = words.expect()?;
-            refuse_property(words, token)?;
+            reject_property_name(words, token)?;
             tokens.push(token);
         }
-        let weight = if takes(words, "weight") {
+        let weight = if consume_keyword(words, "weight") {
             read_number(words, u8::MAX)?
         } else {
             1
         };
-        let is_off = takes(words, "off");
+        let is_off = consume_keyword(words, "off");
         let listed = if is_off {
             &mut self.off
         } else {
             &mut self.pool.targets
         };
         for token in tokens {
-            let source = source_of(words, token)?;
+            let source = parse_address_source(words, token)?;
             if listed.iter().any(|it| it.source == source) {
                 return Err(words.error_at(
                     token,
@@ -229,13 +248,13 @@ impl Draft {
     }
 
     /// Reads what follows `check`.
-    fn read_check(&mut self, words: &mut Words<'_>) -> Result<(), ConfigError> {
+    fn read_check(&mut self, words: &mut ArgumentCursor<'_>) -> Result<(), ConfigError> {
         if self.pool.checks.len() >= MAX_CHECKS {
             return Err(words.error(format!(
                 "a pool may have at most {MAX_CHECKS} checks: remove some"
             )));
         }
-        let tokens = words.some()?;
+        let tokens = words.expect_rest()?;
         let texts: Vec<&str> = tokens.iter().map(|token| token.text.as_str()).collect();
         if let Some(first) = tokens.first()
             && let Some((kind @ ("tcp" | "http" | "https" | "dns"), rest)) =
@@ -245,16 +264,17 @@ impl Draft {
             return Err(words.error_at(first, message));
         }
         let name = self.pool.names.first().cloned().unwrap_or_else(Name::root);
-        let check = Check::parse(&texts, &name).map_err(|error| match tokens.get(error.word) {
-            Some(token) => words.error_at(token, format!("'{}': {}", token.text, error.remedy)),
-            None => words.error(error.remedy),
-        })?;
+        let check =
+            HealthCheck::parse(&texts, &name).map_err(|error| match tokens.get(error.word) {
+                Some(token) => words.error_at(token, format!("'{}': {}", token.text, error.remedy)),
+                None => words.error(error.remedy),
+            })?;
         self.pool.checks.push(Arc::new(check));
         Ok(())
     }
 
     /// The pool, if its properties go together.
-    fn finish(self) -> Result<Pool, &'static str> {
+    fn finish(self) -> Result<PoolDefinition, &'static str> {
         let mut pool = self.pool;
         for off in self.off {
             match pool.targets.iter_mut().find(|it| it.source == off.source) {
@@ -274,15 +294,15 @@ impl Draft {
 }
 
 /// Reads a number from 1 to `most`.
-pub(super) fn read_number(words: &mut Words<'_>, most: u8) -> Result<u8, ConfigError> {
+pub(super) fn read_number(words: &mut ArgumentCursor<'_>, max: u8) -> Result<u8, ConfigError> {
     let (what, text) = (&words.current().text, &words.expect()?.text);
     let number = text
         .parse()
         .ok()
-        .filter(|number| (1..=most).contains(number));
+        .filter(|number| (1..=max).contains(number));
     number.ok_or_else(|| {
         words.error(format!(
-            "'{text}': write a number from 1 to {most} after {what}"
+            "'{text}': write a number from 1 to {max} after {what}"
         ))
     })
 }
@@ -293,12 +313,12 @@ fn insert(targets: &mut Vec<PoolTarget>, target: PoolTarget) {
 }
 
 /// Reads the next word if it is this one.
-fn takes(words: &mut Words<'_>, word: &str) -> bool {
+fn consume_keyword(words: &mut ArgumentCursor<'_>, word: &str) -> bool {
     words.peek().is_some_and(|token| token.text == word) && words.take().is_some()
 }
 
 /// The name that a text is; `@.ZONE` is the zone itself.
-fn name_of(text: &str, zones: &[Name]) -> Result<Name, String> {
+fn parse_pool_name(text: &str, zones: &[Name]) -> Result<Name, String> {
     if text.parse::<IpAddr>().is_ok() {
         return Err(format!(
             "'{text}' is an address: write 'target {text}' into the braces"
@@ -316,33 +336,40 @@ fn name_of(text: &str, zones: &[Name]) -> Result<Name, String> {
 }
 
 /// Parses a word of `target` or `backup`.
-fn source_of(words: &Words<'_>, token: &Token) -> Result<AddressSource, ConfigError> {
+fn parse_address_source(
+    words: &ArgumentCursor<'_>,
+    token: &Token,
+) -> Result<AddressSource, ConfigError> {
     let source = token.text.parse().and_then(|source| match source {
-        AddressSource::Address(target) => unicast(target).map(AddressSource::Address),
+        AddressSource::Address(target) => require_unicast(target).map(AddressSource::Address),
         host @ AddressSource::Host(_) => Ok(host),
     });
     source.map_err(|remedy| words.error_at(token, format!("'{}': {remedy}", token.text)))
 }
 
 /// Parses an address of `all_down`.
-fn fallback_of(words: &Words<'_>, token: &Token) -> Result<Target, ConfigError> {
-    refuse_property(words, token)?;
-    token.text.parse().and_then(unicast).map_err(|remedy| {
-        let message = format!("'{}': {remedy}; or all, last or nodata", token.text);
-        words.error_at(token, message)
-    })
+fn parse_fallback(words: &ArgumentCursor<'_>, token: &Token) -> Result<AddressTarget, ConfigError> {
+    reject_property_name(words, token)?;
+    token
+        .text
+        .parse()
+        .and_then(require_unicast)
+        .map_err(|remedy| {
+            let message = format!("'{}': {remedy}; or all, last or nodata", token.text);
+            words.error_at(token, message)
+        })
 }
 
-fn unicast(target: Target) -> Result<Target, &'static str> {
+fn require_unicast(target: AddressTarget) -> Result<AddressTarget, &'static str> {
     match target {
-        Target::Fixed(it) if it.is_unspecified() || it.is_multicast() => {
+        AddressTarget::Fixed(it) if it.is_unspecified() || it.is_multicast() => {
             Err("write the address of one host")
         }
         _ => Ok(target),
     }
 }
 
-fn refuse_property(words: &Words<'_>, token: &Token) -> Result<(), ConfigError> {
+fn reject_property_name(words: &ArgumentCursor<'_>, token: &Token) -> Result<(), ConfigError> {
     if FORM.has_property(&token.text) {
         let message = format!("'{}': write it on a line of its own", token.text);
         return Err(words.error_at(token, message));

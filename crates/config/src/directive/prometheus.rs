@@ -2,18 +2,18 @@
 
 use crate::address::ListenAddress;
 use crate::directive::health::read_endpoint;
-use crate::form::Form;
-use crate::form::Part;
-use crate::form::Property;
+use crate::form::ArgumentForm;
+use crate::form::DirectiveForm;
+use crate::form::PropertyForm;
 use crate::position::Located;
-use crate::scope::Scope;
+use crate::scope::DirectiveScope;
 use crate::suggestion::suggestion;
-use crate::token::Directive;
+use crate::token::RawDirective;
 
 /// How it is written.
-pub(crate) const FORM: Form = Form::new("prometheus [ADDRESS]")
-    .arguments(&[Part::word("address")])
-    .properties(&[Property::flag("runtime_metrics")]);
+pub(crate) const FORM: DirectiveForm = DirectiveForm::new("prometheus [ADDRESS]")
+    .arguments(&[ArgumentForm::word("address")])
+    .properties(&[PropertyForm::flag("runtime_metrics")]);
 
 /// The metrics endpoint.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,12 +31,15 @@ pub(crate) fn note(prometheus: &Prometheus) -> String {
 }
 
 /// Reads the occurrences of `prometheus`.
-pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Located<Prometheus>> {
+pub(crate) fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Option<Located<Prometheus>> {
     let directive = scope.once(written)?;
     let address = read_endpoint(directive, scope);
     let address = scope
         .sink
-        .keep(address)
+        .ok_or_record(address)
         .flatten()
         .unwrap_or_else(|| ListenAddress {
             host: "localhost".to_owned(),

@@ -4,17 +4,17 @@ use ipnet::IpNet;
 
 use crate::diagnostic::ConfigError;
 use crate::directive::loadbalance::networks;
-use crate::form::Form;
-use crate::form::Property;
+use crate::form::DirectiveForm;
+use crate::form::PropertyForm;
 use crate::position::Located;
-use crate::scope::Scope;
-use crate::token::Directive;
-use crate::words::Words;
+use crate::scope::DirectiveScope;
+use crate::token::RawDirective;
+use crate::words::ArgumentCursor;
 
 /// How it is written.
-pub(crate) const FORM: Form = Form::new("proxyproto").properties(&[
-    Property::words("allow RANGE..."),
-    Property::word("default use|ignore|reject|skip"),
+pub(crate) const FORM: DirectiveForm = DirectiveForm::new("proxyproto").properties(&[
+    PropertyForm::words("allow RANGE..."),
+    PropertyForm::word("default use|ignore|reject|skip"),
 ]);
 
 /// Who may tell the addresses of clients. Of several blocks on one address the first that has
@@ -42,7 +42,10 @@ pub enum ProxyPolicy {
 }
 
 /// Reads the occurrences of `proxyproto`.
-pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Located<ProxyProto>> {
+pub(crate) fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Option<Located<ProxyProto>> {
     let directive = written.first()?;
     let (mut proxies, mut has_allow) = (ProxyProto::default(), false);
     for directive in written {
@@ -54,7 +57,7 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Loc
                     proxies.allow.extend(networks(words)?);
                 }
                 "default" => proxies.default = read_policy(words)?,
-                "udp_session_tracking" => return Err(words.error(NO_TRACKING)),
+                "udp_session_tracking" => return Err(words.error(SESSION_TRACKING_ERROR)),
                 _ => return Err(words.unknown_property()),
             }
             words.end()
@@ -63,17 +66,17 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Loc
     if proxies.default == ProxyPolicy::Use {
         scope
             .sink
-            .warn(&directive.name.position, ANYBODY.to_owned());
+            .warn(&directive.name.position, DEFAULT_USE_WARNING.to_owned());
     } else if !has_allow {
         scope
             .sink
-            .warn(&directive.name.position, NO_ALLOW.to_owned());
+            .warn(&directive.name.position, NO_ALLOW_WARNING.to_owned());
     }
     Some(Located::new(proxies, &directive.name.position))
 }
 
 /// Reads what is done with the headers of others.
-fn read_policy(words: &mut Words<'_>) -> Result<ProxyPolicy, ConfigError> {
+fn read_policy(words: &mut ArgumentCursor<'_>) -> Result<ProxyPolicy, ConfigError> {
     match words.expect()?.text.to_ascii_lowercase().as_str() {
         "use" => Ok(ProxyPolicy::Use),
         "ignore" => Ok(ProxyPolicy::Ignore),
@@ -86,13 +89,13 @@ fn read_policy(words: &mut Words<'_>) -> Result<ProxyPolicy, ConfigError> {
 }
 
 /// What is said where everybody is believed.
-const ANYBODY: &str = "with 'default use', any client can claim any source address and gain its access rights: \
+const DEFAULT_USE_WARNING: &str = "with 'default use', any client can claim any source address and gain its access rights: \
      remove it unless only proxies can reach this port";
 
 /// What is said where no proxy is named.
-const NO_ALLOW: &str = "any host on a private network can claim to be a proxy and forge the client address: write \
+const NO_ALLOW_WARNING: &str = "any host on a private network can claim to be a proxy and forge the client address: write \
      'allow RANGE' with the addresses of the proxies";
 
 /// What is said of a property of CoreDNS's.
-const NO_TRACKING: &str = "udp_session_tracking is not supported: remove it, and have the proxy send a header in each \
+const SESSION_TRACKING_ERROR: &str = "udp_session_tracking is not supported: remove it, and have the proxy send a header in each \
      datagram";

@@ -12,22 +12,22 @@ use portolan_proto::Rtype;
 
 use crate::diagnostic::ConfigError;
 use crate::directive::docker_cluster::read_ttl;
-use crate::form::Form;
-use crate::form::Part;
-use crate::form::Property;
-use crate::form::Shape;
+use crate::form::ArgumentForm;
+use crate::form::DirectiveForm;
+use crate::form::PropertyForm;
+use crate::form::TomlShape;
 use crate::pattern;
 use crate::position::Located;
-use crate::scope::Scope;
-use crate::token::Directive;
+use crate::scope::DirectiveScope;
+use crate::token::RawDirective;
 use crate::token::Token;
-use crate::words::Words;
+use crate::words::ArgumentCursor;
 
-pub(crate) use environment::of_environment;
+pub(crate) use environment::from_environment;
 pub use publisher::Publish;
 pub use publisher::PublishAdopt;
+pub use publisher::PublishDeleteLimit;
 pub use publisher::PublishDomain;
-pub use publisher::PublishLimit;
 pub use publisher::PublishNetwork;
 pub use publisher::PublishOwnership;
 pub use publisher::PublishPolicy;
@@ -40,57 +40,61 @@ pub use secret::PublishKey;
 pub use secret::PublishToken;
 
 /// How it is written.
-pub(crate) const FORM: Form = Form::new("publish rfc2136|cloudflare|gandi|webhook [ADDRESS...]")
-    .shaped(Shape::Tables)
-    .arguments(&[Part::word("provider"), Part::words("servers")])
-    .properties(&[
-        Property::word("owner OWNER"),
-        Property::words("zone ZONE..."),
-        Property::words("key NAME [ALGORITHM]"),
-        Property::word("key_file FILE"),
-        Property::word("name NAME"),
-        Property::word("policy sync|upsert-only|create-only"),
-        Property::word("names labelled|all"),
-        Property::words("domain DOMAIN..."),
-        Property::words("exclude DOMAIN..."),
-        Property::word("match PATTERN"),
-        Property::word("exclude_match PATTERN"),
-        Property::words("types A|AAAA|CNAME|PTR..."),
-        Property::words("exclude_types TYPE..."),
-        Property::words("networks NETWORK|public|any..."),
-        Property::words("exclude_networks NETWORK|public..."),
-        Property::words("target ADDRESS...|NAME"),
-        Property::word("ttl SECONDS"),
-        Property::word("min_ttl SECONDS"),
-        Property::word("linger DURATION"),
-        Property::word("max_delete PERCENT%|NUMBER"),
-        Property::word("interval DURATION"),
-        Property::word("debounce DURATION"),
-        Property::words("backoff BASE MAX"),
-        Property::word("timeout DURATION"),
-        Property::flag("dry_run"),
-        Property::flag("no_axfr"),
-        Property::choice(
-            "adopt external-dns|external-dns-docker OWNER [PREFIX [SUFFIX [WILDCARD]]]",
-        ),
-        Property::word("adopt_key_file FILE"),
-        Property::word("ownership txt|comment|none"),
-        Property::word("txt_prefix PREFIX"),
-        Property::word("txt_suffix SUFFIX"),
-        Property::word("txt_wildcard LABEL"),
-        Property::zones("tls [CA-FILE]"),
-        Property::word("token_file FILE"),
-        Property::words("zone_id ZONE ID [ZONE ID]..."),
-        Property::zones("proxied [DOMAIN...]"),
-        Property::word("comment TEXT"),
-        Property::word("sharing_id ID"),
-    ]);
+pub(crate) const FORM: DirectiveForm =
+    DirectiveForm::new("publish rfc2136|cloudflare|gandi|webhook [ADDRESS...]")
+        .shaped(TomlShape::Tables)
+        .arguments(&[
+            ArgumentForm::word("provider"),
+            ArgumentForm::words("servers"),
+        ])
+        .properties(&[
+            PropertyForm::word("owner OWNER"),
+            PropertyForm::words("zone ZONE..."),
+            PropertyForm::words("key NAME [ALGORITHM]"),
+            PropertyForm::word("key_file FILE"),
+            PropertyForm::word("name NAME"),
+            PropertyForm::word("policy sync|upsert-only|create-only"),
+            PropertyForm::word("names labelled|all"),
+            PropertyForm::words("domain DOMAIN..."),
+            PropertyForm::words("exclude DOMAIN..."),
+            PropertyForm::word("match PATTERN"),
+            PropertyForm::word("exclude_match PATTERN"),
+            PropertyForm::words("types A|AAAA|CNAME|PTR..."),
+            PropertyForm::words("exclude_types TYPE..."),
+            PropertyForm::words("networks NETWORK|public|any..."),
+            PropertyForm::words("exclude_networks NETWORK|public..."),
+            PropertyForm::words("target ADDRESS...|NAME"),
+            PropertyForm::word("ttl SECONDS"),
+            PropertyForm::word("min_ttl SECONDS"),
+            PropertyForm::word("linger DURATION"),
+            PropertyForm::word("max_delete PERCENT%|NUMBER"),
+            PropertyForm::word("interval DURATION"),
+            PropertyForm::word("debounce DURATION"),
+            PropertyForm::words("backoff BASE MAX"),
+            PropertyForm::word("timeout DURATION"),
+            PropertyForm::flag("dry_run"),
+            PropertyForm::flag("no_axfr"),
+            PropertyForm::choice(
+                "adopt external-dns|external-dns-docker OWNER [PREFIX [SUFFIX [WILDCARD]]]",
+            ),
+            PropertyForm::word("adopt_key_file FILE"),
+            PropertyForm::word("ownership txt|comment|none"),
+            PropertyForm::word("txt_prefix PREFIX"),
+            PropertyForm::word("txt_suffix SUFFIX"),
+            PropertyForm::word("txt_wildcard LABEL"),
+            PropertyForm::zones("tls [CA-FILE]"),
+            PropertyForm::word("token_file FILE"),
+            PropertyForm::words("zone_id ZONE ID [ZONE ID]..."),
+            PropertyForm::zones("proxied [DOMAIN...]"),
+            PropertyForm::word("comment TEXT"),
+            PropertyForm::word("sharing_id ID"),
+        ]);
 
 /// A property of [`Publish`] that needs others to be understood.
 #[derive(Default)]
-struct Pending {
+struct DeferredProperties {
     /// `key`
-    key: Option<(Token, secret::Named)>,
+    key: Option<(Token, secret::KeyIdentity)>,
     /// `key_file`
     key_file: Option<Token>,
     /// `token_file`
@@ -133,14 +137,14 @@ impl Publish {
             excluded: Vec::new(),
             pattern: None,
             excluded_pattern: None,
-            types: values::TYPES.to_vec(),
+            types: values::DEFAULT_TYPES.to_vec(),
             networks: Vec::new(),
             excluded_networks: Vec::new(),
             target: None,
             ttl: 300,
             min_ttl: 0,
             linger: Duration::from_mins(5),
-            max_delete: PublishLimit::Share(50),
+            max_delete: PublishDeleteLimit::Share(50),
             interval: Duration::from_secs(60),
             debounce: Duration::from_secs(1),
             backoff: (Duration::from_secs(5), Duration::from_mins(5)),
@@ -155,24 +159,27 @@ impl Publish {
 }
 
 /// Reads the occurrences of `publish`.
-pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Located<Publish>> {
+pub(crate) fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Vec<Located<Publish>> {
     let mut publishers = Vec::with_capacity(written.len());
     for directive in written {
         let mut publish = Publish::new();
-        let mut arguments = Words::arguments(scope.plugin, directive);
+        let mut arguments = ArgumentCursor::arguments(scope.plugin, directive);
         let Some(provider) = scope
             .sink
-            .keep(read(&mut arguments, PublishProvider::parse))
+            .ok_or_record(read(&mut arguments, PublishProvider::parse))
         else {
             continue;
         };
-        provider.choose(&mut publish);
-        let mut pending = Pending::default();
+        provider.apply_to(&mut publish);
+        let mut pending = DeferredProperties::default();
         scope.properties(directive, |words, scope| {
             read_property(words, scope, &mut publish, &mut pending)
         });
         let addresses = provider::read_addresses(&mut arguments, &mut publish);
-        scope.sink.keep(addresses);
+        scope.sink.ok_or_record(addresses);
         if !pending.has_owner {
             let message = "no owner: write 'owner NAME' into the braces, with a name that no other \
                  publisher uses in these zones";
@@ -198,27 +205,27 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Locate
         }
         publish.zones.sort();
         publish.zones.dedup();
-        if let Some(variable) = provider.variable() {
-            let token = secret::token(
+        if let Some(variable) = provider.token_variable() {
+            let token = secret::publisher_token(
                 scope,
                 directive,
                 &publish.name,
                 variable,
                 pending.token_file,
             );
-            publish.token = scope.sink.keep(token);
+            publish.token = scope.sink.ok_or_record(token);
             if publish.networks.is_empty() {
                 publish.networks.push(PublishNetwork::Public);
             }
         } else if provider == PublishProvider::Rfc2136 {
-            let key = secret::key(
+            let key = secret::publisher_key(
                 scope,
                 directive,
                 &publish.name,
                 pending.key,
                 pending.key_file,
             );
-            publish.key = scope.sink.keep(key).flatten();
+            publish.key = scope.sink.ok_or_record(key).flatten();
         }
         publishers.push(Located::new(publish, &directive.name.position));
     }
@@ -227,60 +234,70 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Locate
 
 /// Reads one property.
 fn read_property(
-    words: &mut Words<'_>,
-    scope: &Scope<'_>,
+    words: &mut ArgumentCursor<'_>,
+    scope: &DirectiveScope<'_>,
     publish: &mut Publish,
-    pending: &mut Pending,
+    pending: &mut DeferredProperties,
 ) -> Result<(), ConfigError> {
     let property = words.current();
     publish
         .provider
-        .check(&property.text)
+        .check_property(&property.text)
         .map_err(|error| words.error(error))?;
     match property.text.as_str() {
         "owner" => {
             pending.has_owner = true;
-            publish.owner = read(words, values::owner)?;
+            publish.owner = read(words, values::parse_owner)?;
         }
         "zone" => {
             pending.has_zone = true;
-            let tokens = words.some()?;
+            let tokens = words.expect_rest()?;
             publish.zones.extend(words.zones(tokens)?);
         }
         "key" => {
-            let named = secret::named(words)?;
+            let named = secret::read_key_identity(words)?;
             pending.key = Some((property.clone(), named));
         }
         "key_file" => pending.key_file = Some(words.expect()?.clone()),
-        "name" => publish.name = read(words, values::name)?,
-        "policy" => publish.policy = read(words, values::policy)?,
-        "names" => publish.all_names = read(words, values::names)?,
-        "domain" => publish.domains.extend(read_all(words, values::domain)?),
-        "exclude" => publish.excluded.extend(read_all(words, values::domain)?),
+        "name" => publish.name = read(words, values::parse_publisher_name)?,
+        "policy" => publish.policy = read(words, values::parse_policy)?,
+        "names" => publish.all_names = read(words, values::parse_names)?,
+        "domain" => publish
+            .domains
+            .extend(read_all(words, values::parse_domain)?),
+        "exclude" => publish
+            .excluded
+            .extend(read_all(words, values::parse_domain)?),
         "match" => publish.pattern = Some(read_pattern(words)?),
         "exclude_match" => publish.excluded_pattern = Some(read_pattern(words)?),
-        "types" => publish.types = read_all(words, values::rtype)?,
+        "types" => publish.types = read_all(words, values::publishable_type)?,
         "exclude_types" => pending.excluded_types.extend(read_all(words, any_type)?),
-        "networks" => publish.networks.extend(read_all(words, values::network)?),
+        "networks" => publish
+            .networks
+            .extend(read_all(words, values::parse_network)?),
         "exclude_networks" => {
-            let networks = read_all(words, values::network)?;
+            let networks = read_all(words, values::parse_network)?;
             publish.excluded_networks.extend(networks);
         }
         "target" => {
-            let texts: Vec<&str> = words.some()?.iter().map(|it| it.text.as_str()).collect();
-            let target = values::target(&texts).map_err(|error| words.error(error))?;
+            let texts: Vec<&str> = words
+                .expect_rest()?
+                .iter()
+                .map(|it| it.text.as_str())
+                .collect();
+            let target = values::parse_target(&texts).map_err(|error| words.error(error))?;
             publish.target = Some(target);
         }
         "ttl" => publish.ttl = read_ttl(words)?,
         "min_ttl" => publish.min_ttl = read_ttl(words)?,
         "linger" => publish.linger = words.duration("linger")?,
-        "max_delete" => publish.max_delete = read(words, values::limit)?,
-        "interval" => publish.interval = read_within(words, "interval", values::INTERVAL)?,
-        "debounce" => publish.debounce = read_within(words, "debounce", values::DEBOUNCE)?,
-        "timeout" => publish.timeout = read_within(words, "timeout", values::TIMEOUT)?,
+        "max_delete" => publish.max_delete = read(words, values::delete_limit)?,
+        "interval" => publish.interval = read_within(words, "interval", values::INTERVAL_BOUNDS)?,
+        "debounce" => publish.debounce = read_within(words, "debounce", values::DEBOUNCE_BOUNDS)?,
+        "timeout" => publish.timeout = read_within(words, "timeout", values::TIMEOUT_BOUNDS)?,
         "backoff" => {
-            let base = read_within(words, "backoff", values::BACKOFF)?;
-            let max = read_within(words, "backoff", values::BACKOFF)?;
+            let base = read_within(words, "backoff", values::BACKOFF_BOUNDS)?;
+            let max = read_within(words, "backoff", values::BACKOFF_BOUNDS)?;
             if max < base {
                 return Err(words.error(
                     "the maximum delay is shorter than the base delay: write 'backoff BASE MAX'",
@@ -291,8 +308,12 @@ fn read_property(
         "dry_run" => publish.dry_run = true,
         "no_axfr" => publish.no_axfr = true,
         "adopt" => {
-            let texts: Vec<&str> = words.some()?.iter().map(|it| it.text.as_str()).collect();
-            let adopt = values::adopt(&texts).map_err(|error| words.error(error))?;
+            let texts: Vec<&str> = words
+                .expect_rest()?
+                .iter()
+                .map(|it| it.text.as_str())
+                .collect();
+            let adopt = values::parse_adopt(&texts).map_err(|error| words.error(error))?;
             publish.adopt.push(adopt);
         }
         "adopt_key_file" => {
@@ -308,7 +329,7 @@ fn read_property(
 
 /// Reads one word.
 fn read<T>(
-    words: &mut Words<'_>,
+    words: &mut ArgumentCursor<'_>,
     parse: impl Fn(&str) -> Result<T, String>,
 ) -> Result<T, ConfigError> {
     let token = words.expect()?;
@@ -317,10 +338,10 @@ fn read<T>(
 
 /// Reads all words, of which there must be one.
 fn read_all<T>(
-    words: &mut Words<'_>,
+    words: &mut ArgumentCursor<'_>,
     parse: impl Fn(&str) -> Result<T, String>,
 ) -> Result<Vec<T>, ConfigError> {
-    let tokens = words.some()?.iter();
+    let tokens = words.expect_rest()?.iter();
     let parsed =
         tokens.map(|token| parse(&token.text).map_err(|error| words.error_at(token, error)));
     parsed.collect()
@@ -332,16 +353,16 @@ fn any_type(text: &str) -> Result<Rtype, String> {
 }
 
 /// Reads a regular expression.
-fn read_pattern(words: &mut Words<'_>) -> Result<String, ConfigError> {
+fn read_pattern(words: &mut ArgumentCursor<'_>) -> Result<String, ConfigError> {
     let token = words.expect()?;
     Ok(pattern::compile(words, token)?.to_string())
 }
 
 /// Reads a time that has bounds.
 fn read_within(
-    words: &mut Words<'_>,
+    words: &mut ArgumentCursor<'_>,
     what: &str,
-    bounds: values::Bounds,
+    bounds: values::DurationBounds,
 ) -> Result<Duration, ConfigError> {
     let time = words.duration(what)?;
     bounds.check(what, time).map_err(|error| words.error(error))

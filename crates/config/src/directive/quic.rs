@@ -2,16 +2,16 @@
 
 use std::num::NonZeroU32;
 
-use crate::form::Form;
-use crate::form::Property;
+use crate::form::DirectiveForm;
+use crate::form::PropertyForm;
 use crate::position::Located;
-use crate::scope::Scope;
-use crate::token::Directive;
+use crate::scope::DirectiveScope;
+use crate::token::RawDirective;
 
 /// How it is written.
-pub(crate) const FORM: Form = Form::new("quic").properties(&[
-    Property::word("max_streams NUMBER"),
-    Property::word("worker_pool_size NUMBER"),
+pub(crate) const FORM: DirectiveForm = DirectiveForm::new("quic").properties(&[
+    PropertyForm::word("max_streams NUMBER"),
+    PropertyForm::word("worker_pool_size NUMBER"),
 ]);
 
 /// Bounds on a listener. Of several blocks on one address the first that has it decides.
@@ -22,7 +22,10 @@ pub struct Quic {
 }
 
 /// Reads the occurrences of `quic`.
-pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Located<Quic>> {
+pub(crate) fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Option<Located<Quic>> {
     let directive = scope.once(written)?;
     scope.warn_of_arguments(directive);
     let mut quic = Quic::default();

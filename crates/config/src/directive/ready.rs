@@ -2,17 +2,17 @@
 
 use crate::address::ListenAddress;
 use crate::directive::health::read_endpoint;
-use crate::form::Form;
-use crate::form::Part;
-use crate::form::Property;
+use crate::form::ArgumentForm;
+use crate::form::DirectiveForm;
+use crate::form::PropertyForm;
 use crate::position::Located;
-use crate::scope::Scope;
-use crate::token::Directive;
+use crate::scope::DirectiveScope;
+use crate::token::RawDirective;
 
 /// How it is written.
-pub(crate) const FORM: Form = Form::new("ready [ADDRESS]")
-    .arguments(&[Part::word("address")])
-    .properties(&[Property::word("monitor until-ready|continuously")]);
+pub(crate) const FORM: DirectiveForm = DirectiveForm::new("ready [ADDRESS]")
+    .arguments(&[ArgumentForm::word("address")])
+    .properties(&[PropertyForm::word("monitor until-ready|continuously")]);
 
 /// The readiness endpoint.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,12 +20,12 @@ pub struct Ready {
     /// Where it listens. Default `:8181`.
     pub address: ListenAddress,
     /// Whether a stage that was ready once is asked again.
-    pub monitor: Monitor,
+    pub monitor: ReadyMonitor,
 }
 
 /// How long readiness is watched.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
-pub enum Monitor {
+pub enum ReadyMonitor {
     /// Until every stage has been ready once. The default.
     #[default]
     UntilReady,
@@ -34,25 +34,28 @@ pub enum Monitor {
 }
 
 /// Reads the occurrences of `ready`.
-pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Located<Ready>> {
+pub(crate) fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Option<Located<Ready>> {
     let directive = scope.once(written)?;
     let address = read_endpoint(directive, scope);
     let address = scope
         .sink
-        .keep(address)
+        .ok_or_record(address)
         .flatten()
         .unwrap_or_else(|| ListenAddress::any(8181));
     let mut ready = Ready {
         address,
-        monitor: Monitor::default(),
+        monitor: ReadyMonitor::default(),
     };
     scope.properties(directive, |words, scope| {
         match words.current().text.as_str() {
             "monitor" => {
                 let token = words.expect()?;
                 ready.monitor = match token.text.as_str() {
-                    "until-ready" => Monitor::UntilReady,
-                    "continuously" => Monitor::Continuously,
+                    "until-ready" => ReadyMonitor::UntilReady,
+                    "continuously" => ReadyMonitor::Continuously,
                     other => {
                         return Err(words.error(format!(
                         "monitor type '{other}' not supported (valid: until-ready, continuously)"

@@ -3,21 +3,21 @@
 use std::time::Duration;
 
 use crate::diagnostic::ConfigError;
-use crate::form::Form;
-use crate::form::Missing;
-use crate::form::Part;
-use crate::form::Shape;
+use crate::form::ArgumentFallback;
+use crate::form::ArgumentForm;
+use crate::form::DirectiveForm;
+use crate::form::TomlShape;
 use crate::position::Located;
-use crate::scope::Scope;
-use crate::token::Directive;
-use crate::words::Words;
+use crate::scope::DirectiveScope;
+use crate::token::RawDirective;
+use crate::words::ArgumentCursor;
 
 /// How it is written.
-pub(crate) const FORM: Form = Form::new("reload [INTERVAL] [JITTER]")
-    .shaped(Shape::Process)
+pub(crate) const FORM: DirectiveForm = DirectiveForm::new("reload [INTERVAL] [JITTER]")
+    .shaped(TomlShape::Process)
     .arguments(&[
-        Part::word("interval").or(Missing::Default("30s")),
-        Part::word("jitter"),
+        ArgumentForm::word("interval").or(ArgumentFallback::Default("30s")),
+        ArgumentForm::word("jitter"),
     ]);
 
 /// How often the configuration is looked at. One in any block is enough for
@@ -32,18 +32,21 @@ pub struct Reload {
 }
 
 /// Reads the occurrences of `reload`.
-pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Located<Reload>> {
+pub(crate) fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Option<Located<Reload>> {
     let directive = scope.last(written)?;
-    let reload = read(&mut Words::arguments(scope.plugin, directive));
+    let reload = read(&mut ArgumentCursor::arguments(scope.plugin, directive));
     scope.ignore_properties(directive);
     Some(Located::new(
-        scope.sink.keep(reload)?,
+        scope.sink.ok_or_record(reload)?,
         &directive.name.position,
     ))
 }
 
 /// Reads `[INTERVAL] [JITTER]`.
-fn read(words: &mut Words<'_>) -> Result<Reload, ConfigError> {
+fn read(words: &mut ArgumentCursor<'_>) -> Result<Reload, ConfigError> {
     let mut interval = Duration::from_secs(30);
     let mut jitter = Duration::from_secs(15);
     if words.peek().is_some() {

@@ -7,26 +7,27 @@ use portolan_proto::Rcode;
 use portolan_proto::Rtype;
 
 use crate::diagnostic::ConfigError;
-use crate::form::Form;
-use crate::form::Shape;
+use crate::form::DirectiveForm;
+use crate::form::TomlShape;
 use crate::mnemonic;
 use crate::pattern;
 use crate::position::Located;
-use crate::scope::Scope;
-use crate::token::Directive;
-use crate::token::Property;
+use crate::scope::DirectiveScope;
+use crate::token::RawDirective;
+use crate::token::RawProperty;
 use crate::token::Token;
-use crate::words::Words;
+use crate::words::ArgumentCursor;
 
+pub use options::EdnsOptionRule;
 pub use options::OptionAction;
 pub use options::OptionData;
-pub use options::OptionRule;
 pub use options::OptionVariable;
 
 /// How it is written.
-pub(crate) const FORM: Form =
-    Form::new("rewrite [continue|stop] FIELD [exact|prefix|suffix|substring|regex] FROM TO")
-        .shaped(Shape::Lines);
+pub(crate) const FORM: DirectiveForm = DirectiveForm::new(
+    "rewrite [continue|stop] FIELD [exact|prefix|suffix|substring|regex] FROM TO",
+)
+.shaped(TomlShape::Lines);
 
 /// One rule.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,12 +35,12 @@ pub struct Rewrite {
     /// Whether later rules count as well once this one was followed.
     pub continues: bool,
     /// What it does.
-    pub step: RewriteStep,
+    pub step: RewriteAction,
 }
 
 /// What a rule does.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum RewriteStep {
+pub enum RewriteAction {
     /// Asks for another name.
     Name {
         /// Which names.
@@ -56,7 +57,7 @@ pub enum RewriteStep {
     /// Puts the TTLs of the answer into a range of seconds.
     Ttl(NamePattern, u32, u32),
     /// Changes the EDNS options for upstreams.
-    Option(OptionRule),
+    Option(EdnsOptionRule),
     /// Asks for another name than the one that an alias in the answer points to.
     Alias {
         /// Which names.
@@ -73,14 +74,14 @@ pub enum RewriteStep {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NamePattern {
     /// How.
-    pub kind: NameKind,
+    pub kind: NameMatchKind,
     /// With what; a regular expression is known to compile.
     pub text: String,
 }
 
 /// How names are compared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum NameKind {
+pub enum NameMatchKind {
     /// The whole name.
     Exact,
     /// Its beginning.
@@ -110,18 +111,21 @@ pub(crate) fn note(_: &Rewrite) -> String {
 }
 
 /// Reads the occurrences of `rewrite`.
-pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Located<Rewrite>> {
+pub(crate) fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Vec<Located<Rewrite>> {
     let mut rules = Vec::with_capacity(written.len());
     for directive in written {
         // The lines of a block are one line.
         let lines = directive.block.iter().flatten();
         let lines = lines.flat_map(|line| std::iter::once(&line.name).chain(&line.arguments));
-        let line = Property {
+        let line = RawProperty {
             name: directive.name.clone(),
             arguments: directive.arguments.iter().chain(lines).cloned().collect(),
         };
-        let rule = read_rule(&mut Words::property(scope.plugin, &line));
-        if let Some(rule) = scope.sink.keep(rule) {
+        let rule = read_rule(&mut ArgumentCursor::property(scope.plugin, &line));
+        if let Some(rule) = scope.sink.ok_or_record(rule) {
             rules.push(Located::new(rule, &directive.name.position));
         }
     }
@@ -129,7 +133,7 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Locate
 }
 
 /// Reads `[continue|stop] FIELD ...`.
-fn read_rule(words: &mut Words<'_>) -> Result<Rewrite, ConfigError> {
+fn read_rule(words: &mut ArgumentCursor<'_>) -> Result<Rewrite, ConfigError> {
     let mut field = words.expect()?;
     let continues = field.text.eq_ignore_ascii_case("continue");
     if continues || field.text.eq_ignore_ascii_case("stop") {
@@ -139,25 +143,25 @@ fn read_rule(words: &mut Words<'_>) -> Result<Rewrite, ConfigError> {
         "name" => read_name(words)?,
         "type" => {
             let mut next = || read(words, "type", mnemonic::record_type);
-            RewriteStep::Type(next()?, next()?)
+            RewriteAction::Type(next()?, next()?)
         }
         "class" => {
             let mut next = || read(words, "class", mnemonic::class);
-            RewriteStep::Class(next()?, next()?)
+            RewriteAction::Class(next()?, next()?)
         }
         "ttl" => {
             let (from, _) = read_pattern(words, 1)?;
             let (min, max) = read_range(words)?;
-            RewriteStep::Ttl(from, min, max)
+            RewriteAction::Ttl(from, min, max)
         }
         "rcode" => {
             let (from, _) = read_pattern(words, 2)?;
-            RewriteStep::Rcode(from, read_rcode(words)?, read_rcode(words)?)
+            RewriteAction::Rcode(from, read_rcode(words)?, read_rcode(words)?)
         }
-        "edns0" => RewriteStep::Option(options::read(words)?),
+        "edns0" => RewriteAction::Option(options::read(words)?),
         "cname" => {
             let (from, to) = read_names(words)?;
-            RewriteStep::Alias { from, to }
+            RewriteAction::Alias { from, to }
         }
         _ => {
             let message = format!(
@@ -173,7 +177,7 @@ fn read_rule(words: &mut Words<'_>) -> Result<Rewrite, ConfigError> {
 
 /// Reads `[KIND] FROM TO [answer auto|name FROM TO|value FROM TO]...`. Only the first
 /// rule about the answer needs the word `answer`.
-fn read_name(words: &mut Words<'_>) -> Result<RewriteStep, ConfigError> {
+fn read_name(words: &mut ArgumentCursor<'_>) -> Result<RewriteAction, ConfigError> {
     let (from, to) = read_names(words)?;
     let mut answers = Vec::new();
     while let Some(word) = words.peek() {
@@ -202,51 +206,54 @@ fn read_name(words: &mut Words<'_>) -> Result<RewriteStep, ConfigError> {
             _ => AnswerRule::Name(pattern, to),
         });
     }
-    Ok(RewriteStep::Name { from, to, answers })
+    Ok(RewriteAction::Name { from, to, answers })
 }
 
 /// Reads `[KIND] FROM TO`.
-fn read_names(words: &mut Words<'_>) -> Result<(NamePattern, String), ConfigError> {
+fn read_names(words: &mut ArgumentCursor<'_>) -> Result<(NamePattern, String), ConfigError> {
     let (from, groups) = read_pattern(words, 1)?;
     let to = words.expect()?;
     check_groups(words, to, groups)?;
-    let to = if from.kind == NameKind::Regex {
+    let to = if from.kind == NameMatchKind::Regex {
         to.text.to_lowercase()
     } else {
-        absolute(&to.text)
+        normalize_name(&to.text)
     };
     Ok((from, to))
 }
 
 /// Reads `[KIND] NAME`, which `others` more words follow at least. Gives how many
 /// groups a regular expression has as well.
-fn read_pattern(words: &mut Words<'_>, others: usize) -> Result<(NamePattern, usize), ConfigError> {
+fn read_pattern(
+    words: &mut ArgumentCursor<'_>,
+    others: usize,
+) -> Result<(NamePattern, usize), ConfigError> {
     let mut token = words.expect()?;
     let kind = match token.text.to_ascii_lowercase().as_str() {
-        "exact" => Some(NameKind::Exact),
-        "prefix" => Some(NameKind::Prefix),
-        "suffix" => Some(NameKind::Suffix),
-        "substring" => Some(NameKind::Substring),
-        "regex" => Some(NameKind::Regex),
+        "exact" => Some(NameMatchKind::Exact),
+        "prefix" => Some(NameMatchKind::Prefix),
+        "suffix" => Some(NameMatchKind::Suffix),
+        "substring" => Some(NameMatchKind::Substring),
+        "regex" => Some(NameMatchKind::Regex),
         _ => None,
     };
     // A name may be called so, too.
-    let kind = kind.filter(|_| words.left() > others);
+    let kind = kind.filter(|_| words.remaining() > others);
     if kind.is_some() {
         token = words.expect()?;
     }
-    let kind = kind.unwrap_or(NameKind::Exact);
-    let (text, groups) = if kind == NameKind::Regex {
+    let kind = kind.unwrap_or(NameMatchKind::Exact);
+    let (text, groups) = if kind == NameMatchKind::Regex {
         let regex = pattern::compile(words, token)?;
         (regex.to_string(), regex.captures_len())
     } else {
-        (absolute(&token.text), 0)
+        (normalize_name(&token.text), 0)
     };
     Ok((NamePattern { kind, text }, groups))
 }
 
 /// Checks that a text uses no group which its regular expression has not.
-fn check_groups(words: &Words<'_>, to: &Token, groups: usize) -> Result<(), ConfigError> {
+fn check_groups(words: &ArgumentCursor<'_>, to: &Token, groups: usize) -> Result<(), ConfigError> {
     let mut rest = to.text.as_str();
     while let Some((_, after)) = rest.split_once('{') {
         let number = after
@@ -265,7 +272,7 @@ fn check_groups(words: &Words<'_>, to: &Token, groups: usize) -> Result<(), Conf
 }
 
 /// Reads `SECONDS`, `MIN-MAX`, `-MAX` or `MIN-`.
-fn read_range(words: &mut Words<'_>) -> Result<(u32, u32), ConfigError> {
+fn read_range(words: &mut ArgumentCursor<'_>) -> Result<(u32, u32), ConfigError> {
     let token = words.expect()?;
     let number = |text: &str, missing: u32| match text {
         "" => Some(missing),
@@ -285,7 +292,7 @@ fn read_range(words: &mut Words<'_>) -> Result<(u32, u32), ConfigError> {
 }
 
 /// Reads a response code, by name or by number.
-fn read_rcode(words: &mut Words<'_>) -> Result<Rcode, ConfigError> {
+fn read_rcode(words: &mut ArgumentCursor<'_>) -> Result<Rcode, ConfigError> {
     read(words, "rcode", |text| {
         text.parse()
             .ok()
@@ -296,7 +303,7 @@ fn read_rcode(words: &mut Words<'_>) -> Result<Rcode, ConfigError> {
 
 /// Reads a mnemonic.
 fn read<T>(
-    words: &mut Words<'_>,
+    words: &mut ArgumentCursor<'_>,
     what: &str,
     parse: fn(&str) -> Option<T>,
 ) -> Result<T, ConfigError> {
@@ -305,7 +312,7 @@ fn read<T>(
 }
 
 /// A part of a name in lower case, with a final dot, as CoreDNS compares them.
-fn absolute(text: &str) -> String {
+fn normalize_name(text: &str) -> String {
     let mut text = text.to_lowercase();
     if !text.ends_with('.') {
         text.push('.');

@@ -4,25 +4,28 @@ use std::path::Path;
 use std::path::PathBuf;
 
 use crate::diagnostic::ConfigError;
-use crate::form::Form;
-use crate::form::Part;
-use crate::form::Shape;
+use crate::form::ArgumentForm;
+use crate::form::DirectiveForm;
+use crate::form::TomlShape;
 use crate::position::Located;
-use crate::scope::Scope;
-use crate::token::Directive;
-use crate::words::Words;
+use crate::scope::DirectiveScope;
+use crate::token::RawDirective;
+use crate::words::ArgumentCursor;
 
 /// How it is written.
-pub(crate) const FORM: Form = Form::new("root DIRECTORY")
-    .shaped(Shape::Arguments)
-    .arguments(&[Part::word("root")]);
+pub(crate) const FORM: DirectiveForm = DirectiveForm::new("root DIRECTORY")
+    .shaped(TomlShape::Arguments)
+    .arguments(&[ArgumentForm::word("root")]);
 
 /// Reads the occurrences of `root`.
-pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Located<PathBuf>> {
+pub(crate) fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Option<Located<PathBuf>> {
     let directive = scope.last(written)?;
-    let directory = read(&mut Words::arguments(scope.plugin, directive));
+    let directory = read(&mut ArgumentCursor::arguments(scope.plugin, directive));
     scope.no_properties(directive);
-    let directory = scope.sink.keep(directory)?;
+    let directory = scope.sink.ok_or_record(directory)?;
     if !directory.exists() {
         let message = format!("Root path does not exist: {}", directory.display());
         scope.sink.warn(&directive.name.position, message);
@@ -31,7 +34,7 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Loc
 }
 
 /// The directory that counts, for directives that are read before this one.
-pub(crate) fn of(directives: &[Directive]) -> &Path {
+pub(crate) fn effective_root(directives: &[RawDirective]) -> &Path {
     let mut written = directives.iter().rev();
     let last = written.find(|directive| directive.name.text == FORM.name());
     let directory = last.and_then(|directive| directive.arguments.first());
@@ -39,7 +42,7 @@ pub(crate) fn of(directives: &[Directive]) -> &Path {
 }
 
 /// Reads `DIRECTORY`.
-fn read(words: &mut Words<'_>) -> Result<PathBuf, ConfigError> {
+fn read(words: &mut ArgumentCursor<'_>) -> Result<PathBuf, ConfigError> {
     let directory = PathBuf::from(&words.expect()?.text);
     words.end()?;
     Ok(directory)

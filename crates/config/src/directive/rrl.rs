@@ -6,29 +6,29 @@ use std::time::Duration;
 use portolan_proto::Name;
 
 use crate::diagnostic::ConfigError;
-use crate::form::{Form, Part, Property, Shape};
+use crate::form::{ArgumentForm, DirectiveForm, PropertyForm, TomlShape};
 use crate::position::Located;
-use crate::scope::Scope;
-use crate::token::Directive;
-use crate::words::Words;
+use crate::scope::DirectiveScope;
+use crate::token::RawDirective;
+use crate::words::ArgumentCursor;
 
 /// The syntax of the directive, which is that of CoreDNS's external plugin.
-pub(crate) const FORM: Form = Form::new("rrl [ZONES...]")
-    .shaped(Shape::Tables)
-    .arguments(&[Part::words("zones")])
+pub(crate) const FORM: DirectiveForm = DirectiveForm::new("rrl [ZONES...]")
+    .shaped(TomlShape::Tables)
+    .arguments(&[ArgumentForm::words("zones")])
     .properties(&[
-        Property::word("responses-per-second ALLOWANCE"),
-        Property::word("nodata-per-second ALLOWANCE"),
-        Property::word("nxdomains-per-second ALLOWANCE"),
-        Property::word("referrals-per-second ALLOWANCE"),
-        Property::word("errors-per-second ALLOWANCE"),
-        Property::word("requests-per-second ALLOWANCE"),
-        Property::word("slip-ratio N"),
-        Property::word("window SECONDS"),
-        Property::word("ipv4-prefix-length LENGTH"),
-        Property::word("ipv6-prefix-length LENGTH"),
-        Property::word("max-table-size SIZE"),
-        Property::flag("report-only"),
+        PropertyForm::word("responses-per-second ALLOWANCE"),
+        PropertyForm::word("nodata-per-second ALLOWANCE"),
+        PropertyForm::word("nxdomains-per-second ALLOWANCE"),
+        PropertyForm::word("referrals-per-second ALLOWANCE"),
+        PropertyForm::word("errors-per-second ALLOWANCE"),
+        PropertyForm::word("requests-per-second ALLOWANCE"),
+        PropertyForm::word("slip-ratio N"),
+        PropertyForm::word("window SECONDS"),
+        PropertyForm::word("ipv4-prefix-length LENGTH"),
+        PropertyForm::word("ipv6-prefix-length LENGTH"),
+        PropertyForm::word("max-table-size SIZE"),
+        PropertyForm::flag("report-only"),
     ]);
 
 const MAX_RATE: u32 = 1_000_000;
@@ -91,16 +91,19 @@ impl Default for Rrl {
 }
 
 /// Reads the occurrences of `rrl`.
-pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Located<Rrl>> {
+pub(crate) fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Vec<Located<Rrl>> {
     written.iter().map(|it| read(scope, it)).collect()
 }
 
-fn read(scope: &mut Scope<'_>, directive: &Directive) -> Located<Rrl> {
-    let mut words = Words::arguments(scope.plugin, directive);
+fn read(scope: &mut DirectiveScope<'_>, directive: &RawDirective) -> Located<Rrl> {
+    let mut words = ArgumentCursor::arguments(scope.plugin, directive);
     let arguments = words.rest();
     let zones = scope.zones_or_own(&words, arguments);
     let mut rrl = Rrl {
-        zones: scope.sink.keep(zones).unwrap_or_default(),
+        zones: scope.sink.ok_or_record(zones).unwrap_or_default(),
         ..Rrl::default()
     };
     scope.properties(directive, |words, _| {
@@ -125,7 +128,7 @@ fn read(scope: &mut Scope<'_>, directive: &Directive) -> Located<Rrl> {
 }
 
 /// Reads a rate, which may have a fraction, as in CoreDNS.
-fn rate(words: &mut Words<'_>) -> Result<Rate, ConfigError> {
+fn rate(words: &mut ArgumentCursor<'_>) -> Result<Rate, ConfigError> {
     let property = &words.current().text;
     let rate = words.expect()?.text.parse::<f64>().ok();
     match rate {
@@ -139,13 +142,13 @@ fn rate(words: &mut Words<'_>) -> Result<Rate, ConfigError> {
     }
 }
 
-fn number(words: &mut Words<'_>, range: RangeInclusive<u32>) -> Result<u32, ConfigError> {
+fn number(words: &mut ArgumentCursor<'_>, range: RangeInclusive<u32>) -> Result<u32, ConfigError> {
     let property = &words.current().text;
     let number = words.expect()?.text.parse().ok();
     number.filter(|it| range.contains(it)).ok_or_else(|| {
-        let (least, most) = range.into_inner();
+        let (min, max) = range.into_inner();
         words.error(format!(
-            "{property} must be a whole number from {least} to {most}"
+            "{property} must be a whole number from {min} to {max}"
         ))
     })
 }

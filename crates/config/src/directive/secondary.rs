@@ -7,25 +7,25 @@ use portolan_proto::Name;
 
 use crate::diagnostic::ConfigError;
 use crate::directive::fallthrough::Fallthrough;
-use crate::directive::transfer::server;
-use crate::directive::transfer::with_keys;
-use crate::form::Form;
-use crate::form::Part;
-use crate::form::Property;
-use crate::form::Shape;
+use crate::directive::transfer::parse_server_address;
+use crate::directive::transfer::read_addresses_with_keys;
+use crate::form::ArgumentForm;
+use crate::form::DirectiveForm;
+use crate::form::PropertyForm;
+use crate::form::TomlShape;
 use crate::position::Located;
-use crate::scope::Scope;
-use crate::token::Directive;
-use crate::words::Words;
+use crate::scope::DirectiveScope;
+use crate::token::RawDirective;
+use crate::words::ArgumentCursor;
 
 /// How it is written.
-pub(crate) const FORM: Form = Form::new("secondary [ZONES...]")
-    .shaped(Shape::Tables)
-    .arguments(&[Part::words("zones")])
+pub(crate) const FORM: DirectiveForm = DirectiveForm::new("secondary [ZONES...]")
+    .shaped(TomlShape::Tables)
+    .arguments(&[ArgumentForm::words("zones")])
     .properties(&[
-        Property::choice("transfer from ADDRESS... [key NAME]"),
-        Property::word("store DIRECTORY"),
-        Property::zones("fallthrough [ZONES...]"),
+        PropertyForm::choice("transfer from ADDRESS... [key NAME]"),
+        PropertyForm::word("store DIRECTORY"),
+        PropertyForm::zones("fallthrough [ZONES...]"),
     ]);
 
 /// Zones that are copied from other servers.
@@ -51,14 +51,17 @@ pub struct Primary {
 }
 
 /// Reads the occurrences of `secondary`.
-pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Located<SecondaryZones>> {
+pub(crate) fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Vec<Located<SecondaryZones>> {
     let mut directives = Vec::with_capacity(written.len());
     for directive in written {
-        let words = &mut Words::arguments(scope.plugin, directive);
+        let words = &mut ArgumentCursor::arguments(scope.plugin, directive);
         let tokens = words.rest();
         let zones = scope.zones_or_own(words, tokens);
         let mut secondary = SecondaryZones {
-            zones: scope.sink.keep(zones).unwrap_or_default(),
+            zones: scope.sink.ok_or_record(zones).unwrap_or_default(),
             primaries: Vec::new(),
             store: None,
             fallthrough: None,
@@ -99,12 +102,12 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Locate
 }
 
 /// Reads `from ADDRESS... [key NAME]`.
-fn read_primaries(words: &mut Words<'_>) -> Result<Vec<Primary>, ConfigError> {
+fn read_primaries(words: &mut ArgumentCursor<'_>) -> Result<Vec<Primary>, ConfigError> {
     let from = words.expect()?;
     if from.text != "from" {
         return Err(words.error("write 'transfer from ADDRESS'"));
     }
-    let primaries = with_keys(words, server)?.into_iter();
+    let primaries = read_addresses_with_keys(words, parse_server_address)?.into_iter();
     Ok(primaries
         .map(|(server, key)| Primary { server, key })
         .collect())

@@ -9,36 +9,36 @@ use portolan_proto::Section;
 
 use crate::diagnostic::ConfigError;
 use crate::directive::fallthrough::Fallthrough;
-use crate::form::Form;
-use crate::form::Missing;
-use crate::form::Part;
-use crate::form::Property;
-use crate::form::Shape;
+use crate::form::ArgumentFallback;
+use crate::form::ArgumentForm;
+use crate::form::DirectiveForm;
+use crate::form::PropertyForm;
+use crate::form::TomlShape;
 use crate::mnemonic;
 use crate::pattern;
 use crate::position::Located;
-use crate::scope::Scope;
-use crate::token::Directive;
+use crate::scope::DirectiveScope;
+use crate::token::RawDirective;
 use crate::token::Token;
-use crate::words::Words;
+use crate::words::ArgumentCursor;
 use crate::zone::list;
 
 /// How it is written.
-pub(crate) const FORM: Form = Form::new("template CLASS TYPE [ZONES...]")
-    .shaped(Shape::Tables)
+pub(crate) const FORM: DirectiveForm = DirectiveForm::new("template CLASS TYPE [ZONES...]")
+    .shaped(TomlShape::Tables)
     .arguments(&[
-        Part::word("class").or(Missing::Always("ANY")),
-        Part::word("type").or(Missing::Always("ANY")),
-        Part::words("zones"),
+        ArgumentForm::word("class").or(ArgumentFallback::Always("ANY")),
+        ArgumentForm::word("type").or(ArgumentFallback::Always("ANY")),
+        ArgumentForm::words("zones"),
     ])
     .properties(&[
-        Property::words("match REGEXP..."),
-        Property::words("answer RECORD..."),
-        Property::words("additional RECORD..."),
-        Property::words("authority RECORD..."),
-        Property::word("rcode RCODE"),
-        Property::words("ederror CODE [TEXT]"),
-        Property::zones("fallthrough [ZONES...]"),
+        PropertyForm::words("match REGEXP..."),
+        PropertyForm::words("answer RECORD..."),
+        PropertyForm::words("additional RECORD..."),
+        PropertyForm::words("authority RECORD..."),
+        PropertyForm::word("rcode RCODE"),
+        PropertyForm::words("ederror CODE [TEXT]"),
+        PropertyForm::zones("fallthrough [ZONES...]"),
     ]);
 
 /// Answers that are computed from the question.
@@ -70,11 +70,17 @@ pub(crate) fn note(template: &Template) -> String {
 }
 
 /// Reads the occurrences of `template`.
-pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Located<Template>> {
+pub(crate) fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Vec<Located<Template>> {
     let mut templates = Vec::with_capacity(written.len());
     for directive in written {
-        let arguments = read_arguments(&mut Words::arguments(scope.plugin, directive), scope);
-        let Some(mut template) = scope.sink.keep(arguments) else {
+        let arguments = read_arguments(
+            &mut ArgumentCursor::arguments(scope.plugin, directive),
+            scope,
+        );
+        let Some(mut template) = scope.sink.ok_or_record(arguments) else {
             continue;
         };
         scope.properties(directive, |words, scope| {
@@ -86,7 +92,10 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Locate
 }
 
 /// Reads `CLASS TYPE [ZONES...]`.
-fn read_arguments(words: &mut Words<'_>, scope: &mut Scope<'_>) -> Result<Template, ConfigError> {
+fn read_arguments(
+    words: &mut ArgumentCursor<'_>,
+    scope: &mut DirectiveScope<'_>,
+) -> Result<Template, ConfigError> {
     let class = words.expect()?;
     let class = match mnemonic::class(&class.text) {
         Some(Class::ANY) => None,
@@ -114,8 +123,8 @@ fn read_arguments(words: &mut Words<'_>, scope: &mut Scope<'_>) -> Result<Templa
 
 /// Reads a property.
 fn read_property(
-    words: &mut Words<'_>,
-    scope: &mut Scope<'_>,
+    words: &mut ArgumentCursor<'_>,
+    scope: &mut DirectiveScope<'_>,
     template: &mut Template,
 ) -> Result<(), ConfigError> {
     let section = match words.current().text.as_str() {
@@ -123,7 +132,7 @@ fn read_property(
         "authority" => Section::Authority,
         "additional" => Section::Additional,
         "match" => {
-            for token in words.some()? {
+            for token in words.expect_rest()? {
                 let regex = pattern::compile(words, token)?;
                 template.patterns.push(regex.to_string());
             }
@@ -161,7 +170,7 @@ fn read_property(
         }
         _ => return Err(words.unknown_property()),
     };
-    for token in words.some()? {
+    for token in words.expect_rest()? {
         check_record(words, scope, token)?;
         template.records.push((section, token.text.clone()));
     }
@@ -170,8 +179,8 @@ fn read_property(
 
 /// Checks that a word is a template of a whole record.
 fn check_record(
-    words: &Words<'_>,
-    scope: &mut Scope<'_>,
+    words: &ArgumentCursor<'_>,
+    scope: &mut DirectiveScope<'_>,
     token: &Token,
 ) -> Result<(), ConfigError> {
     if !token.text.trim().contains(char::is_whitespace) {

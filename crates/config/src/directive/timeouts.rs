@@ -4,20 +4,20 @@ use std::num::NonZeroU32;
 use std::time::Duration;
 
 use crate::diagnostic::ConfigError;
-use crate::form::Form;
-use crate::form::Property;
+use crate::form::DirectiveForm;
+use crate::form::PropertyForm;
 use crate::position::Located;
-use crate::scope::Scope;
-use crate::token::Directive;
-use crate::words::Words;
+use crate::scope::DirectiveScope;
+use crate::token::RawDirective;
+use crate::words::ArgumentCursor;
 use crate::words::parse_integer;
 
 /// How it is written.
-pub(crate) const FORM: Form = Form::new("timeouts").properties(&[
-    Property::word("read DURATION"),
-    Property::word("write DURATION"),
-    Property::word("idle DURATION"),
-    Property::word("maxtcpqueries NUMBER").called("max-tcp-queries"),
+pub(crate) const FORM: DirectiveForm = DirectiveForm::new("timeouts").properties(&[
+    PropertyForm::word("read DURATION"),
+    PropertyForm::word("write DURATION"),
+    PropertyForm::word("idle DURATION"),
+    PropertyForm::word("maxtcpqueries NUMBER").with_key("max-tcp-queries"),
 ]);
 
 /// What TCP connections to the addresses of a block may take; `None` for the server's
@@ -35,7 +35,10 @@ pub struct Timeouts {
 }
 
 /// Reads the occurrences of `timeouts`.
-pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Located<Timeouts>> {
+pub(crate) fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Option<Located<Timeouts>> {
     let directive = scope.last(written)?;
     scope.warn_of_arguments(directive);
     let mut timeouts = Timeouts::default();
@@ -59,13 +62,13 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Loc
 }
 
 /// Reads a duration. A number alone is in seconds, as in CoreDNS.
-fn read_duration(words: &mut Words<'_>) -> Result<Duration, ConfigError> {
+fn read_duration(words: &mut ArgumentCursor<'_>) -> Result<Duration, ConfigError> {
     let token = words.expect()?;
     let duration = match parse_integer(&token.text) {
         Some(seconds) => Duration::from_secs(u64::try_from(seconds).unwrap_or(0)),
         None => words.duration_of(token, "a timeout")?,
     };
-    if !RANGE.contains(&duration) {
+    if !TIMEOUT_RANGE.contains(&duration) {
         let text = &token.text;
         let message = format!("timeout {text:?} needs to be between 1 second and 24 hours");
         return Err(words.error(message));
@@ -74,7 +77,7 @@ fn read_duration(words: &mut Words<'_>) -> Result<Duration, ConfigError> {
 }
 
 /// Reads a number of queries; -1 is any.
-fn read_queries(words: &mut Words<'_>) -> Result<Option<NonZeroU32>, ConfigError> {
+fn read_queries(words: &mut ArgumentCursor<'_>) -> Result<Option<NonZeroU32>, ConfigError> {
     let token = words.expect()?;
     let number = words.integer_of(token)?;
     if number == -1 {
@@ -90,5 +93,5 @@ fn read_queries(words: &mut Words<'_>) -> Result<Option<NonZeroU32>, ConfigError
 }
 
 /// What a timeout may be.
-const RANGE: std::ops::RangeInclusive<Duration> =
+const TIMEOUT_RANGE: std::ops::RangeInclusive<Duration> =
     Duration::from_secs(1)..=Duration::from_secs(24 * 60 * 60);

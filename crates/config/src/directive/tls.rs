@@ -6,55 +6,56 @@ use std::path::PathBuf;
 use portolan_proto::Name;
 
 use crate::diagnostic::ConfigError;
-use crate::form::Form;
-use crate::form::Part;
-use crate::form::Property;
+use crate::form::ArgumentForm;
+use crate::form::DirectiveForm;
+use crate::form::PropertyForm;
 use crate::position::Located;
-use crate::scope::Scope;
-use crate::token::Directive;
+use crate::scope::DirectiveScope;
+use crate::token::RawDirective;
 use crate::token::Token;
-use crate::words::Words;
+use crate::words::ArgumentCursor;
 
 /// How it is written.
-pub(crate) const FORM: Form = Form::new("tls [CERTIFICATE KEY [AUTHORITIES] | self | off]")
-    .negated("off")
-    .arguments(&[
-        Part::word("certificate"),
-        Part::word("key"),
-        Part::word("authorities"),
-    ])
-    .properties(&[
-        Property::tables(
-            "file CERTIFICATE KEY",
-            &[Part::word("certificate"), Part::word("key")],
-        ),
-        Property::words("traefik FILE..."),
-        Property::words("caddy DIRECTORY..."),
-        Property::words("designated off | [always] [NAME [ADDRESS...]]"),
-        Property::word("client_auth MODE"),
-        Property::word("client_ca FILE"),
-        Property::word("keylog FILE"),
-    ]);
+pub(crate) const FORM: DirectiveForm =
+    DirectiveForm::new("tls [CERTIFICATE KEY [AUTHORITIES] | self | off]")
+        .negated("off")
+        .arguments(&[
+            ArgumentForm::word("certificate"),
+            ArgumentForm::word("key"),
+            ArgumentForm::word("authorities"),
+        ])
+        .properties(&[
+            PropertyForm::tables(
+                "file CERTIFICATE KEY",
+                &[ArgumentForm::word("certificate"), ArgumentForm::word("key")],
+            ),
+            PropertyForm::words("traefik FILE..."),
+            PropertyForm::words("caddy DIRECTORY..."),
+            PropertyForm::words("designated off | [always] [NAME [ADDRESS...]]"),
+            PropertyForm::word("client_auth MODE"),
+            PropertyForm::word("client_ca FILE"),
+            PropertyForm::word("keylog FILE"),
+        ]);
 
 /// Who a server is, and whom it serves. Of several blocks on one address the first that
 /// has it decides.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Tls {
     /// What it shows: files before those of proxies. Empty where a proxy ends TLS.
-    pub certificates: Vec<Certificate>,
+    pub certificates: Vec<TlsCertificateSource>,
     /// File of the authorities that vouch for clients; `None` for those of the system.
     pub authorities: Option<PathBuf>,
     /// Whether clients show a certificate. Default no.
     pub client_auth: ClientAuth,
     /// What clients of plain DNS are told of it.
-    pub designated: Designated,
+    pub designated: DdrSettings,
     /// File that takes the secrets of connections.
     pub keylog: Option<PathBuf>,
 }
 
 /// What a server shows to clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Certificate {
+pub enum TlsCertificateSource {
     /// One in files.
     Files {
         /// The certificate, and those between it and an authority.
@@ -67,14 +68,14 @@ pub enum Certificate {
     /// Those in Caddy's data directory.
     Caddy(PathBuf),
     /// One that it makes when it starts, for clients that check none.
-    Own,
+    SelfSigned,
 }
 
 /// What clients of plain DNS are told of encrypted listeners (RFC 9462).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Designated {
+pub struct DdrSettings {
     /// When they are told.
-    pub when: Designation,
+    pub policy: DdrPolicy,
     /// The name; `None` for that in the certificate.
     pub name: Option<Name>,
     /// The addresses; empty for the one that a client has asked.
@@ -83,7 +84,7 @@ pub struct Designated {
 
 /// When clients are told of an encrypted listener.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Designation {
+pub enum DdrPolicy {
     /// Never.
     Off,
     /// If its certificate has its address.
@@ -106,7 +107,10 @@ pub enum ClientAuth {
 }
 
 /// Reads the occurrences of `tls`.
-pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Located<Tls>> {
+pub(crate) fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Option<Located<Tls>> {
     let directive = scope.once(written)?;
     let mut tls = Tls::default();
     let mut is_reported = false;
@@ -118,9 +122,9 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Loc
             });
             return Some(Located::new(tls, &directive.name.position));
         }
-        [word] if word.text == "self" => tls.certificates.push(Certificate::Own),
+        [word] if word.text == "self" => tls.certificates.push(TlsCertificateSource::SelfSigned),
         [chain, key, authorities @ ..] if authorities.len() < 2 => {
-            tls.certificates.push(files(scope, chain, key));
+            tls.certificates.push(certificate_files(scope, chain, key));
             tls.authorities = authorities.first().map(|file| scope.path(&file.text));
         }
         [first, ..] => {
@@ -136,12 +140,12 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Loc
             scope.error_at(&directive.name, USAGE);
         }
         // Nothing is served; this keeps the mistake from being taken for `tls off` as well.
-        tls.certificates.push(Certificate::Own);
+        tls.certificates.push(TlsCertificateSource::SelfSigned);
     }
     if tls.client_auth != ClientAuth::No && tls.authorities.is_none() {
         scope
             .sink
-            .warn(&directive.name.position, ANY_CLIENT.to_owned());
+            .warn(&directive.name.position, PUBLIC_CA_WARNING.to_owned());
     }
     if tls.client_auth == ClientAuth::No && tls.authorities.is_some() {
         let message = "client certificates are not requested: write 'client_auth \
@@ -153,10 +157,10 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Loc
     // TOML has no order among keys.
     tls.certificates
         .sort_by_key(|certificate| match certificate {
-            Certificate::Files { .. } => 0,
-            Certificate::Traefik(_) => 1,
-            Certificate::Caddy(_) => 2,
-            Certificate::Own => 3,
+            TlsCertificateSource::Files { .. } => 0,
+            TlsCertificateSource::Traefik(_) => 1,
+            TlsCertificateSource::Caddy(_) => 2,
+            TlsCertificateSource::SelfSigned => 3,
         });
     Some(Located::new(tls, &directive.name.position))
 }
@@ -173,15 +177,27 @@ impl Tls {
 /// Reads one property.
 fn read_property(
     tls: &mut Tls,
-    words: &mut Words<'_>,
-    scope: &mut Scope<'_>,
+    words: &mut ArgumentCursor<'_>,
+    scope: &mut DirectiveScope<'_>,
 ) -> Result<(), ConfigError> {
     let path = |token: &Token| scope.path(&token.text);
     let certificates = &mut tls.certificates;
     match words.current().text.as_str() {
-        "file" => certificates.push(files(scope, words.expect()?, words.expect()?)),
-        "traefik" => certificates.extend(words.some()?.iter().map(path).map(Certificate::Traefik)),
-        "caddy" => certificates.extend(words.some()?.iter().map(path).map(Certificate::Caddy)),
+        "file" => certificates.push(certificate_files(scope, words.expect()?, words.expect()?)),
+        "traefik" => certificates.extend(
+            words
+                .expect_rest()?
+                .iter()
+                .map(path)
+                .map(TlsCertificateSource::Traefik),
+        ),
+        "caddy" => certificates.extend(
+            words
+                .expect_rest()?
+                .iter()
+                .map(path)
+                .map(TlsCertificateSource::Caddy),
+        ),
         "designated" => tls.designated = read_designated(words)?,
         "client_auth" => tls.client_auth = read_client_auth(words, scope)?,
         "client_ca" => tls.authorities = Some(path(words.expect()?)),
@@ -193,7 +209,7 @@ fn read_property(
             scope.sink.warn(&file.position, message.to_owned());
         }
         "acme" | "email" | "ca" | "storage" | "ca_root" | "resolver" => {
-            return Err(words.error(NO_ACME));
+            return Err(words.error(ACME_UNSUPPORTED_ERROR));
         }
         _ => return Err(words.unknown_property()),
     }
@@ -201,19 +217,23 @@ fn read_property(
 }
 
 /// A certificate in two files.
-fn files(scope: &Scope<'_>, chain: &Token, key: &Token) -> Certificate {
-    Certificate::Files {
+fn certificate_files(
+    scope: &DirectiveScope<'_>,
+    chain: &Token,
+    key: &Token,
+) -> TlsCertificateSource {
+    TlsCertificateSource::Files {
         chain: scope.path(&chain.text),
         key: scope.path(&key.text),
     }
 }
 
 /// Reads `off | [always] [NAME [ADDRESS...]]`.
-fn read_designated(words: &mut Words<'_>) -> Result<Designated, ConfigError> {
-    let (when, rest) = match words.some()? {
-        [first, rest @ ..] if first.text == "off" => (Designation::Off, rest),
-        [first, rest @ ..] if first.text == "always" => (Designation::Always, rest),
-        all => (Designation::Verifiable, all),
+fn read_designated(words: &mut ArgumentCursor<'_>) -> Result<DdrSettings, ConfigError> {
+    let (policy, rest) = match words.expect_rest()? {
+        [first, rest @ ..] if first.text == "off" => (DdrPolicy::Off, rest),
+        [first, rest @ ..] if first.text == "always" => (DdrPolicy::Always, rest),
+        all => (DdrPolicy::Verifiable, all),
     };
     let wrong = |token: &Token, what| {
         let text = &token.text;
@@ -234,8 +254,8 @@ fn read_designated(words: &mut Words<'_>) -> Result<Designated, ConfigError> {
         name.ok_or_else(|| wrong(token, "server name"))
     });
     let address = |token: &Token| token.text.parse().map_err(|_| wrong(token, "address"));
-    Ok(Designated {
-        when,
+    Ok(DdrSettings {
+        policy,
         name: name.transpose()?,
         addresses: rest.iter().skip(1).map(address).collect::<Result<_, _>>()?,
     })
@@ -243,8 +263,8 @@ fn read_designated(words: &mut Words<'_>) -> Result<Designated, ConfigError> {
 
 /// Reads whether clients show a certificate, in CoreDNS's words.
 fn read_client_auth(
-    words: &mut Words<'_>,
-    scope: &mut Scope<'_>,
+    words: &mut ArgumentCursor<'_>,
+    scope: &mut DirectiveScope<'_>,
 ) -> Result<ClientAuth, ConfigError> {
     let token = words.expect()?;
     match token.text.as_str() {
@@ -274,9 +294,9 @@ pub(crate) const USAGE: &str = "write 'tls CERTIFICATE KEY' with two files, 'tls
      behind a proxy that terminates TLS";
 
 /// What is said where the authorities of the system vouch for clients.
-const ANY_CLIENT: &str = "client_auth admits any client with a certificate from a public CA: write 'client_ca FILE' \
+const PUBLIC_CA_WARNING: &str = "client_auth admits any client with a certificate from a public CA: write 'client_ca FILE' \
      with your own CA";
 
 /// What is said of CoreDNS's properties for ACME.
-const NO_ACME: &str = "this server does not obtain certificates itself, but reads those of other programs: write \
+const ACME_UNSUPPORTED_ERROR: &str = "this server does not obtain certificates itself, but reads those of other programs: write \
      'traefik FILE', 'caddy DIRECTORY' or 'file CERTIFICATE KEY'";

@@ -12,21 +12,21 @@ use crate::directive::docker_cluster::parse_ttl;
 use crate::directive::docker_cluster::read_host;
 use crate::directive::docker_cluster::read_ttl;
 use crate::directive::fallthrough::Fallthrough;
-use crate::form::Form;
-use crate::form::Property;
+use crate::form::DirectiveForm;
+use crate::form::PropertyForm;
 use crate::position::Located;
-use crate::position::Position;
-use crate::scope::Scope;
-use crate::token::Directive;
-use crate::words::Words;
+use crate::position::SourcePosition;
+use crate::scope::DirectiveScope;
+use crate::token::RawDirective;
+use crate::words::ArgumentCursor;
 
 /// How it is written.
-pub(crate) const FORM: Form = Form::new("traefik-externals").properties(&[
-    Property::word("directory PATH"),
-    Property::words("env_file PATH..."),
-    Property::words("host_ip ADDRESS..."),
-    Property::word("ttl SECONDS"),
-    Property::zones("fallthrough [ZONES...]"),
+pub(crate) const FORM: DirectiveForm = DirectiveForm::new("traefik-externals").properties(&[
+    PropertyForm::word("directory PATH"),
+    PropertyForm::words("env_file PATH..."),
+    PropertyForm::words("host_ip ADDRESS..."),
+    PropertyForm::word("ttl SECONDS"),
+    PropertyForm::zones("fallthrough [ZONES...]"),
 ]);
 
 /// Names from Traefik's files.
@@ -48,8 +48,8 @@ pub struct TraefikExternals {
 
 /// Reads the occurrences of `traefik-externals`, which add up.
 pub(crate) fn setup(
-    scope: &mut Scope<'_>,
-    written: &[&Directive],
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
 ) -> Option<Located<TraefikExternals>> {
     let position = &written.first()?.name.position;
     let mut traefik = TraefikExternals {
@@ -85,11 +85,14 @@ pub(crate) fn setup(
 }
 
 /// Reads one property.
-fn read_property(words: &mut Words<'_>, traefik: &mut TraefikExternals) -> Result<(), ConfigError> {
+fn read_property(
+    words: &mut ArgumentCursor<'_>,
+    traefik: &mut TraefikExternals,
+) -> Result<(), ConfigError> {
     match words.current().text.as_str() {
         "directory" => traefik.directory = PathBuf::from(&words.expect()?.text),
         "env_file" => {
-            let files = words.some()?.iter();
+            let files = words.expect_rest()?.iter();
             traefik
                 .env_files
                 .extend(files.flat_map(|token| paths(&token.text)));
@@ -112,8 +115,8 @@ fn paths(text: &str) -> impl Iterator<Item = PathBuf> {
 
 /// Applies the environment, which beats the file.
 fn apply_environment(
-    scope: &mut Scope<'_>,
-    position: &Position,
+    scope: &mut DirectiveScope<'_>,
+    position: &SourcePosition,
     traefik: &mut TraefikExternals,
     has_host: &mut bool,
 ) {

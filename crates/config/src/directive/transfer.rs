@@ -9,25 +9,25 @@ use portolan_proto::Name;
 use crate::address::split_host_port;
 use crate::diagnostic::ConfigError;
 use crate::directive::loadbalance::network;
-use crate::form::Form;
-use crate::form::Part;
-use crate::form::Property;
-use crate::form::Shape;
+use crate::form::ArgumentForm;
+use crate::form::DirectiveForm;
+use crate::form::PropertyForm;
+use crate::form::TomlShape;
 use crate::key::DEFAULT_PORT;
 use crate::position::Located;
-use crate::scope::Scope;
-use crate::token::Directive;
+use crate::scope::DirectiveScope;
+use crate::token::RawDirective;
 use crate::token::Token;
-use crate::words::Words;
+use crate::words::ArgumentCursor;
 use crate::zone::list;
 
 /// How it is written.
-pub(crate) const FORM: Form = Form::new("transfer [ZONES...]")
-    .shaped(Shape::Tables)
-    .arguments(&[Part::words("zones")])
+pub(crate) const FORM: DirectiveForm = DirectiveForm::new("transfer [ZONES...]")
+    .shaped(TomlShape::Tables)
+    .arguments(&[ArgumentForm::words("zones")])
     .properties(&[
-        Property::words("to ADDRESS... [key NAME]"),
-        Property::word("source ADDRESS"),
+        PropertyForm::words("to ADDRESS... [key NAME]"),
+        PropertyForm::word("source ADDRESS"),
     ]);
 
 /// Who gets some zones.
@@ -36,14 +36,14 @@ pub struct Transfer {
     /// The zones within these. Default the block's.
     pub zones: Vec<Name>,
     /// Who gets them; at least one.
-    pub to: Vec<TransferTo>,
+    pub to: Vec<TransferGrant>,
     /// The address that they are told from that a zone has changed.
     pub source: Option<IpAddr>,
 }
 
 /// Who gets zones.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TransferTo {
+pub struct TransferGrant {
     /// Where from.
     pub clients: TransferClients,
     /// What the question has to be signed with.
@@ -70,24 +70,27 @@ pub(crate) fn note(transfer: &Transfer) -> String {
 }
 
 /// Reads the occurrences of `transfer`.
-pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Located<Transfer>> {
+pub(crate) fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Vec<Located<Transfer>> {
     let mut transfers = Vec::with_capacity(written.len());
     for directive in written {
-        let words = &mut Words::arguments(scope.plugin, directive);
+        let words = &mut ArgumentCursor::arguments(scope.plugin, directive);
         let tokens = words.rest();
         let zones = scope.zones_or_own(words, tokens);
         let mut transfer = Transfer {
-            zones: scope.sink.keep(zones).unwrap_or_default(),
+            zones: scope.sink.ok_or_record(zones).unwrap_or_default(),
             to: Vec::new(),
             source: None,
         };
-        let mut is_told = false;
+        let mut has_to = false;
         scope.properties(directive, |words, _| {
             match words.current().text.as_str() {
                 "to" => {
-                    is_told = true;
-                    let to = with_keys(words, read_clients)?.into_iter();
-                    let to = to.map(|(clients, key)| TransferTo { clients, key });
+                    has_to = true;
+                    let to = read_addresses_with_keys(words, read_clients)?.into_iter();
+                    let to = to.map(|(clients, key)| TransferGrant { clients, key });
                     transfer.to.extend(to);
                 }
                 "source" => {
@@ -103,7 +106,7 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Locate
             }
             Ok(())
         });
-        if !is_told {
+        if !has_to {
             let message = "no secondary is allowed to transfer the zones: write 'to ADDRESS' into \
                            the braces, or 'to *'";
             scope.error_at(&directive.name, message);
@@ -114,15 +117,15 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Locate
 }
 
 /// An address, and the key for it.
-pub(crate) type WithKey<T> = (T, Option<Located<Name>>);
+pub(crate) type AddressWithKey<T> = (T, Option<Located<Name>>);
 
 /// Reads `ADDRESS... [key NAME]`, which may follow one another. A key is for the
 /// addresses before it.
-pub(crate) fn with_keys<T>(
-    words: &mut Words<'_>,
-    read: impl Fn(&Words<'_>, &Token) -> Result<T, ConfigError>,
-) -> Result<Vec<WithKey<T>>, ConfigError> {
-    let mut tokens = words.some()?.iter();
+pub(crate) fn read_addresses_with_keys<T>(
+    words: &mut ArgumentCursor<'_>,
+    read: impl Fn(&ArgumentCursor<'_>, &Token) -> Result<T, ConfigError>,
+) -> Result<Vec<AddressWithKey<T>>, ConfigError> {
+    let mut tokens = words.expect_rest()?.iter();
     let mut found = Vec::new();
     let mut without_key = 0;
     while let Some(token) = tokens.next() {
@@ -146,16 +149,19 @@ pub(crate) fn with_keys<T>(
 }
 
 /// Who is meant by a word.
-fn read_clients(words: &Words<'_>, token: &Token) -> Result<TransferClients, ConfigError> {
+fn read_clients(words: &ArgumentCursor<'_>, token: &Token) -> Result<TransferClients, ConfigError> {
     match token.text.as_str() {
         "*" => Ok(TransferClients::Any),
         text if text.contains('/') => network(words, token).map(TransferClients::Network),
-        _ => server(words, token).map(TransferClients::Server),
+        _ => parse_server_address(words, token).map(TransferClients::Server),
     }
 }
 
 /// The server that a word names: an address, with a port or without.
-pub(crate) fn server(words: &Words<'_>, token: &Token) -> Result<SocketAddr, ConfigError> {
+pub(crate) fn parse_server_address(
+    words: &ArgumentCursor<'_>,
+    token: &Token,
+) -> Result<SocketAddr, ConfigError> {
     let text = token.text.as_str();
     let with_port = || {
         let (host, port) = split_host_port(text).ok()?;

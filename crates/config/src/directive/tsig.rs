@@ -5,35 +5,35 @@ pub(crate) mod key_file;
 use portolan_proto::Name;
 use portolan_proto::Opcode;
 use portolan_proto::Rtype;
-use portolan_tsig::Algorithm;
-use portolan_tsig::Key;
+use portolan_tsig::TsigAlgorithm;
+use portolan_tsig::TsigKey;
 
 use crate::diagnostic::ConfigError;
-use crate::form::Form;
-use crate::form::Part;
-use crate::form::Property;
+use crate::form::ArgumentForm;
+use crate::form::DirectiveForm;
+use crate::form::PropertyForm;
 use crate::mnemonic;
 use crate::position::Located;
-use crate::scope::Scope;
-use crate::token::Directive;
-use crate::words::Words;
+use crate::scope::DirectiveScope;
+use crate::token::RawDirective;
+use crate::words::ArgumentCursor;
 use crate::zone::list;
 
 /// How it is written.
-pub(crate) const FORM: Form = Form::new("tsig [ZONES...]")
-    .arguments(&[Part::words("zones")])
+pub(crate) const FORM: DirectiveForm = DirectiveForm::new("tsig [ZONES...]")
+    .arguments(&[ArgumentForm::words("zones")])
     .properties(&[
-        Property::tables(
+        PropertyForm::tables(
             "secret NAME SECRET [ALGORITHM]",
             &[
-                Part::word("name"),
-                Part::word("secret"),
-                Part::word("algorithm"),
+                ArgumentForm::word("name"),
+                ArgumentForm::word("secret"),
+                ArgumentForm::word("algorithm"),
             ],
         ),
-        Property::word("secrets FILE"),
-        Property::words("require TYPE..."),
-        Property::words("require_opcode OPCODE..."),
+        PropertyForm::word("secrets FILE"),
+        PropertyForm::words("require TYPE..."),
+        PropertyForm::words("require_opcode OPCODE..."),
     ]);
 
 /// Signed messages.
@@ -42,16 +42,16 @@ pub struct Tsig {
     /// Only questions for names within these are looked at. Default the block's.
     pub zones: Vec<Name>,
     /// The keys. They are known to every server block.
-    pub keys: Vec<Located<Key>>,
+    pub keys: Vec<Located<TsigKey>>,
     /// Questions of these types have to be signed. Default none.
-    pub require: Required<Rtype>,
+    pub require: TsigRequirement<Rtype>,
     /// Messages of these kinds have to be signed. Default none.
-    pub require_opcode: Required<Opcode>,
+    pub require_opcode: TsigRequirement<Opcode>,
 }
 
 /// What has to be signed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Required<T> {
+pub enum TsigRequirement<T> {
     /// Everything.
     All,
     /// These.
@@ -60,9 +60,9 @@ pub enum Required<T> {
 
 // === impl Required ===
 
-impl<T: PartialEq> Required<T> {
+impl<T: PartialEq> TsigRequirement<T> {
     /// Whether it has to be signed.
-    pub fn has(&self, value: &T) -> bool {
+    pub fn applies_to(&self, value: &T) -> bool {
         match self {
             Self::All => true,
             Self::Only(some) => some.contains(value),
@@ -73,28 +73,31 @@ impl<T: PartialEq> Required<T> {
 /// What it does for queries.
 pub(crate) fn note(tsig: &Tsig) -> String {
     let what = match (&tsig.require, &tsig.require_opcode) {
-        (Required::Only(types), Required::Only(opcodes))
+        (TsigRequirement::Only(types), TsigRequirement::Only(opcodes))
             if types.is_empty() && opcodes.is_empty() =>
         {
             "verifies TSIG-signed messages"
         }
-        (Required::All, _) => "refuses messages without a TSIG signature",
+        (TsigRequirement::All, _) => "refuses messages without a TSIG signature",
         _ => "requires a TSIG signature for some query types or opcodes",
     };
     format!("{what}, within {}", list(&tsig.zones))
 }
 
 /// Reads the occurrences of `tsig`.
-pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Located<Tsig>> {
+pub(crate) fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Option<Located<Tsig>> {
     let directive = scope.once(written)?;
-    let words = &mut Words::arguments(scope.plugin, directive);
+    let words = &mut ArgumentCursor::arguments(scope.plugin, directive);
     let tokens = words.rest();
     let zones = scope.zones_or_own(words, tokens);
     let mut tsig = Tsig {
-        zones: scope.sink.keep(zones).unwrap_or_default(),
+        zones: scope.sink.ok_or_record(zones).unwrap_or_default(),
         keys: Vec::new(),
-        require: Required::Only(Vec::new()),
-        require_opcode: Required::Only(Vec::new()),
+        require: TsigRequirement::Only(Vec::new()),
+        require_opcode: TsigRequirement::Only(Vec::new()),
     };
     scope.properties(directive, |words, scope| {
         match words.current().text.as_str() {
@@ -130,7 +133,7 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Loc
 }
 
 /// Reads `NAME SECRET [ALGORITHM]`. No message repeats a word that may be the secret.
-fn read_secret(words: &mut Words<'_>) -> Result<Located<Key>, ConfigError> {
+fn read_secret(words: &mut ArgumentCursor<'_>) -> Result<Located<TsigKey>, ConfigError> {
     let property = words.current();
     let (name, secret, algorithm) = match words.rest() {
         [name, secret] => (name, secret, None),
@@ -141,45 +144,45 @@ fn read_secret(words: &mut Words<'_>) -> Result<Located<Key>, ConfigError> {
         }
     };
     let algorithm = algorithm.map(|token| {
-        let parsed = token.text.parse::<Algorithm>();
+        let parsed = token.text.parse::<TsigAlgorithm>();
         parsed.map_err(|error| words.error_at(token, format!("the algorithm is {error}")))
     });
     let algorithm = algorithm.transpose()?.unwrap_or_default();
-    let key = name_of(&name.text).zip(decode(&secret.text));
+    let key = parse_key_name(&name.text).zip(decode_secret(&secret.text));
     let Some((name, octets)) = key else {
         let message = "the key name is not a valid domain name, or its secret is not valid \
                        base64: write 'secret NAME SECRET' as tsig-keygen prints them";
         return Err(words.error_at(name, message));
     };
     Ok(Located::new(
-        Key::new(name, algorithm, &octets),
+        TsigKey::new(name, algorithm, &octets),
         &property.position,
     ))
 }
 
 /// The name of a key.
-pub(crate) fn name_of(text: &str) -> Option<Name> {
+pub(crate) fn parse_key_name(text: &str) -> Option<Name> {
     Name::from_ascii_or_idn(text).ok()
 }
 
 /// A secret in base 64; an empty one is none.
-pub(crate) fn decode(text: &str) -> Option<Vec<u8>> {
+pub(crate) fn decode_secret(text: &str) -> Option<Vec<u8>> {
     portolan_text::base64(text).filter(|octets| !octets.is_empty())
 }
 
 /// Reads words that each name something, or `all`, or `none`.
 fn read_required<T>(
-    words: &mut Words<'_>,
+    words: &mut ArgumentCursor<'_>,
     parse: impl Fn(&str) -> Result<T, String>,
-) -> Result<Required<T>, ConfigError> {
-    let tokens = words.some()?;
+) -> Result<TsigRequirement<T>, ConfigError> {
+    let tokens = words.expect_rest()?;
     match tokens {
-        [first, ..] if first.text == "all" => return Ok(Required::All),
-        [only] if only.text == "none" => return Ok(Required::Only(Vec::new())),
+        [first, ..] if first.text == "all" => return Ok(TsigRequirement::All),
+        [only] if only.text == "none" => return Ok(TsigRequirement::Only(Vec::new())),
         _ => {}
     }
     let parsed = tokens
         .iter()
         .map(|token| parse(&token.text).map_err(|message| words.error_at(token, message)));
-    Ok(Required::Only(parsed.collect::<Result<_, _>>()?))
+    Ok(TsigRequirement::Only(parsed.collect::<Result<_, _>>()?))
 }

@@ -3,19 +3,19 @@
 use portolan_expression::Expression;
 
 use crate::diagnostic::ConfigError;
-use crate::form::Form;
-use crate::form::Part;
-use crate::form::Property;
+use crate::form::ArgumentForm;
+use crate::form::DirectiveForm;
+use crate::form::PropertyForm;
 use crate::position::Located;
-use crate::scope::Scope;
-use crate::token::Directive;
+use crate::scope::DirectiveScope;
+use crate::token::RawDirective;
 use crate::token::Token;
-use crate::words::Words;
+use crate::words::ArgumentCursor;
 
 /// How it is written.
-pub(crate) const FORM: Form = Form::new("view NAME")
-    .arguments(&[Part::word("name")])
-    .properties(&[Property::words("expr CONDITION")]);
+pub(crate) const FORM: DirectiveForm = DirectiveForm::new("view NAME")
+    .arguments(&[ArgumentForm::word("name")])
+    .properties(&[PropertyForm::words("expr CONDITION")]);
 
 /// Which queries a server block is for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,9 +38,12 @@ pub(crate) fn note(view: &View) -> String {
 }
 
 /// Reads the occurrences of `view`.
-pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Located<View>> {
+pub(crate) fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Option<Located<View>> {
     let directive = scope.once(written)?;
-    let name = read_name(&mut Words::arguments(scope.plugin, directive));
+    let name = read_name(&mut ArgumentCursor::arguments(scope.plugin, directive));
     let mut conditions = Vec::new();
     scope.properties(directive, |words, scope| {
         let condition = match words.current().text.as_str() {
@@ -51,25 +54,28 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Loc
         conditions.push(condition.as_ref().cloned().unwrap_or_default());
         condition.map(drop)
     });
-    let name = scope.sink.keep(name).unwrap_or_default();
+    let name = scope.sink.ok_or_record(name).unwrap_or_default();
     let view = View { name, conditions };
     Some(Located::new(view, &directive.name.position))
 }
 
 /// Reads `NAME`.
-fn read_name(words: &mut Words<'_>) -> Result<String, ConfigError> {
+fn read_name(words: &mut ArgumentCursor<'_>) -> Result<String, ConfigError> {
     let name = words.expect()?.text.clone();
     words.end()?;
     Ok(name)
 }
 
 /// Reads a condition, which is every word that is left.
-fn read_condition(words: &mut Words<'_>, scope: &mut Scope<'_>) -> Result<String, ConfigError> {
+fn read_condition(
+    words: &mut ArgumentCursor<'_>,
+    scope: &mut DirectiveScope<'_>,
+) -> Result<String, ConfigError> {
     let mut text = String::new();
     // How many characters come before each word.
     let mut starts = Vec::new();
     let mut length = 0;
-    for token in words.some()? {
+    for token in words.expect_rest()? {
         if !text.is_empty() {
             text.push(' ');
             length += 1;
@@ -100,7 +106,7 @@ fn read_condition(words: &mut Words<'_>, scope: &mut Scope<'_>) -> Result<String
 }
 
 /// Conditions that all have to be true, as one.
-pub(crate) fn together<'c>(conditions: impl IntoIterator<Item = &'c str>) -> String {
+pub(crate) fn join_conditions<'c>(conditions: impl IntoIterator<Item = &'c str>) -> String {
     let conditions = conditions.into_iter();
     let conditions: Vec<String> = conditions.map(|one| format!("({one})")).collect();
     conditions.join(" && ")

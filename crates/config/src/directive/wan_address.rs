@@ -9,29 +9,29 @@ use crate::address::ListenAddress;
 use crate::diagnostic::ConfigError;
 use crate::directive::health::read_address;
 use crate::directive::pool::read_number;
-use crate::form::{Form, Part, Property, Shape};
+use crate::form::{ArgumentForm, DirectiveForm, PropertyForm, TomlShape};
 use crate::position::Located;
-use crate::scope::Scope;
-use crate::token::Directive;
-use crate::words::Words;
+use crate::scope::DirectiveScope;
+use crate::token::RawDirective;
+use crate::words::ArgumentCursor;
 
 /// How it is written.
-pub(crate) const FORM: Form = Form::new("wan-address")
-    .shaped(Shape::Process)
+pub(crate) const FORM: DirectiveForm = DirectiveForm::new("wan-address")
+    .shaped(TomlShape::Process)
     .properties(&[
-        Property::words("stun HOST[:PORT]..."),
-        Property::words("stun_tcp HOST[:PORT]..."),
-        Property::words("http URL..."),
-        Property::word("interface NAME"),
-        Property::word("interval DURATION"),
-        Property::word("timeout DURATION"),
-        Property::word("quorum N"),
-        Property::table(
+        PropertyForm::words("stun HOST[:PORT]..."),
+        PropertyForm::words("stun_tcp HOST[:PORT]..."),
+        PropertyForm::words("http URL..."),
+        PropertyForm::word("interface NAME"),
+        PropertyForm::word("interval DURATION"),
+        PropertyForm::word("timeout DURATION"),
+        PropertyForm::word("quorum N"),
+        PropertyForm::table(
             "suffix ADDRESS [LENGTH]",
-            &[Part::word("address"), Part::word("length")],
+            &[ArgumentForm::word("address"), ArgumentForm::word("length")],
         ),
-        Property::flag("allow_private"),
-        Property::word("endpoint ADDRESS"),
+        PropertyForm::flag("allow_private"),
+        PropertyForm::word("endpoint ADDRESS"),
     ]);
 
 /// How the public address is found. One in any block is enough for the process.
@@ -50,21 +50,24 @@ const MAX_SERVERS: u8 = 16;
 const STUN_PORT: u16 = 3478;
 
 /// Reads the occurrences of `wan-address`.
-pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Located<WanAddress>> {
+pub(crate) fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Option<Located<WanAddress>> {
     let directive = scope.once(written)?;
     scope.warn_of_arguments(directive);
-    let (mut wan, mut is_sound) = (WanAddress::default(), true);
+    let (mut wan, mut is_valid) = (WanAddress::default(), true);
     scope.properties(directive, |words, _| {
-        read_property(words, &mut wan).inspect_err(|_| is_sound = false)
+        read_property(words, &mut wan).inspect_err(|_| is_valid = false)
     });
     let count = wan.settings.servers.len() + usize::from(wan.settings.interface.is_some());
-    if is_sound && count == 0 {
+    if is_valid && count == 0 {
         scope.error_at(
             &directive.name,
             "there is no default server for finding the public address: write 'stun HOST', 'http \
              URL' or 'interface NAME' into the braces",
         );
-    } else if is_sound && wan.settings.quorum > Some(count) {
+    } else if is_valid && wan.settings.quorum > Some(count) {
         scope.error_at(
             &directive.name,
             format!("the quorum cannot be reached: write {count} at most"),
@@ -74,7 +77,7 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Option<Loc
 }
 
 /// Reads one property.
-fn read_property(words: &mut Words<'_>, wan: &mut WanAddress) -> Result<(), ConfigError> {
+fn read_property(words: &mut ArgumentCursor<'_>, wan: &mut WanAddress) -> Result<(), ConfigError> {
     let settings = &mut wan.settings;
     match words.current().text.as_str() {
         "stun" | "stun_tcp" | "http" => read_servers(words, &mut settings.servers)?,
@@ -96,7 +99,7 @@ fn read_property(words: &mut Words<'_>, wan: &mut WanAddress) -> Result<(), Conf
             let suffix = words.expect()?.text.parse::<Ipv6Addr>();
             let suffix = suffix
                 .map_err(|_| words.error("write the host part as an IPv6 address, such as ::53"))?;
-            if words.left() > 0 {
+            if words.remaining() > 0 {
                 settings.prefix = read_number(words, 112)?;
             }
             if suffix.to_bits().leading_zeros() < settings.prefix.into() {
@@ -117,14 +120,17 @@ fn read_property(words: &mut Words<'_>, wan: &mut WanAddress) -> Result<(), Conf
 }
 
 /// Reads a line of servers.
-fn read_servers(words: &mut Words<'_>, servers: &mut Vec<WanServer>) -> Result<(), ConfigError> {
+fn read_servers(
+    words: &mut ArgumentCursor<'_>,
+    servers: &mut Vec<WanServer>,
+) -> Result<(), ConfigError> {
     let kind = words.current().text.as_str();
-    for token in words.some()? {
+    for token in words.expect_rest()? {
         let wrong = |remedy: &str| words.error_at(token, format!("'{}': {remedy}", token.text));
         if FORM.has_property(&token.text) {
             return Err(wrong("write it on a line of its own"));
         }
-        let server = server(kind, &token.text).ok_or_else(|| {
+        let server = parse_server(kind, &token.text).ok_or_else(|| {
             wrong(match kind {
                 "http" => "write a URL such as https://ip.example.org/",
                 _ => "write a server such as stun.example.org or 192.0.2.1:3478",
@@ -144,8 +150,8 @@ fn read_servers(words: &mut Words<'_>, servers: &mut Vec<WanServer>) -> Result<(
 }
 
 /// The server that a text is, behind the property `kind`.
-fn server(kind: &str, text: &str) -> Option<WanServer> {
-    let (protocol, usual, rest) = match (kind, text.split_once("://")) {
+fn parse_server(kind: &str, text: &str) -> Option<WanServer> {
+    let (protocol, default_port, rest) = match (kind, text.split_once("://")) {
         ("stun", None) => (WanProtocol::Stun, STUN_PORT, text),
         ("stun_tcp", None) => (WanProtocol::StunTcp, STUN_PORT, text),
         ("http", Some(("http", rest))) => (WanProtocol::Http, 80, rest),
@@ -162,9 +168,9 @@ fn server(kind: &str, text: &str) -> Option<WanServer> {
         }
         _ => (rest, String::new()),
     };
-    let (host, port) = host_and_port(authority, usual)?;
-    let is_sound = port > 0 && path.bytes().all(|octet| octet.is_ascii_graphic());
-    is_sound.then_some(WanServer {
+    let (host, port) = host_and_port(authority, default_port)?;
+    let is_valid = port > 0 && path.bytes().all(|octet| octet.is_ascii_graphic());
+    is_valid.then_some(WanServer {
         protocol,
         host,
         port,
@@ -173,16 +179,16 @@ fn server(kind: &str, text: &str) -> Option<WanServer> {
 }
 
 /// Reads `HOST[:PORT]`.
-fn host_and_port(text: &str, usual: u16) -> Option<(String, u16)> {
+fn host_and_port(text: &str, default_port: u16) -> Option<(String, u16)> {
     if let Ok(both) = text.parse::<SocketAddrV6>() {
         return Some((both.ip().to_string(), both.port()));
     }
     if let Ok(address) = text.trim_matches(['[', ']']).parse::<Ipv6Addr>() {
-        return Some((address.to_string(), usual));
+        return Some((address.to_string(), default_port));
     }
     let (host, port) = match text.split_once(':') {
         Some((host, port)) => (host, port.parse().ok()?),
-        None => (text, usual),
+        None => (text, default_port),
     };
     let is_name = host
         .bytes()

@@ -5,42 +5,42 @@ use std::net::IpAddr;
 use portolan_proto::Name;
 
 use crate::diagnostic::ConfigError;
-use crate::form::Form;
-use crate::form::Part;
-use crate::form::Property;
-use crate::form::Shape;
+use crate::form::ArgumentForm;
+use crate::form::DirectiveForm;
+use crate::form::PropertyForm;
+use crate::form::TomlShape;
 use crate::position::Located;
-use crate::scope::Scope;
-use crate::token::Directive;
+use crate::scope::DirectiveScope;
+use crate::token::RawDirective;
 use crate::token::Token;
-use crate::words::Words;
+use crate::words::ArgumentCursor;
 use crate::words::parse_integer;
 
 /// How it is written.
-pub(crate) const FORM: Form = Form::new("zone [ZONES...]")
-    .shaped(Shape::Tables)
-    .arguments(&[Part::words("zones")])
+pub(crate) const FORM: DirectiveForm = DirectiveForm::new("zone [ZONES...]")
+    .shaped(TomlShape::Tables)
+    .arguments(&[ArgumentForm::words("zones")])
     .properties(&[
-        Property::tables(
+        PropertyForm::tables(
             "ns NAME [ADDRESSES...]",
-            &[Part::word("name"), Part::words("addresses")],
+            &[ArgumentForm::word("name"), ArgumentForm::words("addresses")],
         ),
-        Property::word("mbox NAME"),
-        Property::table(
+        PropertyForm::word("mbox NAME"),
+        PropertyForm::table(
             "times REFRESH RETRY EXPIRE MINIMUM",
             &[
-                Part::word("refresh"),
-                Part::word("retry"),
-                Part::word("expire"),
-                Part::word("minimum"),
+                ArgumentForm::word("refresh"),
+                ArgumentForm::word("retry"),
+                ArgumentForm::word("expire"),
+                ArgumentForm::word("minimum"),
             ],
         ),
-        Property::words("alias ZONES..."),
+        PropertyForm::words("alias ZONES..."),
     ]);
 
 /// Zones made of the names known here.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct MadeZone {
+pub struct SynthesizedZone {
     /// The zones. Default the block's.
     pub zones: Vec<Name>,
     /// Their servers, the primary first. Without any, `ns` in each zone is one, which has
@@ -79,9 +79,9 @@ pub struct ZoneTimes {
 
 // === impl MadeZone ===
 
-impl MadeZone {
+impl SynthesizedZone {
     /// Whether a zone is one of these.
-    fn is_made(&self, zone: &Name) -> bool {
+    fn defines_zone(&self, zone: &Name) -> bool {
         self.zones.contains(zone) || self.aliases.contains(zone)
     }
 
@@ -120,14 +120,17 @@ impl Default for ZoneTimes {
 }
 
 /// Reads the occurrences of `zone`.
-pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Located<MadeZone>> {
-    let mut made: Vec<Located<MadeZone>> = Vec::with_capacity(written.len());
+pub(crate) fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Vec<Located<SynthesizedZone>> {
+    let mut synthesized: Vec<Located<SynthesizedZone>> = Vec::with_capacity(written.len());
     for directive in written {
-        let words = &mut Words::arguments(scope.plugin, directive);
+        let words = &mut ArgumentCursor::arguments(scope.plugin, directive);
         let zones = words.rest();
         let zones = scope.zones_or_own(words, zones);
-        let mut zone = MadeZone {
-            zones: scope.sink.keep(zones).unwrap_or_default(),
+        let mut zone = SynthesizedZone {
+            zones: scope.sink.ok_or_record(zones).unwrap_or_default(),
             servers: Vec::new(),
             mailbox: None,
             times: ZoneTimes::default(),
@@ -142,25 +145,25 @@ pub(crate) fn setup(scope: &mut Scope<'_>, written: &[&Directive]) -> Vec<Locate
             scope.error_at(&directive.name, message);
         }
         let mut zones = zone.zones.iter().chain(&zone.aliases);
-        if let Some(twice) = zones.find(|zone| made.iter().any(|it| it.is_made(zone))) {
+        if let Some(twice) = zones.find(|zone| synthesized.iter().any(|it| it.defines_zone(zone))) {
             let message = format!("the zone {twice} is defined twice: remove one definition");
             scope.error_at(&directive.name, message);
         }
-        made.push(Located::new(zone, &directive.name.position));
+        synthesized.push(Located::new(zone, &directive.name.position));
     }
-    made
+    synthesized
 }
 
 /// Reads one property.
 fn read_property(
-    words: &mut Words<'_>,
-    scope: &Scope<'_>,
-    zone: &mut MadeZone,
+    words: &mut ArgumentCursor<'_>,
+    scope: &DirectiveScope<'_>,
+    zone: &mut SynthesizedZone,
 ) -> Result<(), ConfigError> {
     match words.current().text.as_str() {
         "ns" => {
             let token = words.expect()?;
-            let name = name_of(words, token)?;
+            let name = parse_name(words, token)?;
             let addresses = words.rest().iter().map(|token| {
                 let address = token.text.parse::<IpAddr>();
                 address.map_err(|_| {
@@ -178,12 +181,12 @@ fn read_property(
                 let message = format!("write '{}', with a dot", token.text.replace('@', "."));
                 return Err(words.error_at(token, message));
             }
-            zone.mailbox = Some(name_of(words, token)?);
+            zone.mailbox = Some(parse_name(words, token)?);
             words.end()?;
         }
         "times" => zone.times = read_times(words)?,
         "alias" => {
-            let tokens = words.some()?;
+            let tokens = words.expect_rest()?;
             for alias in words.zones(tokens)? {
                 if !scope.zones.iter().any(|own| alias.is_within(own)) {
                     let message = format!(
@@ -201,7 +204,7 @@ fn read_property(
 }
 
 /// Reads `REFRESH RETRY EXPIRE MINIMUM`.
-fn read_times(words: &mut Words<'_>) -> Result<ZoneTimes, ConfigError> {
+fn read_times(words: &mut ArgumentCursor<'_>) -> Result<ZoneTimes, ConfigError> {
     let mut read = |what| {
         let token = words.expect()?;
         // Zone files have seconds.
@@ -210,11 +213,12 @@ fn read_times(words: &mut Words<'_>) -> Result<ZoneTimes, ConfigError> {
             None => Some(words.duration_of(token, what)?.as_secs()),
         };
         // RFC 2181 section 8: 31 bits.
-        let seconds = seconds.filter(|seconds| *seconds <= MAX_TIME);
+        let seconds = seconds.filter(|seconds| *seconds <= MAX_TIMER_SECONDS);
         let seconds = seconds.and_then(|seconds| u32::try_from(seconds).ok());
         seconds.ok_or_else(|| {
-            let message =
-                format!("{what} must be a duration from 0 to {MAX_TIME} seconds, as 300 or 5m");
+            let message = format!(
+                "{what} must be a duration from 0 to {MAX_TIMER_SECONDS} seconds, as 300 or 5m"
+            );
             words.error_at(token, message)
         })
     };
@@ -233,10 +237,10 @@ fn read_times(words: &mut Words<'_>) -> Result<ZoneTimes, ConfigError> {
 }
 
 /// The name that a word is.
-fn name_of(words: &Words<'_>, token: &Token) -> Result<Name, ConfigError> {
+fn parse_name(words: &ArgumentCursor<'_>, token: &Token) -> Result<Name, ConfigError> {
     let name = Name::from_ascii_or_idn(&token.text);
     name.map_err(|error| words.error_at(token, format!("'{}': {error}", token.text)))
 }
 
 /// Most seconds that a time may have.
-const MAX_TIME: u64 = (1 << 31) - 1;
+const MAX_TIMER_SECONDS: u64 = (1 << 31) - 1;

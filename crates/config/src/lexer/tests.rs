@@ -4,7 +4,7 @@ use super::*;
 
 /// A word as `line:column:text`.
 fn words(text: &str) -> Vec<String> {
-    let mut sink = Sink::default();
+    let mut sink = Diagnostics::default();
     let tokens = lex(&Arc::from("Corefile"), text, &mut sink);
     tokens
         .iter()
@@ -14,7 +14,7 @@ fn words(text: &str) -> Vec<String> {
 
 /// How many errors and warnings a text gives.
 fn findings(text: &str) -> (usize, usize) {
-    let mut sink = Sink::default();
+    let mut sink = Diagnostics::default();
     lex(&Arc::from("Corefile"), text, &mut sink);
     match sink.finish(()) {
         Ok(((), warnings)) => (0, warnings.len()),
@@ -23,7 +23,7 @@ fn findings(text: &str) -> (usize, usize) {
 }
 
 #[test]
-fn words_carry_line_and_column() {
+fn tokens_have_line_and_column() {
     for (text, expected) in [
         ("", &[][..]),
         ("a b", &["1:1:a", "1:3:b"]),
@@ -42,7 +42,7 @@ fn words_carry_line_and_column() {
 }
 
 #[test]
-fn quotes_hold_anything_and_escape_only_the_quote() {
+fn quoted_tokens_can_contain_anything_and_only_quotes_are_escaped() {
     for (text, expected) in [
         (r#""quoted \"v\" x""#, &[r#"1:1:quoted "v" x"#][..]),
         (r#""don't\\escape""#, &[r"1:1:don't\\escape"]),
@@ -58,8 +58,8 @@ fn quotes_hold_anything_and_escape_only_the_quote() {
 }
 
 #[test]
-fn a_quoted_line_break_is_no_new_line() {
-    let mut sink = Sink::default();
+fn a_quoted_line_break_does_not_start_a_new_line() {
+    let mut sink = Diagnostics::default();
     let tokens = lex(&Arc::from("Corefile"), "x \"a\nb\" c\nd", &mut sink);
     let first: Vec<bool> = tokens.iter().map(|t| t.first_on_line).collect();
     assert_eq!(first, [true, false, false, true]);
@@ -80,7 +80,7 @@ fn an_open_quote_is_an_error() {
 }
 
 #[test]
-fn only_a_default_may_hold_white_space() {
+fn only_a_variable_default_may_contain_whitespace() {
     for (text, expected) in [
         (
             "{$DNS:8.8.8.8 1.1.1.1}:53 x",

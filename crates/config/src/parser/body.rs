@@ -4,20 +4,24 @@
 use crate::catalog;
 use crate::diagnostic::ConfigError;
 use crate::directive::form_of;
-use crate::form::Form;
-use crate::parser::Parser;
+use crate::form::DirectiveForm;
+use crate::parser::CorefileParser;
 use crate::parser::not_closed;
-use crate::position::Position;
-use crate::token::Directive;
-use crate::token::Property;
+use crate::position::SourcePosition;
+use crate::token::RawDirective;
+use crate::token::RawProperty;
 use crate::token::Token;
 
 // === impl Parser ===
 
-impl Parser<'_> {
+impl CorefileParser<'_> {
     /// Reads directives to the closing brace of the block that begins at
     /// `braced`, or to the end of the file.
-    pub(super) fn directives(&mut self, braced: Option<&Position>, into: &mut Vec<Directive>) {
+    pub(super) fn directives(
+        &mut self,
+        braced: Option<&SourcePosition>,
+        into: &mut Vec<RawDirective>,
+    ) {
         while let Some(token) = self.stream.take() {
             if token.closes() {
                 if braced.is_some() {
@@ -39,8 +43,8 @@ impl Parser<'_> {
     }
 
     /// Reads the arguments and the block of a directive.
-    fn directive(&mut self, name: Token) -> Directive {
-        let mut directive = Directive {
+    fn directive(&mut self, name: Token) -> RawDirective {
+        let mut directive = RawDirective {
             name,
             arguments: Vec::new(),
             block: None,
@@ -66,12 +70,12 @@ impl Parser<'_> {
     }
 
     /// Opens the block of a directive whose brace lacks its space.
-    fn open_glued(&mut self, directive: &mut Directive) {
+    fn open_glued(&mut self, directive: &mut RawDirective) {
         let last = directive
             .arguments
             .last_mut()
             .unwrap_or(&mut directive.name);
-        let Some(word) = last.glued_brace().map(str::to_owned) else {
+        let Some(word) = last.strip_attached_brace().map(str::to_owned) else {
             return;
         };
         self.sink.error(ConfigError::parsing(
@@ -83,7 +87,7 @@ impl Parser<'_> {
     }
 
     /// Reads the lines of a directive's block to its closing brace.
-    fn properties(&mut self, directive: &Token) -> Vec<Property> {
+    fn properties(&mut self, directive: &Token) -> Vec<RawProperty> {
         let reads_nested = !catalog::is_supported(&directive.text);
         let mut lines = Vec::new();
         let mut line = Vec::new();
@@ -95,7 +99,7 @@ impl Parser<'_> {
                 break;
             };
             if !continues {
-                lines.extend(Property::of(std::mem::take(&mut line)));
+                lines.extend(RawProperty::from_tokens(std::mem::take(&mut line)));
             }
             if token.closes() {
                 break;
@@ -114,7 +118,7 @@ impl Parser<'_> {
                 line.push(token);
             }
         }
-        lines.extend(Property::of(line));
+        lines.extend(RawProperty::from_tokens(line));
         lines
     }
 
@@ -133,14 +137,14 @@ impl Parser<'_> {
 
     /// Reports a `{` at the beginning of a line among directives, and gives
     /// its block to the directive before it.
-    fn brace_on_its_own_line(&mut self, brace: &Token, into: &mut [Directive]) {
+    fn brace_on_its_own_line(&mut self, brace: &Token, into: &mut [RawDirective]) {
         let message = "Unexpected token '{', expecting argument \
                        (the '{' belongs on the line of its directive)";
         let previous = into.last_mut();
         let plugin = previous
             .as_ref()
             .and_then(|d| form_of(&d.name.text))
-            .map(Form::name);
+            .map(DirectiveForm::name);
         self.sink.error(match plugin {
             Some(plugin) => ConfigError::plugin(plugin, &brace.position, message),
             None => ConfigError::parsing(&brace.position, message),

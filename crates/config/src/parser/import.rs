@@ -11,17 +11,17 @@ use std::sync::Arc;
 use portolan_text::file;
 
 use crate::diagnostic::ConfigError;
-use crate::env::References;
+use crate::env::EnvExpansion;
 use crate::env::expand_all;
 use crate::lexer::lex;
-use crate::load::text_of;
-use crate::parser::Parser;
-use crate::position::Position;
+use crate::load::decode_config_text;
+use crate::parser::CorefileParser;
+use crate::position::SourcePosition;
 use crate::token::Token;
 
 // === impl Parser ===
 
-impl Parser<'_> {
+impl CorefileParser<'_> {
     /// Does the import whose keyword was just taken.
     pub(super) fn import(&mut self, keyword: &Token) {
         let mut arguments = Vec::new();
@@ -31,7 +31,7 @@ impl Parser<'_> {
             };
             arguments.push(token);
         }
-        if self.references == References::Kept {
+        if self.references == EnvExpansion::Kept {
             // What is imported depends on them.
             arguments = expand_all(arguments, self.env, self.sink);
         }
@@ -50,7 +50,7 @@ impl Parser<'_> {
                 "Import takes only one argument (glob pattern or file)",
             )),
         };
-        self.sink.keep(result);
+        self.sink.ok_or_record(result);
     }
 
     /// Puts a snippet, or the files of a pattern, in front of what is left.
@@ -59,7 +59,7 @@ impl Parser<'_> {
             self.snippet_imports += 1;
             let tokens = Arc::clone(tokens);
             self.count(&tokens, target);
-            return self.within(
+            return self.push_within_limit(
                 self.snippet_imports,
                 MAX_SNIPPET_IMPORTS,
                 target,
@@ -72,14 +72,14 @@ impl Parser<'_> {
             );
         }
         let mut sources = Vec::new();
-        for path in self.paths_of(target)? {
+        for path in self.resolve_import_paths(target)? {
             if self.sink.has_stopped() {
                 break;
             }
             self.file_imports += 1;
             sources.push(self.read(&path, target)?);
         }
-        self.within(
+        self.push_within_limit(
             self.file_imports,
             MAX_FILE_IMPORTS,
             target,
@@ -99,7 +99,7 @@ impl Parser<'_> {
     }
 
     /// Pushes the sources unless too much has been imported.
-    fn within(
+    fn push_within_limit(
         &mut self,
         count: usize,
         limit: usize,
@@ -119,7 +119,7 @@ impl Parser<'_> {
     }
 
     /// The files a pattern stands for, sorted by name.
-    fn paths_of(&mut self, target: &Token) -> Result<Vec<PathBuf>, ConfigError> {
+    fn resolve_import_paths(&mut self, target: &Token) -> Result<Vec<PathBuf>, ConfigError> {
         let pattern = target.text.as_str();
         let count = |wildcard: char| pattern.matches(wildcard).count();
         let brackets = count('[') > 0 && count(']') > 0;
@@ -135,7 +135,7 @@ impl Parser<'_> {
         if count('*') + count('?') == 0 {
             return Ok(vec![directory.join(pattern)]);
         }
-        let paths = matches(&directory, pattern);
+        let paths = glob_files(&directory, pattern);
         if paths.is_empty() {
             self.sink.warn(
                 &target.position,
@@ -146,9 +146,9 @@ impl Parser<'_> {
     }
 
     /// The directory of the file a word stands in.
-    fn directory_of(&self, position: &Position) -> PathBuf {
+    fn directory_of(&self, position: &SourcePosition) -> PathBuf {
         let path = Path::new(&*position.file);
-        let is_stream = STREAMS.contains(&&*position.file);
+        let is_stream = STDIN_NAMES.contains(&&*position.file);
         let directory = path
             .parent()
             .filter(|_| !is_stream)
@@ -168,22 +168,26 @@ impl Parser<'_> {
             self.count(&tokens, target);
             return Ok(tokens);
         }
-        let shown = path.display();
+        let file_name = path.display();
         let text = read_text(path).map_err(|problem| {
             let message = match problem {
-                ReadProblem::Missing => format!("File to import not found: {}", target.text),
-                ReadProblem::Directory => format!("Could not import {shown}: is a directory"),
-                ReadProblem::NotRegular => format!("Could not import {shown}: not a regular file"),
-                ReadProblem::TooLarge => {
-                    format!("Could not import {shown}: larger than {MAX_FILE_LENGTH} bytes")
+                ImportReadError::Missing => format!("File to import not found: {}", target.text),
+                ImportReadError::Directory => {
+                    format!("Could not import {file_name}: is a directory")
                 }
-                ReadProblem::Io(error) => format!("Could not import {shown}: {error}"),
+                ImportReadError::NotRegular => {
+                    format!("Could not import {file_name}: not a regular file")
+                }
+                ImportReadError::TooLarge => {
+                    format!("Could not import {file_name}: larger than {MAX_FILE_LENGTH} bytes")
+                }
+                ImportReadError::Io(error) => format!("Could not import {file_name}: {error}"),
             };
             ConfigError::parsing(&target.position, message)
         })?;
         let file: Arc<str> = Arc::from(path.to_string_lossy());
         let mut tokens = lex(&file, &text, self.sink);
-        if self.references == References::Replaced {
+        if self.references == EnvExpansion::Replaced {
             tokens = expand_all(tokens, self.env, self.sink);
         }
         let tokens: Arc<[Token]> = Arc::from(tokens);
@@ -193,7 +197,7 @@ impl Parser<'_> {
 }
 
 /// Why a file cannot be imported.
-enum ReadProblem {
+enum ImportReadError {
     /// There is none.
     Missing,
     /// It is a directory.
@@ -207,20 +211,20 @@ enum ReadProblem {
 }
 
 /// Reads a file.
-fn read_text(path: &Path) -> Result<String, ReadProblem> {
+fn read_text(path: &Path) -> Result<String, ImportReadError> {
     let bytes = file::read(path, MAX_FILE_LENGTH).map_err(|error| match error.kind() {
-        io::ErrorKind::NotFound => ReadProblem::Missing,
-        io::ErrorKind::IsADirectory => ReadProblem::Directory,
-        io::ErrorKind::FileTooLarge => ReadProblem::TooLarge,
-        _ if file::is_not_regular(&error) => ReadProblem::NotRegular,
-        _ => ReadProblem::Io(error),
+        io::ErrorKind::NotFound => ImportReadError::Missing,
+        io::ErrorKind::IsADirectory => ImportReadError::Directory,
+        io::ErrorKind::FileTooLarge => ImportReadError::TooLarge,
+        _ if file::is_not_regular(&error) => ImportReadError::NotRegular,
+        _ => ImportReadError::Io(error),
     })?;
-    Ok(text_of(bytes))
+    Ok(decode_config_text(bytes))
 }
 
 /// The files that match a pattern below a directory, sorted. Directories that
 /// match are left out: a mounted `ConfigMap` has `..data` beside its files.
-fn matches(directory: &Path, pattern: &str) -> Vec<PathBuf> {
+fn glob_files(directory: &Path, pattern: &str) -> Vec<PathBuf> {
     let options = glob::MatchOptions {
         case_sensitive: true,
         require_literal_separator: true,
@@ -248,7 +252,7 @@ fn matches(directory: &Path, pattern: &str) -> Vec<PathBuf> {
 
 /// Names of the main file that mean standard input: imports are relative to
 /// the working directory.
-const STREAMS: [&str; 3] = ["/dev/stdin", "stdin", "-"];
+const STDIN_NAMES: [&str; 3] = ["/dev/stdin", "stdin", "-"];
 
 /// So many snippets may be imported, CoreDNS's number.
 const MAX_SNIPPET_IMPORTS: usize = 10_000;

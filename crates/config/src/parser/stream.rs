@@ -10,9 +10,9 @@ use crate::token::Token;
 
 /// Words still to be read, innermost import last.
 #[derive(Debug)]
-pub(super) struct Stream {
+pub(super) struct TokenStream {
     /// Every source that is being read.
-    frames: Vec<Frame>,
+    frames: Vec<TokenCursor>,
     /// Whether a border was crossed since the last word.
     crossed: bool,
     /// The last word taken.
@@ -21,7 +21,7 @@ pub(super) struct Stream {
 
 /// One source and how far it has been read.
 #[derive(Debug)]
-struct Frame {
+struct TokenCursor {
     /// Its words.
     tokens: Arc<[Token]>,
     /// The next one.
@@ -30,10 +30,10 @@ struct Frame {
 
 // === impl Stream ===
 
-impl Stream {
+impl TokenStream {
     /// Begins with the words of the main file.
     pub(super) fn new(tokens: Vec<Token>) -> Self {
-        let frames = vec![Frame {
+        let frames = vec![TokenCursor {
             tokens: Arc::from(tokens),
             next: 0,
         }];
@@ -46,20 +46,20 @@ impl Stream {
 
     /// Reads these words before what is left.
     pub(super) fn push(&mut self, tokens: Arc<[Token]>) {
-        self.frames.push(Frame { tokens, next: 0 });
+        self.frames.push(TokenCursor { tokens, next: 0 });
         self.crossed = true;
     }
 
     /// The next word.
     pub(super) fn peek(&mut self) -> Option<&Token> {
-        self.leave_finished();
+        self.pop_exhausted();
         let frame = self.frames.last()?;
         frame.tokens.get(frame.next)
     }
 
     /// Whether the next word is on the line of the last one.
     pub(super) fn continues_line(&mut self) -> bool {
-        self.leave_finished();
+        self.pop_exhausted();
         let crossed = self.crossed;
         self.peek()
             .is_some_and(|token| !crossed && !token.first_on_line)
@@ -67,7 +67,7 @@ impl Stream {
 
     /// Takes the next word.
     pub(super) fn take(&mut self) -> Option<Token> {
-        self.leave_finished();
+        self.pop_exhausted();
         let frame = self.frames.last_mut()?;
         let mut token = frame.tokens.get(frame.next)?.clone();
         frame.next += 1;
@@ -96,7 +96,7 @@ impl Stream {
     }
 
     /// Drops the sources that are read to the end.
-    fn leave_finished(&mut self) {
+    fn pop_exhausted(&mut self) {
         while self
             .frames
             .last()

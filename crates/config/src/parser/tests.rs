@@ -3,16 +3,16 @@
 use super::*;
 
 /// A block as one line: `keys{name args[block lines];…}`.
-fn shape(text: &str) -> Result<Vec<String>, String> {
+fn parse_and_format(text: &str) -> Result<Vec<String>, String> {
     let env = |name: &str| match name {
         "KEYS" => Some("a b".to_owned()),
         _ => None,
     };
-    let mut sink = Sink::default();
+    let mut sink = Diagnostics::default();
     let blocks = parse("Corefile", text, &env, &mut sink);
-    let shown = blocks.iter().map(show).collect();
-    match sink.finish(shown) {
-        Ok((shown, _)) => Ok(shown),
+    let formatted = blocks.iter().map(format_block).collect();
+    match sink.finish(formatted) {
+        Ok((formatted, _)) => Ok(formatted),
         Err(errors) => Err(errors.to_string()),
     }
 }
@@ -27,7 +27,7 @@ fn join<'t>(tokens: impl IntoIterator<Item = &'t Token>) -> String {
 }
 
 /// A block as one line.
-fn show(block: &RawBlock) -> String {
+fn format_block(block: &RawBlock) -> String {
     let directives: Vec<String> = block
         .directives
         .iter()
@@ -100,9 +100,9 @@ fn structure_is_read_as_coredns_reads_it() {
         ),
         ("\"a b\" {\n \"x y\" z\n}", &["a b{x y z}"]),
     ] {
-        let shown = shape(text);
+        let formatted = parse_and_format(text);
         assert_eq!(
-            shown.as_deref(),
+            formatted.as_deref(),
             Ok(&expected.iter().map(|s| (*s).to_owned()).collect::<Vec<_>>()[..]),
             "{text:?}"
         );
@@ -110,7 +110,7 @@ fn structure_is_read_as_coredns_reads_it() {
 }
 
 #[test]
-fn mistakes_in_the_structure_are_told() {
+fn structural_errors_are_reported() {
     for (text, fragments) in [
         (
             "a.com, {\n}",
@@ -176,12 +176,12 @@ fn mistakes_in_the_structure_are_told() {
             &["Corefile:1:1 - Error during parsing: Expected a zone before '{'"],
         ),
     ] {
-        assert_told(text, fragments);
+        assert_errors_contain(text, fragments);
     }
 }
 
 #[test]
-fn mistakes_in_snippets_and_imports_are_told() {
+fn snippet_and_import_errors_are_reported() {
     for (text, fragments) in [
         (
             "(s) {\n}\n\n(s) {\n}",
@@ -230,20 +230,20 @@ fn mistakes_in_snippets_and_imports_are_told() {
             &["Glob pattern may only contain one wildcard (*), but has others: x/[a-z]"],
         ),
     ] {
-        assert_told(text, fragments);
+        assert_errors_contain(text, fragments);
     }
 }
 
 #[test]
-fn doubling_imports_end() {
+fn exponentially_growing_imports_hit_the_limit() {
     let text = "(a) {\n import a\n import a\n}\n. {\n import a\n}";
-    let errors = shape(text).expect_err("an error");
+    let errors = parse_and_format(text).expect_err("an error");
     assert!(errors.contains("maximum snippet import depth"), "{errors}");
 }
 
 /// Checks that a text has errors with these fragments.
-fn assert_told(text: &str, fragments: &[&str]) {
-    let errors = shape(text).expect_err(text);
+fn assert_errors_contain(text: &str, fragments: &[&str]) {
+    let errors = parse_and_format(text).expect_err(text);
     for fragment in fragments {
         assert!(errors.contains(fragment), "{text:?}: {errors}");
     }

@@ -3,42 +3,42 @@
 use toml::de::DeTable;
 use toml::de::DeValue;
 
-use crate::form::Form;
-use crate::form::Missing;
-use crate::form::Part;
-use crate::form::PartWord;
-use crate::form::Property;
-use crate::form::Value;
+use crate::form::ArgumentFallback;
+use crate::form::ArgumentForm;
+use crate::form::ArgumentKind;
+use crate::form::DirectiveForm;
+use crate::form::PropertyForm;
+use crate::form::TomlValueKind;
 use crate::suggestion::suggestion;
-use crate::token::Directive;
-use crate::token::Property as Line;
+use crate::token::RawDirective;
+use crate::token::RawProperty as Line;
 use crate::token::Token;
-use crate::toml::source::Node;
-use crate::toml::source::Source;
+use crate::toml::source::TomlNode;
+use crate::toml::source::TomlSource;
 
 /// A directive that is being written.
-struct Draft<'d, 's, 'a> {
+struct DirectiveBuilder<'d, 's, 'a> {
     /// Its table.
     table: &'d DeTable<'d>,
     /// The text its values come from.
-    source: &'s mut Source<'a>,
+    source: &'s mut TomlSource<'a>,
     /// What has been written.
-    directive: Directive,
+    directive: RawDirective,
 }
 
 /// Writes the directive of a table. `offset` is its place.
-pub(super) fn write<'d>(
-    form: &'d Form,
+pub(super) fn translate<'d>(
+    form: &'d DirectiveForm,
     table: &'d DeTable<'d>,
     offset: usize,
-    source: &mut Source<'_>,
-) -> Directive {
+    source: &mut TomlSource<'_>,
+) -> RawDirective {
     check_keys(&keys(form), table, source);
     let name = source.word(form.name(), offset);
-    let mut draft = Draft {
+    let mut draft = DirectiveBuilder {
         table,
         source,
-        directive: Directive {
+        directive: RawDirective {
             name,
             arguments: Vec::new(),
             block: None,
@@ -52,22 +52,22 @@ pub(super) fn write<'d>(
 }
 
 /// The keys of a directive's table. A dot leads into a table below.
-fn keys(form: &Form) -> Vec<String> {
+fn keys(form: &DirectiveForm) -> Vec<String> {
     let mut keys: Vec<String> = form
         .arguments
         .iter()
         .map(|part| part.key.to_owned())
         .collect();
-    keys.extend(form.properties.iter().flat_map(keys_of));
+    keys.extend(form.properties.iter().flat_map(property_keys));
     keys
 }
 
 /// The keys of a property.
-pub(crate) fn keys_of(property: &Property) -> Vec<String> {
+pub(crate) fn property_keys(property: &PropertyForm) -> Vec<String> {
     let name = || property.name().replace('_', "-");
     match property.value {
-        Value::None => Vec::new(),
-        Value::Choice => property
+        TomlValueKind::None => Vec::new(),
+        TomlValueKind::Choice => property
             .choices()
             .map(|choice| format!("{}-{choice}", name()))
             .collect(),
@@ -76,7 +76,7 @@ pub(crate) fn keys_of(property: &Property) -> Vec<String> {
 }
 
 /// Notes the keys of a table that are none of the known ones.
-pub(super) fn check_keys(known: &[String], table: &DeTable<'_>, source: &mut Source<'_>) {
+pub(super) fn check_keys(known: &[String], table: &DeTable<'_>, source: &mut TomlSource<'_>) {
     for (key, node) in table {
         let name = key.get_ref().as_ref();
         if known.iter().any(|known| known == name) {
@@ -89,16 +89,16 @@ pub(super) fn check_keys(known: &[String], table: &DeTable<'_>, source: &mut Sou
         let below: Vec<String> = known.iter().filter_map(path).collect();
         match node.get_ref().as_table() {
             _ if below.is_empty() => {
-                source.error(key.span().start, unknown(name, known));
+                source.error(key.span().start, unknown_key_message(name, known));
             }
             Some(table) => check_keys(&below, table, source),
-            None => source.refuse(node, "a table"),
+            None => source.report_type_error(node, "a table"),
         }
     }
 }
 
 /// What is to be said of a key that a table does not have.
-fn unknown(name: &str, known: &[String]) -> String {
+fn unknown_key_message(name: &str, known: &[String]) -> String {
     let mut known: Vec<&str> = known
         .iter()
         .map(|known| known.split('.').next().unwrap_or(known))
@@ -116,7 +116,7 @@ fn unknown(name: &str, known: &[String]) -> String {
 }
 
 /// The value of a key. A dot leads into a table below.
-fn find<'t, 'i>(table: &'t DeTable<'i>, key: &str) -> Option<&'t Node<'i>> {
+fn find<'t, 'i>(table: &'t DeTable<'i>, key: &str) -> Option<&'t TomlNode<'i>> {
     match key.split_once('.') {
         Some((first, rest)) => find(table.get(first)?.get_ref().as_table()?, rest),
         None => table.get(key),
@@ -125,44 +125,44 @@ fn find<'t, 'i>(table: &'t DeTable<'i>, key: &str) -> Option<&'t Node<'i>> {
 
 // === impl Draft ===
 
-impl Draft<'_, '_, '_> {
+impl DirectiveBuilder<'_, '_, '_> {
     /// Writes a property, if the table has it.
-    fn property(&mut self, property: &Property) {
+    fn property(&mut self, property: &PropertyForm) {
         let name = property.name();
         let mut choices = property.choices();
-        for key in keys_of(property) {
+        for key in property_keys(property) {
             let choice = choices.next();
             let Some(node) = find(self.table, &key) else {
                 continue;
             };
             let offset = node.span().start;
             let words = match property.value {
-                Value::None => None,
-                Value::Flag => {
+                TomlValueKind::None => None,
+                TomlValueKind::Flag => {
                     let flag = self.source.flag(node);
                     flag.and_then(|yes| yes.then(Vec::new))
                 }
-                Value::Switch if node.get_ref().is_str() => {
-                    self.source.one(node).map(|word| vec![word])
+                TomlValueKind::Switch if node.get_ref().is_str() => {
+                    self.source.scalar_token(node).map(|word| vec![word])
                 }
-                Value::Switch => self.source.flag(node).map(|yes| {
+                TomlValueKind::Switch => self.source.flag(node).map(|yes| {
                     let word = if yes { choice } else { choices.next() };
                     vec![self.source.word(word.unwrap_or_default(), offset)]
                 }),
-                Value::Word => self.source.one(node).map(|word| vec![word]),
-                Value::Words => Some(self.source.several(node)),
-                Value::Zones => self.zones(node),
-                Value::Choice => {
+                TomlValueKind::Word => self.source.scalar_token(node).map(|word| vec![word]),
+                TomlValueKind::Words => Some(self.source.token_list(node)),
+                TomlValueKind::Zones => self.zones(node),
+                TomlValueKind::Choice => {
                     let choice = self.source.word(choice.unwrap_or_default(), offset);
-                    let rest = self.source.several(node);
+                    let rest = self.source.token_list(node);
                     Some([vec![choice], rest].concat())
                 }
-                Value::Table(parts) => self.table(parts, node),
-                Value::Tables(parts) => {
+                TomlValueKind::Table(parts) => self.table(parts, node),
+                TomlValueKind::Tables(parts) => {
                     self.tables(name, parts, node);
                     None
                 }
-                Value::Lines => {
+                TomlValueKind::Lines => {
                     self.lines(node);
                     None
                 }
@@ -174,20 +174,20 @@ impl Draft<'_, '_, '_> {
     }
 
     /// The words of a property whose value is `true`, `false` or zones.
-    fn zones(&mut self, node: &Node<'_>) -> Option<Vec<Token>> {
+    fn zones(&mut self, node: &TomlNode<'_>) -> Option<Vec<Token>> {
         match node.get_ref() {
             DeValue::Boolean(all) => all.then(Vec::new),
-            DeValue::String(_) | DeValue::Array(_) => Some(self.source.several(node)),
+            DeValue::String(_) | DeValue::Array(_) => Some(self.source.token_list(node)),
             _ => {
                 self.source
-                    .refuse(node, "true, false, or an array of zones");
+                    .report_type_error(node, "true, false, or an array of zones");
                 None
             }
         }
     }
 
     /// The words of a property whose value is a table of them, or `true`.
-    fn table(&mut self, parts: &[Part], node: &Node<'_>) -> Option<Vec<Token>> {
+    fn table(&mut self, parts: &[ArgumentForm], node: &TomlNode<'_>) -> Option<Vec<Token>> {
         match node.get_ref() {
             DeValue::Boolean(yes) => yes.then(Vec::new),
             DeValue::Table(table) => {
@@ -196,16 +196,17 @@ impl Draft<'_, '_, '_> {
                 Some(self.parts(parts, table, node.span().start))
             }
             _ => {
-                self.source.refuse(node, "true, false, or a table");
+                self.source
+                    .report_type_error(node, "true, false, or a table");
                 None
             }
         }
     }
 
     /// Writes a property for each table of an array.
-    fn tables(&mut self, name: &str, parts: &[Part], node: &Node<'_>) {
+    fn tables(&mut self, name: &str, parts: &[ArgumentForm], node: &TomlNode<'_>) {
         let Some(nodes) = node.get_ref().as_array() else {
-            return self.source.refuse(node, "an array of tables");
+            return self.source.report_type_error(node, "an array of tables");
         };
         for node in nodes {
             if let Some(words) = self.table(parts, node) {
@@ -215,17 +216,17 @@ impl Draft<'_, '_, '_> {
     }
 
     /// Writes a line for each string, of the words in it.
-    fn lines(&mut self, node: &Node<'_>) {
-        for token in self.source.several(node) {
+    fn lines(&mut self, node: &TomlNode<'_>) {
+        for token in self.source.token_list(node) {
             let words = self.source.split(&token);
-            let line = Line::of(words);
+            let line = Line::from_tokens(words);
             self.directive.block.get_or_insert_default().extend(line);
         }
     }
 
     /// The words of parts that have keys of their own: where a later one is given,
     /// those before it take what stands for them.
-    fn parts(&mut self, parts: &[Part], table: &DeTable<'_>, offset: usize) -> Vec<Token> {
+    fn parts(&mut self, parts: &[ArgumentForm], table: &DeTable<'_>, offset: usize) -> Vec<Token> {
         let given = parts
             .iter()
             .rposition(|part| table.contains_key(part.key))
@@ -238,19 +239,19 @@ impl Draft<'_, '_, '_> {
             }
             let is_skipped = index < given;
             let word = match part.missing {
-                Missing::Always(word) => Some(word.to_owned()),
-                Missing::Default(word) if is_skipped => Some(word.to_owned()),
-                Missing::Argument(key, word) if is_skipped => {
+                ArgumentFallback::Always(word) => Some(word.to_owned()),
+                ArgumentFallback::Default(word) if is_skipped => Some(word.to_owned()),
+                ArgumentFallback::Argument(key, word) if is_skipped => {
                     let argument = self.table.get(key);
-                    let argument = argument.and_then(|node| self.source.one(node));
+                    let argument = argument.and_then(|node| self.source.scalar_token(node));
                     Some(argument.map_or_else(|| word.to_owned(), |word| word.text))
                 }
-                Missing::After(before, word) if is_skipped => {
+                ArgumentFallback::After(before, word) if is_skipped => {
                     let is_before = words.last().is_some_and(|last| last.text == before);
                     is_before.then(|| word.to_owned())
                 }
-                Missing::Doubtful(word) if is_skipped => {
-                    self.doubt(part, parts.get(index + 1), word, offset);
+                ArgumentFallback::Warn(word) if is_skipped => {
+                    self.warn_missing_argument(part, parts.get(index + 1), word, offset);
                     None
                 }
                 _ => None,
@@ -261,18 +262,18 @@ impl Draft<'_, '_, '_> {
     }
 
     /// The words of a part that is given.
-    fn part(&mut self, part: &Part, node: &Node<'_>) -> Vec<Token> {
+    fn part(&mut self, part: &ArgumentForm, node: &TomlNode<'_>) -> Vec<Token> {
         let offset = node.span().start;
         let own = part.key.replace('-', "_");
         match part.word {
-            PartWord::One => self.source.one(node).into_iter().collect(),
-            PartWord::Several => self.source.several(node),
-            PartWord::Named => {
+            ArgumentKind::One => self.source.scalar_token(node).into_iter().collect(),
+            ArgumentKind::Several => self.source.token_list(node),
+            ArgumentKind::Named => {
                 let name = self.source.word(&own, offset);
-                let word = self.source.one(node);
+                let word = self.source.scalar_token(node);
                 word.map_or_else(Vec::new, |word| vec![name, word])
             }
-            PartWord::Flag => {
+            ArgumentKind::Flag => {
                 let is_set = self.source.flag(node) == Some(true);
                 let word = is_set.then(|| self.source.word(&own, offset));
                 word.into_iter().collect()
@@ -281,7 +282,13 @@ impl Draft<'_, '_, '_> {
     }
 
     /// Says that the part after a missing one is taken for it.
-    fn doubt(&mut self, part: &Part, next: Option<&Part>, word: &str, offset: usize) {
+    fn warn_missing_argument(
+        &mut self,
+        part: &ArgumentForm,
+        next: Option<&ArgumentForm>,
+        word: &str,
+        offset: usize,
+    ) {
         let (key, next) = (part.key, next.map_or("them", |next| next.key));
         let message = format!(
             "'{key}' is missing, so the first item of '{next}' is used in its place: write {key} \
@@ -307,10 +314,10 @@ impl Draft<'_, '_, '_> {
 mod tests {
     use super::*;
     use crate::directive::FORMS;
-    use crate::form::Shape;
+    use crate::form::TomlShape;
 
     #[test]
-    fn every_key_is_on_the_page_about_toml() {
+    fn every_key_is_documented_in_the_toml_reference() {
         // Tests run in the directory of their crate.
         let page = std::fs::read_to_string("../../docs/reference/toml.md").expect("the page");
         for form in FORMS {
@@ -318,12 +325,12 @@ mod tests {
                 .properties
                 .iter()
                 .flat_map(|property| match property.value {
-                    Value::Table(parts) | Value::Tables(parts) => parts,
+                    TomlValueKind::Table(parts) | TomlValueKind::Tables(parts) => parts,
                     _ => &[],
                 });
             let parts = parts.map(|part| part.key.to_owned());
             let keys = match form.shape {
-                Shape::Arguments => crate::toml::shape::keys(),
+                TomlShape::Arguments => crate::toml::shape::keys(),
                 _ => keys(form),
             };
             for key in keys.into_iter().chain(parts) {

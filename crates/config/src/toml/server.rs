@@ -5,31 +5,31 @@ use toml::de::DeTable;
 use toml::de::DeValue;
 
 use crate::directive::FORMS;
-use crate::form::Form;
-use crate::form::Shape;
-use crate::habits;
-use crate::token::Directive;
+use crate::form::DirectiveForm;
+use crate::form::TomlShape;
+use crate::lint;
 use crate::token::RawBlock;
+use crate::token::RawDirective;
 use crate::token::Token;
 use crate::toml::directive;
 use crate::toml::shape;
-use crate::toml::source::Node;
-use crate::toml::source::Source;
-use crate::zone::ZoneText;
+use crate::toml::source::TomlNode;
+use crate::toml::source::TomlSource;
+use crate::zone::ZoneSpec;
 
 /// Writes a server down. There is none without zones.
-pub(super) fn block(node: &Node<'_>, source: &mut Source<'_>) -> Option<RawBlock> {
+pub(super) fn block(node: &TomlNode<'_>, source: &mut TomlSource<'_>) -> Option<RawBlock> {
     let Some(server) = node.get_ref().as_table() else {
-        source.refuse(node, "a table");
+        source.report_type_error(node, "a table");
         return None;
     };
     directive::check_keys(&shape::keys(), server, source);
     let mut directives = Vec::new();
     for form in FORMS {
-        if form.shape == Shape::Arguments {
+        if form.shape == TomlShape::Arguments {
             directives.extend(arguments(form, server, source));
         } else if let Some((key, node)) = server.get_key_value(form.name())
-            && form.shape != Shape::Process
+            && form.shape != TomlShape::Process
         {
             directives.extend(occurrences(form, node, key.span().start, source));
         }
@@ -47,30 +47,34 @@ pub(super) fn block(node: &Node<'_>, source: &mut Source<'_>) -> Option<RawBlock
 
 /// Writes each occurrence of a directive down that the key at an octet has.
 pub(super) fn occurrences(
-    form: &Form,
-    node: &Node<'_>,
+    form: &DirectiveForm,
+    node: &TomlNode<'_>,
     at: usize,
-    source: &mut Source<'_>,
-) -> Vec<Directive> {
+    source: &mut TomlSource<'_>,
+) -> Vec<RawDirective> {
     let offset = node.span().start;
     match (form.shape, node.get_ref()) {
-        (Shape::Lines, _) => {
-            let lines = source.several(node).into_iter();
-            lines.map(|line| of_line(form, &line, source)).collect()
+        (TomlShape::Lines, _) => {
+            let lines = source.token_list(node).into_iter();
+            lines
+                .map(|line| directive_from_line(form, &line, source))
+                .collect()
         }
-        (Shape::Tables, DeValue::Array(nodes)) if nodes.iter().all(|n| n.get_ref().is_table()) => {
+        (TomlShape::Tables, DeValue::Array(nodes))
+            if nodes.iter().all(|n| n.get_ref().is_table()) =>
+        {
             nodes
                 .iter()
                 .flat_map(|node| occurrences_of_table(form, node, source))
                 .collect()
         }
-        (Shape::Tables, _) => {
+        (TomlShape::Tables, _) => {
             shape::explain_tables(form, node, at, source);
             Vec::new()
         }
         (_, DeValue::Boolean(false)) => {
             let word = form.negated.map(|word| source.word(word, offset));
-            let negated = word.map(|word| Directive {
+            let negated = word.map(|word| RawDirective {
                 name: source.word(form.name(), offset),
                 arguments: vec![word],
                 block: None,
@@ -78,7 +82,7 @@ pub(super) fn occurrences(
             negated.into_iter().collect()
         }
         (_, DeValue::Boolean(true)) => {
-            vec![directive::write(form, &DeTable::new(), offset, source)]
+            vec![directive::translate(form, &DeTable::new(), offset, source)]
         }
         (_, DeValue::Table(_)) => occurrences_of_table(form, node, source),
         _ => {
@@ -89,16 +93,24 @@ pub(super) fn occurrences(
 }
 
 /// Writes a directive down whose value is a table.
-fn occurrences_of_table(form: &Form, node: &Node<'_>, source: &mut Source<'_>) -> Vec<Directive> {
+fn occurrences_of_table(
+    form: &DirectiveForm,
+    node: &TomlNode<'_>,
+    source: &mut TomlSource<'_>,
+) -> Vec<RawDirective> {
     let table = node.get_ref().as_table().into_iter();
     let offset = node.span().start;
     table
-        .map(|table| directive::write(form, table, offset, source))
+        .map(|table| directive::translate(form, table, offset, source))
         .collect()
 }
 
 /// Writes a directive down whose arguments stand in a list of the server.
-fn arguments(form: &Form, server: &DeTable<'_>, source: &mut Source<'_>) -> Option<Directive> {
+fn arguments(
+    form: &DirectiveForm,
+    server: &DeTable<'_>,
+    source: &mut TomlSource<'_>,
+) -> Option<RawDirective> {
     let name = form.name();
     let own = |key: &str| match key.strip_prefix(name) {
         Some("") => Some(name.to_owned()),
@@ -114,12 +126,21 @@ fn arguments(form: &Form, server: &DeTable<'_>, source: &mut Source<'_>) -> Opti
         })
         .collect();
     let (_, first) = table.iter().next()?;
-    Some(directive::write(form, &table, first.span().start, source))
+    Some(directive::translate(
+        form,
+        &table,
+        first.span().start,
+        source,
+    ))
 }
 
 /// The directive that a line is.
-fn of_line(form: &Form, line: &Token, source: &Source<'_>) -> Directive {
-    Directive {
+fn directive_from_line(
+    form: &DirectiveForm,
+    line: &Token,
+    source: &TomlSource<'_>,
+) -> RawDirective {
+    RawDirective {
         name: Token {
             text: form.name().to_owned(),
             ..line.clone()
@@ -130,13 +151,15 @@ fn of_line(form: &Form, line: &Token, source: &Source<'_>) -> Directive {
 }
 
 /// The zones of a server as the keys of a block.
-fn zones(server: &DeTable<'_>, source: &mut Source<'_>) -> Option<Vec<Token>> {
-    let port = server.get("port").and_then(|port| source.one(port));
-    let zones = source.several(server.get("zones")?).into_iter();
-    let mut zones: Vec<Token> = zones.flat_map(habits::zones_in).collect();
+fn zones(server: &DeTable<'_>, source: &mut TomlSource<'_>) -> Option<Vec<Token>> {
+    let port = server
+        .get("port")
+        .and_then(|port| source.scalar_token(port));
+    let zones = source.token_list(server.get("zones")?).into_iter();
+    let mut zones: Vec<Token> = zones.flat_map(lint::split_zones).collect();
     for zone in &mut zones {
         let written = source.replaced(zone);
-        let has_port = ZoneText::split(&written).is_ok_and(|parts| parts.port.is_some());
+        let has_port = ZoneSpec::split(&written).is_ok_and(|parts| parts.port.is_some());
         if let Some(port) = port.as_ref().filter(|_| !has_port)
             && source.count_bytes(port.text.len(), port)
         {

@@ -5,30 +5,39 @@ use toml::de::DeValue;
 
 use crate::directive::FORMS;
 use crate::directive::form_of;
-use crate::form::Form;
-use crate::form::Missing;
-use crate::form::PartWord;
-use crate::form::Shape;
-use crate::form::Value;
-use crate::toml::source::Node;
-use crate::toml::source::Source;
+use crate::form::ArgumentFallback;
+use crate::form::ArgumentKind;
+use crate::form::DirectiveForm;
+use crate::form::TomlShape;
+use crate::form::TomlValueKind;
+use crate::toml::source::TomlNode;
+use crate::toml::source::TomlSource;
 
 /// Says how a directive is written that is a table.
-pub(super) fn explain_table(form: &Form, node: &Node<'_>, source: &mut Source<'_>) {
+pub(super) fn explain_table(
+    form: &DirectiveForm,
+    node: &TomlNode<'_>,
+    source: &mut TomlSource<'_>,
+) {
     let is_array = node.get_ref().is_array();
     let first = form.arguments.first();
-    match first.filter(|first| !is_array || first.word == PartWord::Several) {
+    match first.filter(|first| !is_array || first.word == ArgumentKind::Several) {
         Some(first) => {
-            let (name, key, written) = (form.name(), first.key, source.written(node));
+            let (name, key, written) = (form.name(), first.key, source.source_text(node));
             let message = format!("write {name} = {{ {key} = {written} }}");
             source.error(node.span().start, message);
         }
-        None => source.refuse(node, "true, false, or a table"),
+        None => source.report_type_error(node, "true, false, or a table"),
     }
 }
 
 /// Says how a directive is written that may be repeated.
-pub(super) fn explain_tables(form: &Form, node: &Node<'_>, at: usize, source: &mut Source<'_>) {
+pub(super) fn explain_tables(
+    form: &DirectiveForm,
+    node: &TomlNode<'_>,
+    at: usize,
+    source: &mut TomlSource<'_>,
+) {
     let name = form.name();
     let message = match node.get_ref() {
         DeValue::Table(_) if is_heading(source, at) => {
@@ -37,17 +46,17 @@ pub(super) fn explain_tables(form: &Form, node: &Node<'_>, at: usize, source: &m
         DeValue::Table(_) => {
             format!("there can be several '{name}': write {name} = [{{ ... }}]")
         }
-        DeValue::Boolean(true) if takes_nothing(form) => format!("write {name} = [{{}}]"),
-        DeValue::Array(_) | DeValue::String(_) if list_of(form).is_some() => {
+        DeValue::Boolean(true) if is_valid_when_empty(form) => format!("write {name} = [{{}}]"),
+        DeValue::Array(_) | DeValue::String(_) if likely_list_key(form).is_some() => {
             let before = form.arguments.iter().filter_map(|part| match part.missing {
-                Missing::Doubtful(word) => Some(format!("{} = \"{word}\", ", part.key)),
+                ArgumentFallback::Warn(word) => Some(format!("{} = \"{word}\", ", part.key)),
                 _ => None,
             });
             let (before, key) = (
                 before.collect::<String>(),
-                list_of(form).unwrap_or_default(),
+                likely_list_key(form).unwrap_or_default(),
             );
-            let written = source.written(node);
+            let written = source.source_text(node);
             format!("write {name} = [{{ {before}{key} = {written} }}]")
         }
         _ => format!("write [[server.{name}]], with its keys below"),
@@ -56,13 +65,13 @@ pub(super) fn explain_tables(form: &Form, node: &Node<'_>, at: usize, source: &m
 }
 
 /// Says where a key belongs that stands outside of any server.
-pub(super) fn explain_key(name: &str, node: &Node<'_>, at: usize, source: &mut Source<'_>) {
+pub(super) fn explain_key(name: &str, node: &TomlNode<'_>, at: usize, source: &mut TomlSource<'_>) {
     let is_table = node.get_ref().is_table() || node.get_ref().is_array();
     let message = if !keys().iter().any(|key| key == name) {
         format!("unknown field `{name}`, expected `server`, `console` or `reload`")
     } else if is_table && is_heading(source, at) {
         let (open, close) = match form_of(name).map(|form| form.shape) {
-            Some(Shape::Tables) => ("[[", "]]"),
+            Some(TomlShape::Tables) => ("[[", "]]"),
             _ => ("[", "]"),
         };
         format!("write {open}server.{name}{close} below [[server]]")
@@ -75,9 +84,9 @@ pub(super) fn explain_key(name: &str, node: &Node<'_>, at: usize, source: &mut S
 /// The keys that a server may have.
 pub(super) fn keys() -> Vec<String> {
     let mut keys = vec!["zones".to_owned(), "port".to_owned()];
-    for form in FORMS.iter().filter(|form| form.shape != Shape::Process) {
+    for form in FORMS.iter().filter(|form| form.shape != TomlShape::Process) {
         keys.push(form.name().to_owned());
-        if form.shape == Shape::Arguments {
+        if form.shape == TomlShape::Arguments {
             let properties = form.properties.iter();
             keys.extend(properties.map(|property| format!("{}-{}", form.name(), property.name())));
         }
@@ -86,11 +95,11 @@ pub(super) fn keys() -> Vec<String> {
 }
 
 /// The key of a directive that a list without a key probably is.
-fn list_of(form: &Form) -> Option<&'static str> {
+fn likely_list_key(form: &DirectiveForm) -> Option<&'static str> {
     let lines = form.properties.iter();
-    let lines = lines.filter(|property| matches!(property.value, Value::Lines));
+    let lines = lines.filter(|property| matches!(property.value, TomlValueKind::Lines));
     let arguments = form.arguments.iter();
-    let arguments = arguments.filter(|part| part.word == PartWord::Several);
+    let arguments = arguments.filter(|part| part.word == ArgumentKind::Several);
     lines
         .filter_map(|property| property.key)
         .chain(arguments.map(|part| part.key))
@@ -98,14 +107,14 @@ fn list_of(form: &Form) -> Option<&'static str> {
 }
 
 /// Whether a directive can stand alone.
-fn takes_nothing(form: &Form) -> bool {
+fn is_valid_when_empty(form: &DirectiveForm) -> bool {
     let is_optional = |word: &str| word.starts_with('[');
-    let is_line = |value| matches!(value, Value::Lines | Value::None);
+    let is_line = |value| matches!(value, TomlValueKind::Lines | TomlValueKind::None);
     form.syntax.split(' ').skip(1).all(is_optional)
         && !form.properties.iter().any(|p| is_line(p.value))
 }
 
 /// Whether the key at an octet stands in the heading of a table.
-fn is_heading(source: &Source<'_>, at: usize) -> bool {
+fn is_heading(source: &TomlSource<'_>, at: usize) -> bool {
     source.line_before(at).trim_start().starts_with('[')
 }

@@ -7,20 +7,20 @@ use toml::de::DeInteger;
 use toml::de::DeValue;
 
 use crate::diagnostic::ConfigError;
-use crate::diagnostic::Sink;
-use crate::env::References;
+use crate::diagnostic::Diagnostics;
+use crate::env::EnvExpansion;
 use crate::env::expand_all;
 use crate::environment::Env;
-use crate::position::Position;
+use crate::position::SourcePosition;
 use crate::token::Token;
 
 const STRIDE: usize = 128;
 
 /// A value, and where it stands.
-pub(super) type Node<'t> = Spanned<DeValue<'t>>;
+pub(super) type TomlNode<'t> = Spanned<DeValue<'t>>;
 
 /// The text that is read.
-pub(super) struct Source<'a> {
+pub(super) struct TomlSource<'a> {
     /// Its name.
     file: Arc<str>,
     /// The text.
@@ -31,23 +31,23 @@ pub(super) struct Source<'a> {
     /// one line, so columns cannot be counted from its start.
     characters: Vec<usize>,
     /// What becomes of references to the environment.
-    references: References,
+    references: EnvExpansion,
     /// The environment.
     env: Env<'a>,
     /// Takes what is wrong.
-    sink: &'a mut Sink,
+    sink: &'a mut Diagnostics,
 }
 
 // === impl Source ===
 
-impl<'a> Source<'a> {
+impl<'a> TomlSource<'a> {
     /// Prepares a text.
     pub(super) fn new(
         file: &Arc<str>,
         text: &'a str,
-        references: References,
+        references: EnvExpansion,
         env: Env<'a>,
-        sink: &'a mut Sink,
+        sink: &'a mut Diagnostics,
     ) -> Self {
         let breaks = text.match_indices('\n').map(|(offset, _)| offset + 1);
         let line_starts = std::iter::once(0).chain(breaks).collect();
@@ -85,7 +85,7 @@ impl<'a> Source<'a> {
     }
 
     /// Notes that a value is none of those that its key may have.
-    pub(super) fn refuse(&mut self, node: &Node<'_>, expected: &str) {
+    pub(super) fn report_type_error(&mut self, node: &TomlNode<'_>, expected: &str) {
         let found = match node.get_ref() {
             DeValue::String(text) => format!("string {text:?}"),
             DeValue::Integer(number) => format!("integer `{number}`"),
@@ -100,7 +100,7 @@ impl<'a> Source<'a> {
     }
 
     /// The place of an octet.
-    pub(super) fn position(&self, offset: usize) -> Position {
+    pub(super) fn position(&self, offset: usize) -> SourcePosition {
         let line = self
             .line_starts
             .partition_point(|start| *start <= offset)
@@ -110,7 +110,7 @@ impl<'a> Source<'a> {
             .characters_before(offset)
             .saturating_sub(self.characters_before(start));
         let number = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
-        Position {
+        SourcePosition {
             file: Arc::clone(&self.file),
             line: number(line),
             column: number(before).saturating_add(1),
@@ -132,7 +132,7 @@ impl<'a> Source<'a> {
     }
 
     /// A value as it is written, if it is on one line.
-    pub(super) fn written(&self, node: &Node<'_>) -> &'a str {
+    pub(super) fn source_text(&self, node: &TomlNode<'_>) -> &'a str {
         let written = self.text.get(node.span()).unwrap_or_default();
         if written.contains('\n') {
             "[...]"
@@ -150,7 +150,7 @@ impl<'a> Source<'a> {
             first_on_line: false,
             literal: true,
         };
-        if self.references == References::Kept {
+        if self.references == EnvExpansion::Kept {
             return token;
         }
         let empty = Token {
@@ -164,10 +164,10 @@ impl<'a> Source<'a> {
 
     /// The words of a string, all at its place.
     pub(super) fn split(&self, token: &Token) -> Vec<Token> {
-        let words = words_of(&token.text).into_iter();
+        let words = split_words(&token.text).into_iter();
         let split = words.map(|(text, literal)| Token {
             // As in a Corefile, a value may be several words here.
-            literal: literal || self.references == References::Replaced,
+            literal: literal || self.references == EnvExpansion::Replaced,
             ..token.with_text(text)
         });
         split.collect()
@@ -175,36 +175,39 @@ impl<'a> Source<'a> {
 
     /// What a word says with its references replaced.
     pub(super) fn replaced(&self, token: &Token) -> String {
-        let words = expand_all(vec![token.clone()], self.env, &mut Sink::default());
+        let words = expand_all(vec![token.clone()], self.env, &mut Diagnostics::default());
         words.into_iter().map(|word| word.text).collect()
     }
 
     /// A string or a whole number as a word.
-    pub(super) fn one(&mut self, node: &Node<'_>) -> Option<Token> {
-        let text = text_of(node);
+    pub(super) fn scalar_token(&mut self, node: &TomlNode<'_>) -> Option<Token> {
+        let text = scalar_text(node);
         if text.is_none() {
-            self.refuse(node, "a string or a whole number");
+            self.report_type_error(node, "a string or a whole number");
         }
         Some(self.word(&text?, node.span().start))
     }
 
     /// A string, a whole number or an array of them as words.
-    pub(super) fn several(&mut self, node: &Node<'_>) -> Vec<Token> {
+    pub(super) fn token_list(&mut self, node: &TomlNode<'_>) -> Vec<Token> {
         match node.get_ref() {
-            DeValue::Array(nodes) => nodes.iter().filter_map(|node| self.one(node)).collect(),
-            _ if text_of(node).is_some() => self.one(node).into_iter().collect(),
+            DeValue::Array(nodes) => nodes
+                .iter()
+                .filter_map(|node| self.scalar_token(node))
+                .collect(),
+            _ if scalar_text(node).is_some() => self.scalar_token(node).into_iter().collect(),
             _ => {
-                self.refuse(node, "a string, or an array of strings");
+                self.report_type_error(node, "a string, or an array of strings");
                 Vec::new()
             }
         }
     }
 
     /// A yes or no.
-    pub(super) fn flag(&mut self, node: &Node<'_>) -> Option<bool> {
+    pub(super) fn flag(&mut self, node: &TomlNode<'_>) -> Option<bool> {
         let flag = node.get_ref().as_bool();
         if flag.is_none() {
-            self.refuse(node, "a boolean");
+            self.report_type_error(node, "a boolean");
         }
         flag
     }
@@ -217,7 +220,7 @@ fn count_characters(bytes: &[u8]) -> usize {
 
 /// The words of a line, and whether they are quoted: those between double quotes are one word,
 /// as in a Corefile, and so is a reference whose default has spaces.
-fn words_of(line: &str) -> Vec<(String, bool)> {
+fn split_words(line: &str) -> Vec<(String, bool)> {
     let mut words = Vec::new();
     let mut rest = line.trim_start();
     let after_last_brace = line.rsplit('}').next().unwrap_or_default().len();
@@ -248,7 +251,7 @@ fn words_of(line: &str) -> Vec<(String, bool)> {
 }
 
 /// The text of a string or a whole number.
-fn text_of(node: &Node<'_>) -> Option<String> {
+fn scalar_text(node: &TomlNode<'_>) -> Option<String> {
     match node.get_ref() {
         DeValue::String(text) => Some(text.clone().into_owned()),
         DeValue::Integer(number) => decimal(number),

@@ -1,7 +1,7 @@
 //! The built-in configuration, and the Corefiles in the wild.
 
 use portolan_config::BUILTIN_COREFILE;
-use portolan_config::Options;
+use portolan_config::LoadOptions;
 use portolan_config::UnknownAction;
 use portolan_config::load_builtin;
 use portolan_config::load_corefile;
@@ -41,10 +41,10 @@ const JOYRIDE: &str = "\
 ";
 
 #[test]
-fn the_builtin_configuration_listens_on_54_or_where_it_is_told() {
+fn the_builtin_configuration_listens_on_54_or_the_configured_port() {
     let env = |_: &str| None;
     for (default_port, port) in [(None, 54), (Some(5300), 5300), (Some(53), 53)] {
-        let loaded = load_builtin(&Options {
+        let loaded = load_builtin(&LoadOptions {
             default_port,
             env: &env,
         })
@@ -58,7 +58,7 @@ fn the_builtin_configuration_listens_on_54_or_where_it_is_told() {
 #[test]
 fn the_builtin_configuration_is_the_example() {
     let env = |_: &str| None;
-    let options = Options {
+    let options = LoadOptions {
         default_port: None,
         env: &env,
     };
@@ -94,7 +94,7 @@ fn the_builtin_configuration_is_the_example() {
 }
 
 #[test]
-fn joyride_runs_as_it_is() {
+fn joyride_corefile_loads_unchanged() {
     let config = load(JOYRIDE).expect("accepted").config;
     let block = config.blocks.first().expect("a block");
     assert_eq!(block.keys.first().expect("a key").port, 54);
@@ -110,7 +110,7 @@ fn joyride_runs_as_it_is() {
 }
 
 #[test]
-fn joyride_as_a_cluster_runs_as_it_is() {
+fn joyride_cluster_corefile_loads_unchanged() {
     let text = "\
 .:54 {
     hosts /etc/hosts.d/hosts {

@@ -3,18 +3,18 @@
 
 use std::time::Duration;
 
-use portolan_config::Cluster;
 use portolan_config::ClusterAddress;
+use portolan_config::ClusterOptions;
 use portolan_config::ClusterSeed;
 
 use crate::support::load;
 use crate::support::load_with;
 
 /// A property, its variable if it has one, and what is wrong with a value.
-type Refused = (&'static str, &'static str, &'static str, &'static str);
+type InvalidValueCase = (&'static str, &'static str, &'static str, &'static str);
 
 /// The cluster of a `docker-cluster` whose block has these lines.
-fn cluster(lines: &str, variables: &[(&str, &str)]) -> Result<Cluster, String> {
+fn cluster(lines: &str, variables: &[(&str, &str)]) -> Result<ClusterOptions, String> {
     let loaded = load_with(&corefile(lines), variables)?;
     let mut blocks = loaded.config.blocks.into_iter();
     let block = blocks.next().expect("a block").value;
@@ -36,7 +36,7 @@ fn warnings(lines: &str, variables: &[(&str, &str)]) -> Vec<String> {
 #[test]
 fn a_cluster_has_defaults() {
     let cluster = cluster("", &[]).expect("accepted");
-    assert_eq!(cluster, Cluster::default());
+    assert_eq!(cluster, ClusterOptions::default());
     assert_eq!(
         (cluster.dead_hold, cluster.leave_hold),
         (Duration::ZERO, Duration::from_millis(400))
@@ -87,7 +87,7 @@ fn every_property_is_kept() {
     let cluster = cluster(&lines.join("\n"), &[]).expect("accepted");
     assert_eq!(
         cluster,
-        Cluster {
+        ClusterOptions {
             enabled: true,
             port: 7000,
             seeds: vec![ClusterSeed {
@@ -113,7 +113,7 @@ fn every_property_is_kept() {
 }
 
 #[test]
-fn each_variable_beats_its_property() {
+fn each_variable_overrides_its_property() {
     let holds = [
         ("cluster_dead_hold", "1s", "CLUSTER_DEAD_HOLD", "2s"),
         ("cluster_leave_hold", "1s", "CLUSTER_LEAVE_HOLD", "2s"),
@@ -133,7 +133,7 @@ fn each_variable_beats_its_property() {
 }
 
 #[test]
-fn lists_add_up() {
+fn repeated_list_properties_are_merged() {
     let cluster = cluster(
         "cluster_networks 10.0.0.0/8,192.168.0.1 fd00::/8\ncluster_networks 127.0.0.1\n\
          cluster_allowed_zones a b\ncluster_allowed_zones c",
@@ -149,7 +149,7 @@ fn lists_add_up() {
 }
 
 /// Values that are refused, in the file and in the environment alike.
-const REFUSED: &[Refused] = &[
+const REFUSED: &[InvalidValueCase] = &[
     ("cluster_port", "CLUSTER_PORT", "x", "x"),
     (
         "cluster_port",
@@ -316,7 +316,7 @@ fn a_misspelled_property_is_suggested() {
 }
 
 #[test]
-fn clustering_without_a_secret_warns_where_anybody_may_reach_it() {
+fn clustering_without_a_secret_warns_on_a_public_address() {
     let secret = [("CLUSTER_SECRET", "0123456789abcdef")];
     for (lines, address) in [
         ("", None),
@@ -350,7 +350,7 @@ fn clustering_without_a_secret_warns_where_anybody_may_reach_it() {
 }
 
 #[test]
-fn seeds_without_clustering_are_nothing_to_warn_about() {
+fn seeds_without_clustering_cause_no_warning() {
     let loaded = load_with(
         &corefile("cluster_seeds a:1"),
         &[("CLUSTER_SEEDS", "a:1"), ("NODE_NAME", "a")],
@@ -359,7 +359,7 @@ fn seeds_without_clustering_are_nothing_to_warn_about() {
 }
 
 #[test]
-fn discovery_and_membership_have_a_port_each() {
+fn discovery_and_membership_need_different_ports() {
     for (lines, port) in [
         ("cluster_port 8889", 8889),
         ("discovery_port 7946", 7946),
@@ -404,7 +404,7 @@ fn clusters_that_differ_do_not_share_a_port() {
 }
 
 #[test]
-fn clusters_that_are_alike_or_apart_are_accepted() {
+fn identical_or_non_overlapping_clusters_are_accepted() {
     for (first, second) in [
         ("ttl 1", "ttl 1"),
         ("ttl 1", "cluster_port 7947"),

@@ -1,8 +1,8 @@
 //! `console`: where the pages and the API are, and who may read them.
 
 use portolan_config::AllowFrom;
-use portolan_config::Console;
-use portolan_config::ConsolePlace;
+use portolan_config::ConsoleEndpoint;
+use portolan_config::ConsoleSettings;
 
 use crate::support::assert_refused;
 use crate::support::assert_warned;
@@ -10,32 +10,35 @@ use crate::support::config;
 use crate::support::in_root;
 
 /// The directive of a configuration.
-fn console(stanza: &str) -> Console {
+fn console(stanza: &str) -> ConsoleSettings {
     let console = config(&in_root(stanza)).console;
     console.expect("a console").value
 }
 
 #[test]
-fn pages_are_at_health_addresses_elsewhere_or_nowhere() {
+fn console_uses_the_health_address_its_own_or_is_off() {
     assert_eq!(config(&in_root("whoami")).console, None);
-    assert_eq!(console("console").place, ConsolePlace::Health);
-    assert_eq!(console("console off").place, ConsolePlace::Off);
-    let ConsolePlace::Address(address) = console("console localhost:8082").place else {
+    assert_eq!(console("console").endpoint, ConsoleEndpoint::Health);
+    assert_eq!(console("console off").endpoint, ConsoleEndpoint::Off);
+    let ConsoleEndpoint::Address(address) = console("console localhost:8082").endpoint else {
         panic!("no address")
     };
     assert_eq!(address.to_string(), "localhost:8082");
 }
 
 #[test]
-fn the_last_of_several_blocks_counts() {
+fn the_console_of_the_last_block_applies() {
     let text = ".:54 {\n whoami\n console off\n}\n.:55 {\n whoami\n console :8082\n}";
-    let place = config(text).console.map(|console| console.value.place);
-    assert!(matches!(place, Some(ConsolePlace::Address(_))), "{place:?}");
+    let endpoint = config(text).console.map(|console| console.value.endpoint);
+    assert!(
+        matches!(endpoint, Some(ConsoleEndpoint::Address(_))),
+        "{endpoint:?}"
+    );
     assert_warned(text, &["Corefile:3", "'console' is global"]);
 }
 
 #[test]
-fn readers_are_told_by_network_name_and_token() {
+fn access_is_restricted_by_network_host_and_token() {
     let directory = tempfile::tempdir().expect("a directory");
     let path = directory.path().join("token");
     let secret = "0123456789abcdef0123456789abcdef";
@@ -57,7 +60,7 @@ fn readers_are_told_by_network_name_and_token() {
 }
 
 #[test]
-fn what_is_wrong_is_told_with_its_remedy() {
+fn invalid_settings_are_reported_with_a_remedy() {
     let directory = tempfile::tempdir().expect("a directory");
     let file = |name: &str, text: &str| {
         let path = directory.path().join(name);

@@ -4,9 +4,9 @@ use std::fs;
 use std::path::Path;
 use std::path::PathBuf;
 
-use portolan_config::Config;
-use portolan_config::Options;
+use portolan_config::LoadOptions;
 use portolan_config::ServerBlock;
+use portolan_config::ValidatedConfig;
 use portolan_config::corefile_to_toml;
 use portolan_config::load_corefile;
 use portolan_config::load_toml;
@@ -25,14 +25,14 @@ fn env(name: &str) -> Option<String> {
 }
 
 /// What the loader is given.
-const OPTIONS: Options<'_> = Options {
+const OPTIONS: LoadOptions<'_> = LoadOptions {
     default_port: None,
     env: &env,
 };
 
 /// What a configuration says, wherever it says so: `reload` and `console` are for the process, and addresses
 /// may be listed by one `bind` or by several.
-fn meaning(config: Config) -> (Vec<ServerBlock>, impl PartialEq + std::fmt::Debug) {
+fn normalize(config: ValidatedConfig) -> (Vec<ServerBlock>, impl PartialEq + std::fmt::Debug) {
     let blocks = config.blocks.into_iter().map(|block| {
         let mut block = block.value;
         block.reload = None;
@@ -55,7 +55,7 @@ fn meaning(config: Config) -> (Vec<ServerBlock>, impl PartialEq + std::fmt::Debu
 }
 
 /// Converts a Corefile that is valid to TOML and back: what it is in TOML.
-pub(crate) fn there_and_back(name: &str, corefile: &str) -> Option<String> {
+pub(crate) fn round_trip(name: &str, corefile: &str) -> Option<String> {
     let meant = load_corefile(name, corefile, &OPTIONS).ok()?.config;
     let toml = corefile_to_toml(name, corefile, &OPTIONS)
         .unwrap_or_else(|errors| panic!("{name}\n{corefile}\n{errors}"))
@@ -65,9 +65,9 @@ pub(crate) fn there_and_back(name: &str, corefile: &str) -> Option<String> {
         .unwrap_or_else(|errors| panic!("{name}\n{corefile}\n{toml}\n{errors}"))
         .text;
     let back = load_corefile("back", &back, &OPTIONS).expect(&back).config;
-    let meant = meaning(meant);
-    assert_eq!(meant, meaning(read), "{name}\n{corefile}\n{toml}");
-    assert_eq!(meant, meaning(back), "{name}\n{corefile}\n{toml}");
+    let meant = normalize(meant);
+    assert_eq!(meant, normalize(read), "{name}\n{corefile}\n{toml}");
+    assert_eq!(meant, normalize(back), "{name}\n{corefile}\n{toml}");
     Some(toml)
 }
 
@@ -121,7 +121,7 @@ fn literals(source: &str) -> Vec<String> {
 }
 
 #[test]
-fn every_corefile_that_is_shipped_is_the_same_in_toml_and_back() {
+fn every_shipped_corefile_round_trips_through_toml() {
     let mut files = files_below("deploy");
     files.push(PathBuf::from("../../Corefile.example"));
     let is_corefile = |path: &&PathBuf| {
@@ -132,14 +132,14 @@ fn every_corefile_that_is_shipped_is_the_same_in_toml_and_back() {
     for file in files.iter().filter(is_corefile) {
         let text = fs::read_to_string(file).expect("a text");
         let name = file.to_string_lossy();
-        assert!(there_and_back(&name, &text).is_some(), "{name}");
+        assert!(round_trip(&name, &text).is_some(), "{name}");
         count += 1;
     }
     assert!(count >= 5, "{count}");
 }
 
 #[test]
-fn properties_of_providers_are_the_same_in_toml_and_back() {
+fn provider_properties_round_trip_through_toml() {
     for (provider, lines) in [
         (
             "cloudflare",
@@ -154,12 +154,12 @@ fn properties_of_providers_are_the_same_in_toml_and_back() {
         ("rfc2136 192.0.2.1", "zone a.org\ntls Cargo.toml"),
     ] {
         let text = format!(". {{\ndocker-cluster\npublish {provider} {{\nowner o\n{lines}\n}}\n}}");
-        assert!(there_and_back("Corefile", &text).is_some(), "{text}");
+        assert!(round_trip("Corefile", &text).is_some(), "{text}");
     }
 }
 
 #[test]
-fn every_corefile_of_the_tests_is_the_same_in_toml_and_back() {
+fn every_corefile_in_tests_and_docs_round_trips_through_toml() {
     let blank = Regex::new(r"\{[a-z_.]*\}|@[a-z]+|[A-Z]+_PORT").expect("a pattern");
     let mut count = 0;
     for directory in ["tests", "crates/config/tests", "docs"] {
@@ -180,7 +180,7 @@ fn every_corefile_of_the_tests_is_the_same_in_toml_and_back() {
                 let filled = filled.replace('\u{1}', "{").replace('\u{2}', "}");
                 let is_corefile = |text: &&str| text.contains(" {");
                 let mut texts = [text, &filled].into_iter().filter(is_corefile);
-                count += usize::from(texts.any(|text| there_and_back(&name, text).is_some()));
+                count += usize::from(texts.any(|text| round_trip(&name, text).is_some()));
             }
         }
     }
@@ -188,7 +188,7 @@ fn every_corefile_of_the_tests_is_the_same_in_toml_and_back() {
 }
 
 #[test]
-fn a_corefile_becomes_what_a_person_would_write() {
+fn a_corefile_converts_to_idiomatic_toml() {
     let corefile = "# Names at home\n(common) {\n errors\n cache {$TTL:300} example.org { # for \
                     long\n  serve_stale 2h verify\n }\n}\n.:54 {\n import common\n reload 10s\n \
                     health :8080\n hosts /etc/hosts example.org {\n  192.0.2.1 a b\n  192.0.2.2 \
@@ -259,7 +259,7 @@ template = [{ type = "TXT", answer = '{{ .Name }} 60 TXT "#1"' }]
 }
 
 #[test]
-fn what_the_other_form_cannot_say_is_told_with_its_place() {
+fn unconvertible_values_are_reported_with_their_position() {
     let refused = |corefile: &str| {
         let converted = corefile_to_toml("Corefile", corefile, &OPTIONS);
         converted.expect_err(corefile).to_string()

@@ -1,9 +1,9 @@
 //! What CoreDNS accepts is accepted, with a warning where it is doubtful.
 
 use portolan_config::AnswerRule;
-use portolan_config::RewriteStep;
+use portolan_config::RewriteAction;
 
-use crate::convert::there_and_back;
+use crate::convert::round_trip;
 use crate::support::{assert_refused, in_root, load, stanza};
 
 /// Stanzas without a fault, each with its usual spelling.
@@ -82,7 +82,7 @@ const SPELLINGS: &[(&str, &str)] = &[
 ];
 
 /// Doubtful stanzas, each with its meaning, and with the line and a part of its warning.
-const DOUBTFUL: &[(&str, &str, u32, &str)] = &[
+const SUSPICIOUS: &[(&str, &str, u32, &str)] = &[
     ("any x", "any", 2, "argument 'x' has no effect"),
     ("any { x y }", "any", 3, "'x' is not a property of any"),
     ("auto", "", 2, "'auto' has no directory"),
@@ -256,7 +256,7 @@ fn assert_warns(stanza: &str, line: u32, part: &str) {
 }
 
 fn assert_converts(stanza: &str) {
-    let converted = there_and_back("Corefile", &in_root(stanza));
+    let converted = round_trip("Corefile", &in_root(stanza));
     assert!(converted.is_some(), "{stanza}");
 }
 
@@ -270,8 +270,8 @@ fn other_spellings_mean_the_same_and_add_no_warning() {
 }
 
 #[test]
-fn doubtful_lines_have_their_intended_meaning_and_a_warning() {
-    for (written, meant, line, part) in DOUBTFUL {
+fn suspicious_lines_have_their_intended_meaning_and_a_warning() {
+    for (written, meant, line, part) in SUSPICIOUS {
         assert_eq!(stanza(written), stanza(meant), "{written}");
         assert_warns(written, *line, part);
         assert_converts(written);
@@ -279,7 +279,7 @@ fn doubtful_lines_have_their_intended_meaning_and_a_warning() {
 }
 
 #[test]
-fn doubtful_values_are_kept_with_a_warning() {
+fn suspicious_values_are_kept_with_a_warning() {
     for (written, part) in [
         (
             "auto { directory / (.*) example.org }",
@@ -305,7 +305,7 @@ fn doubtful_values_are_kept_with_a_warning() {
 }
 
 #[test]
-fn a_long_nsid_is_cut_between_characters() {
+fn a_long_nsid_is_truncated_at_a_character_boundary() {
     let written = format!("nsid a{}", "é".repeat(100));
     let name = stanza(&written).nsid.expect("it is written").value;
     assert_eq!(name, Some(format!("a{}", "é".repeat(63))));
@@ -313,7 +313,7 @@ fn a_long_nsid_is_cut_between_characters() {
 }
 
 #[test]
-fn an_empty_name_of_a_hosts_file_does_not_stand_for_the_default() {
+fn an_empty_hosts_file_name_does_not_select_the_default() {
     let hosts = stanza("hosts \"\"").hosts.expect("it is written");
     assert!(hosts.files.is_empty(), "{hosts:?}");
 }
@@ -322,7 +322,7 @@ fn an_empty_name_of_a_hosts_file_does_not_stand_for_the_default() {
 fn one_answer_may_be_followed_by_several_rules() {
     let written = "rewrite stop { name regex (.*)a {1}b ; answer name (.*)b {1}a ; \
                    value (.*)c {1}a ; name (.*)d {1}a ; auto }";
-    let RewriteStep::Name { answers, .. } = stanza(written).rewrite.remove(0).value.step else {
+    let RewriteAction::Name { answers, .. } = stanza(written).rewrite.remove(0).value.step else {
         panic!("it is a rule about names");
     };
     let to = || "{1}a".to_owned();
@@ -337,7 +337,7 @@ fn one_answer_may_be_followed_by_several_rules() {
 }
 
 #[test]
-fn what_could_give_wrong_answers_or_open_access_is_still_refused() {
+fn input_that_could_give_wrong_answers_or_open_access_is_still_rejected() {
     for (written, part) in [
         ("acl a..b { block }", "not a valid domain name"),
         (

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use portolan_config::Monitor;
+use portolan_config::ReadyMonitor;
 use portolan_config::ReportLevel;
 use portolan_config::ResponseClass;
 use portolan_config::StaleRefresh;
@@ -293,7 +293,7 @@ const REFUSED: &[(&str, &str)] = &[
 ];
 
 #[test]
-fn what_is_accepted() {
+fn valid_stanzas_are_accepted() {
     for text in ACCEPTED {
         let text = in_root(text);
         assert!(
@@ -305,7 +305,7 @@ fn what_is_accepted() {
 }
 
 #[test]
-fn what_is_refused() {
+fn invalid_stanzas_are_rejected() {
     for (text, fragment) in REFUSED {
         assert_refused(&in_root(text), &[fragment]);
     }
@@ -327,7 +327,7 @@ fn health_ready_and_prometheus_have_addresses() {
         .expect("ready");
     assert_eq!(
         (ready.address.port, ready.monitor),
-        (8181, Monitor::Continuously)
+        (8181, ReadyMonitor::Continuously)
     );
     let prometheus = stanza("prometheus").prometheus.expect("prometheus");
     assert_eq!(prometheus.address.to_string(), "localhost:9153");
@@ -379,7 +379,7 @@ fn log_rules_have_names_a_format_and_classes() {
 }
 
 #[test]
-fn hosts_takes_files_zones_and_lines() {
+fn hosts_accepts_files_zones_and_inline_entries() {
     let hosts = stanza("hosts").hosts.expect("hosts");
     assert_eq!(hosts.files, [std::path::PathBuf::from("/etc/hosts")]);
     assert_eq!(
@@ -422,7 +422,7 @@ fn hosts_takes_files_zones_and_lines() {
 }
 
 #[test]
-fn hosts_tells_what_it_leaves_out() {
+fn hosts_warns_about_ignored_input() {
     assert_warned(
         &in_root("hosts { ttll 60 }"),
         &[
@@ -544,7 +544,7 @@ fn reload_keeps_the_jitter_within_half_the_interval() {
 }
 
 #[test]
-fn of_repeated_directives_the_last_counts_where_coredns_has_it_so() {
+fn the_last_of_repeated_directives_applies_as_in_coredns() {
     let text = in_root("health :1 ; health :2");
     assert_warned(
         &text,
@@ -561,7 +561,7 @@ fn of_repeated_directives_the_last_counts_where_coredns_has_it_so() {
 }
 
 #[test]
-fn arguments_of_traefik_externals_are_told_to_have_no_effect() {
+fn arguments_of_traefik_externals_cause_a_warning() {
     assert_warned(
         &in_root("traefik-externals example.org { host_ip 192.0.2.1 }"),
         &["argument 'example.org' has no effect: traefik-externals takes none"],

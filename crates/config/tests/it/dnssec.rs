@@ -43,7 +43,7 @@ fn pem_keys_have_an_algorithm_and_convert_to_toml() {
         keys.collect::<Vec<_>>(),
         [("/etc/a.key", Some(8)), ("/b.pem", Some(15))]
     );
-    let options = portolan_config::Options {
+    let options = portolan_config::LoadOptions {
         default_port: None,
         env: &|_: &str| None,
     };
@@ -52,8 +52,8 @@ fn pem_keys_have_an_algorithm_and_convert_to_toml() {
 }
 
 #[test]
-fn mistakes_have_a_place_and_a_remedy() {
-    for (directives, properties, place, remedy) in [
+fn errors_have_a_position_and_a_remedy() {
+    for (directives, properties, position, remedy) in [
         (
             "file db",
             "pem_key k.pem ED448",
@@ -82,12 +82,12 @@ fn mistakes_have_a_place_and_a_remedy() {
             "'dnssec' with the keys",
         ),
     ] {
-        assert_refused(&corefile(directives, properties), &[place, remedy]);
+        assert_refused(&corefile(directives, properties), &[position, remedy]);
     }
 }
 
 #[test]
-fn a_template_in_a_signed_zone_is_doubted() {
+fn a_template_in_a_signed_zone_causes_a_warning() {
     let text = corefile("file db;template IN AAAA {;rcode NOERROR;}", "key file K");
     assert_warned(&text, &["are not signed"]);
 }

@@ -84,7 +84,7 @@ fn every_property_is_kept() {
 }
 
 #[test]
-fn names_can_come_from_elsewhere_than_labels_of_ours() {
+fn names_can_come_from_patterns_and_labels_of_other_tools() {
     let block = stanza(
         "docker-cluster { names {service}.{project}.lan ; names *.{container}.lan ; \
          names_of traefik caddy ; names_of caddy=proxy nginx-proxy ; \
@@ -114,7 +114,7 @@ fn names_can_come_from_elsewhere_than_labels_of_ours() {
             &[problem],
         );
     }
-    for (line, doubt) in [
+    for (line, warning) in [
         (
             "names {service}.local",
             "names {service}.local: clients resolve",
@@ -127,7 +127,10 @@ fn names_can_come_from_elsewhere_than_labels_of_ours() {
             "'traefik.enable:true' is not a label name",
         ),
     ] {
-        assert_warned(&in_root(&format!("docker-cluster {{ {line} }}")), &[doubt]);
+        assert_warned(
+            &in_root(&format!("docker-cluster {{ {line} }}")),
+            &[warning],
+        );
     }
     let named = "docker-cluster { names {container}.home.arpa ; target container lan ; \
                  only traefik.enable !internal caddy.@app \"tier in (web,api)\" }";
@@ -136,7 +139,7 @@ fn names_can_come_from_elsewhere_than_labels_of_ours() {
 }
 
 #[test]
-fn names_outside_of_every_block_that_has_them_are_told() {
+fn name_patterns_outside_the_zones_of_their_blocks_cause_a_warning() {
     let block = |zones: &str, pattern: &str| {
         format!("{zones} {{\n docker-cluster {{\n names {pattern}\n }}\n}}\n")
     };
@@ -159,7 +162,7 @@ fn names_outside_of_every_block_that_has_them_are_told() {
 }
 
 #[test]
-fn names_of_stopped_containers_stay_for_a_time_or_until_those_are_removed() {
+fn linger_accepts_a_duration_or_until_removed() {
     for (lines, time, keeps_stopped) in [
         ("linger 1s", 1, false),
         ("linger until-removed", 5, true),
@@ -174,7 +177,7 @@ fn names_of_stopped_containers_stay_for_a_time_or_until_those_are_removed() {
 }
 
 #[test]
-fn the_directive_of_another_plugin_is_answered_with_the_one_to_write() {
+fn the_docker_plugin_directive_is_rejected_with_its_translation() {
     for (written, lines) in [
         (
             "docker unix:///d.sock {\n domain x.lan\n compose_domain .y.lan\n hostname_domain z.lan\n \
@@ -188,8 +191,8 @@ fn the_directive_of_another_plugin_is_answered_with_the_one_to_write() {
         ),
     ] {
         let errors = load(&format!(". {{\n {written}\n}}")).expect_err(written);
-        let (told, block) = errors.split_once('\n').expect("a block");
-        assert!(told.ends_with("(write 'docker-cluster')"), "{told}");
+        let (message, block) = errors.split_once('\n').expect("a block");
+        assert!(message.ends_with("(write 'docker-cluster')"), "{message}");
         let indented = lines.replace('|', "\n        ");
         let expected = format!("    docker-cluster {{\n        {indented}\n    }}");
         assert_eq!(block, expected);
@@ -231,7 +234,7 @@ fn an_unspecified_host_address_means_detect() {
 }
 
 #[test]
-fn what_is_refused() {
+fn invalid_properties_are_rejected() {
     for (text, fragment) in [
         ("ttl x", "invalid ttl: x"),
         ("ttl -1", "invalid ttl: -1"),
@@ -289,7 +292,7 @@ fn what_is_refused() {
 }
 
 #[test]
-fn allowed_zones_add_up_and_the_environment_replaces_them() {
+fn allowed_zones_are_merged_and_the_environment_replaces_them() {
     let text = ". {\n docker-cluster {\n label_allowed_zones a,b\n label_allowed_zones c\n }\n}";
     for (value, expected) in [("", &["a.", "b.", "c."][..]), ("d, .", &["d.", "."])] {
         let loaded = load_with(text, &[("LABEL_ALLOWED_ZONES", value)]).expect("accepted");
@@ -353,7 +356,7 @@ fn a_bad_variable_is_named() {
 }
 
 #[test]
-fn arguments_are_told_to_have_no_effect() {
+fn arguments_cause_a_warning() {
     assert_warned(
         &in_root("docker-cluster example.org"),
         &["argument 'example.org' has no effect"],
@@ -361,7 +364,7 @@ fn arguments_are_told_to_have_no_effect() {
 }
 
 #[test]
-fn variables_that_change_nothing_or_much_are_told() {
+fn invalid_or_disabling_traefik_variables_cause_warnings() {
     let text = ". {\n traefik-externals {\n directory /a\n }\n}";
     let variables = [
         ("HOSTIP", "192.0.2.1"),
@@ -379,7 +382,7 @@ fn variables_that_change_nothing_or_much_are_told() {
 }
 
 #[test]
-fn a_tool_in_the_wrong_place_points_to_names_of() {
+fn a_misplaced_tool_name_suggests_names_of() {
     for tool in ["nginx-proxy", "traefik", "caddy"] {
         for line in [tool.to_owned(), format!("names {tool}")] {
             let text = in_root(&format!("docker-cluster {{ {line} }}"));

@@ -9,7 +9,7 @@ use crate::support::load;
 use crate::support::load_with;
 
 /// What becomes of a text.
-enum Outcome {
+enum ExpectedLoad {
     /// It is accepted; keys and the number of directives that answer.
     Accepted,
     /// It is accepted with a warning that has this in it.
@@ -18,12 +18,12 @@ enum Outcome {
     Refused(&'static str),
 }
 
-use Outcome::Accepted;
-use Outcome::Refused;
-use Outcome::Warned;
+use ExpectedLoad::Accepted;
+use ExpectedLoad::Refused;
+use ExpectedLoad::Warned;
 
 /// Number of the case, the text, and what becomes of it.
-const CASES: &[(u32, &str, Outcome)] = &[
+const CASES: &[(u32, &str, ExpectedLoad)] = &[
     (
         1,
         "",
@@ -331,7 +331,7 @@ fn every_directive_name_of_coredns_is_known() {
 }
 
 #[test]
-fn every_mistake_is_told_at_once_in_the_order_of_the_text() {
+fn all_errors_are_reported_at_once_in_source_order() {
     let text = "\
 .:53 {
     forwar . 8.8.8.8
@@ -369,7 +369,7 @@ example..org {
 }
 
 #[test]
-fn a_block_that_is_not_closed_is_found() {
+fn an_unclosed_block_is_reported() {
     assert_refused(
         ". {\n forward . 192.0.2.1 {\n  max_fails 2\n\n cache 30\n errors\n}\n",
         &[
@@ -385,9 +385,9 @@ fn a_block_that_is_not_closed_is_found() {
 }
 
 #[test]
-fn warnings_stand_beside_the_errors_they_explain() {
+fn warnings_are_returned_with_the_errors_they_explain() {
     let env = |_: &str| None;
-    let options = portolan_config::Options {
+    let options = portolan_config::LoadOptions {
         default_port: None,
         env: &env,
     };
@@ -403,7 +403,7 @@ fn warnings_stand_beside_the_errors_they_explain() {
 }
 
 #[test]
-fn silent_misreadings_are_told() {
+fn input_that_coredns_silently_misreads_is_reported() {
     for (text, fragment) in [
         (". {\n log foo#bar baz\n whoami\n}", "begins a comment"),
         (
@@ -449,7 +449,7 @@ fn silent_misreadings_are_told() {
 }
 
 #[test]
-fn environment_goes_into_keys_names_and_arguments() {
+fn variables_expand_in_keys_directive_names_and_arguments() {
     let text = "{$ZONES} {\n forward . {$DNS:8.8.8.8 1.1.1.1}\n {$EXTRA:whoami}\n}";
     let loaded = load_with(text, &[("ZONES", "example.org example.net")]).expect("accepted");
     let block = loaded.config.blocks.first().expect("a block");
@@ -465,7 +465,7 @@ fn a_one_line_snippet_twice_in_a_row_is_two_directives() {
 }
 
 #[test]
-fn the_digest_ignores_places_and_comments_only() {
+fn the_digest_ignores_only_layout_and_comments() {
     let digest = |text: &str| config(text).digest;
     let plain = digest(". {\n forward . 192.0.2.1\n cache 30\n}");
     assert_eq!(plain.len(), 128);

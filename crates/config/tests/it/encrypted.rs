@@ -23,8 +23,8 @@ fn tls_and_quic_share_their_port() {
 }
 
 #[test]
-fn mistakes_are_told_with_their_remedy() {
-    for (keys, lines, told) in [
+fn errors_include_a_remedy() {
+    for (keys, lines, fragment) in [
         ("https://.", "", "DNS over HTTPS needs a certificate"),
         (
             "tls://.",
@@ -67,13 +67,13 @@ fn mistakes_are_told_with_their_remedy() {
         ),
         (".", "dnstap tap.sock ful", "neither 'full' nor a number"),
     ] {
-        assert_refused(&format!("{keys} {{\n{lines}\n whoami\n}}"), &[told]);
+        assert_refused(&format!("{keys} {{\n{lines}\n whoami\n}}"), &[fragment]);
     }
 }
 
 #[test]
-fn what_is_unsafe_or_without_effect_is_doubted() {
-    for (keys, lines, told) in [
+fn unsafe_or_ineffective_settings_cause_a_warning() {
+    for (keys, lines, fragment) in [
         (
             "https://.",
             "tls off",
@@ -108,6 +108,6 @@ fn what_is_unsafe_or_without_effect_is_doubted() {
             "has no effect on port 853",
         ),
     ] {
-        assert_warned(&format!("{keys} {{\n{lines}\n whoami\n}}"), &[told]);
+        assert_warned(&format!("{keys} {{\n{lines}\n whoami\n}}"), &[fragment]);
     }
 }

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
-use portolan_config::Config;
 use portolan_config::ReportLevel;
 use portolan_config::ServerBlock;
+use portolan_config::ValidatedConfig;
 
 use crate::support::load_with;
 
@@ -93,13 +93,13 @@ const CASES: &[(&str, &str, &str)] = &[
 ];
 
 #[test]
-fn each_variable_beats_the_file() -> Result<(), String> {
+fn each_variable_overrides_the_file() -> Result<(), String> {
     for (name, value, expected) in CASES {
-        let shown = shown(&[(name, value)])?;
+        let summary = summary(&[(name, value)])?;
         for part in expected.split(" traefik ") {
             assert!(
-                shown.contains(part),
-                "{name}={value}: no {part:?} in\n{shown}"
+                summary.contains(part),
+                "{name}={value}: no {part:?} in\n{summary}"
             );
         }
     }
@@ -108,15 +108,15 @@ fn each_variable_beats_the_file() -> Result<(), String> {
 
 #[test]
 fn an_empty_variable_changes_nothing() -> Result<(), String> {
-    let untouched = shown(&[])?;
+    let untouched = summary(&[])?;
     for (name, _, _) in CASES {
-        assert_eq!(shown(&[(name, "")])?, untouched, "{name}");
+        assert_eq!(summary(&[(name, "")])?, untouched, "{name}");
     }
     Ok(())
 }
 
 #[test]
-fn variables_of_others_are_harmless() -> Result<(), String> {
+fn unrelated_variables_are_ignored() -> Result<(), String> {
     let others = [
         ("HOST_IP", "not an address"),
         ("TZ", "Europe/Berlin"),
@@ -124,12 +124,12 @@ fn variables_of_others_are_harmless() -> Result<(), String> {
         ("PUID", "1001"),
         ("CLUSTER_NONSENSE", "x"),
     ];
-    assert_eq!(shown(&others)?, shown(&[])?);
+    assert_eq!(summary(&others)?, summary(&[])?);
     Ok(())
 }
 
 #[test]
-fn the_names_of_today_beat_those_of_joyride_1() -> Result<(), String> {
+fn current_variable_names_override_those_of_joyride_1() -> Result<(), String> {
     for (variables, expected) in [
         (
             [
@@ -146,13 +146,13 @@ fn the_names_of_today_beat_those_of_joyride_1() -> Result<(), String> {
             "clustered false",
         ),
     ] {
-        assert!(shown(&variables)?.contains(expected), "{variables:?}");
+        assert!(summary(&variables)?.contains(expected), "{variables:?}");
     }
     Ok(())
 }
 
 #[test]
-fn the_names_of_joyride_1_are_told_to_be_replaced() -> Result<(), String> {
+fn joyride_1_variable_names_cause_a_deprecation_warning() -> Result<(), String> {
     for (name, today) in [
         ("JOYRIDE_NXDOMAIN_ENABLED", "DNS_UNKNOWN_ACTION=nxdomain"),
         ("JOYRIDE_ENABLE_SERF", "CLUSTER_ENABLED"),
@@ -160,16 +160,16 @@ fn the_names_of_joyride_1_are_told_to_be_replaced() -> Result<(), String> {
         for (value, expected) in [("true", 1), ("false", 1), ("", 0)] {
             let warnings = load_with(FILE, &[(name, value)])?.warnings;
             let note = format!("{name} is deprecated: use {today}");
-            let told = warnings.iter().map(ToString::to_string);
-            let told = told.filter(|warning| warning.contains(&note)).count();
-            assert_eq!(told, expected, "{name}={value}");
+            let messages = warnings.iter().map(ToString::to_string);
+            let messages = messages.filter(|warning| warning.contains(&note)).count();
+            assert_eq!(messages, expected, "{name}={value}");
         }
     }
     Ok(())
 }
 
 #[test]
-fn an_address_is_wanted_even_if_the_directive_is_switched_off() {
+fn hostip_is_validated_even_if_the_directive_is_disabled() {
     for (name, value) in [("HOSTIP", "nonsense"), ("HOSTIP", "192.0.2.1 nonsense")] {
         let variables = [(name, value), ("TRAEFIK_EXTERNALS_ENABLED", "false")];
         let text = ". {\n traefik-externals {\n directory /a\n }\n}";
@@ -179,7 +179,7 @@ fn an_address_is_wanted_even_if_the_directive_is_switched_off() {
 }
 
 #[test]
-fn references_of_the_file_are_replaced_before_it_is_read() -> Result<(), String> {
+fn variable_references_are_expanded_before_parsing() -> Result<(), String> {
     // The last is what Joyride's own file has as a comment, and could not read.
     for (reference, variables, expected) in [
         ("{$DNS_UPSTREAM}", &[("DNS_UPSTREAM", "192.0.2.1")][..], 1),
@@ -259,7 +259,7 @@ fn read(directory: &Path, extension: &str) -> std::io::Result<String> {
 }
 
 #[test]
-fn the_host_has_a_name_if_it_is_to_have_an_entry() -> Result<(), String> {
+fn the_host_name_is_set_only_if_its_dns_entry_is_enabled() -> Result<(), String> {
     for (name, entry, expected) in [
         ("nas.example.org", "true", "named nas.example.org."),
         ("nas", "YES", "named nas."),
@@ -273,14 +273,14 @@ fn the_host_has_a_name_if_it_is_to_have_an_entry() -> Result<(), String> {
             ("JOYRIDE_HOSTNAME", name),
             ("JOYRIDE_HOSTNAME_DNS_ENTRY", entry),
         ];
-        let shown = shown(&variables)?;
-        assert!(shown.contains(expected), "{variables:?}\n{shown}");
+        let summary = summary(&variables)?;
+        assert!(summary.contains(expected), "{variables:?}\n{summary}");
     }
     Ok(())
 }
 
 #[test]
-fn a_log_of_the_file_s_own_stays_as_it_is() -> Result<(), String> {
+fn joyride_log_queries_does_not_change_an_existing_log_directive() -> Result<(), String> {
     let text = ". {\n log example.org\n whoami\n}";
     let variables = [("JOYRIDE_LOG_QUERIES", "true")];
     let with = load_with(text, &variables)?.config.blocks.remove(0).value;
@@ -290,14 +290,14 @@ fn a_log_of_the_file_s_own_stays_as_it_is() -> Result<(), String> {
 }
 
 /// What the environment can set, line by line, with [`FILE`] beneath it.
-fn shown(variables: &[(&str, &str)]) -> Result<String, String> {
+fn summary(variables: &[(&str, &str)]) -> Result<String, String> {
     let mut config = load_with(FILE, variables)?.config;
     let block = config.blocks.remove(0).value;
     Ok(lines(&config, &block).unwrap_or_default().join("\n"))
 }
 
 /// The lines of [`shown`].
-fn lines(config: &Config, block: &ServerBlock) -> Option<Vec<String>> {
+fn lines(config: &ValidatedConfig, block: &ServerBlock) -> Option<Vec<String>> {
     let docker = &block.docker_cluster.as_ref()?.value;
     let traefik = &block.traefik_externals.as_ref()?.value;
     let hosts = &block.hosts.as_ref()?.value;

@@ -1,16 +1,16 @@
 //! The two forms of a configuration: one in place of the other, and TOML whose
 //! tables have another shape than they should.
 
-use portolan_config::Options;
+use portolan_config::LoadOptions;
 use portolan_config::load_toml;
 
 use crate::support::assert_refused;
 use crate::support::assert_warned;
 
 /// The errors of a text in TOML, each followed by a line feed, or its warnings.
-fn told(text: &str) -> String {
+fn messages(text: &str) -> String {
     let env = |_: &str| None;
-    let options = Options {
+    let options = LoadOptions {
         default_port: None,
         env: &env,
     };
@@ -24,7 +24,7 @@ fn told(text: &str) -> String {
 }
 
 #[test]
-fn a_table_of_another_shape_is_told_in_the_right_one() {
+fn a_table_of_the_wrong_shape_is_reported_with_the_right_one() {
     for (text, lines) in [
         (
             "[server]\nzones = \".\"\n[server.forward]\nfrom = \".\"\nto = \"192.0.2.1\"\n",
@@ -67,17 +67,17 @@ fn a_table_of_another_shape_is_told_in_the_right_one() {
             &["a.toml:3:30 - Error during parsing: invalid type: integer `5`, expected a table"],
         ),
     ] {
-        let told = told(text);
-        assert_eq!(told.lines().collect::<Vec<_>>(), lines, "{text}");
+        let messages = messages(text);
+        assert_eq!(messages.lines().collect::<Vec<_>>(), lines, "{text}");
     }
 }
 
 #[test]
-fn mistakes_of_keys_and_of_values_are_told_at_once() {
+fn key_and_value_errors_are_reported_at_once() {
     let text = "[[server]]\nzones = \".\"\nwhoami = 5\nport = 1.5\nhots = true\n\
                 cache = { tll = 300, servfail = \"6m\" }\n\
                 docker-cluster = { cluster = { prot = 7000 } }\n[[server]]\nbogus = 1\n";
-    let told = told(text);
+    let messages = messages(text);
     let expected = [
         "a.toml:3:10 - Error during parsing: invalid type: integer `5`, expected true, false, or a table",
         "a.toml:4:8 - Error during parsing: invalid type: floating point `1.5`, expected a string or a whole number",
@@ -88,28 +88,32 @@ fn mistakes_of_keys_and_of_values_are_told_at_once() {
         "a.toml:8:1 - Error during parsing: missing field `zones`",
         "a.toml:9:1 - Error during parsing: unknown field `bogus`, expected one of `zones`, `port`,",
     ];
-    assert_eq!(told.lines().count(), expected.len(), "{told}");
-    for (line, expected) in told.lines().zip(expected) {
+    assert_eq!(messages.lines().count(), expected.len(), "{messages}");
+    for (line, expected) in messages.lines().zip(expected) {
         assert!(line.starts_with(expected), "{line}");
     }
 }
 
 #[test]
-fn what_the_right_shape_is_said_to_be_is_accepted() {
+fn the_suggested_shapes_are_accepted() {
     let text = "[[server]]\nzones = \".\"\nlog = [{}]\ncache = { ttl = 300 }\n\
                 health = { address = \":8080\" }\n\
                 forward = [{ from = \".\", to = [\"127.0.0.1:24053\"] }]\n";
-    assert_eq!(told(text), "");
+    assert_eq!(messages(text), "");
 }
 
 #[test]
-fn a_forward_without_its_zone_is_doubted() {
+fn a_forward_without_its_zone_causes_a_warning() {
     let text = "[[server]]\nzones = \".\"\nforward = [{ to = [\"192.0.2.1\", \"192.0.2.2\"] }]\n";
-    assert!(told(text).contains("write from = \".\""), "{}", told(text));
+    assert!(
+        messages(text).contains("write from = \".\""),
+        "{}",
+        messages(text)
+    );
 }
 
 #[test]
-fn one_form_in_place_of_the_other_is_named() {
+fn a_file_in_the_wrong_format_is_recognized() {
     for text in [
         "# mine\n[[server]]\nzones = \".\"\nport = 53\n",
         "[reload] # often\ninterval = \"10s\"\n",
@@ -118,15 +122,15 @@ fn one_form_in_place_of_the_other_is_named() {
         assert_refused(text, &["Error during parsing: this is TOML"]);
     }
     for text in [". {\n whoami\n}\n", "import sites/*\n"] {
-        let told = told(text);
-        assert!(told.starts_with("a.toml:1:1 - "), "{told}");
-        assert!(told.contains("this is a Corefile"), "{told}");
-        assert_eq!(told.lines().count(), 1, "{told}");
+        let messages = messages(text);
+        assert!(messages.starts_with("a.toml:1:1 - "), "{messages}");
+        assert!(messages.contains("this is a Corefile"), "{messages}");
+        assert_eq!(messages.lines().count(), 1, "{messages}");
     }
 }
 
 #[test]
-fn the_fences_of_a_page_are_named() {
+fn markdown_code_fences_are_recognized() {
     let corefile = ". {\n whoami\n}\n";
     let toml = "[[server]]\nzones = \".\"\nwhoami = true\n";
     for fence in ["```", "~~~"] {
@@ -134,9 +138,9 @@ fn the_fences_of_a_page_are_named() {
             &format!("{fence} corefile\n{corefile}{fence}\n"),
             &["Corefile:1:1 - Error during parsing: this line is a Markdown code fence"],
         );
-        let told = told(&format!("\n{fence}toml\n{toml}{fence}\n"));
-        assert!(told.starts_with("a.toml:2:1 - "), "{told}");
-        assert!(told.contains("remove all such lines"), "{told}");
+        let messages = messages(&format!("\n{fence}toml\n{toml}{fence}\n"));
+        assert!(messages.starts_with("a.toml:2:1 - "), "{messages}");
+        assert!(messages.contains("remove all such lines"), "{messages}");
         // It has always been a zone.
         assert_warned(&format!("{corefile}{fence}\n"), &["remove all such lines"]);
     }

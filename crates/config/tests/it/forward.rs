@@ -159,7 +159,7 @@ const REFUSED: &[(&str, &str)] = &[
 ];
 
 #[test]
-fn what_is_accepted() {
+fn valid_stanzas_are_accepted() {
     for text in ACCEPTED {
         let text = in_root(text);
         assert!(
@@ -171,7 +171,7 @@ fn what_is_accepted() {
 }
 
 #[test]
-fn what_is_refused() {
+fn invalid_stanzas_are_rejected() {
     for (text, fragment) in REFUSED {
         assert_refused(&in_root(text), &[fragment]);
     }
@@ -261,7 +261,7 @@ fn upstreams_keep_their_kind() {
 }
 
 #[test]
-fn a_range_stands_for_its_first_reverse_zone() {
+fn a_range_selects_its_first_reverse_zone() {
     let text = in_root("forward 10.9.3.0/18 127.0.0.1");
     assert_eq!(
         stanza("forward 10.9.3.0/18 127.0.0.1")
@@ -278,7 +278,7 @@ fn a_range_stands_for_its_first_reverse_zone() {
 }
 
 #[test]
-fn files_count_with_their_name_servers() {
+fn name_servers_of_resolv_conf_files_count_as_upstreams() {
     let directory = tempfile::tempdir().expect("a directory");
     let path = directory.path().join("resolv.conf");
     let file = path.display();
@@ -294,7 +294,7 @@ fn files_count_with_their_name_servers() {
 }
 
 #[test]
-fn doubtful_stanzas_are_told() {
+fn suspicious_stanzas_cause_a_warning() {
     assert_warned(
         &in_root("forward . /dev/null"),
         &["'/dev/null' cannot be read now: not a regular file"],

@@ -1,11 +1,11 @@
 //! What is written and has no effect is marked as ignored.
 
-use portolan_config::{BUILTIN_COREFILE, Extent};
+use portolan_config::{BUILTIN_COREFILE, IgnoredExtent};
 
 use crate::support::{in_root, load};
 
 /// The directive, extent and line of each mark. Each must have its warning.
-fn ignored(text: &str) -> Vec<(&'static str, Extent, u32)> {
+fn ignored(text: &str) -> Vec<(&'static str, IgnoredExtent, u32)> {
     let loaded = load(text).unwrap_or_else(|errors| panic!("{text}\n{errors}"));
     let marks = loaded.ignored.iter().map(|mark| {
         assert!(
@@ -42,7 +42,7 @@ fn a_later_setting_of_a_listener_is_ignored_if_it_differs() {
         let after_first = |second: String| ignored(&(block("a", 853, 1, "2") + &second));
         assert_eq!(
             after_first(block("b", 853, 1, "3")),
-            [(name, Extent::Whole, 7)]
+            [(name, IgnoredExtent::Whole, 7)]
         );
         assert_eq!(after_first(block("b", 853, 1, "2")), []);
         assert_eq!(after_first(block("b", 854, 1, "3")), []);
@@ -53,16 +53,20 @@ fn a_later_setting_of_a_listener_is_ignored_if_it_differs() {
 #[test]
 fn directives_and_parts_without_effect_are_marked() {
     for (text, name, extent) in [
-        ("auto", "auto", Extent::Whole),
-        ("dnssec", "dnssec", Extent::Whole),
-        ("dnstap listen :6000", "dnstap", Extent::Whole),
-        ("quic", "quic", Extent::Whole),
-        ("console :1 ; console :2", "console", Extent::Whole),
-        ("hosts /dev/null { 192.0.2.1 }", "hosts", Extent::Part),
+        ("auto", "auto", IgnoredExtent::Whole),
+        ("dnssec", "dnssec", IgnoredExtent::Whole),
+        ("dnstap listen :6000", "dnstap", IgnoredExtent::Whole),
+        ("quic", "quic", IgnoredExtent::Whole),
+        ("console :1 ; console :2", "console", IgnoredExtent::Whole),
+        (
+            "hosts /dev/null { 192.0.2.1 }",
+            "hosts",
+            IgnoredExtent::Part,
+        ),
         (
             "forward . 192.0.2.1 { tls_servername a }",
             "forward",
-            Extent::Part,
+            IgnoredExtent::Part,
         ),
     ] {
         let marks = ignored(&in_root(text));
@@ -72,7 +76,7 @@ fn directives_and_parts_without_effect_are_marked() {
         );
     }
     let marks = ignored("a {\nreload 10s\n}\nb {\nreload 20s\n}");
-    assert_eq!(marks, [("reload", Extent::Whole, 5)]);
+    assert_eq!(marks, [("reload", IgnoredExtent::Whole, 5)]);
 }
 
 #[test]

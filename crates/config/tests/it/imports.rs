@@ -3,9 +3,9 @@
 use std::fs;
 use std::path::Path;
 
-use portolan_config::Errors;
-use portolan_config::Loaded;
-use portolan_config::Options;
+use portolan_config::ConfigErrors;
+use portolan_config::LoadOptions;
+use portolan_config::LoadedConfig;
 use portolan_config::load_corefile;
 
 /// Writes files below a new directory.
@@ -20,14 +20,14 @@ fn directory(files: &[(&str, &str)]) -> tempfile::TempDir {
 }
 
 /// Loads `Corefile` of a directory.
-fn load(directory: &Path) -> Result<Loaded, Errors> {
+fn load(directory: &Path) -> Result<LoadedConfig, ConfigErrors> {
     let path = directory.join("Corefile");
     let text = fs::read_to_string(&path).unwrap_or_default();
     let env = |_: &str| None;
     load_corefile(
         &path.to_string_lossy(),
         &text,
-        &Options {
+        &LoadOptions {
             default_port: None,
             env: &env,
         },
@@ -78,7 +78,7 @@ fn a_pattern_imports_in_the_order_of_names() {
 }
 
 #[test]
-fn a_file_may_stand_within_a_block_of_a_directive() {
+fn a_file_can_be_imported_inside_the_braces_of_a_directive() {
     let directory = directory(&[
         (
             "Corefile",
@@ -100,7 +100,7 @@ fn a_file_may_stand_within_a_block_of_a_directive() {
 }
 
 #[test]
-fn a_mistake_has_the_place_in_the_imported_file() {
+fn an_error_has_its_position_in_the_imported_file() {
     let directory = directory(&[
         ("Corefile", ". {\n import inc/bad.conf\n}\n"),
         ("inc/bad.conf", "whoami\nlogg\n"),
@@ -115,7 +115,7 @@ fn a_mistake_has_the_place_in_the_imported_file() {
 }
 
 #[test]
-fn files_that_cannot_be_imported_are_told() {
+fn files_that_cannot_be_imported_are_reported() {
     let directory = directory(&[
         (
             "Corefile",
@@ -139,7 +139,7 @@ fn files_that_cannot_be_imported_are_told() {
 }
 
 #[test]
-fn files_that_import_one_another_end() {
+fn import_cycles_hit_the_limit() {
     let directory = directory(&[
         ("Corefile", ". {\n import a.conf\n}\n"),
         ("a.conf", "import b.conf\n"),
@@ -153,7 +153,7 @@ fn files_that_import_one_another_end() {
 }
 
 #[test]
-fn octets_that_are_no_text_do_no_harm_in_a_comment() {
+fn invalid_utf8_in_a_comment_is_accepted() {
     let directory = directory(&[("Corefile", ". {\n import latin1.conf\n}\n")]);
     fs::write(directory.path().join("latin1.conf"), b"# caf\xe9\nwhoami\n").expect("a file");
     assert!(load(directory.path()).is_ok());

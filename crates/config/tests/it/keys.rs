@@ -1,7 +1,7 @@
 //! Keys: zones, ports, schemes, and blocks in one another's way.
 
 use portolan_config::BindTarget;
-use portolan_config::Options;
+use portolan_config::LoadOptions;
 use portolan_config::Scheme;
 use portolan_config::load_corefile;
 
@@ -13,14 +13,14 @@ use crate::support::load;
 /// Zones and ports of the first block, as `zone:port`.
 fn listeners(keys: &str, default_port: Option<u16>) -> Vec<String> {
     let env = |_: &str| None;
-    let options = Options {
+    let options = LoadOptions {
         default_port,
         env: &env,
     };
     let text = format!("{keys} {{\n whoami\n}}");
     let loaded = load_corefile("Corefile", &text, &options).expect(keys);
     let block = loaded.config.blocks.first().expect("a block");
-    let of_key = |key: &portolan_config::Located<portolan_config::Key>| {
+    let of_key = |key: &portolan_config::Located<portolan_config::ServerBlockKey>| {
         key.zones
             .iter()
             .map(|zone| format!("{zone}:{}", key.port))
@@ -59,7 +59,7 @@ fn keys_become_zones_and_ports() {
 }
 
 #[test]
-fn an_address_in_place_of_a_zone_is_told_how_to_listen() {
+fn an_address_as_a_key_is_reported_with_a_hint_to_use_bind() {
     for (key, remedy) in [
         (
             "192.168.1.5:53",
@@ -86,7 +86,7 @@ fn an_address_in_place_of_a_zone_is_told_how_to_listen() {
 }
 
 #[test]
-fn encrypted_schemes_are_refused_rather_than_served_in_the_clear() {
+fn unsupported_encrypted_schemes_are_rejected() {
     for scheme in ["grpc", "https3", "HTTPS3"] {
         assert_refused(
             &format!("{scheme}://. {{\n whoami\n}}"),
@@ -133,7 +133,7 @@ fn tls_has_a_port_and_needs_a_certificate() {
 }
 
 #[test]
-fn blocks_in_one_anothers_way_are_refused() {
+fn conflicting_blocks_are_rejected() {
     for (text, fragment) in [
         (
             ". {\n whoami\n}\n. {\n bind 127.0.0.1\n whoami\n}",
@@ -165,7 +165,7 @@ fn blocks_in_one_anothers_way_are_refused() {
 }
 
 #[test]
-fn blocks_apart_are_accepted() {
+fn non_conflicting_blocks_are_accepted() {
     for text in [
         "a.example {\n whoami\n}\nb.example {\n whoami\n}",
         ". {\n whoami\n}\n.:54 {\n whoami\n}",
@@ -178,17 +178,17 @@ fn blocks_apart_are_accepted() {
 }
 
 #[test]
-fn bind_takes_addresses_and_interfaces() {
+fn bind_accepts_addresses_and_interfaces() {
     let block = block(
         ". {\n bind 127.0.0.1 fe80::1%eth0 eth0 {\n except 192.0.2.1\n }\n bind ::1\n whoami\n}",
     );
-    let shown: Vec<String> = block
+    let targets: Vec<String> = block
         .bind
         .iter()
         .flat_map(|bind| &bind.addresses)
         .map(BindTarget::to_string)
         .collect();
-    assert_eq!(shown, ["127.0.0.1", "fe80::1%eth0", "eth0", "::1"]);
+    assert_eq!(targets, ["127.0.0.1", "fe80::1%eth0", "eth0", "::1"]);
     assert_eq!(block.bind.first().expect("a bind").except.len(), 1);
     for (argument, fragment) in [
         ("", "Wrong argument count"),

@@ -1,8 +1,8 @@
 //! Words of any length are told of in lines of ordinary length.
 
-use portolan_config::Errors;
-use portolan_config::Options;
-use portolan_config::Warning;
+use portolan_config::ConfigErrors;
+use portolan_config::ConfigWarning;
+use portolan_config::LoadOptions;
 use portolan_config::load_corefile;
 use portolan_config::load_toml;
 
@@ -41,7 +41,7 @@ const TOMLS: &[&str] = &[
 #[test]
 fn no_line_is_longer_than_a_screen() {
     let env = |_: &str| None;
-    let options = Options {
+    let options = LoadOptions {
         default_port: None,
         env: &env,
     };
@@ -58,8 +58,8 @@ fn no_line_is_longer_than_a_screen() {
 }
 
 /// Checks the length of everything that is told of a text.
-fn check(text: &str, told: Result<Vec<Warning>, Errors>) {
-    let (errors, warnings) = match told {
+fn check(text: &str, result: Result<Vec<ConfigWarning>, ConfigErrors>) {
+    let (errors, warnings) = match result {
         Ok(warnings) => (String::new(), warnings),
         Err(errors) => (errors.to_string(), errors.warnings().to_vec()),
     };

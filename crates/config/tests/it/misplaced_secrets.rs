@@ -1,7 +1,7 @@
 //! No message shows a secret, whichever word of a configuration it replaces or precedes.
 
 use portolan_config::{
-    Errors, Options, corefile_to_toml, load_corefile, load_toml, toml_to_corefile,
+    ConfigErrors, LoadOptions, corefile_to_toml, load_corefile, load_toml, toml_to_corefile,
 };
 
 use crate::support::load_with;
@@ -48,14 +48,14 @@ fn variants(text: &str, word: &str) -> Vec<String> {
     variants
 }
 
-fn messages(errors: &Errors) -> String {
+fn messages(errors: &ConfigErrors) -> String {
     format!("{errors}\n{:?}", errors.warnings())
 }
 
 /// Everything that loading and converting a text says.
-fn said(text: &str, is_toml: bool, secret: &str) -> String {
+fn output(text: &str, is_toml: bool, secret: &str) -> String {
     let env = |name: &str| (name == "VALUE").then(|| secret.to_owned());
-    let options = Options {
+    let options = LoadOptions {
         default_port: None,
         env: &env,
     };
@@ -92,11 +92,11 @@ fn a_secret_is_hidden_in_every_position() {
                 false => vec![secret, "{$VALUE}"],
             };
             for text in words.into_iter().flat_map(|word| variants(text, word)) {
-                let said = said(&text, is_toml, secret).to_ascii_lowercase();
+                let output = output(&text, is_toml, secret).to_ascii_lowercase();
                 let mut pieces = lower.as_bytes().windows(12);
-                let is_shown = pieces.any(|it| said.contains(str::from_utf8(it).unwrap()));
-                assert!(!is_shown, "{text}\n{said}");
-                hidden += usize::from(said.contains("[hidden]"));
+                let is_shown = pieces.any(|it| output.contains(str::from_utf8(it).unwrap()));
+                assert!(!is_shown, "{text}\n{output}");
+                hidden += usize::from(output.contains("[hidden]"));
             }
         }
     }

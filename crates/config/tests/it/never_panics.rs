@@ -1,6 +1,6 @@
 //! No text, and no environment, makes the loader panic or run for ever.
 
-use portolan_config::Options;
+use portolan_config::LoadOptions;
 use portolan_config::load_corefile;
 use portolan_config::load_toml;
 use proptest::prelude::*;
@@ -8,7 +8,7 @@ use proptest::prelude::*;
 /// Loads a text in both forms; any result will do.
 fn load_both(text: &str) {
     let env = |name: &str| (name == "X").then(|| text.to_owned());
-    let options = Options {
+    let options = LoadOptions {
         default_port: None,
         env: &env,
     };
@@ -57,7 +57,7 @@ proptest! {
         // Any text in quotes is one word: the name of a file here.
         let text = format!(". {{\n hosts \"{word}\"\n}}");
         let env = |_: &str| None;
-        let loaded = load_corefile("Corefile", &text, &Options { default_port: None, env: &env });
+        let loaded = load_corefile("Corefile", &text, &LoadOptions { default_port: None, env: &env });
         if !word.contains("{$") && !word.contains("{%") {
             let loaded = loaded.expect("accepted");
             let hosts = loaded.config.blocks[0].hosts.clone().expect("hosts");
@@ -67,7 +67,7 @@ proptest! {
 }
 
 #[test]
-fn texts_that_once_did_harm_elsewhere() {
+fn inputs_that_crashed_other_parsers_do_not_panic() {
     for octets in [
         &b"\\\\\\\\\xc8\xb6.\nacl\n"[..],
         b"\xD9//\nhosts#\x90\xD0{lc\x0C{",
@@ -90,7 +90,7 @@ fn texts_that_once_did_harm_elsewhere() {
 }
 
 #[test]
-fn deep_and_long_texts_end() {
+fn deeply_nested_and_long_inputs_terminate() {
     load_both(&"{".repeat(20_000));
     load_both(&"{ ".repeat(20_000));
     load_both(&format!(". {}", "{\nhosts ".repeat(5_000)));

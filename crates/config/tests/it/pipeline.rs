@@ -5,8 +5,8 @@ use std::time::Duration;
 use portolan_config::AclAction;
 use portolan_config::AnswerRule;
 use portolan_config::ForwardPolicy;
-use portolan_config::NameKind;
-use portolan_config::RewriteStep;
+use portolan_config::NameMatchKind;
+use portolan_config::RewriteAction;
 use portolan_proto::Class;
 use portolan_proto::Rcode;
 use portolan_proto::Rtype;
@@ -60,26 +60,32 @@ fn rewrite_has_rules_in_order() {
     let rules: Vec<_> = block.rewrite.iter().map(|rule| &rule.value).collect();
     let continues: Vec<bool> = rules.iter().map(|rule| rule.continues).collect();
     assert_eq!(continues, [true, false, false, false, false]);
-    let RewriteStep::Ttl(names, 30, 0x7fff_ffff) = &rules[0].step else {
+    let RewriteAction::Ttl(names, 30, 0x7fff_ffff) = &rules[0].step else {
         panic!("{:?}", rules[0]);
     };
-    assert_eq!((names.kind, &*names.text), (NameKind::Suffix, ".a.org."));
-    let RewriteStep::Name { from, to, answers } = &rules[1].step else {
+    assert_eq!(
+        (names.kind, &*names.text),
+        (NameMatchKind::Suffix, ".a.org.")
+    );
+    let RewriteAction::Name { from, to, answers } = &rules[1].step else {
         panic!("{:?}", rules[1]);
     };
-    assert_eq!((from.kind, &*from.text), (NameKind::Regex, "^(.+)\\.b\\.$"));
+    assert_eq!(
+        (from.kind, &*from.text),
+        (NameMatchKind::Regex, "^(.+)\\.b\\.$")
+    );
     assert_eq!(to, "{1}.c.org");
     let value = AnswerRule::Value("x".to_owned(), "y".to_owned());
     assert_eq!(*answers, [AnswerRule::Auto, value]);
-    let RewriteStep::Rcode(_, Rcode::SERVFAIL, Rcode::NXDOMAIN) = &rules[2].step else {
+    let RewriteAction::Rcode(_, Rcode::SERVFAIL, Rcode::NXDOMAIN) = &rules[2].step else {
         panic!("{:?}", rules[2]);
     };
-    assert_eq!(rules[3].step, RewriteStep::Type(Rtype::SPF, Rtype::TXT));
+    assert_eq!(rules[3].step, RewriteAction::Type(Rtype::SPF, Rtype::TXT));
     // A name may be called as a kind is.
-    let RewriteStep::Name { from, .. } = &rules[4].step else {
+    let RewriteAction::Name { from, .. } = &rules[4].step else {
         panic!("{:?}", rules[4]);
     };
-    assert_eq!((from.kind, &*from.text), (NameKind::Exact, "prefix."));
+    assert_eq!((from.kind, &*from.text), (NameMatchKind::Exact, "prefix."));
 }
 
 #[test]
@@ -102,7 +108,7 @@ fn template_has_records_in_quotes() {
 }
 
 #[test]
-fn mistakes_say_what_to_write() {
+fn errors_include_a_remedy() {
     for (text, fragment) in [
         (
             "acl { permit net 192.0.2.1 }",
@@ -162,7 +168,7 @@ fn mistakes_say_what_to_write() {
 }
 
 #[test]
-fn view_has_conditions_and_its_zone_with_others() {
+fn views_have_conditions_and_can_share_a_zone() {
     let text = ". {\n view lan {\n expr incidr(client_ip(), \"10.0.0.0/8\") || type() == \"A\"\n \
                 expr !do()\n }\n whoami\n}\n. {\n view guests {\n expr true\n }\n whoami\n}\n\
                 . {\n whoami\n}\n";
@@ -185,7 +191,7 @@ fn view_has_conditions_and_its_zone_with_others() {
 }
 
 #[test]
-fn a_view_without_a_condition_is_told_to_lack_it() {
+fn a_view_without_a_condition_cannot_share_a_zone() {
     let plain = ". {\n whoami\n}\n";
     for view in ["view a", "view a {\n }"] {
         let view = format!(". {{\n {view}\n whoami\n}}\n");
@@ -202,7 +208,7 @@ fn a_view_without_a_condition_is_told_to_lack_it() {
 }
 
 #[test]
-fn a_mistake_in_a_view_is_told_alone() {
+fn an_error_in_a_view_causes_no_follow_on_errors() {
     for view in [
         "view a {\n expr typ()\n }",
         "view a {\n exp true\n }",
@@ -215,7 +221,7 @@ fn a_mistake_in_a_view_is_told_alone() {
 }
 
 #[test]
-fn a_view_behind_a_block_for_all_queries_is_told_to_be_never_reached() {
+fn a_view_after_an_unconditional_block_is_reported_as_unreachable() {
     let view = ".:54 {\n view a {\n expr true\n }\n whoami\n}\n";
     let plain = ".:54 {\n whoami\n}\n";
     assert_warned(
@@ -252,7 +258,7 @@ fn proxy_is_read_as_forward_with_a_warning() {
 }
 
 #[test]
-fn times_are_bounded_and_need_no_unit_where_coredns_has_none() {
+fn timeouts_are_bounded_and_accept_plain_seconds_as_in_coredns() {
     let block = stanza("timeouts { read 5 ; idle 1m30s ; maxtcpqueries 100 } \n cancel 2s");
     let timeouts = block.timeouts.expect("timeouts").value;
     assert_eq!(timeouts.read, Some(Duration::from_secs(5)));
@@ -298,7 +304,7 @@ fn dns64_has_a_prefix_of_whole_octets() {
 }
 
 #[test]
-fn erratic_drops_unless_it_does_something_else() {
+fn erratic_drops_only_if_no_other_behavior_is_configured() {
     let erratic = |text| stanza(text).erratic.expect("erratic").value;
     let amounts = |text| {
         let erratic = erratic(text);
@@ -312,7 +318,7 @@ fn erratic_drops_unless_it_does_something_else() {
 }
 
 #[test]
-fn clients_are_told_apart_by_networks() {
+fn localise_queries_accepts_optional_networks() {
     let networks = |text: &str| {
         let block = stanza(text);
         let hosts = block.hosts.and_then(|hosts| hosts.value.localise_queries);

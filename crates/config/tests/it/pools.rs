@@ -1,6 +1,6 @@
 //! `pool` and `wan-address`.
 
-use portolan_config::{Options, corefile_to_toml};
+use portolan_config::{LoadOptions, corefile_to_toml};
 
 use crate::support::{assert_refused, in_root, stanza};
 
@@ -13,7 +13,7 @@ fn every_property_means_the_same_in_toml() {
          wan-address { http https://a.org?format=json ; stun a.org [::1]:1 ; stun_tcp ::1 ; interface ppp0 ; \
          interval 1m ; timeout 1s ; quorum 2 ; suffix ::1:0:0:0:53 56 ; allow_private ; endpoint :51339 }",
     );
-    let options = Options {
+    let options = LoadOptions {
         default_port: None,
         env: &|_: &str| None,
     };
@@ -28,7 +28,7 @@ fn every_property_means_the_same_in_toml() {
 }
 
 #[test]
-fn off_takes_out_a_target_of_another_line() {
+fn off_disables_a_target_listed_on_another_line() {
     let block = stanza("pool @.a.org { target 192.0.2.2 off ; target 192.0.2.1, 192.0.2.2 }");
     let off: Vec<bool> = block.pool[0].targets.iter().map(|it| it.is_off).collect();
     assert_eq!(off, [false, true]);
@@ -52,7 +52,7 @@ fn a_host_name_counts_as_32_targets_of_all_pools() {
 }
 
 #[test]
-fn mistakes_are_told_with_a_remedy() {
+fn errors_include_a_remedy() {
     for (property, remedy) in [
         ("target 192.0.2.2:80", "without a port"),
         ("target 192.0.2.2 check tcp 80", "a line of its own"),

@@ -4,10 +4,10 @@
 use std::fs;
 use std::time::Duration;
 
-use portolan_config::Loaded;
+use portolan_config::LoadedConfig;
 use portolan_config::Publish;
 use portolan_config::PublishAdopt;
-use portolan_config::PublishLimit;
+use portolan_config::PublishDeleteLimit;
 use portolan_config::PublishTarget;
 
 use crate::support::assert_refused;
@@ -17,15 +17,15 @@ use crate::support::load_with;
 const SECRET: &str = "c2VjcmV0IG9mIGEga2V5";
 
 /// Another one.
-const OTHER: &str = "YW5vdGhlciBzZWNyZXQ=";
+const OTHER_SECRET: &str = "YW5vdGhlciBzZWNyZXQ=";
 
 /// A Corefile with `publish` at 3:2 and these lines in it, from 4:1 on.
-fn with(lines: &str) -> String {
+fn corefile_with(lines: &str) -> String {
     format!(". {{\n docker-cluster\n publish rfc2136 192.0.2.53 {{\n{lines}\n }}\n}}\n")
 }
 
 /// The publishers of a configuration.
-fn publishers(loaded: &Loaded) -> Vec<&Publish> {
+fn publishers(loaded: &LoadedConfig) -> Vec<&Publish> {
     let blocks = loaded.config.blocks.iter();
     blocks
         .flat_map(|block| &block.publish)
@@ -52,12 +52,12 @@ fn excluded_types_are_removed_in_any_order_and_must_leave_one() {
         "exclude_types aaaa MX\ntypes A AAAA",
         "exclude_types AAAA CNAME",
     ] {
-        let loaded = load_with(&with(&format!("{good}{lines}")), &[]).unwrap();
+        let loaded = load_with(&corefile_with(&format!("{good}{lines}")), &[]).unwrap();
         assert_eq!(publishers(&loaded)[0].types, [portolan_proto::Rtype::A]);
     }
-    let none = with(&format!("{good}types A\nexclude_types A"));
+    let none = corefile_with(&format!("{good}types A\nexclude_types A"));
     assert_refused(&none, &["Corefile:3:2", "leaves no type"]);
-    let unknown = with(&format!("{good}exclude_types AAA"));
+    let unknown = corefile_with(&format!("{good}exclude_types AAA"));
     assert_refused(&unknown, &["Corefile:6:15", "invalid record type"]);
 }
 
@@ -68,7 +68,7 @@ fn the_variable_of_a_key_may_name_a_file() {
     ));
     let variable = format!("file:{path}");
     let environment = [("PORTOLAN_RFC2136_SECRET", &*variable)];
-    let loaded = load_with(&with("owner home\nzone example.org"), &environment).unwrap();
+    let loaded = load_with(&corefile_with("owner home\nzone example.org"), &environment).unwrap();
     let key = publishers(&loaded)[0].key.as_ref().unwrap();
     assert_eq!(key.file, Some(path.into()));
 }
@@ -79,14 +79,14 @@ fn properties_are_read() {
                  domain a.example.org .b.example.org\nmax_delete 10\nbackoff 1s 1m\nlinger 0s\n\
                  target gw.example.org\nnetworks public 10.0.0.0/8\ntypes A\n\
                  adopt external-dns old txt.\nadopt external-dns-docker dock\nttl 60";
-    let loaded = load_with(&with(lines), &[("PORTOLAN_INSIDE_SECRET", SECRET)]).unwrap();
+    let loaded = load_with(&corefile_with(lines), &[("PORTOLAN_INSIDE_SECRET", SECRET)]).unwrap();
     assert_eq!(loaded.warnings, []);
     let [publish] = publishers(&loaded)[..] else {
         panic!("{loaded:?}");
     };
     assert_eq!(publish.owner, "home");
     assert_eq!(publish.zones.len(), 2);
-    assert_eq!(publish.max_delete, PublishLimit::Count(10));
+    assert_eq!(publish.max_delete, PublishDeleteLimit::Count(10));
     assert_eq!(publish.linger, Duration::ZERO);
     let gateway = PublishTarget::Alias("gw.example.org".parse().unwrap());
     assert_eq!(publish.target, Some(gateway));
@@ -101,7 +101,7 @@ fn properties_are_read() {
 }
 
 #[test]
-fn mistakes_have_their_place_and_a_remedy() {
+fn errors_have_a_position_and_a_remedy() {
     let good = "owner home\nzone example.org\n";
     for (lines, fragments) in [
         (
@@ -140,14 +140,14 @@ fn mistakes_have_their_place_and_a_remedy() {
             &["Corefile:6:1", "did you mean 'owner'?"],
         ),
     ] {
-        assert_refused(&with(lines), fragments);
+        assert_refused(&corefile_with(lines), fragments);
     }
     assert_refused(
-        &with(good).replace("rfc2136 192.0.2.53", "cloudflare"),
+        &corefile_with(good).replace("rfc2136 192.0.2.53", "cloudflare"),
         &["Corefile:3:2", "CF_API_TOKEN"],
     );
     assert_refused(
-        &with(good).replace("192.0.2.53", "192.0.2.53:dns"),
+        &corefile_with(good).replace("192.0.2.53", "192.0.2.53:dns"),
         &["Corefile:3:18", "is not a valid server"],
     );
 }
@@ -155,7 +155,7 @@ fn mistakes_have_their_place_and_a_remedy() {
 #[test]
 fn publishers_that_would_undo_each_others_work_are_refused() {
     let good = "owner home\nzone example.org\n";
-    let two = with(good).replace(
+    let two = corefile_with(good).replace(
         " docker-cluster\n",
         " docker-cluster\n publish rfc2136 192.0.2.53 {\n owner home\n zone example.org\n }\n",
     );
@@ -164,13 +164,13 @@ fn publishers_that_would_undo_each_others_work_are_refused() {
         &["write 'name NAME'", "give one of them another owner"],
     );
     assert_refused(
-        &with(good).replace("docker-cluster", "whoami"),
+        &corefile_with(good).replace("docker-cluster", "whoami"),
         &["this block has no 'docker-cluster'"],
     );
 }
 
 #[test]
-fn a_key_is_read_as_it_was_made() {
+fn key_files_are_read_in_bind_format_or_as_a_bare_secret() {
     let made = format!("key \"k\" {{\n\talgorithm hmac-sha512;\n\tsecret \"{SECRET}\";\n}};\n");
     let two = format!("{made}{}", made.replace("\"k\"", "\"l\""));
     for (text, line, expected) in [
@@ -184,7 +184,7 @@ fn a_key_is_read_as_it_was_made() {
     ] {
         let (_directory, path) = file(text);
         let lines = format!("owner home\nzone example.org\nkey_file {path}\n{line}");
-        let loaded = load_with(&with(&lines), &[]);
+        let loaded = load_with(&corefile_with(&lines), &[]);
         match (loaded, expected) {
             (Ok(loaded), Ok(name)) => {
                 let key = publishers(&loaded)[0].key.as_ref().unwrap();
@@ -201,20 +201,20 @@ fn a_key_is_read_as_it_was_made() {
 }
 
 #[test]
-fn another_secret_is_another_configuration() {
+fn a_changed_secret_changes_the_digest() {
     let (_directory, path) = file(SECRET);
-    let text = with(&format!(
+    let text = corefile_with(&format!(
         "owner home\nzone example.org\nkey k\nkey_file {path}"
     ));
     let digest = || load_with(&text, &[]).unwrap().config.digest;
     let before = digest();
     assert_eq!(digest(), before);
-    fs::write(&path, OTHER).unwrap();
+    fs::write(&path, OTHER_SECRET).unwrap();
     assert_ne!(digest(), before);
 }
 
 #[test]
-fn the_environment_of_external_dns_docker_makes_publishers() {
+fn the_environment_of_external_dns_docker_creates_publishers() {
     let text = ". {\n docker-cluster\n}\n";
     let one = [
         ("EXTERNAL_DNS_RFC2136_HOST", "ns1.example.com"),
@@ -264,7 +264,7 @@ fn the_environment_of_external_dns_docker_makes_publishers() {
     // The configuration beats it, and where there are no containers there is nothing to do.
     let lines = "owner home\nzone example.org\nkey_file /nowhere";
     assert!(
-        load_with(&with(lines), &one)
+        load_with(&corefile_with(lines), &one)
             .unwrap_err()
             .contains("/nowhere")
     );
@@ -278,7 +278,7 @@ fn the_environment_of_external_dns_docker_makes_publishers() {
 }
 
 #[test]
-fn a_variable_of_external_dns_docker_that_is_not_known_is_told() {
+fn an_unknown_external_dns_docker_variable_causes_a_warning() {
     let server = [
         ("EXTERNAL_DNS_RFC2136_ZONE_A_HOST", "192.0.2.53"),
         ("EXTERNAL_DNS_RFC2136_ZONE_A_ZONE", "example.com"),
@@ -303,8 +303,8 @@ fn a_variable_of_external_dns_docker_that_is_not_known_is_told() {
         ),
         ("COLOR", "EXTERNAL_DNS_COLOR is not known"),
     ] {
-        let told = warnings(&server, name);
-        assert!(told.contains(expected), "{name}: {told}");
+        let messages = warnings(&server, name);
+        assert!(messages.contains(expected), "{name}: {messages}");
     }
     assert_eq!(warnings(&server, "DRY_RUN"), "");
     assert_eq!(warnings(&[], "COLOR"), "");
@@ -312,8 +312,8 @@ fn a_variable_of_external_dns_docker_that_is_not_known_is_told() {
 }
 
 /// A Corefile that publishes at a provider.
-fn at(provider: &str, lines: &str) -> String {
-    with(&format!("owner home\n{lines}")).replace("rfc2136 192.0.2.53", provider)
+fn corefile_for_provider(provider: &str, lines: &str) -> String {
+    corefile_with(&format!("owner home\n{lines}")).replace("rfc2136 192.0.2.53", provider)
 }
 
 #[test]
@@ -321,26 +321,31 @@ fn a_token_comes_from_a_file_or_a_variable_and_is_not_shown() {
     let (_directory, path) = file(&format!("{SECRET}\n"));
     let (line, named) = (format!("token_file {path}"), format!("file:{path}"));
     for (provider, line, variable) in [
-        ("cloudflare", line.as_str(), ("CF_API_TOKEN", OTHER)),
+        ("cloudflare", line.as_str(), ("CF_API_TOKEN", OTHER_SECRET)),
         ("cloudflare", "", ("CF_API_TOKEN", &named)),
         ("gandi", "", ("GANDI_PAT", SECRET)),
         ("gandi", "name far", ("PORTOLAN_FAR_SECRET", SECRET)),
     ] {
-        let loaded = load_with(&at(provider, line), &[variable]).unwrap();
+        let loaded = load_with(&corefile_for_provider(provider, line), &[variable]).unwrap();
         assert_eq!(
             publishers(&loaded)[0].token.as_ref().unwrap().secret(),
             SECRET
         );
         assert!(!format!("{loaded:?}").contains(SECRET));
     }
-    let digest = || load_with(&at("gandi", &line), &[]).unwrap().config.digest;
+    let digest = || {
+        load_with(&corefile_for_provider("gandi", &line), &[])
+            .unwrap()
+            .config
+            .digest
+    };
     let before = digest();
-    fs::write(&path, OTHER).unwrap();
+    fs::write(&path, OTHER_SECRET).unwrap();
     assert_ne!(digest(), before);
 }
 
 #[test]
-fn mistakes_about_a_provider_have_a_remedy() {
+fn provider_errors_include_a_remedy() {
     for (provider, line, fragment) in [
         ("route53", "", "write rfc2136, cloudflare"),
         ("webhook 192.0.2.1:8888", "", "write a URL"),
@@ -358,6 +363,6 @@ fn mistakes_about_a_provider_have_a_remedy() {
         ),
         ("rfc2136 192.0.2.1", "tls /nowhere", "/nowhere"),
     ] {
-        assert_refused(&at(provider, line), &[fragment]);
+        assert_refused(&corefile_for_provider(provider, line), &[fragment]);
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! Nothing is timed. At these sizes, quadratic work exceeds the timeout of the test runner.
 
-use portolan_config::{Options, load_toml};
+use portolan_config::{LoadOptions, load_toml};
 
 use crate::support::{assert_refused, config, load, load_with};
 
@@ -74,7 +74,7 @@ fn a_line_of_unclosed_references() {
 #[test]
 fn a_toml_array_on_one_line_has_correct_columns() {
     let line = format!("zones = [\"é\", {}", numbered(100_000, "\"z@.example\", "));
-    let options = Options {
+    let options = LoadOptions {
         default_port: None,
         env: &|_: &str| None,
     };

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 
 use portolan_config::ClusterSecret;
-use portolan_config::Loaded;
+use portolan_config::LoadedConfig;
 
 use crate::support::load_with;
 
@@ -13,16 +13,16 @@ use crate::support::load_with;
 const KEY: &str = "0123456789abcdef";
 
 /// Another one.
-const OTHER: &str = "fedcba9876543210fedcba98";
+const OTHER_KEY: &str = "fedcba9876543210fedcba98";
 
 /// Loads a `docker-cluster` at 2:2 with lines that begin at 3:1.
-fn with(lines: &str, variables: &[(&str, &str)]) -> Result<Loaded, String> {
+fn load_cluster(lines: &str, variables: &[(&str, &str)]) -> Result<LoadedConfig, String> {
     let text = format!(". {{\n docker-cluster {{\n{lines}\n }}\n}}\n");
     load_with(&text, variables)
 }
 
 /// The secrets of a configuration without mistakes.
-fn secrets(loaded: &Loaded) -> Vec<ClusterSecret> {
+fn secrets(loaded: &LoadedConfig) -> Vec<ClusterSecret> {
     let block = loaded.config.blocks.first().expect("a block");
     let docker = block.docker_cluster.as_ref().expect("docker-cluster");
     docker.cluster.secrets.clone()
@@ -51,24 +51,25 @@ fn phrase(text: &str) -> ClusterSecret {
 fn a_secret_comes_from_the_variable() {
     for (value, expected) in [
         (KEY, key(KEY)),
-        (OTHER, key(OTHER)),
+        (OTHER_KEY, key(OTHER_KEY)),
         ("passphrase:horse battery", phrase("horse battery")),
     ] {
-        let loaded = with("", &[("CLUSTER_SECRET", value)]).expect("accepted");
+        let loaded = load_cluster("", &[("CLUSTER_SECRET", value)]).expect("accepted");
         assert_eq!(secrets(&loaded), [expected]);
     }
 }
 
 #[test]
 fn a_secret_of_another_length_is_refused_with_the_remedies() {
-    let errors = with("", &[("CLUSTER_SECRET", "your-shared-secret-key")]).expect_err("refused");
+    let errors =
+        load_cluster("", &[("CLUSTER_SECRET", "your-shared-secret-key")]).expect_err("refused");
     assert_eq!(
         errors,
         "plugin/docker-cluster: Corefile:2:2 - Error during parsing: invalid CLUSTER_SECRET env \
          var: 22 bytes long, must be 16, 24 or 32 (or write passphrase:TEXT, or name a file in \
          CLUSTER_SECRET_FILE)"
     );
-    let errors = with("", &[("CLUSTER_SECRET", "passphrase:horse")]).expect_err("refused");
+    let errors = load_cluster("", &[("CLUSTER_SECRET", "passphrase:horse")]).expect_err("refused");
     assert!(
         errors.contains("the passphrase is 5 bytes long, must be at least 8"),
         "{errors}"
@@ -78,46 +79,49 @@ fn a_secret_of_another_length_is_refused_with_the_remedies() {
 
 #[test]
 fn secrets_come_from_a_file_first_line_first() {
-    let content = format!("{KEY}\r\n\nold and long enough\npassphrase:{OTHER}\n");
+    let content = format!("{KEY}\r\n\nold and long enough\npassphrase:{OTHER_KEY}\n");
     let (_directory, path) = file(content);
-    let expected = [key(KEY), phrase("old and long enough"), phrase(OTHER)];
-    let variable = with("", &[("CLUSTER_SECRET_FILE", &path)]).expect("accepted");
+    let expected = [key(KEY), phrase("old and long enough"), phrase(OTHER_KEY)];
+    let variable = load_cluster("", &[("CLUSTER_SECRET_FILE", &path)]).expect("accepted");
     assert_eq!(secrets(&variable), expected);
-    let property = with(&format!("cluster_secret_file {path}"), &[]).expect("accepted");
+    let property = load_cluster(&format!("cluster_secret_file {path}"), &[]).expect("accepted");
     assert_eq!(secrets(&property), expected);
 }
 
 #[test]
-fn the_environment_beats_the_property() {
-    let (_directory, path) = file(OTHER);
+fn the_environment_overrides_the_property() {
+    let (_directory, path) = file(OTHER_KEY);
     // The file of the property is not even looked at.
     let lines = "cluster_secret_file /nowhere";
-    let loaded = with(lines, &[("CLUSTER_SECRET", KEY)]).expect("accepted");
+    let loaded = load_cluster(lines, &[("CLUSTER_SECRET", KEY)]).expect("accepted");
     assert_eq!(secrets(&loaded), [key(KEY)]);
-    let loaded = with(lines, &[("CLUSTER_SECRET_FILE", &path)]).expect("accepted");
-    assert_eq!(secrets(&loaded), [key(OTHER)]);
+    let loaded = load_cluster(lines, &[("CLUSTER_SECRET_FILE", &path)]).expect("accepted");
+    assert_eq!(secrets(&loaded), [key(OTHER_KEY)]);
     let lines = format!("cluster_secret_file {path}");
     let empty = [("CLUSTER_SECRET", ""), ("CLUSTER_SECRET_FILE", "")];
-    let loaded = with(&lines, &empty).expect("accepted");
-    assert_eq!(secrets(&loaded), [key(OTHER)]);
+    let loaded = load_cluster(&lines, &empty).expect("accepted");
+    assert_eq!(secrets(&loaded), [key(OTHER_KEY)]);
 }
 
 #[test]
 fn both_variables_are_an_error() {
-    let (_directory, path) = file(OTHER);
+    let (_directory, path) = file(OTHER_KEY);
     let both = [("CLUSTER_SECRET", KEY), ("CLUSTER_SECRET_FILE", &path)];
     assert_eq!(
-        with("", &both).expect_err("refused"),
+        load_cluster("", &both).expect_err("refused"),
         "plugin/docker-cluster: Corefile:2:2 - Error during parsing: CLUSTER_SECRET and \
          CLUSTER_SECRET_FILE are both set: unset one of them"
     );
 }
 
 #[test]
-fn the_last_of_several_properties_counts() {
+fn the_last_of_several_properties_applies() {
     let (_directory, path) = file(KEY);
     let lines = format!("cluster_secret_file /nowhere\ncluster_secret_file {path}");
-    assert_eq!(secrets(&with(&lines, &[]).expect("accepted")), [key(KEY)]);
+    assert_eq!(
+        secrets(&load_cluster(&lines, &[]).expect("accepted")),
+        [key(KEY)]
+    );
 }
 
 #[test]
@@ -144,13 +148,13 @@ fn a_bad_file_is_named_with_the_remedy() {
         (&[b'x'; 65_537], "larger than 65536 bytes".to_owned()),
     ] {
         let (_directory, path) = file(content);
-        let errors = with("", &[("CLUSTER_SECRET_FILE", &path)]).expect_err(&problem);
+        let errors = load_cluster("", &[("CLUSTER_SECRET_FILE", &path)]).expect_err(&problem);
         let expected = format!(
             "plugin/docker-cluster: Corefile:2:2 - Error during parsing: \
              invalid CLUSTER_SECRET_FILE env var: {path}: {problem}"
         );
         assert_eq!(errors, expected);
-        let errors = with(&format!("cluster_secret_file {path}"), &[]).expect_err(&problem);
+        let errors = load_cluster(&format!("cluster_secret_file {path}"), &[]).expect_err(&problem);
         let expected = format!(
             "plugin/docker-cluster: Corefile:3:21 - Error during parsing: \
              invalid cluster_secret_file: {path}: {problem}"
@@ -169,12 +173,12 @@ fn a_file_that_cannot_be_read_is_named_with_the_remedy() {
         (Path::new("/dev/zero"), "not a regular file"),
     ] {
         let path = path.to_str().expect("text");
-        let errors = with("", &[("CLUSTER_SECRET_FILE", path)]).expect_err(path);
+        let errors = load_cluster("", &[("CLUSTER_SECRET_FILE", path)]).expect_err(path);
         let expected = format!("invalid CLUSTER_SECRET_FILE env var: {path}: {problem}");
         assert!(errors.contains(&expected), "{errors}\n{expected}");
     }
     let missing = missing.to_str().expect("text");
-    let errors = with("", &[("CLUSTER_SECRET_FILE", missing)]).expect_err("refused");
+    let errors = load_cluster("", &[("CLUSTER_SECRET_FILE", missing)]).expect_err("refused");
     assert!(
         errors.ends_with("(it must be there and readable for this server's user)"),
         "{errors}"
@@ -183,7 +187,7 @@ fn a_file_that_cannot_be_read_is_named_with_the_remedy() {
 
 #[test]
 fn a_secret_in_the_file_is_refused_with_the_remedies() {
-    let errors = with(&format!("cluster_secret {KEY}"), &[]).expect_err("refused");
+    let errors = load_cluster(&format!("cluster_secret {KEY}"), &[]).expect_err("refused");
     assert_eq!(
         errors,
         "plugin/docker-cluster: Corefile:3:1 - Error during parsing: cluster_secret is not \
@@ -196,7 +200,7 @@ fn a_secret_in_the_file_is_refused_with_the_remedies() {
 fn the_digest_follows_the_contents_of_the_file() {
     let (_directory, path) = file(KEY);
     let digest = || {
-        let loaded = with("", &[("CLUSTER_SECRET_FILE", &path)]).expect("accepted");
+        let loaded = load_cluster("", &[("CLUSTER_SECRET_FILE", &path)]).expect("accepted");
         loaded.config.digest
     };
     let first = digest();
@@ -208,62 +212,62 @@ fn the_digest_follows_the_contents_of_the_file() {
     }
     let mut seen = vec![first];
     for other in [
-        OTHER.to_owned(),
+        OTHER_KEY.to_owned(),
         format!("passphrase:{KEY}"),
-        format!("{KEY}\n{OTHER}"),
-        format!("{OTHER}\n{KEY}"),
+        format!("{KEY}\n{OTHER_KEY}"),
+        format!("{OTHER_KEY}\n{KEY}"),
     ] {
         fs::write(&path, &other).expect("written");
         let digest = digest();
         assert!(!seen.contains(&digest), "{other:?}");
         seen.push(digest);
     }
-    let plain = with("", &[]).expect("accepted").config.digest;
+    let plain = load_cluster("", &[]).expect("accepted").config.digest;
     assert!(!seen.contains(&plain));
 }
 
 #[test]
-fn the_digest_tells_in_which_block_secrets_changed() {
-    let ((_one, one), (_two, two)) = (file(KEY), file(OTHER));
+fn the_digest_depends_on_which_block_has_which_secret() {
+    let ((_one, one), (_two, two)) = (file(KEY), file(OTHER_KEY));
     let block = |port: u16, path: &str| {
         format!(".:{port} {{\n docker-cluster {{\n cluster_secret_file {path}\n }}\n}}\n")
     };
     let text = format!("{}{}", block(54, &one), block(55, &two));
     let digest = || load_with(&text, &[]).expect("accepted").config.digest;
     let before = digest();
-    fs::write(&one, OTHER).expect("written");
+    fs::write(&one, OTHER_KEY).expect("written");
     fs::write(&two, KEY).expect("written");
     assert_ne!(before, digest());
     fs::write(&one, KEY).expect("written");
-    fs::write(&two, OTHER).expect("written");
+    fs::write(&two, OTHER_KEY).expect("written");
     assert_eq!(before, digest());
 }
 
 #[test]
 fn nothing_shows_a_secret() {
     let words = "horse battery staple";
-    let (_directory, path) = file(format!("{KEY}\n{OTHER}\n{words}\nshort"));
-    let errors = with("", &[("CLUSTER_SECRET_FILE", &path)]).expect_err("refused");
-    let (_directory, path) = file(format!("{KEY}\n{OTHER}\n{words}"));
-    let loaded = with("cluster_enabled true", &[("CLUSTER_SECRET_FILE", &path)]);
+    let (_directory, path) = file(format!("{KEY}\n{OTHER_KEY}\n{words}\nshort"));
+    let errors = load_cluster("", &[("CLUSTER_SECRET_FILE", &path)]).expect_err("refused");
+    let (_directory, path) = file(format!("{KEY}\n{OTHER_KEY}\n{words}"));
+    let loaded = load_cluster("cluster_enabled true", &[("CLUSTER_SECRET_FILE", &path)]);
     let loaded = loaded.expect("accepted");
     assert_eq!(secrets(&loaded).len(), 3);
-    let shown = format!("{loaded:?}");
-    assert!(shown.contains("secrets: [Key(…), Key(…), Passphrase(…)]"));
-    for secret in [KEY, OTHER, words, "short"] {
+    let debug_output = format!("{loaded:?}");
+    assert!(debug_output.contains("secrets: [Key(…), Key(…), Passphrase(…)]"));
+    for secret in [KEY, OTHER_KEY, words, "short"] {
         assert!(!errors.replace(&path, "").contains(secret), "{errors}");
-        assert!(!shown.contains(secret), "{shown}");
+        assert!(!debug_output.contains(secret), "{debug_output}");
         // Octets as numbers would show it as well.
         let numbers = format!("{:?}", secret.as_bytes());
-        assert!(!shown.contains(numbers.trim_matches(['[', ']'])));
+        assert!(!debug_output.contains(numbers.trim_matches(['[', ']'])));
     }
 }
 
 #[test]
-fn a_byte_order_mark_before_a_secret_is_told() {
+fn a_byte_order_mark_before_a_secret_causes_a_warning() {
     let marked = format!("\u{feff}{KEY}\n");
     let (_directory, path) = file(&marked);
-    let loaded = with(&format!("cluster_secret_file {path}"), &[]).expect("accepted");
+    let loaded = load_cluster(&format!("cluster_secret_file {path}"), &[]).expect("accepted");
     assert_eq!(secrets(&loaded), [phrase(marked.trim_end())]);
     let mut warnings = loaded.warnings.iter();
     assert!(warnings.any(|warning| warning.message.contains("byte order mark")));

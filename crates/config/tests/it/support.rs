@@ -1,16 +1,16 @@
 //! Loading with an environment of the test's own.
 
-use portolan_config::Config;
 use portolan_config::Environment;
-use portolan_config::Loaded;
-use portolan_config::Options;
+use portolan_config::LoadOptions;
+use portolan_config::LoadedConfig;
 use portolan_config::ServerBlock;
+use portolan_config::ValidatedConfig;
 use portolan_config::load_corefile;
 
 /// Variables and their values.
-struct Variables<'a>(&'a [(&'a str, &'a str)]);
+struct FakeEnvironment<'a>(&'a [(&'a str, &'a str)]);
 
-impl Environment for Variables<'_> {
+impl Environment for FakeEnvironment<'_> {
     fn value(&self, name: &str) -> Option<String> {
         let found = self.0.iter().find(|(variable, _)| *variable == name);
         found.map(|(_, value)| (*value).to_owned())
@@ -22,21 +22,21 @@ impl Environment for Variables<'_> {
 }
 
 /// Loads a Corefile with variables; gives the errors as text.
-pub(crate) fn load_with(text: &str, variables: &[(&str, &str)]) -> Result<Loaded, String> {
-    let options = Options {
+pub(crate) fn load_with(text: &str, variables: &[(&str, &str)]) -> Result<LoadedConfig, String> {
+    let options = LoadOptions {
         default_port: None,
-        env: &Variables(variables),
+        env: &FakeEnvironment(variables),
     };
     load_corefile("Corefile", text, &options).map_err(|errors| errors.to_string())
 }
 
 /// Loads a Corefile in an empty environment.
-pub(crate) fn load(text: &str) -> Result<Loaded, String> {
+pub(crate) fn load(text: &str) -> Result<LoadedConfig, String> {
     load_with(text, &[])
 }
 
 /// The configuration of a Corefile without mistakes.
-pub(crate) fn config(text: &str) -> Config {
+pub(crate) fn config(text: &str) -> ValidatedConfig {
     load(text)
         .unwrap_or_else(|errors| panic!("{text}\n{errors}"))
         .config

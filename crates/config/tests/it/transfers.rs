@@ -3,8 +3,8 @@
 use std::fs;
 use std::path::Path;
 
-use portolan_config::Required;
 use portolan_config::TransferClients;
+use portolan_config::TsigRequirement;
 use portolan_proto::Opcode;
 use portolan_proto::Rtype;
 
@@ -16,7 +16,7 @@ use crate::support::load;
 use crate::support::stanza;
 
 #[test]
-fn transfers_go_to_servers_networks_or_anybody() {
+fn transfers_are_allowed_to_servers_networks_or_any_client() {
     let block = block(
         "a.org {\n transfer {\n to 192.0.2.1 [2001:db8::1]:5300 key K 192.0.2.0/24 192.0.2.3:54\n \
          source 192.0.2.9\n }\n transfer x.a.org {\n to *\n }\n tsig {\n secret k c2VjcmV0\n }\n}\n",
@@ -24,7 +24,7 @@ fn transfers_go_to_servers_networks_or_anybody() {
     let [all, one] = &block.transfer[..] else {
         panic!("{:?}", block.transfer);
     };
-    let shown = all.to.iter().map(|to| {
+    let actual = all.to.iter().map(|to| {
         let clients = match to.clients {
             TransferClients::Any => "*".to_owned(),
             TransferClients::Network(network) => network.to_string(),
@@ -40,7 +40,7 @@ fn transfers_go_to_servers_networks_or_anybody() {
         ("192.0.2.3:54", None),
     ];
     let expected = expected.map(|(clients, key)| (clients.to_owned(), key));
-    assert_eq!(shown.collect::<Vec<_>>(), expected);
+    assert_eq!(actual.collect::<Vec<_>>(), expected);
     assert_eq!(all.source, Some([192, 0, 2, 9].into()));
     assert_eq!(all.zones, ["a.org".parse().unwrap()]);
     assert_eq!(one.zones, ["x.a.org".parse().unwrap()]);
@@ -48,7 +48,7 @@ fn transfers_go_to_servers_networks_or_anybody() {
 }
 
 #[test]
-fn a_transfer_without_a_zone_is_doubtful() {
+fn a_transfer_without_a_zone_causes_a_warning() {
     let warnings = |lines: &str| {
         let text = format!("a.org {{\n whoami\n transfer {{\n to *\n }}\n {lines}\n}}\n");
         let loaded = load(&text).unwrap();
@@ -74,7 +74,7 @@ fn a_transfer_without_a_zone_is_doubtful() {
 }
 
 #[test]
-fn copies_have_primaries_and_perhaps_a_store() {
+fn secondary_zones_have_primaries_and_an_optional_store() {
     let block = stanza(
         "secondary a.org { transfer from 192.0.2.1 192.0.2.2:54 key k ; transfer from 192.0.2.3 ; \
          store copies ; fallthrough } ; tsig { secret k c2VjcmV0 } ; root /nowhere",
@@ -88,15 +88,15 @@ fn copies_have_primaries_and_perhaps_a_store() {
         Some(Path::new("/nowhere/copies"))
     );
     assert!(secondary.fallthrough.is_some());
-    let shown = secondary.primaries.iter();
-    let shown = shown.map(|one| (one.server.to_string(), one.key.is_some()));
+    let actual = secondary.primaries.iter();
+    let actual = actual.map(|one| (one.server.to_string(), one.key.is_some()));
     let expected = [
         ("192.0.2.1:53", true),
         ("192.0.2.2:54", true),
         ("192.0.2.3:53", false),
     ];
     let expected = expected.map(|(server, is_signed)| (server.to_owned(), is_signed));
-    assert_eq!(shown.collect::<Vec<_>>(), expected);
+    assert_eq!(actual.collect::<Vec<_>>(), expected);
 }
 
 #[test]
@@ -123,16 +123,19 @@ fn keys_come_from_the_block_and_from_files() {
     );
     assert_eq!(
         found.require,
-        Required::Only(vec![Rtype::AXFR, Rtype::IXFR])
+        TsigRequirement::Only(vec![Rtype::AXFR, Rtype::IXFR])
     );
-    assert_eq!(found.require_opcode, Required::All);
+    assert_eq!(found.require_opcode, TsigRequirement::All);
     let plain = tsig("tsig { require none ; require_opcode NOTIFY }");
-    assert_eq!(plain.require, Required::Only(Vec::new()));
-    assert_eq!(plain.require_opcode, Required::Only(vec![Opcode::NOTIFY]));
+    assert_eq!(plain.require, TsigRequirement::Only(Vec::new()));
+    assert_eq!(
+        plain.require_opcode,
+        TsigRequirement::Only(vec![Opcode::NOTIFY])
+    );
 }
 
 #[test]
-fn what_is_wrong_is_told_without_secrets() {
+fn errors_are_reported_without_secrets() {
     for (text, fragment) in [
         ("secondary", "write 'transfer from ADDRESS' into the braces"),
         (
@@ -200,7 +203,7 @@ fn what_is_wrong_is_told_without_secrets() {
 }
 
 #[test]
-fn a_digest_changes_with_a_secret_and_does_not_tell_it() {
+fn the_digest_changes_with_a_secret() {
     let digest = |secret: &str| {
         let text = format!("tsig {{ secret a {secret} }} ; whoami");
         config(&in_root(&text)).digest

@@ -58,7 +58,7 @@ fn auto_has_a_directory_and_finds_zones_in_the_names_of_its_files() {
 }
 
 #[test]
-fn relative_paths_begin_at_the_root() {
+fn relative_paths_are_resolved_against_root() {
     let block = stanza(
         "hosts hosts ; file a ; file /b ; root /nowhere ; auto { directory c } ; \
          loadbalance weighted w ; forward . tls://192.0.2.1 { tls d }",
@@ -76,7 +76,7 @@ fn relative_paths_begin_at_the_root() {
 }
 
 #[test]
-fn what_is_missing_or_wrong_is_told() {
+fn missing_or_invalid_arguments_are_reported() {
     for (text, fragment) in [
         (
             "file",
@@ -101,7 +101,7 @@ fn what_is_missing_or_wrong_is_told() {
 }
 
 #[test]
-fn a_made_zone_has_servers_a_mailbox_and_times() {
+fn a_synthesized_zone_has_servers_a_mailbox_and_timers() {
     let only = |text: &str| {
         let ServerBlock { zone, .. } = block(text);
         zone.into_iter().next().expect("one").value
@@ -124,7 +124,7 @@ fn a_made_zone_has_servers_a_mailbox_and_times() {
 }
 
 #[test]
-fn a_made_zone_that_secondaries_could_not_use_is_told() {
+fn a_synthesized_zone_that_secondaries_could_not_use_is_reported() {
     for (text, fragment) in [
         (
             "zone",
@@ -167,7 +167,7 @@ fn a_made_zone_that_secondaries_could_not_use_is_told() {
 }
 
 #[test]
-fn forward_behind_a_zone_is_for_what_the_zone_leads_to() {
+fn forward_after_a_zone_handles_only_cname_targets_and_delegations() {
     let notes = |text: &str| {
         let stages = block(text).stages();
         let notes = stages

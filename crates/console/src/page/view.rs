@@ -2,13 +2,13 @@
 
 use portolan_text::percent_encoded;
 
-use crate::Problem;
-use crate::Row;
-use crate::Status;
-use crate::Step;
+use crate::ExplanationStep;
+use crate::ProblemItem;
+use crate::RecordItem;
+use crate::ServerStatus;
 
 /// What all pages have.
-pub(super) struct Frame {
+pub(super) struct PageLayout {
     /// The name of the host.
     pub(super) host: String,
     /// What the page is about.
@@ -30,7 +30,7 @@ pub(super) struct Headline {
 }
 
 /// A figure of the chart's caption.
-pub(super) struct Figure {
+pub(super) struct LegendEntry {
     /// The part of the chart that it is about, if it is about one.
     pub(super) class: &'static str,
     /// Words before it.
@@ -84,7 +84,7 @@ pub(super) struct StepLine {
 }
 
 /// A record.
-pub(super) struct RowLine {
+pub(super) struct RecordLine {
     /// Where its name is explained.
     pub(super) href: String,
     /// The name, without a final dot.
@@ -101,13 +101,13 @@ pub(super) struct RowLine {
 
 // === impl Frame ===
 
-impl Frame {
+impl PageLayout {
     /// A page of a server on a host.
-    pub(super) fn new(host: &str, title: &str, is_well: bool) -> Self {
+    pub(super) fn new(host: &str, title: &str, is_healthy: bool) -> Self {
         Self {
             host: host.to_owned(),
             title: title.trim_end_matches('.').to_owned(),
-            icon: if is_well { "well.svg" } else { "unwell.svg" },
+            icon: if is_healthy { "well.svg" } else { "unwell.svg" },
         }
     }
 }
@@ -119,7 +119,7 @@ impl Headline {
     pub(super) fn new(title: &str, text: &str, remedy: Option<&str>) -> Self {
         let todo = remedy.map(|remedy| ("What to do:".to_owned(), remedy.to_owned()));
         Self {
-            title: title.split(' ').map(parts).collect(),
+            title: title.split(' ').map(wrap_points).collect(),
             is_long: title.len() > 36,
             text: text.to_owned(),
             todo: todo.into_iter().collect(),
@@ -127,7 +127,7 @@ impl Headline {
     }
 
     /// The state of the server: the worst problem, then the others.
-    pub(super) fn of_status(status: &Status) -> Self {
+    pub(super) fn from_status(status: &ServerStatus) -> Self {
         let (worst, others) = status.split_headline();
         let remedy = worst.map(|problem| problem.remedy.as_str());
         let mut headline = Self::new(&status.title, &status.text, remedy).with_problems(others);
@@ -137,7 +137,7 @@ impl Headline {
     }
 
     /// Adds a paragraph for each problem.
-    pub(super) fn with_problems(mut self, problems: &[Problem]) -> Self {
+    pub(super) fn with_problems(mut self, problems: &[ProblemItem]) -> Self {
         self.todo.extend(problems.iter().map(|problem| {
             let rest = format!("{} {}", problem.text, problem.remedy);
             (problem.heading(), rest.trim().to_owned())
@@ -148,7 +148,7 @@ impl Headline {
 
 // === impl Figure ===
 
-impl Figure {
+impl LegendEntry {
     /// A figure that is a field of the status, with words before and behind it.
     fn new(field: &'static str, value: f64, unit: &'static str, words: [&'static str; 2]) -> Self {
         let is_short = unit == PERCENT || value >= 9.95;
@@ -180,7 +180,7 @@ impl Figure {
     }
 
     /// Returns the legend of the chart, with the figures of the last minute if there are any.
-    pub(super) fn all(status: &Status) -> Vec<Self> {
+    pub(super) fn all(status: &ServerStatus) -> Vec<Self> {
         let (Some(rate), Some(shares)) = (status.queries_per_s, status.whole_percentages()) else {
             let legend = OUTCOMES.map(|(class, _, label)| Self::label(class, label));
             let idle = Self::label("", "No queries in the last minute");
@@ -229,19 +229,19 @@ impl ChangeLine {
 
 impl StepLine {
     /// What a directive says.
-    pub(super) fn new(step: &Step) -> Self {
-        let water = match &*step.step {
+    pub(super) fn new(step: &ExplanationStep) -> Self {
+        let kind = match &*step.step {
             "cache" => "cache",
             "forward" => "upstream",
             _ => "local",
         };
-        let place = match &*step.result {
+        let progress = match &*step.result {
             "answers" | "decides" => "here",
             "passes" => "by",
             _ => "far",
         };
         Self {
-            class: format!("{water} {place}"),
+            class: format!("{kind} {progress}"),
             name: step.step.clone(),
             text: step.text.clone(),
             written: step.written.clone().unwrap_or_default(),
@@ -251,9 +251,9 @@ impl StepLine {
 
 // === impl RowLine ===
 
-impl RowLine {
+impl RecordLine {
     /// A record.
-    pub(super) fn new(row: &Row) -> Self {
+    pub(super) fn new(row: &RecordItem) -> Self {
         let name = row.name.trim_end_matches('.');
         Self {
             href: link("explain", &[("name", name), ("type", &row.rtype)]),
@@ -278,7 +278,7 @@ const OUTCOMES: [(&str, &str, &str); 4] = [
 const PERCENT: &str = " %";
 
 /// Where a word may be broken: behind the dots of a name, but not within an address.
-fn parts(word: &str) -> Vec<String> {
+fn wrap_points(word: &str) -> Vec<String> {
     match word.contains(char::is_alphabetic) {
         true => word.split_inclusive('.').map(str::to_owned).collect(),
         false => vec![word.to_owned()],

@@ -1,15 +1,15 @@
 //! The problems of `bind`.
 
-use portolan_config::Position;
-use portolan_problems::{Kind, Problem};
+use portolan_config::SourcePosition;
+use portolan_problems::{Problem, ProblemKind};
 
-pub(super) const ADDRESS_MISSING: Kind = Kind::info("address_missing");
-pub(super) const INTERFACE_MISSING: Kind = Kind::warning("interface_missing");
-pub(super) const NO_LISTENER: Kind = Kind::warning("no_listener");
-pub(super) const BIND_FAILED: Kind = Kind::warning("bind_failed");
+pub(super) const ADDRESS_MISSING: ProblemKind = ProblemKind::info("address_missing");
+pub(super) const INTERFACE_MISSING: ProblemKind = ProblemKind::warning("interface_missing");
+pub(super) const NO_LISTENER: ProblemKind = ProblemKind::warning("no_listener");
+pub(super) const BIND_FAILED: ProblemKind = ProblemKind::warning("bind_failed");
 
 /// The host does not have an address, which is normal on a keepalived standby.
-pub(super) fn address_missing(target: &str, title: String, bind: &Position) -> Problem {
+pub(super) fn address_missing(target: &str, title: String, bind: &SourcePosition) -> Problem {
     Problem::new(ADDRESS_MISSING, target, title)
         .with_detail("The server answers queries there as soon as the address is available.")
         .with_remedy(format!(
@@ -20,7 +20,7 @@ pub(super) fn address_missing(target: &str, title: String, bind: &Position) -> P
 }
 
 /// An interface does not exist.
-pub(super) fn interface_missing(name: &str, bind: &Position) -> Problem {
+pub(super) fn interface_missing(name: &str, bind: &SourcePosition) -> Problem {
     Problem::new(
         INTERFACE_MISSING,
         name,
@@ -35,7 +35,7 @@ pub(super) fn interface_missing(name: &str, bind: &Position) -> Problem {
 }
 
 /// A server block has none of its addresses.
-pub(super) fn no_listener(missing: &[String], bind: &Position) -> Problem {
+pub(super) fn no_listener(missing: &[String], bind: &SourcePosition) -> Problem {
     let title = format!("No client can reach the server block with the bind directive at {bind}.");
     Problem::new(NO_LISTENER, bind.to_string(), title)
         .with_detail(format!("It waits for {}.", missing.join(", ")))

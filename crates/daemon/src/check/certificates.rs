@@ -4,24 +4,26 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use portolan_certificates::{Certificate, Flaw, Origin, Store};
-use portolan_config::{Designated, Designation, Tls};
+use portolan_certificates::{
+    CertificateSource, CertificateStore, CertificateWarning, ServerCertificate,
+};
+use portolan_config::{DdrPolicy, DdrSettings, Tls};
 use portolan_transport::system_authorities;
 
 use crate::tls;
 
 /// What is missing or unfit, and which clients will refuse what is there.
-pub(super) fn doubts(directive: &Tls) -> Vec<String> {
-    let mut doubts = Vec::new();
+pub(super) fn warnings(directive: &Tls) -> Vec<String> {
+    let mut warnings = Vec::new();
     if let Err(error) = tls::client_auth(directive) {
-        doubts.push(format!("the server would not start here: {error:#}"));
+        warnings.push(format!("the server would not start here: {error:#}"));
     }
     let mut certificates = Vec::new();
     let origins = directive.certificates.iter().map(tls::origin);
     // Whoever writes `self` knows that nobody vouches for it.
-    for origin in origins.filter(|origin| *origin != Origin::SelfSigned) {
-        let (store, errors) = Store::load(origin);
-        doubts.extend(
+    for origin in origins.filter(|origin| *origin != CertificateSource::SelfSigned) {
+        let (store, errors) = CertificateStore::load(origin);
+        warnings.extend(
             errors
                 .iter()
                 .map(|error| format!("the server would wait for a certificate: {error}")),
@@ -29,35 +31,41 @@ pub(super) fn doubts(directive: &Tls) -> Vec<String> {
         certificates.extend(store.certificates());
     }
     if !certificates.is_empty() {
-        doubts.extend(flaws(&certificates));
-        doubts.extend(unverifiable(&directive.designated, &certificates));
+        warnings.extend(certificate_warnings(&certificates));
+        warnings.extend(unverifiable(&directive.designated, &certificates));
     }
-    doubts
+    warnings
 }
 
 /// Each flaw once: a proxy may have dozens of certificates with the same.
 #[expect(clippy::disallowed_methods, reason = "the check is about this moment")]
-fn flaws(certificates: &[Arc<Certificate>]) -> impl Iterator<Item = String> {
+fn certificate_warnings(certificates: &[Arc<ServerCertificate>]) -> impl Iterator<Item = String> {
     let authorities = system_authorities().ok().flatten();
-    let mut flaws = BTreeMap::new();
+    let mut counts = BTreeMap::new();
     for certificate in certificates {
-        for flaw in Flaw::all(certificate, authorities.as_ref(), SystemTime::now()) {
-            flaws
-                .entry(flaw)
+        for warning in CertificateWarning::all(certificate, authorities.as_ref(), SystemTime::now())
+        {
+            counts
+                .entry(warning)
                 .and_modify(|(_, more)| *more += 1)
                 .or_insert_with(|| (certificate.label(), 0));
         }
     }
-    flaws.into_iter().map(|(flaw, (name, more))| match more {
-        0 => format!("the certificate for {name:?} {flaw}"),
-        _ => format!("the certificate for {name:?}, like {more} more, {flaw}"),
-    })
+    counts
+        .into_iter()
+        .map(|(warning, (name, more))| match more {
+            0 => format!("the certificate for {name:?} {warning}"),
+            _ => format!("the certificate for {name:?}, like {more} more, {warning}"),
+        })
 }
 
 /// Why clients cannot verify what `designated` names.
-fn unverifiable(designated: &Designated, certificates: &[Arc<Certificate>]) -> Option<String> {
-    let Designated {
-        when: Designation::Verifiable,
+fn unverifiable(
+    designated: &DdrSettings,
+    certificates: &[Arc<ServerCertificate>],
+) -> Option<String> {
+    let DdrSettings {
+        policy: DdrPolicy::Verifiable,
         name: Some(name),
         addresses,
     } = designated

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use portolan_config::{ConfigError, Position, Warning};
+use portolan_config::{ConfigError, ConfigWarning, SourcePosition};
 use portolan_files::zones;
 use serde_json::{Value, json};
 
@@ -10,32 +10,32 @@ use crate::load::{LoadError, redact};
 
 /// A mistake, or something doubtful.
 #[derive(Debug)]
-pub(super) struct Finding {
+pub(super) struct CheckFinding {
     /// Whether it keeps the configuration from being used.
-    pub(super) is_mistake: bool,
+    pub(super) is_error: bool,
     /// The line that people get.
     pub(super) line: String,
     /// Where it is.
-    position: Position,
+    position: SourcePosition,
     /// What it is, without its place.
     message: String,
 }
 
 // === impl Finding ===
 
-impl Finding {
+impl CheckFinding {
     /// Why a configuration cannot be used, and what is doubtful about it besides.
-    pub(super) fn all_of(error: &LoadError) -> Vec<Self> {
+    pub(super) fn from_load_error(error: &LoadError) -> Vec<Self> {
         match error {
             LoadError::Read { path, .. } => vec![Self {
-                is_mistake: true,
+                is_error: true,
                 line: error.to_string(),
-                position: Position::start_of(path),
+                position: SourcePosition::start_of(path),
                 message: error.to_string(),
             }],
-            LoadError::Mistakes(errors) => {
-                let mistakes = errors.iter().map(Self::from);
-                mistakes
+            LoadError::Invalid(errors) => {
+                let findings = errors.iter().map(Self::from);
+                findings
                     .chain(errors.warnings().iter().map(Self::from))
                     .collect()
             }
@@ -44,41 +44,44 @@ impl Finding {
 
     /// What a zone file has. `asked` is where the file is asked for: what is about no line
     /// of it is told there.
-    pub(super) fn in_zone(finding: &zones::Finding, asked: &Position) -> Self {
+    pub(super) fn from_zone_finding(
+        finding: &zones::ZoneFileFinding,
+        directive_position: &SourcePosition,
+    ) -> Self {
         let (position, message) = match finding {
-            zones::Finding::Mistake(mistake) => {
-                let (line, column) = mistake.place.unwrap_or((1, 1));
-                let position = Position {
-                    file: Arc::clone(&mistake.file),
+            zones::ZoneFileFinding::Error(error) => {
+                let (line, column) = error.position.unwrap_or((1, 1));
+                let position = SourcePosition {
+                    file: Arc::clone(&error.file),
                     line,
                     column: u32::try_from(column).unwrap_or(u32::MAX),
                 };
-                (position, mistake.fault.to_string())
+                (position, error.kind.to_string())
             }
-            zones::Finding::Warning(warning) => {
-                let message = warning.doubt.to_string();
-                let Some((file, line)) = warning.place.clone() else {
-                    let position = asked.clone();
-                    return Self::from(&Warning { position, message });
+            zones::ZoneFileFinding::Warning(warning) => {
+                let message = warning.kind.to_string();
+                let Some((file, line)) = warning.position.clone() else {
+                    let position = directive_position.clone();
+                    return Self::from(&ConfigWarning { position, message });
                 };
-                let position = Position {
+                let position = SourcePosition {
                     file,
                     line,
                     column: 1,
                 };
                 (position, message)
             }
-            zones::Finding::Unreadable(message) => {
-                return Self::from(&Warning {
-                    position: asked.clone(),
+            zones::ZoneFileFinding::Unreadable(message) => {
+                return Self::from(&ConfigWarning {
+                    position: directive_position.clone(),
                     message: message.clone(),
                 });
             }
         };
-        let is_mistake = matches!(finding, zones::Finding::Mistake(_));
+        let is_error = matches!(finding, zones::ZoneFileFinding::Error(_));
         Self {
-            is_mistake,
-            line: if is_mistake {
+            is_error,
+            line: if is_error {
                 finding.to_string()
             } else {
                 format!("Warning: {finding}")
@@ -94,16 +97,16 @@ impl Finding {
             "file": &*self.position.file,
             "line": self.position.line,
             "column": self.position.column,
-            "severity": if self.is_mistake { "error" } else { "warning" },
+            "severity": if self.is_error { "error" } else { "warning" },
             "message": redact(&self.message),
         })
     }
 }
 
-impl From<&ConfigError> for Finding {
+impl From<&ConfigError> for CheckFinding {
     fn from(error: &ConfigError) -> Self {
         Self {
-            is_mistake: true,
+            is_error: true,
             line: error.to_string(),
             position: error.position().clone(),
             message: error.message().to_owned(),
@@ -111,10 +114,10 @@ impl From<&ConfigError> for Finding {
     }
 }
 
-impl From<&Warning> for Finding {
-    fn from(warning: &Warning) -> Self {
+impl From<&ConfigWarning> for CheckFinding {
+    fn from(warning: &ConfigWarning) -> Self {
         Self {
-            is_mistake: false,
+            is_error: false,
             line: warning.to_string(),
             position: warning.position.clone(),
             message: warning.message.clone(),
@@ -123,7 +126,7 @@ impl From<&Warning> for Finding {
 }
 
 /// A JSON array with an object on a line for each.
-pub(super) fn to_json(findings: &[Finding]) -> String {
+pub(super) fn to_json(findings: &[CheckFinding]) -> String {
     let objects = findings.iter().map(|finding| finding.to_json().to_string());
     let objects = objects.collect::<Vec<_>>().join(",\n ");
     format!("[{objects}]")

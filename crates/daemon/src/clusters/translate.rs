@@ -8,23 +8,23 @@ use portolan_config as config;
 use crate::translate;
 
 /// What a directive makes its member known by; none if it shares nothing.
-pub(crate) fn identity(directive: &config::DockerCluster) -> Option<cluster::Config> {
-    directive.cluster.enabled.then(|| cluster::Config {
-        settings: cluster::Settings::default(),
+pub(crate) fn identity(directive: &config::DockerCluster) -> Option<cluster::ClusterConfig> {
+    directive.cluster.enabled.then(|| cluster::ClusterConfig {
+        settings: cluster::ClusterSettings::default(),
         // What names point to may change; what was advertised stays.
         host_ips: Vec::new(),
-        ..member(directive)
+        ..member_config(directive)
     })
 }
 
 /// What a `docker-cluster` directive says of its cluster.
-pub(super) fn member(from: &config::DockerCluster) -> cluster::Config {
+pub(super) fn member_config(from: &config::DockerCluster) -> cluster::ClusterConfig {
     let cluster = &from.cluster;
     let secret = |secret: &config::ClusterSecret| match secret {
-        config::ClusterSecret::Key(octets) => cluster::Secret::Key(octets.clone()),
-        config::ClusterSecret::Passphrase(text) => cluster::Secret::Passphrase(text.clone()),
+        config::ClusterSecret::Key(octets) => cluster::GossipSecret::Key(octets.clone()),
+        config::ClusterSecret::Passphrase(text) => cluster::GossipSecret::Passphrase(text.clone()),
     };
-    cluster::Config {
+    cluster::ClusterConfig {
         name: cluster
             .node_name
             .clone()
@@ -38,7 +38,7 @@ pub(super) fn member(from: &config::DockerCluster) -> cluster::Config {
         label: cluster.label.clone(),
         networks: cluster.networks.clone(),
         discovery_port: cluster.discovery_port,
-        settings: cluster::Settings {
+        settings: cluster::ClusterSettings {
             seeds: cluster
                 .seeds
                 .iter()
@@ -48,12 +48,12 @@ pub(super) fn member(from: &config::DockerCluster) -> cluster::Config {
                 })
                 .collect(),
             secrets: cluster.secrets.iter().map(secret).collect(),
-            rules: cluster::Rules {
+            rules: cluster::ReplicationRules {
                 allowed_zones: cluster.allowed_zones.clone(),
                 dead_hold: cluster.dead_hold,
                 leave_hold: cluster.leave_hold,
                 max_records: cluster.max_records,
-                ..cluster::Rules::default()
+                ..cluster::ReplicationRules::default()
             },
         },
     }

@@ -1,35 +1,43 @@
 //! The names that came and went last.
 
-use portolan_console::{Change, List};
+use portolan_console::{ListPage, NameChangeItem};
 
 use super::owner::owner;
-use super::parameters::Fault;
-use super::{Console, parameters, stamp};
-use crate::turnover::Dated;
+use super::parameters::ParameterError;
+use super::{Console, format_timestamp, parameters};
+use crate::change_log::ChangeLogEntry;
 
 // === impl Console ===
 
 impl Console {
     /// Of the names that came and went last, newest first, those that the query of a URL asks
     /// for.
-    pub(super) fn changes(&self, query: &str) -> Result<List<Change>, Fault> {
-        let part = parameters::part(query)?;
-        let changes = self.0.builder.turnover().last(usize::MAX);
-        let list = List::part(changes, &part, |dated| dated.id.to_string());
-        let List { items, total, next } = list.ok_or_else(parameters::gone)?;
+    pub(super) fn changes(&self, query: &str) -> Result<ListPage<NameChangeItem>, ParameterError> {
+        let part = parameters::pagination(query)?;
+        let changes = self.0.builder.change_log().last(usize::MAX);
+        let list = ListPage::paginate(changes, &part, |entry| entry.id.to_string());
+        let ListPage { items, total, next } = list.ok_or_else(parameters::stale_cursor)?;
         let host = self.host();
-        let items = items.iter().map(|dated| change(dated, &host)).collect();
-        Ok(List { items, total, next })
+        let items = items
+            .iter()
+            .map(|entry| change_item(entry, &host))
+            .collect();
+        Ok(ListPage { items, total, next })
     }
 }
 
 /// A change, on a host of that name.
-pub(super) fn change(dated: &Dated, host: &str) -> Change {
-    Change {
-        id: dated.id,
-        time: stamp(dated.time),
-        change: if dated.change.came { "came" } else { "went" }.to_owned(),
-        name: dated.change.name.to_string(),
-        owner: owner(&dated.change.source, host),
+pub(super) fn change_item(entry: &ChangeLogEntry, host: &str) -> NameChangeItem {
+    NameChangeItem {
+        id: entry.id,
+        time: format_timestamp(entry.time),
+        change: if entry.change.is_added {
+            "came"
+        } else {
+            "went"
+        }
+        .to_owned(),
+        name: entry.change.name.to_string(),
+        owner: owner(&entry.change.source, host),
     }
 }

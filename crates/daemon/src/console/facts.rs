@@ -3,110 +3,112 @@
 use std::sync::Arc;
 
 use portolan_console::{
-    Facts, Fate, Gone, Heard, Kept, Known, Near, Owner, Suspect, Suspicion, Told, Upstream,
-    ZoneFacts,
+    CacheEntryFacts, ClientResult, ConfigRef, FormerOwner, LocalData, NearMiss, NearMissReason,
+    PublishState, QueryFacts, RecordOwner, SecondaryCause, UpstreamFacts, ZoneFacts,
 };
-use portolan_docker::{Reason, Witness};
+use portolan_docker::{ContainerMatch, MatchReason};
 use portolan_proto::{Name, Rtype};
-use portolan_server::{Ending, Fallthrough, Inquiry, LocalEnd, Trace};
-use portolan_table::{Explanation, Figures, LayerId, Source, Survey};
+use portolan_server::{Fallthrough, LocalTraceResult, QueryTrace, TraceRequest, TraceResult};
+use portolan_table::{LayerId, RecordSource, RowExplanation, RowListing, TableStats};
 
-use super::held::{Held, held};
-use super::members::is_away;
+use super::matches::SourceMatches;
+use super::members::is_member_unreachable;
 use super::owner::owner;
-use super::records::shown;
-use super::search::around;
+use super::records::type_and_value;
+use super::rows::{AttributedRow, attributed};
+use super::search::similar_names;
 use super::upstreams::failure;
-use super::witnesses::Witnesses;
-use super::{Shared, kubernetes, plain, since, split, zones};
-use crate::at_work::{BlockAtWork, Layout};
+use super::{ConsoleState, display_name, elapsed_since, kubernetes, split, zones};
+use crate::active_config::{ActiveBlock, ConfigLayout};
 
 /// What was gathered about a question.
-pub(super) struct Gathered {
+pub(super) struct CollectedFacts {
     /// What the cause is found by.
-    pub(super) facts: Facts,
+    pub(super) facts: QueryFacts,
     /// What the table has of the name, or of the wildcard that answers for it.
-    pub(super) rows: Vec<Held>,
+    pub(super) rows: Vec<AttributedRow>,
     /// How large each layer is.
-    pub(super) figures: Figures,
+    pub(super) stats: TableStats,
     /// The configuration in effect.
-    pub(super) layout: Arc<Layout>,
+    pub(super) layout: Arc<ConfigLayout>,
     /// Why a publisher is not asked for the name, if it is not.
-    pub(super) unwanted: Fate,
+    pub(super) unpublished_reason: PublishState,
     /// Whether an engine or a file did not tell in time.
     is_incomplete: bool,
 }
 
 /// What is looked at for one question.
-struct Gathering<'a> {
+struct FactCollector<'a> {
     /// What the server is made of.
-    shared: &'a Shared,
+    shared: &'a ConsoleState,
     /// The configuration in effect.
-    layout: &'a Layout,
+    layout: &'a ConfigLayout,
     /// The server block that answers.
-    block: Option<&'a BlockAtWork>,
+    block: Option<&'a ActiveBlock>,
     /// The question.
-    inquiry: &'a Inquiry,
+    trace_request: &'a TraceRequest,
     /// How it is answered.
-    trace: &'a Trace,
+    trace: &'a QueryTrace,
     /// What the table has of the name.
-    rows: &'a [Held],
+    rows: &'a [AttributedRow],
     /// What engines and files say of it.
-    witnesses: &'a Witnesses,
+    source_matches: &'a SourceMatches,
     /// The name of this host.
     host: &'a str,
 }
 
 // === impl Gathered ===
 
-impl Gathered {
+impl CollectedFacts {
     /// Gathers what is known about a question, which is answered as `trace` tells.
-    pub(super) async fn about(
-        shared: &Shared,
+    pub(super) async fn collect(
+        shared: &ConsoleState,
         host: String,
-        inquiry: &Inquiry,
-        trace: &Trace,
+        trace_request: &TraceRequest,
+        trace: &QueryTrace,
     ) -> Self {
-        let layout = Arc::clone(&shared.at_work.load());
+        let layout = Arc::clone(&shared.active_config.load());
         let block = trace.block.as_ref().and_then(|block| layout.block(block));
-        let mut rows = held(shared, trace, block, &host).await;
+        let mut rows = attributed(shared, trace, block, &host).await;
         let decider = trace.local.decider;
-        let answering = rows.iter().find(|held| Some(held.row.layer) == decider);
-        let name = answering.map_or(&trace.asked, |held| &held.name);
-        let witnesses = Witnesses::about(name, &layout, &rows).await;
-        for held in &mut rows {
-            witnesses.complete(&held.row, &mut held.owner);
+        let answering = rows.iter().find(|entry| Some(entry.row.layer) == decider);
+        let name = answering.map_or(&trace.effective_name, |entry| &entry.name);
+        let source_matches = SourceMatches::search(name, &layout, &rows).await;
+        for entry in &mut rows {
+            source_matches.complete_owner(&entry.row, &mut entry.owner);
         }
-        let gathering = Gathering {
+        let collector = FactCollector {
             shared,
             layout: &layout,
             block,
-            inquiry,
+            trace_request,
             trace,
             rows: &rows,
-            witnesses: &witnesses,
+            source_matches: &source_matches,
             host: &host,
         };
-        let mut facts = gathering.facts();
+        let mut facts = collector.facts();
         if let Some(zone) = block.and_then(|block| zones::answering(block, trace)) {
-            gathering.in_zone(zone, &mut facts);
+            collector.adjust_for_zone(zone, &mut facts);
         }
         if let Some(block) = block {
             kubernetes::add_facts(&layout, block, trace, &mut facts);
         }
-        let (_, figures) = shared.builder.census().await;
-        if facts.known == Known::Nothing
+        let (_, stats) = shared.builder.counts().await;
+        if facts.known == LocalData::Nothing
             && trace.block.is_some()
-            && let Some(survey) = shared.builder.survey().await
+            && let Some(listing) = shared.builder.list_rows().await
         {
-            gathering.look_around(survey, &mut facts).await;
+            collector
+                .add_history_and_similar_names(listing, &mut facts)
+                .await;
         }
         if let [owner] = &facts.owners[..]
             && matches!(&*owner.kind, "container" | "service")
         {
-            let of_owner = rows.iter().find(|held| held.owner == *owner);
-            facts.lingers = match of_owner.map(|held| &held.row.source) {
-                Some(Source::Container { id, .. } | Source::Service { id, .. }) => {
+            let of_owner = rows.iter().find(|entry| entry.owner == *owner);
+            facts.lingers = match of_owner.map(|entry| &entry.row.source) {
+                Some(RecordSource::Container { id, .. } | RecordSource::Service { id, .. }) => {
                     layout.lingers(id).await
                 }
                 _ => None,
@@ -114,17 +116,17 @@ impl Gathered {
         }
         Self {
             facts,
-            unwanted: gathering.unwanted(),
-            is_incomplete: witnesses.is_incomplete,
+            unpublished_reason: collector.unpublished_reason(),
+            is_incomplete: source_matches.is_incomplete,
             rows,
-            figures,
+            stats,
             layout,
         }
     }
 
     /// What is missing, if something is.
-    pub(super) fn missing(&self) -> Option<Near> {
-        self.is_incomplete.then(|| Near {
+    pub(super) fn incomplete_note(&self) -> Option<SecondaryCause> {
+        self.is_incomplete.then(|| SecondaryCause {
             cause: "missing".to_owned(),
             text: "Docker has not answered in time, so stopped containers may be missing."
                 .to_owned(),
@@ -135,76 +137,86 @@ impl Gathered {
 
 // === impl Gathering ===
 
-impl Gathering<'_> {
+impl FactCollector<'_> {
     /// What the answer and the table tell.
-    fn facts(&self) -> Facts {
+    fn facts(&self) -> QueryFacts {
         let trace = self.trace;
-        let told = |name: &str| Told {
+        let config_ref = |name: &str| ConfigRef {
             name: name.to_owned(),
-            written: self.block.and_then(|block| block.place(name)),
+            written: self.block.and_then(|block| block.directive_location(name)),
         };
         let known = self.known();
-        let outlook = trace.outlook.as_ref();
-        let stanza = outlook.map(|it| it.stanza).or(trace.stanza).unwrap_or(0);
-        let upstreams = outlook.into_iter().flat_map(|outlook| &outlook.upstreams);
-        Facts {
-            name: plain(&self.inquiry.qname),
-            rtype: self.inquiry.qtype.to_string(),
-            client: self.inquiry.client.to_string(),
-            block: trace.zone.as_ref().map(|zone| Told {
-                name: plain(zone),
+        let preview = trace.preview.as_ref();
+        let stanza = preview.map(|it| it.stanza).or(trace.stanza).unwrap_or(0);
+        let upstreams = preview.into_iter().flat_map(|preview| &preview.upstreams);
+        QueryFacts {
+            name: display_name(&self.trace_request.qname),
+            rtype: self.trace_request.qtype.to_string(),
+            client: self.trace_request.client.to_string(),
+            block: trace.zone.as_ref().map(|zone| ConfigRef {
+                name: display_name(zone),
                 written: self.block.map(|block| block.written.clone()),
             }),
-            decider: (!trace.plugin.is_empty()).then(|| told(trace.plugin)),
-            further_deciders: self.further_deciders().into_iter().map(told).collect(),
-            lacks_forward: self.block.is_some_and(|block| block.stanza(0).is_none()),
-            heard: self.heard(),
+            decider: (!trace.plugin.is_empty()).then(|| config_ref(trace.plugin)),
+            further_deciders: self
+                .further_deciders()
+                .into_iter()
+                .map(config_ref)
+                .collect(),
+            lacks_forward: self
+                .block
+                .is_some_and(|block| block.stanza_location(0).is_none()),
+            result: self.client_result(),
             aliases: match known {
-                Known::Nothing => Vec::new(),
-                _ => trace.local.aliases.iter().map(plain).collect(),
+                LocalData::Nothing => Vec::new(),
+                _ => trace.local.aliases.iter().map(display_name).collect(),
             },
             owners: match known {
-                Known::Nothing => Vec::new(),
+                LocalData::Nothing => Vec::new(),
                 _ => self.owners(),
             },
-            covered: self.covered().filter(|_| known == Known::Records),
+            shadowed: self.shadowed().filter(|_| known == LocalData::Records),
             wildcard: self.wildcard(),
-            suspects: match known {
-                Known::Nothing => self.suspects(),
+            near_misses: match known {
+                LocalData::Nothing => self.near_misses(),
                 _ => Vec::new(),
             },
-            unread: self.witnesses.unread(self.block),
+            unread: self.source_matches.unread_hints(self.block),
             known,
             is_refused: trace.is_client_refused,
-            forward_failure: outlook.and_then(|_| trace.error.clone()),
+            forward_failure: preview.and_then(|_| trace.error.clone()),
             hidden_types: self.block.and_then(|it| split::hidden_types(it, trace)),
-            bypassed: split::bypassed(&self.shared.server, self.inquiry, trace),
+            bypassed: split::bypassed(&self.shared.server, self.trace_request, trace),
             is_special: trace.is_special,
-            kept: trace.kept.as_ref().map(|kept| Kept {
+            cached: trace.cached.as_ref().map(|kept| CacheEntryFacts {
                 remaining: kept.remaining,
                 is_failure: kept.is_failure,
             }),
             upstreams: upstreams
-                .map(|upstream| Upstream {
+                .map(|upstream| UpstreamFacts {
                     address: upstream.address.clone(),
                     failure: failure(upstream),
                 })
                 .collect(),
-            forward: self.block.and_then(|block| block.stanza(stanza)),
-            ..Facts::default()
+            forward: self.block.and_then(|block| block.stanza_location(stanza)),
+            ..QueryFacts::default()
         }
     }
 
     /// The directives that lack `fallthrough` for the name, beside the one that decides.
     fn further_deciders(&self) -> Vec<&'static str> {
-        let covers = |zones: &[Name]| zones.iter().any(|zone| self.trace.asked.is_within(zone));
+        let covers = |zones: &[Name]| {
+            zones
+                .iter()
+                .any(|zone| self.trace.effective_name.is_within(zone))
+        };
         let mut plugins = Vec::new();
         for layer in self.block.iter().flat_map(|block| &block.layers) {
             let passes = matches!(&layer.fallthrough, Fallthrough::Within(zones) if covers(zones))
-                || layer.is_hosts && self.trace.asked_type == Rtype::PTR
+                || layer.is_hosts && self.trace.effective_type == Rtype::PTR
                 || layer.plugin == "pool";
-            let is_told = layer.plugin == self.trace.plugin || plugins.contains(&layer.plugin);
-            if covers(&layer.zones) && !passes && !is_told {
+            let is_listed = layer.plugin == self.trace.plugin || plugins.contains(&layer.plugin);
+            if covers(&layer.zones) && !passes && !is_listed {
                 plugins.push(layer.plugin);
             }
         }
@@ -213,60 +225,65 @@ impl Gathering<'_> {
 
     /// Corrects the facts where a zone answers. It has merged the rows of all layers, so the
     /// answer tells whose are heard.
-    fn in_zone(&self, zone: ZoneFacts, facts: &mut Facts) {
+    fn adjust_for_zone(&self, zone: ZoneFacts, facts: &mut QueryFacts) {
         let answers = self.trace.answers();
-        let rows = self.rows.iter().filter(|held| {
-            self.block.is_some_and(|block| block.has(held.row.layer))
-                && held.row.hidden.is_none()
-                && self.is_asked_for(&held.row)
+        let rows = self.rows.iter().filter(|entry| {
+            self.block
+                .is_some_and(|block| block.has_layer(entry.row.layer))
+                && entry.row.hidden.is_none()
+                && self.matches_qtype(&entry.row)
         });
-        let is_translated = self.trace.asked_type != self.inquiry.qtype;
-        let is_answered = |held: &&Held| {
-            let (_, value) = shown(&held.row.rdata);
+        let is_translated = self.trace.effective_type != self.trace_request.qtype;
+        let is_answered = |entry: &&AttributedRow| {
+            let (_, value) = type_and_value(&entry.row.rdata);
             let mut own = answers.iter().filter(|it| it.owner == answers[0].owner);
-            held.reason.is_none()
+            entry.reason.is_none()
                 && own.any(|it| {
                     is_translated || it.value.trim_end_matches('.') == value.trim_end_matches('.')
                 })
         };
-        let heard: Vec<&Held> = rows.clone().filter(is_answered).collect();
-        let mut hidden = rows.filter(|held| held.reason.is_some());
+        let served: Vec<&AttributedRow> = rows.clone().filter(is_answered).collect();
+        let mut hidden = rows.filter(|entry| entry.reason.is_some());
         let aliases = answers.iter().filter(|record| record.rtype == Rtype::CNAME);
         facts.aliases = aliases
             .map(|it| it.value.trim_end_matches('.').to_owned())
             .collect();
         facts.zone = Some(zone);
         if answers.is_empty() {
-            let zone = self.block.and_then(|it| it.zones.around(&self.trace.asked));
-            facts.deeper_name = zone.and_then(|it| zones::deeper_name(&it, &self.trace.asked));
+            let zone = self
+                .block
+                .and_then(|it| it.zones.enclosing(&self.trace.effective_name));
+            facts.deeper_name =
+                zone.and_then(|it| zones::deeper_name(&it, &self.trace.effective_name));
         }
-        let Some(first) = heard.first() else {
-            let hidden = hidden.find(|held| held.reason != Some("earlier_stage"));
-            facts.hidden_by_zone = hidden.map(|held| held.owner.clone());
+        let Some(first) = served.first() else {
+            let hidden = hidden.find(|entry| entry.reason != Some("earlier_stage"));
+            facts.hidden_by_zone = hidden.map(|entry| entry.owner.clone());
             return;
         };
-        facts.known = Known::Records;
-        facts.suspects.clear();
-        for held in &heard {
-            if !facts.owners.contains(&held.owner) {
-                facts.owners.push(held.owner.clone());
+        facts.known = LocalData::Records;
+        facts.near_misses.clear();
+        for entry in &served {
+            if !facts.owners.contains(&entry.owner) {
+                facts.owners.push(entry.owner.clone());
             }
         }
         let before = self.layout.plugin(first.row.layer).to_owned();
-        facts.covered = hidden.next().map(|held| (held.owner.clone(), before));
-        facts.wildcard = (first.name != self.trace.asked).then(|| plain(&first.name));
+        facts.shadowed = hidden.next().map(|entry| (entry.owner.clone(), before));
+        facts.wildcard =
+            (first.name != self.trace.effective_name).then(|| display_name(&first.name));
     }
 
     /// What the client gets.
-    fn heard(&self) -> Heard {
-        let qtype = self.inquiry.qtype;
-        match &self.trace.ending {
-            Ending::Silence => Heard::Nothing,
-            Ending::Upstreams => Heard::Upstreams,
-            Ending::Response(message) => {
+    fn client_result(&self) -> ClientResult {
+        let qtype = self.trace_request.qtype;
+        match &self.trace.result {
+            TraceResult::NoResponse => ClientResult::NoResponse,
+            TraceResult::Upstreams => ClientResult::Upstreams,
+            TraceResult::Response(message) => {
                 let records = self.trace.answers().into_iter();
                 let asked = records.filter(|it| it.rtype == qtype || qtype == Rtype::ANY);
-                Heard::Response {
+                ClientResult::Response {
                     code: message.rcode().to_string(),
                     values: asked
                         .map(|record| record.value.trim_end_matches('.').to_owned())
@@ -277,7 +294,7 @@ impl Gathering<'_> {
     }
 
     /// What this server knows of the name.
-    fn known(&self) -> Known {
+    fn known(&self) -> LocalData {
         let local = &self.trace.local;
         // A stage before them may have answered, and whoever comes behind has not.
         let mut layers = local.layers.iter();
@@ -289,59 +306,59 @@ impl Gathering<'_> {
                 .and_then(|block| zones::answering(block, self.trace))
                 .is_some();
         match local.end.filter(|_| is_local && !is_in_zone) {
-            None => Known::Nothing,
-            Some(LocalEnd::Loop) => Known::Loop,
-            Some(LocalEnd::Answer | LocalEnd::Outside) => Known::Records,
-            Some(LocalEnd::NoData) => {
+            None => LocalData::Nothing,
+            Some(LocalTraceResult::Loop) => LocalData::Loop,
+            Some(LocalTraceResult::Answer | LocalTraceResult::External) => LocalData::Records,
+            Some(LocalTraceResult::NoData) => {
                 let rows = self
                     .served()
-                    .map(|held| shown(&held.row.rdata).0.to_owned());
+                    .map(|entry| type_and_value(&entry.row.rdata).0.to_owned());
                 let mut types: Vec<String> = rows.collect();
                 types.sort_unstable();
                 types.dedup();
-                Known::OtherTypes(types)
+                LocalData::OtherTypes(types)
             }
         }
     }
 
     /// The rows that are served of the layer that answers.
-    fn served(&self) -> impl Iterator<Item = &Held> {
+    fn served(&self) -> impl Iterator<Item = &AttributedRow> {
         let decider = self.trace.local.decider;
         let rows = self.rows.iter();
-        rows.filter(move |held| Some(held.row.layer) == decider && held.row.hidden.is_none())
+        rows.filter(move |entry| Some(entry.row.layer) == decider && entry.row.hidden.is_none())
     }
 
     /// Whether a row is of the type asked for, or an alias.
-    fn is_asked_for(&self, row: &Explanation) -> bool {
-        let (rtype, _) = shown(&row.rdata);
-        let qtype = self.trace.asked_type;
+    fn matches_qtype(&self, row: &RowExplanation) -> bool {
+        let (rtype, _) = type_and_value(&row.rdata);
+        let qtype = self.trace.effective_type;
         rtype == "CNAME" || qtype == Rtype::ANY || rtype == qtype.to_string()
     }
 
     /// Who says what is answered.
-    fn owners(&self) -> Vec<Owner> {
-        let mut owners: Vec<Owner> = Vec::new();
-        for held in self.served().filter(|held| self.is_asked_for(&held.row)) {
-            if !owners.contains(&held.owner) {
-                owners.push(held.owner.clone());
+    fn owners(&self) -> Vec<RecordOwner> {
+        let mut owners: Vec<RecordOwner> = Vec::new();
+        for entry in self.served().filter(|entry| self.matches_qtype(&entry.row)) {
+            if !owners.contains(&entry.owner) {
+                owners.push(entry.owner.clone());
             }
         }
         owners
     }
 
     /// Who says something else and is not heard, and which directive comes before.
-    fn covered(&self) -> Option<(Owner, String)> {
-        let answered: Vec<_> = self.served().map(|held| &held.row.rdata).collect();
+    fn shadowed(&self) -> Option<(RecordOwner, String)> {
+        let answered: Vec<_> = self.served().map(|entry| &entry.row.rdata).collect();
         let decider = self.trace.local.decider?;
         let block = self.block?;
-        let is_covered = |held: &&Held| {
-            let Explanation { layer, rdata, .. } = &held.row;
+        let is_shadowed = |entry: &&AttributedRow| {
+            let RowExplanation { layer, rdata, .. } = &entry.row;
             *layer != decider
-                && block.has(*layer)
-                && self.is_asked_for(&held.row)
+                && block.has_layer(*layer)
+                && self.matches_qtype(&entry.row)
                 && !answered.contains(&rdata)
         };
-        let covered = self.rows.iter().find(is_covered)?;
+        let covered = self.rows.iter().find(is_shadowed)?;
         Some((
             covered.owner.clone(),
             self.layout.plugin(decider).to_owned(),
@@ -351,38 +368,38 @@ impl Gathering<'_> {
     /// The wildcard that answers for the name.
     fn wildcard(&self) -> Option<String> {
         let first = self.served().next()?;
-        let is_other = first.name != self.trace.asked && first.name.is_wildcard();
-        is_other.then(|| plain(&first.name))
+        let is_other = first.name != self.trace.effective_name && first.name.is_wildcard();
+        is_other.then(|| display_name(&first.name))
     }
 
     /// Who almost has the name.
-    fn suspects(&self) -> Vec<Suspect> {
+    fn near_misses(&self) -> Vec<NearMiss> {
         let mut suspects = Vec::new();
-        for (layer, witness) in &self.witnesses.containers {
-            if let Some(why) = self.suspicion(*layer, witness) {
-                let owner = self.owner_of(witness);
-                suspects.push(Suspect { owner, why });
+        for (layer, container_match) in &self.source_matches.containers {
+            if let Some(why) = self.near_miss_reason(*layer, container_match) {
+                let owner = self.owner_of(container_match);
+                suspects.push(NearMiss { owner, why });
             }
         }
-        let is_mine = |layer: LayerId| self.block.is_some_and(|block| block.has(layer));
-        for (layer, line) in &self.witnesses.lines {
-            if let Some(fault) = line.fault.clone().filter(|_| is_mine(*layer)) {
-                suspects.push(Suspect {
-                    owner: self.witnesses.line_owner(*layer, line, self.host),
-                    why: Suspicion::BadLine { fault },
+        let is_mine = |layer: LayerId| self.block.is_some_and(|block| block.has_layer(layer));
+        for (layer, line) in &self.source_matches.lines {
+            if let Some(error) = line.error.clone().filter(|_| is_mine(*layer)) {
+                suspects.push(NearMiss {
+                    owner: self.source_matches.line_owner(*layer, line, self.host),
+                    why: NearMissReason::BadLine { error },
                 });
             }
         }
-        for held in self.rows.iter().filter(|held| !is_mine(held.row.layer)) {
+        for entry in self.rows.iter().filter(|entry| !is_mine(entry.row.layer)) {
             // Containers and services of this host are witnesses.
-            let is_witness =
-                held.owner.here && matches!(&*held.owner.kind, "container" | "service");
-            if !is_witness
-                && !suspects.iter().any(|it| it.owner == held.owner)
-                && let Some(why) = self.other_block(held.row.layer)
+            let is_local_container =
+                entry.owner.here && matches!(&*entry.owner.kind, "container" | "service");
+            if !is_local_container
+                && !suspects.iter().any(|it| it.owner == entry.owner)
+                && let Some(why) = self.other_block(entry.row.layer)
             {
-                let owner = held.owner.clone();
-                suspects.push(Suspect { owner, why });
+                let owner = entry.owner.clone();
+                suspects.push(NearMiss { owner, why });
             }
         }
         suspects.sort_by_cached_key(|it| (!it.why.is_in_read_label(), it.why.clone()));
@@ -390,77 +407,104 @@ impl Gathering<'_> {
     }
 
     /// That a layer is of another server block.
-    fn other_block(&self, layer: LayerId) -> Option<Suspicion> {
-        let other = self.layout.blocks.iter().find(|block| block.has(layer))?;
-        let told = Told {
-            name: plain(&other.zone),
+    fn other_block(&self, layer: LayerId) -> Option<NearMissReason> {
+        let other = self
+            .layout
+            .blocks
+            .iter()
+            .find(|block| block.has_layer(layer))?;
+        let config_ref = ConfigRef {
+            name: display_name(&other.zone),
             written: Some(other.written.clone()),
         };
         // A block for a longer zone is the way to exempt a name from a wildcard.
-        let asked = &self.trace.asked;
+        let asked = &self.trace.effective_name;
         let is_exempt = self.block.is_some()
             && other.encloses(asked)
             && !self
                 .rows
                 .iter()
-                .any(|held| other.has(held.row.layer) && held.name == *asked);
-        (!is_exempt).then_some(Suspicion::OtherBlock(told))
+                .any(|entry| other.has_layer(entry.row.layer) && entry.name == *asked);
+        (!is_exempt).then_some(NearMissReason::OtherBlock(config_ref))
     }
 
     /// The owner that a container or service is.
-    fn owner_of(&self, witness: &Witness) -> Owner {
-        let (id, name) = (Arc::clone(&witness.id), witness.container.as_str());
-        owner(&witness.kind.source("".into(), id, name.into()), self.host)
+    fn owner_of(&self, container_match: &ContainerMatch) -> RecordOwner {
+        let (id, name) = (
+            Arc::clone(&container_match.id),
+            container_match.container.as_str(),
+        );
+        owner(
+            &container_match.kind.source("".into(), id, name.into()),
+            self.host,
+        )
     }
 
     /// Why a publisher is not asked for the name, if it is not.
-    fn unwanted(&self) -> Fate {
-        let mislabeled = self.witnesses.containers.iter().find_map(|(_, witness)| {
-            let why = witness.unpublished.clone()?;
-            let owner = self.owner_of(witness).phrase();
-            Some(Fate::Mislabeled { owner, why })
-        });
+    fn unpublished_reason(&self) -> PublishState {
+        let mislabeled = self
+            .source_matches
+            .containers
+            .iter()
+            .find_map(|(_, container_match)| {
+                let why = container_match.unpublished.clone()?;
+                let owner = self.owner_of(container_match).phrase();
+                Some(PublishState::Mislabeled { owner, why })
+            });
         match mislabeled {
-            Some(fate) => fate,
-            None if kubernetes::replaces_docker(self.layout) => Fate::Unannotated,
-            None => Fate::Unwanted,
+            Some(state) => state,
+            None if kubernetes::replaces_docker(self.layout) => PublishState::Unannotated,
+            None => PublishState::Unwanted,
         }
     }
 
     /// Why a container has the name almost that a source with that layer sees.
-    fn suspicion(&self, layer: LayerId, witness: &Witness) -> Option<Suspicion> {
-        let is_mine = self.block.is_some_and(|block| block.has(layer));
-        let docker = || self.block.and_then(|block| block.place("docker-cluster"));
-        Some(match &witness.reason {
-            Reason::Served(_) if !is_mine => self.other_block(layer)?,
+    fn near_miss_reason(
+        &self,
+        layer: LayerId,
+        container_match: &ContainerMatch,
+    ) -> Option<NearMissReason> {
+        let is_mine = self.block.is_some_and(|block| block.has_layer(layer));
+        let docker = || {
+            self.block
+                .and_then(|block| block.directive_location("docker-cluster"))
+        };
+        Some(match &container_match.reason {
+            MatchReason::Served(_) if !is_mine => self.other_block(layer)?,
             _ if !is_mine => return None,
-            Reason::Served(_) | Reason::VariablesNotRead | Reason::ServicesNotRead => return None,
-            Reason::Stopped => Suspicion::Stopped,
-            Reason::Unhealthy => Suspicion::Unhealthy,
-            Reason::NoAddress => Suspicion::NoAddress,
-            Reason::RuleNotRead => Suspicion::RuleNotRead { written: docker()? },
-            Reason::NotSelected(labels) => Suspicion::NotSelected {
+            MatchReason::Served(_)
+            | MatchReason::VariablesNotRead
+            | MatchReason::ServicesNotRead => return None,
+            MatchReason::Stopped => NearMissReason::Stopped,
+            MatchReason::Unhealthy => NearMissReason::Unhealthy,
+            MatchReason::NoAddress => NearMissReason::NoAddress,
+            MatchReason::RuleNotRead => NearMissReason::RuleNotRead { written: docker()? },
+            MatchReason::NotSelected(labels) => NearMissReason::NotSelected {
                 written: docker()?,
                 labels: labels.clone(),
             },
-            Reason::NotAllowed { why, remedy } => Suspicion::LeftOut {
+            MatchReason::NotAllowed { why, remedy } => NearMissReason::LeftOut {
                 cause: "not_allowed",
                 why: why.clone(),
                 remedy,
             },
-            Reason::BadName(text) => Suspicion::BadName { text: text.clone() },
-            Reason::WrongLabel(label, _) if label == "VIRTUAL_HOST" => Suspicion::LeftOut {
-                cause: "wrong_label",
-                why: "its VIRTUAL_HOST is a label".to_owned(),
-                remedy: "Make VIRTUAL_HOST an environment variable, which names_of nginx-proxy \
+            MatchReason::BadName(text) => NearMissReason::BadName { text: text.clone() },
+            MatchReason::WrongLabel(label, _) if label == "VIRTUAL_HOST" => {
+                NearMissReason::LeftOut {
+                    cause: "wrong_label",
+                    why: "its VIRTUAL_HOST is a label".to_owned(),
+                    remedy: "Make VIRTUAL_HOST an environment variable, which names_of nginx-proxy \
                          reads.",
-            },
-            Reason::WrongLabel(label, right) if label.starts_with("external-dns.io/hostname") => {
-                Suspicion::OnlyPublished {
+                }
+            }
+            MatchReason::WrongLabel(label, right)
+                if label.starts_with("external-dns.io/hostname") =>
+            {
+                NearMissReason::OnlyPublished {
                     right: right.clone(),
                 }
             }
-            Reason::WrongLabel(label, right) => Suspicion::WrongLabel {
+            MatchReason::WrongLabel(label, right) => NearMissReason::WrongLabel {
                 label: label.clone(),
                 right: right.clone(),
             },
@@ -468,21 +512,28 @@ impl Gathering<'_> {
     }
 
     /// Looks for who had the name, and for names that are like it.
-    async fn look_around(&self, survey: Survey, facts: &mut Facts) {
-        let name = self.trace.asked.clone();
-        facts.gone = self.shared.builder.turnover().gone(&name).map(|dated| {
-            let source = &dated.change.source;
-            Gone {
-                owner: owner(source, self.host),
-                ago: since(dated.time),
-                is_member_away: is_away(self.shared, source),
-            }
-        });
-        let looked = tokio::task::spawn_blocking(move || around(&name, &survey));
-        if let Ok((close, has_siblings)) = looked.await {
-            facts.close = close;
-            let away = self.block.and_then(|block| self.layout.docker_away(block));
-            facts.docker_away = away.filter(|_| has_siblings).map(since);
+    async fn add_history_and_similar_names(&self, listing: RowListing, facts: &mut QueryFacts) {
+        let name = self.trace.effective_name.clone();
+        facts.former_owner = self
+            .shared
+            .builder
+            .change_log()
+            .last_removal(&name)
+            .map(|entry| {
+                let source = &entry.change.source;
+                FormerOwner {
+                    owner: owner(source, self.host),
+                    ago: elapsed_since(entry.time),
+                    is_member_away: is_member_unreachable(self.shared, source),
+                }
+            });
+        let similar = tokio::task::spawn_blocking(move || similar_names(&name, &listing));
+        if let Ok((close, has_siblings)) = similar.await {
+            facts.similar = close;
+            let away = self
+                .block
+                .and_then(|block| self.layout.docker_unreachable_since(block));
+            facts.docker_away = away.filter(|_| has_siblings).map(elapsed_since);
         }
     }
 }

@@ -1,40 +1,42 @@
 //! Whether all is well, and the figures that go with it.
 
-use portolan_cluster::Member;
-use portolan_console::{Overview, Status};
-use portolan_forward::UpstreamState;
-use portolan_table::{Census, Origin};
-use portolan_telemetry::readiness::Status as Readiness;
+use portolan_cluster::MemberStatus;
+use portolan_console::{ServerStatus, StatusOverview};
+use portolan_forward::UpstreamStatus;
+use portolan_table::{NameCounts, SourceGroup};
+use portolan_telemetry::readiness::ReadinessStatus as Readiness;
 
 use super::series::series;
-use super::traffic::Traffic;
+use super::traffic::TrafficHistory;
 use super::upstreams::upstreams;
-use super::{Console, problems, since, stamp};
+use super::{Console, elapsed_since, format_timestamp, problems};
 use crate::version;
 
 // === impl Console ===
 
 impl Console {
     /// Whether all is well.
-    pub(super) async fn status(&self) -> Status {
-        self.state().await.0
+    pub(super) async fn status(&self) -> ServerStatus {
+        self.status_with_details().await.0
     }
 
     /// Whether all is well, and what that is made of.
-    pub(super) async fn state(&self) -> (Status, Census, Vec<UpstreamState>) {
+    pub(super) async fn status_with_details(
+        &self,
+    ) -> (ServerStatus, NameCounts, Vec<UpstreamStatus>) {
         let shared = &self.0;
-        let layout = shared.at_work.load().clone();
-        let (census, figures) = shared.builder.census().await;
-        let origins = || census.origins.keys();
+        let layout = shared.active_config.load().clone();
+        let (name_counts, stats) = shared.builder.counts().await;
+        let origins = || name_counts.origins.keys();
         let members = shared.clusters.members();
         let (minute, span) = shared.traffic.last_minute();
         let upstreams = upstreams(&layout).into_iter();
-        let upstreams: Vec<UpstreamState> = upstreams.map(|(upstream, _)| upstream).collect();
+        let upstreams: Vec<UpstreamStatus> = upstreams.map(|(upstream, _)| upstream).collect();
         let has_docker = layout.has_docker();
         let away = layout
             .blocks
             .iter()
-            .find_map(|block| layout.docker_away(block));
+            .find_map(|block| layout.docker_unreachable_since(block));
         let readiness = shared.readiness.status();
         let [entries, octets, memory] = &self.series(&[
             "coredns_cache_entries",
@@ -42,40 +44,40 @@ impl Console {
             "process_resident_memory_bytes",
         ]);
         let sum = |series: &[(String, u64)]| series.iter().map(|(_, value)| value).sum();
-        let unheard = || upstreams.iter().filter(|it| it.round_trip.is_none());
-        let overview = Overview {
+        let unanswered = || upstreams.iter().filter(|it| it.round_trip.is_none());
+        let overview = StatusOverview {
             is_stopping: readiness == Readiness::ShuttingDown,
             is_starting: matches!(readiness, Readiness::Unready(_)) && away.is_none(),
             problems: problems::all(),
-            names: census.names,
+            names: name_counts.names,
             files: origins()
-                .filter(|it| matches!(it, Origin::HostsFile(_) | Origin::TraefikFile(_)))
+                .filter(|it| matches!(it, SourceGroup::HostsFile(_) | SourceGroup::TraefikFile(_)))
                 .count(),
             hosts: origins()
-                .filter(|it| matches!(it, Origin::Engine(_) | Origin::Member(_)))
+                .filter(|it| matches!(it, SourceGroup::Engine(_) | SourceGroup::Member(_)))
                 .count(),
             clusters: origins()
-                .filter(|it| matches!(it, Origin::Kubernetes(_)))
+                .filter(|it| matches!(it, SourceGroup::Kubernetes(_)))
                 .count(),
-            has_inline_names: census.origins.contains_key(&Origin::Inline),
+            has_inline_names: name_counts.origins.contains_key(&SourceGroup::Inline),
             zones: layout.blocks.iter().map(|it| it.zones.all().len()).sum(),
             is_publishing: !shared.publishers.summaries().is_empty(),
             upstreams: upstreams.len(),
-            unheard_upstreams: unheard().count(),
-            has_asked_in_vain: unheard().any(|it| it.last_failure.is_some()),
+            unconfirmed_upstreams: unanswered().count(),
+            has_unanswered_queries: unanswered().any(|it| it.last_failure.is_some()),
             label: layout.label(),
         };
-        let is_away = |member: &&Member| matches!(&*member.state, "failed" | "silent");
+        let is_away = |member: &&MemberStatus| matches!(&*member.state, "failed" | "silent");
         let members_away = members.iter().filter(is_away).count();
         let docker = if away.is_some() { "away" } else { "connected" };
-        let mut status = Status {
+        let mut status = ServerStatus {
             version: version::VERSION.to_owned(),
             host: self.host(),
-            uptime_s: since(shared.started).as_secs(),
+            uptime_s: elapsed_since(shared.started).as_secs(),
             ready: readiness == Readiness::Ready,
-            names: census.names,
-            rows: figures.rows,
-            hidden: figures.hidden,
+            names: name_counts.names,
+            rows: stats.rows,
+            hidden: stats.hidden,
             docker: has_docker.then(|| docker.to_owned()),
             members: (!members.is_empty()).then_some(members.len()),
             members_away: (!members.is_empty()).then_some(members_away),
@@ -84,11 +86,11 @@ impl Console {
             cache_entries: sum(entries),
             cache_bytes: sum(octets),
             memory_bytes: memory.first().map(|(_, octets)| *octets),
-            loaded: layout.loaded.map(stamp),
+            loaded: layout.loaded.map(format_timestamp),
             ..overview.into_status()
         };
-        Traffic::tell(&minute, span, &mut status);
-        (status, census, upstreams)
+        TrafficHistory::fill_status(&minute, span, &mut status);
+        (status, name_counts, upstreams)
     }
 
     /// The series of some families: see [`series`].

@@ -2,33 +2,37 @@
 
 use portolan_console::ZoneState;
 use portolan_proto::{Name, Rdata, RrsetRef, Rtype};
-use portolan_table::{Explanation, Reason, Snapshot};
+use portolan_table::{HiddenReason, RowExplanation, TableSnapshot};
 use portolan_zone::Zone;
 
 use super::zones::state_at;
-use crate::at_work::{BlockAtWork, Layout};
-use crate::zones_at_work::ZoneAtWork;
+use crate::active_config::{ActiveBlock, ConfigLayout};
+use crate::active_zones::ActiveZone;
 
 pub(super) const NOT_ASKED: &str = "not_asked";
 pub(super) const EARLIER_STAGE: &str = "earlier_stage";
 
 /// The rows of one name in the record table.
 #[derive(Clone, Copy)]
-pub(super) struct Rows<'a> {
-    pub(super) snapshot: &'a Snapshot,
+pub(super) struct RowsOfName<'a> {
+    pub(super) snapshot: &'a TableSnapshot,
     pub(super) owner: &'a Name,
-    pub(super) all: &'a [Explanation],
+    pub(super) all: &'a [RowExplanation],
 }
 
 // === impl Rows ===
 
-impl Rows<'_> {
+impl RowsOfName<'_> {
     /// Returns why no server block answers with a row.
-    pub(super) fn everywhere(self, layout: &Layout, row: &Explanation) -> Option<&'static str> {
+    pub(super) fn for_all_blocks(
+        self,
+        layout: &ConfigLayout,
+        row: &RowExplanation,
+    ) -> Option<&'static str> {
         let mut blocks = layout
             .blocks
             .iter()
-            .filter(|it| it.has(row.layer))
+            .filter(|it| it.has_layer(row.layer))
             .peekable();
         if row.hidden.is_some() || blocks.peek().is_none() {
             return in_layer(row);
@@ -43,13 +47,13 @@ impl Rows<'_> {
     /// or a name below it if it is a wildcard.
     pub(super) fn for_query(
         self,
-        block: &BlockAtWork,
+        block: &ActiveBlock,
         qname: &Name,
-        row: &Explanation,
+        row: &RowExplanation,
     ) -> Option<&'static str> {
         let rtype = row.rdata.rtype();
         let running = block.running()?;
-        if row.hidden.is_some() || !block.has(row.layer) {
+        if row.hidden.is_some() || !block.has_layer(row.layer) {
             return in_layer(row);
         }
         if !running.searches(row.layer, qname, rtype) {
@@ -59,7 +63,7 @@ impl Rows<'_> {
             return Some(EARLIER_STAGE);
         }
         let is_owner = qname == self.owner;
-        if let Some(zone) = block.zones.around(qname)
+        if let Some(zone) = block.zones.enclosing(qname)
             && (is_owner || running.answers_from_zone(qname, rtype))
         {
             return self.in_zone(block, &zone, row);
@@ -76,9 +80,9 @@ impl Rows<'_> {
     /// Returns why a zone, which has merged the rows of its names, does not contain a row.
     fn in_zone(
         self,
-        block: &BlockAtWork,
-        zone: &ZoneAtWork,
-        row: &Explanation,
+        block: &ActiveBlock,
+        zone: &ActiveZone,
+        row: &RowExplanation,
     ) -> Option<&'static str> {
         let Ok(content) = &zone.content else {
             return Some("zone_missing");
@@ -88,8 +92,10 @@ impl Rows<'_> {
         match state_at(zone, self.owner) {
             ZoneState::Delegated(_) => Some("delegated"),
             ZoneState::Signed => Some("signed_zone"),
-            _ if has(content, self.owner, &row.rdata) => None,
-            _ if earlier.any(|other| has(content, self.owner, &other.rdata)) => Some(EARLIER_STAGE),
+            _ if zone_contains(content, self.owner, &row.rdata) => None,
+            _ if earlier.any(|other| zone_contains(content, self.owner, &other.rdata)) => {
+                Some(EARLIER_STAGE)
+            }
             _ => Some("zone_data"),
         }
     }
@@ -97,7 +103,7 @@ impl Rows<'_> {
 
 /// Returns why none of `blocks` answers with an RRset that their zone at `apex` contains.
 pub(super) fn of_zone_record(
-    blocks: &[&BlockAtWork],
+    blocks: &[&ActiveBlock],
     apex: &Name,
     owner: &Name,
     rtype: Rtype,
@@ -111,23 +117,24 @@ pub(super) fn of_zone_record(
             if block.running()?.intercepts(qname, rtype) {
                 return Some(EARLIER_STAGE);
             }
-            (block.zones.served.now().apex_of(qname) != Some(apex)).then_some("zone_data")
+            (block.zones.served.current().apex_of(qname) != Some(apex)).then_some("zone_data")
         })
     }))
 }
 
 /// Returns why a block answers no query with a record, given the reason for one query name.
 fn for_any_query(
-    block: &BlockAtWork,
+    block: &ActiveBlock,
     owner: &Name,
     rtype: Rtype,
     reason: impl Fn(&Name) -> Option<&'static str>,
 ) -> Option<&'static str> {
     // A zone goes to secondaries as a whole.
-    let is_transferred =
-        |qname: &Name| block.place("transfer").is_some() && block.zones.around(qname).is_some();
+    let is_transferred = |qname: &Name| {
+        block.directive_location("transfer").is_some() && block.zones.enclosing(qname).is_some()
+    };
     combined(block.samples(owner).iter().map(|qname| {
-        match block.is_asked(qname, rtype) || is_transferred(qname) {
+        match block.is_looked_up(qname, rtype) || is_transferred(qname) {
             true => reason(qname),
             false => Some(NOT_ASKED),
         }
@@ -147,20 +154,20 @@ fn combined(reasons: impl Iterator<Item = Option<&'static str>>) -> Option<&'sta
 }
 
 /// Why a row is hidden by others of its own layer.
-fn in_layer(row: &Explanation) -> Option<&'static str> {
+fn in_layer(row: &RowExplanation) -> Option<&'static str> {
     row.hidden.map(|reason| match reason {
-        Reason::CnameBesideOtherData => "beside_other_data",
-        Reason::SeveralCnames => "several_aliases",
-        Reason::Down => "check_fails",
-        Reason::NoAddress => "no_address",
-        Reason::RrsetFull => "too_many",
+        HiddenReason::CnameBesideOtherData => "beside_other_data",
+        HiddenReason::SeveralCnames => "several_aliases",
+        HiddenReason::Down => "check_fails",
+        HiddenReason::NoAddress => "no_address",
+        HiddenReason::RrsetFull => "too_many",
         // What else there may be is about containers that do not run.
         _ => "down",
     })
 }
 
 /// Whether a zone has a record.
-fn has(zone: &Zone, name: &Name, value: &Rdata) -> bool {
+fn zone_contains(zone: &Zone, name: &Name, value: &Rdata) -> bool {
     contains(zone.rrset(name, value.rtype()), value)
 }
 

@@ -2,89 +2,97 @@
 
 use std::sync::Arc;
 
-use portolan_console::{Facts, Heard, Known, KubernetesTrouble, SourceItem, Suspect, Suspicion};
-use portolan_kubernetes::{Config, Handle, Reason, Trouble};
+use portolan_console::{
+    ClientResult, KubernetesFailure, LocalData, NearMiss, NearMissReason, QueryFacts, SourceItem,
+};
+use portolan_kubernetes::{
+    KubernetesConfig, KubernetesHandle, KubernetesSourceError, OmissionReason,
+};
 use portolan_proto::Rcode;
-use portolan_server::Trace;
-use portolan_table::{Census, Origin};
+use portolan_server::QueryTrace;
+use portolan_table::{NameCounts, SourceGroup};
 
 use super::owner::owner;
-use crate::at_work::{BlockAtWork, Layout};
+use crate::active_config::{ActiveBlock, ConfigLayout};
 
 /// Adds the objects that have the name of a question and give it no record.
-pub(super) fn add_facts(layout: &Layout, block: &BlockAtWork, trace: &Trace, facts: &mut Facts) {
-    let (name, mut published) = (&trace.asked, Vec::new());
+pub(super) fn add_facts(
+    layout: &ConfigLayout,
+    block: &ActiveBlock,
+    trace: &QueryTrace,
+    facts: &mut QueryFacts,
+) {
+    let (name, mut published) = (&trace.effective_name, Vec::new());
     for source in &layout.sources {
-        let Some(handle) = source.tellers.kubernetes() else {
+        let Some(handle) = source.inspector.kubernetes() else {
             continue;
         };
         let config = handle.config();
-        if !config.covers(name) || !config.publish_only && !block.has(source.layer) {
+        if !config.covers(name) || !config.publish_only && !block.has_layer(source.layer) {
             continue;
         }
         if !config.publish_only {
             add_held(handle, facts);
-            facts.unread.extend(scope(config));
+            facts.unread.extend(describe_scope(config));
             facts.awaits_kubernetes |=
                 handle.awaits(&name.into()) && trace.rcode() == Some(Rcode::SERVFAIL);
-            facts.kubernetes = facts
-                .kubernetes
-                .take()
-                .or_else(|| troubles_of(handle).next());
+            facts.kubernetes = facts.kubernetes.take().or_else(|| errors_of(handle).next());
         }
-        for (source, omission) in handle.about(name) {
+        for (source, omission) in handle.omissions_for(name) {
             let (cause, remedy) = (omission.reason.label(), omission.remedy);
             let (list, why) = match omission.reason {
-                Reason::OnlyPublished if facts.known != Known::Nothing => continue,
-                Reason::OnlyPublished => (&mut published, omission.why.into_owned()),
+                OmissionReason::OnlyPublished if facts.known != LocalData::Nothing => continue,
+                OmissionReason::OnlyPublished => (&mut published, omission.why.into_owned()),
                 _ if config.publish_only => (
                     &mut published,
                     format!("it is not published: {}", omission.why),
                 ),
-                _ => (&mut facts.suspects, omission.why.into_owned()),
+                _ => (&mut facts.near_misses, omission.why.into_owned()),
             };
-            list.push(Suspect {
+            list.push(NearMiss {
                 owner: owner(&source, ""),
-                why: Suspicion::LeftOut { cause, why, remedy },
+                why: NearMissReason::LeftOut { cause, why, remedy },
             });
         }
     }
-    facts.suspects.append(&mut published);
+    facts.near_misses.append(&mut published);
 }
 
 /// Whether names come from Kubernetes, and from no engine.
-pub(super) fn replaces_docker(layout: &Layout) -> bool {
+pub(super) fn replaces_docker(layout: &ConfigLayout) -> bool {
     !layout.has_docker() && handles(layout).next().is_some()
 }
 
 /// What keeps clusters from being followed, each once.
-fn troubles(layout: &Layout) -> Vec<KubernetesTrouble> {
-    let mut all: Vec<KubernetesTrouble> = Vec::new();
-    for trouble in handles(layout).flat_map(|it| troubles_of(it)) {
+fn source_errors(layout: &ConfigLayout) -> Vec<KubernetesFailure> {
+    let mut all: Vec<KubernetesFailure> = Vec::new();
+    for error in handles(layout).flat_map(|it| errors_of(it)) {
         if !all
             .iter()
-            .any(|it| it.cluster == trouble.cluster && it.forbidden == trouble.forbidden)
+            .any(|it| it.cluster == error.cluster && it.forbidden == error.forbidden)
         {
-            all.push(trouble);
+            all.push(error);
         }
     }
     all
 }
 
 /// The clusters as sources of names.
-pub(super) fn sources(layout: &Layout, census: &Census) -> Vec<SourceItem> {
-    let (troubles, mut items) = (troubles(layout), Vec::<SourceItem>::new());
+pub(super) fn sources(layout: &ConfigLayout, name_counts: &NameCounts) -> Vec<SourceItem> {
+    let (errors, mut items) = (source_errors(layout), Vec::<SourceItem>::new());
     for cluster in handles(layout).map(|it| it.cluster()) {
         if items.iter().any(|it| *it.name == **cluster) {
             continue;
         }
-        let trouble = troubles.iter().find(|it| *it.cluster == **cluster);
-        let (state, problem) = match trouble.map(|it| it.forbidden) {
+        let error = errors.iter().find(|it| *it.cluster == **cluster);
+        let (state, problem) = match error.map(|it| it.forbidden) {
             None => ("connected", None),
             Some(Some(kind)) => ("connected", Some(format!("forbids listing {kind}"))),
             Some(None) => ("away", Some("does not answer".to_owned())),
         };
-        let names = census.origins.get(&Origin::Kubernetes(Arc::clone(cluster)));
+        let names = name_counts
+            .origins
+            .get(&SourceGroup::Kubernetes(Arc::clone(cluster)));
         items.push(SourceItem {
             kind: "kubernetes".to_owned(),
             name: cluster.to_string(),
@@ -98,12 +106,15 @@ pub(super) fn sources(layout: &Layout, census: &Census) -> Vec<SourceItem> {
 }
 
 /// Adds the owners of an answer that have lost its addresses.
-fn add_held(handle: &Handle, facts: &mut Facts) {
+fn add_held(handle: &KubernetesHandle, facts: &mut QueryFacts) {
     let mut values = facts.aliases.clone();
-    if let Heard::Response { values: heard, .. } = &facts.heard {
-        values.extend_from_slice(heard);
+    if let ClientResult::Response {
+        values: answered, ..
+    } = &facts.result
+    {
+        values.extend_from_slice(answered);
     }
-    for (source, left) in handle.held(&values) {
+    for (source, left) in handle.address_holds(&values) {
         let owner = owner(&source, "");
         if facts.owners.contains(&owner) && facts.held.iter().all(|(it, _)| *it != owner) {
             facts.held.push((owner, left));
@@ -112,7 +123,7 @@ fn add_held(handle: &Handle, facts: &mut Facts) {
 }
 
 /// Which objects a directive lists, if it was told.
-fn scope(config: &Config) -> Option<String> {
+fn describe_scope(config: &KubernetesConfig) -> Option<String> {
     let mut limits = Vec::new();
     if let Some(kinds) = &config.resources {
         let kinds: Vec<_> = kinds.iter().map(|it| it.name()).collect();
@@ -125,21 +136,23 @@ fn scope(config: &Config) -> Option<String> {
 }
 
 /// The sources of all `k8s_gateway` directives.
-fn handles(layout: &Layout) -> impl Iterator<Item = &Arc<Handle>> {
+fn handles(layout: &ConfigLayout) -> impl Iterator<Item = &Arc<KubernetesHandle>> {
     layout
         .sources
         .iter()
-        .filter_map(|it| it.tellers.kubernetes())
+        .filter_map(|it| it.inspector.kubernetes())
 }
 
 /// What keeps one source from following its cluster.
-fn troubles_of(handle: &Handle) -> impl Iterator<Item = KubernetesTrouble> {
-    handle.troubles().into_iter().map(|trouble| {
-        let (forbidden, detail) = match trouble {
-            Trouble::Away(error, hint) => (None, format!("{hint} ({error:.160})")),
-            Trouble::Forbidden(kind) => (Some(kind.name()), kind.rule()),
+fn errors_of(handle: &KubernetesHandle) -> impl Iterator<Item = KubernetesFailure> {
+    handle.errors().into_iter().map(|source_error| {
+        let (forbidden, detail) = match source_error {
+            KubernetesSourceError::Unreachable(error, hint) => {
+                (None, format!("{hint} ({error:.160})"))
+            }
+            KubernetesSourceError::Forbidden(kind) => (Some(kind.name()), kind.rule()),
         };
-        KubernetesTrouble {
+        KubernetesFailure {
             cluster: handle.cluster().to_string(),
             forbidden,
             detail,

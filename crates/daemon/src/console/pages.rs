@@ -3,138 +3,142 @@
 use std::collections::BTreeMap;
 
 use portolan_console::{
-    ChangeLine, Home, MAX_CHANGES, Owner, Port, UpstreamLine, age, count, explain_page, home_page,
-    records_page,
+    ChangeLine, ChartMarker, HomePageData, MAX_CHANGES, RecordOwner, UpstreamLine, age, count,
+    explain_page, home_page, records_page,
 };
-use portolan_forward::UpstreamState;
-use portolan_table::{Census, Origin};
-use portolan_telemetry::admin::{Request, Response};
+use portolan_forward::UpstreamStatus;
+use portolan_table::{NameCounts, SourceGroup};
+use portolan_telemetry::admin::{AdminRequest, AdminResponse};
 
-use super::members::is_away;
+use super::members::is_member_unreachable;
 use super::owner::owner;
-use super::parameters::Fault;
-use super::traffic::SPAN;
-use super::upstreams::answers;
-use super::{Console, is_host, parameters, plain, since, zones};
+use super::parameters::ParameterError;
+use super::traffic::CHART_SPAN;
+use super::upstreams::describe_state;
+use super::{Console, display_name, elapsed_since, is_forward_name, parameters, zones};
 
 /// How many changes are drawn.
-const PORTS: usize = 64;
+const MAX_MARKERS: usize = 64;
 
 /// How many files and zones have a line of their own.
-const MAX_PLACES: usize = 12;
+const MAX_SOURCE_LINES: usize = 12;
 
 // === impl Console ===
 
 impl Console {
     /// The first page.
-    pub(super) async fn home_page(&self) -> Response {
-        let (status, census, upstreams) = self.state().await;
+    pub(super) async fn home_page(&self) -> AdminResponse {
+        let (status, name_counts, upstreams) = self.status_with_details().await;
         let host = &status.host;
-        let turnover = self.0.builder.turnover().last_of(PORTS, is_host);
-        let mut home = Home {
-            label: self.0.at_work.load().label(),
+        let changes = self
+            .0
+            .builder
+            .change_log()
+            .last_matching(MAX_MARKERS, is_forward_name);
+        let mut home = HomePageData {
+            label: self.0.active_config.load().label(),
             samples: self.0.traffic.samples(),
-            places: self.places(&census),
-            names_by_source: census.origins.values().sum(),
+            sources: self.source_lines(&name_counts),
+            names_by_source: name_counts.origins.values().sum(),
             has_zones: self
                 .0
-                .at_work
+                .active_config
                 .load()
                 .blocks
                 .iter()
                 .any(|it| !it.zones.all().is_empty()),
-            upstreams: upstreams.iter().map(line).collect(),
+            upstreams: upstreams.iter().map(upstream_line).collect(),
             publishing: self.0.publishers.summaries(),
-            ..Home::default()
+            ..HomePageData::default()
         };
-        for dated in turnover {
-            let name = plain(&dated.change.name);
-            let ago = since(dated.time);
-            let came = dated.change.came;
-            home.ports.push(Port {
-                at: 1.0 - ago.as_secs_f64() / SPAN.as_secs_f64(),
+        for entry in changes {
+            let name = display_name(&entry.change.name);
+            let ago = elapsed_since(entry.time);
+            let is_added = entry.change.is_added;
+            home.markers.push(ChartMarker {
+                at: 1.0 - ago.as_secs_f64() / CHART_SPAN.as_secs_f64(),
                 label: name.split('.').next().unwrap_or_default().to_owned(),
-                came,
+                is_added,
             });
             if home.changes.len() >= MAX_CHANGES {
                 continue;
             }
             // The page is about hosts: this one has a name as well.
-            let owner = Owner {
+            let owner = RecordOwner {
                 here: false,
-                ..owner(&dated.change.source, host)
+                ..owner(&entry.change.source, host)
             };
-            let who = match came {
+            let who = match is_added {
                 true => owner.phrase(),
-                false if is_away(&self.0, &dated.change.source) => {
+                false if is_member_unreachable(&self.0, &entry.change.source) => {
                     format!("{} is unreachable", owner.host)
                 }
                 false if owner.kind == "container" => "container stopped".to_owned(),
                 false => "removed".to_owned(),
             };
             home.changes
-                .push(ChangeLine::new(&name, came, who, age(ago)));
+                .push(ChangeLine::new(&name, is_added, who, age(ago)));
         }
-        Response::Page(home_page(&status, &home))
+        AdminResponse::Page(home_page(&status, &home))
     }
 
     /// The page of an explanation; the first one if there is no question.
-    pub(super) async fn explain_page(&self, request: &Request) -> Response {
+    pub(super) async fn explain_page(&self, request: &AdminRequest) -> AdminResponse {
         match self.explain(request).await {
-            Ok(told) => Response::Page(explain_page(&self.host(), &told)),
-            Err(Fault { detail, .. }) => Response::BadRequest(detail),
+            Ok(explanation) => AdminResponse::Page(explain_page(&self.host(), &explanation)),
+            Err(ParameterError { detail, .. }) => AdminResponse::BadRequest(detail),
         }
     }
 
     /// The page of a list of records.
-    pub(super) async fn records_page(&self, request: &Request) -> Response {
-        let mut filter = match parameters::records(&request.query) {
+    pub(super) async fn records_page(&self, request: &AdminRequest) -> AdminResponse {
+        let mut filter = match parameters::record_filter(&request.query) {
             Ok(filter) => filter,
-            Err(Fault { detail, .. }) => return Response::BadRequest(detail),
+            Err(ParameterError { detail, .. }) => return AdminResponse::BadRequest(detail),
         };
         // Whoever wants to see them says so: there may be more of them than of names.
         filter.is_forward_only = filter.text.is_none() && filter.rtype.is_none();
         let text = filter.text.clone().unwrap_or_default();
         let rtype = filter.rtype.clone().unwrap_or_default();
         let list = self.records(filter).await;
-        Response::Page(records_page(&self.host(), &list, &text, &rtype))
+        AdminResponse::Page(records_page(&self.host(), &list, &text, &rtype))
     }
 
     /// Where names come from: this host first, then other members, then files.
-    fn places(&self, census: &Census) -> Vec<(String, String)> {
+    fn source_lines(&self, name_counts: &NameCounts) -> Vec<(String, String)> {
         let mut here = 0;
         let mut elsewhere: BTreeMap<&str, usize> = BTreeMap::new();
         let mut others = Vec::new();
-        for (origin, names) in &census.origins {
-            let mut add = |place: &str| others.push((place.to_owned(), count(*names, "name")));
+        for (origin, names) in &name_counts.origins {
+            let mut add = |label: &str| others.push((label.to_owned(), count(*names, "name")));
             match origin {
-                Origin::Engine(_) => here += names,
-                Origin::Member(id) => *elsewhere.entry(id).or_default() += names,
-                Origin::HostsFile(path) => add(&format!("File {path}")),
-                Origin::TraefikFile(path) => add(&format!(
+                SourceGroup::Engine(_) => here += names,
+                SourceGroup::Member(id) => *elsewhere.entry(id).or_default() += names,
+                SourceGroup::HostsFile(path) => add(&format!("File {path}")),
+                SourceGroup::TraefikFile(path) => add(&format!(
                     "Traefik file {}",
                     path.rsplit('/').next().unwrap_or(path)
                 )),
-                Origin::Kubernetes(cluster) => add(&format!("Kubernetes ({cluster})")),
-                Origin::Inline => add("Configuration"),
+                SourceGroup::Kubernetes(cluster) => add(&format!("Kubernetes ({cluster})")),
+                SourceGroup::Inline => add("Configuration"),
             }
         }
         others.sort_unstable();
-        let layout = self.0.at_work.load();
+        let layout = self.0.active_config.load();
         others.extend(zones::all(&layout).iter().map(|zone| {
-            let told = zone
+            let summary = zone
                 .state
-                .fault()
+                .unavailable_reason()
                 .map_or_else(|| count(zone.records, "record"), str::to_owned);
-            (format!("Zone {}", zone.apex), told)
+            (format!("Zone {}", zone.apex), summary)
         }));
-        if others.len() > MAX_PLACES {
-            let more = others.split_off(MAX_PLACES - 1).len();
+        if others.len() > MAX_SOURCE_LINES {
+            let more = others.split_off(MAX_SOURCE_LINES - 1).len();
             others.push((count(more, "more source"), String::new()));
         }
         let mut members: BTreeMap<String, String> = BTreeMap::new();
         for member in self.0.clusters.members() {
-            let told = match &*member.state {
+            let summary = match &*member.state {
                 "self" => continue,
                 "failed" | "silent" => match self.withdrawn(&member.id) {
                     Some((names, _)) => format!("unreachable, {} removed", count(names, "name")),
@@ -142,19 +146,21 @@ impl Console {
                 },
                 _ => count(elsewhere.get(&*member.id).copied().unwrap_or(0), "name"),
             };
-            members.insert(format!("Member {}", member.name), told);
+            members.insert(format!("Member {}", member.name), summary);
         }
-        let away = layout.engines().find_map(|engine| *engine.away.borrow());
+        let away = layout
+            .engines()
+            .find_map(|engine| *engine.unreachable_since.borrow());
         let own = (here > 0).then(|| {
             let here = count(here, "name");
             let known = match away {
-                Some(time) => format!("{here}, as of {} ago", age(since(time))),
+                Some(time) => format!("{here}, as of {} ago", age(elapsed_since(time))),
                 None => here,
             };
-            let engines = census
+            let engines = name_counts
                 .origins
                 .keys()
-                .filter(|it| matches!(it, Origin::Engine(_)));
+                .filter(|it| matches!(it, SourceGroup::Engine(_)));
             match engines.count() {
                 1 => ("Containers".to_owned(), known),
                 hosts => (format!("Containers on {hosts} hosts"), known),
@@ -165,7 +171,7 @@ impl Console {
 }
 
 /// An upstream in a line.
-fn line(upstream: &UpstreamState) -> UpstreamLine {
+fn upstream_line(upstream: &UpstreamStatus) -> UpstreamLine {
     UpstreamLine {
         address: upstream.address.trim_end_matches(":53").to_owned(),
         via: match upstream.via {
@@ -173,6 +179,6 @@ fn line(upstream: &UpstreamState) -> UpstreamLine {
             "https" => "HTTPS".to_owned(),
             _ => String::new(),
         },
-        state: answers(upstream),
+        state: describe_state(upstream),
     }
 }

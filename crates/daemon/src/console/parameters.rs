@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use portolan_console::{Filter, Part};
+use portolan_console::{PageRequest, RecordFilter};
 use portolan_proto::{Name, Rtype};
 
 use crate::url::unescaped;
 
 /// What is wrong with a query.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Fault {
+pub(super) struct ParameterError {
     /// The parameter; none if one is missing.
     pub(super) parameter: Option<String>,
     /// What is wrong.
@@ -19,7 +19,7 @@ pub(super) struct Fault {
 
 /// What is to be explained.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Asked {
+pub(super) struct ExplainParams {
     /// The name.
     pub(super) name: Name,
     /// The type.
@@ -33,22 +33,22 @@ pub(super) struct Asked {
 }
 
 /// Items that a part of a list has unless told otherwise.
-const LIMIT: usize = 100;
+const DEFAULT_LIMIT: usize = 100;
 
 /// Most items of a part.
 const MAX_LIMIT: usize = 1_000;
 
 /// Longest value of a parameter, in octets: the longest name, each octet escaped.
-const MAX_VALUE: usize = 1_100;
+const MAX_VALUE_LEN: usize = 1_100;
 
 /// The kinds of events that may be asked for.
-const KINDS: [&str; 2] = ["status", "change"];
+const EVENT_KINDS: [&str; 2] = ["status", "change"];
 
 // === impl Fault ===
 
-impl Fault {
+impl ParameterError {
     /// Something wrong with a parameter.
-    pub(super) fn of(parameter: &str, detail: impl Into<String>) -> Self {
+    pub(super) fn new(parameter: &str, detail: impl Into<String>) -> Self {
         Self {
             parameter: Some(parameter.to_owned()),
             detail: format!("{parameter}: {}", detail.into()),
@@ -57,14 +57,14 @@ impl Fault {
 }
 
 /// Checks that this endpoint takes no parameters.
-pub(super) fn none(query: &str) -> Result<(), Fault> {
-    read(query, &[], |_, _| Ok(()))
+pub(super) fn expect_none(query: &str) -> Result<(), ParameterError> {
+    for_each_parameter(query, &[], |_, _| Ok(()))
 }
 
 /// Reads the name of a publisher.
-pub(super) fn publisher(query: &str) -> Result<String, Fault> {
+pub(super) fn publisher(query: &str) -> Result<String, ParameterError> {
     let mut name = String::new();
-    read(query, &["name"], |_, value| {
+    for_each_parameter(query, &["name"], |_, value| {
         name = value;
         Ok(())
     })?;
@@ -72,12 +72,12 @@ pub(super) fn publisher(query: &str) -> Result<String, Fault> {
 }
 
 /// Reads which part of a list is wanted.
-pub(super) fn part(query: &str) -> Result<Part, Fault> {
-    let mut part = Part {
+pub(super) fn pagination(query: &str) -> Result<PageRequest, ParameterError> {
+    let mut part = PageRequest {
         after: None,
-        limit: LIMIT,
+        limit: DEFAULT_LIMIT,
     };
-    read(query, &["limit", "after"], |key, value| {
+    for_each_parameter(query, &["limit", "after"], |key, value| {
         match key {
             "limit" => part.limit = limit(&value)?,
             _ => part.after = Some(value),
@@ -88,12 +88,12 @@ pub(super) fn part(query: &str) -> Result<Part, Fault> {
 }
 
 /// Reads which kinds of events are wanted.
-pub(super) fn kinds(query: &str) -> Result<BTreeSet<&'static str>, Fault> {
-    let mut kinds = BTreeSet::from(KINDS);
-    read(query, &["only"], |_, value| {
+pub(super) fn event_kinds(query: &str) -> Result<BTreeSet<&'static str>, ParameterError> {
+    let mut kinds = BTreeSet::from(EVENT_KINDS);
+    for_each_parameter(query, &["only"], |_, value| {
         let named = value.split(',').map(|name| {
-            let known = KINDS.iter().find(|kind| **kind == name).copied();
-            known.ok_or_else(|| format!("{name:?} is not one of {}", KINDS.join(", ")))
+            let known = EVENT_KINDS.iter().find(|kind| **kind == name).copied();
+            known.ok_or_else(|| format!("{name:?} is not one of {}", EVENT_KINDS.join(", ")))
         });
         kinds = named.collect::<Result<_, _>>()?;
         Ok(())
@@ -102,21 +102,21 @@ pub(super) fn kinds(query: &str) -> Result<BTreeSet<&'static str>, Fault> {
 }
 
 /// That the item is not there any more that a part of a list was to begin behind.
-pub(super) fn gone() -> Fault {
-    Fault::of(
+pub(super) fn stale_cursor() -> ParameterError {
+    ParameterError::new(
         "after",
         "this item no longer exists; omit the parameter to start again",
     )
 }
 
 /// Reads which records are wanted.
-pub(super) fn records(query: &str) -> Result<Filter, Fault> {
-    let mut filter = Filter {
-        limit: LIMIT,
-        ..Filter::default()
+pub(super) fn record_filter(query: &str) -> Result<RecordFilter, ParameterError> {
+    let mut filter = RecordFilter {
+        limit: DEFAULT_LIMIT,
+        ..RecordFilter::default()
     };
     let known = ["q", "type", "host", "state", "limit", "after"];
-    read(query, &known, |key, value| {
+    for_each_parameter(query, &known, |key, value| {
         match key {
             "q" => filter.text = Some(value.to_lowercase()).filter(|text| !text.is_empty()),
             "type" if value.is_empty() => {}
@@ -135,10 +135,10 @@ pub(super) fn records(query: &str) -> Result<Filter, Fault> {
 }
 
 /// Reads what is to be explained.
-pub(super) fn asked(query: &str) -> Result<Asked, Fault> {
+pub(super) fn explain_params(query: &str) -> Result<ExplainParams, ParameterError> {
     let (mut target, mut kind, mut client, mut to, mut resolve) = (None, None, None, None, false);
     let known = ["name", "type", "client", "to", "resolve"];
-    read(query, &known, |key, value| {
+    for_each_parameter(query, &known, |key, value| {
         match key {
             "name" => target = Some(name(&value)?),
             "type" if value.is_empty() => {}
@@ -156,13 +156,13 @@ pub(super) fn asked(query: &str) -> Result<Asked, Fault> {
         }
         Ok(())
     })?;
-    let (name, usual) = target.ok_or_else(|| Fault {
+    let (name, default_type) = target.ok_or_else(|| ParameterError {
         parameter: None,
         detail: "the name is missing; add name=NAME".to_owned(),
     })?;
-    Ok(Asked {
+    Ok(ExplainParams {
         name,
-        rtype: kind.unwrap_or(usual),
+        rtype: kind.unwrap_or(default_type),
         client,
         to,
         resolve,
@@ -204,11 +204,11 @@ fn rtype(text: &str) -> Result<Rtype, String> {
 
 /// Hands each parameter to `take`, which says what is wrong with it. Each is one of `known`, and
 /// is there once.
-pub(super) fn read(
+pub(super) fn for_each_parameter(
     query: &str,
     known: &[&str],
-    mut take: impl FnMut(&str, String) -> Result<(), String>,
-) -> Result<(), Fault> {
+    mut visit: impl FnMut(&str, String) -> Result<(), String>,
+) -> Result<(), ParameterError> {
     let mut seen: Vec<&str> = Vec::new();
     for parameter in query.split('&').filter(|parameter| !parameter.is_empty()) {
         let (key, value) = parameter.split_once('=').unwrap_or((parameter, ""));
@@ -218,17 +218,17 @@ pub(super) fn read(
                 [] => "this endpoint takes no parameters".to_owned(),
                 _ => format!("is not one of {}", known.join(", ")),
             };
-            return Err(Fault::of(&shown, detail));
+            return Err(ParameterError::new(&shown, detail));
         };
         if seen.contains(key) {
-            return Err(Fault::of(key, "is given twice"));
+            return Err(ParameterError::new(key, "is given twice"));
         }
         seen.push(key);
         // Forms write a space like this.
         let value = unescaped(&value.replace('+', " "));
-        let value = value.filter(|value| value.len() <= MAX_VALUE);
-        let value = value.ok_or_else(|| Fault::of(key, "cannot be read"))?;
-        take(key, value).map_err(|detail| Fault::of(key, detail))?;
+        let value = value.filter(|value| value.len() <= MAX_VALUE_LEN);
+        let value = value.ok_or_else(|| ParameterError::new(key, "cannot be read"))?;
+        visit(key, value).map_err(|detail| ParameterError::new(key, detail))?;
     }
     Ok(())
 }
@@ -250,17 +250,18 @@ mod tests {
             ("192.0.2.10", "10.2.0.192.in-addr.arpa.", Rtype::PTR),
             ("b%C3%BCcher.example", "xn--bcher-kva.example.", Rtype::A),
         ] {
-            let asked = asked(&format!("name={text}")).unwrap();
-            assert_eq!((&*asked.name.to_string(), asked.rtype), (expected, rtype));
+            let params = explain_params(&format!("name={text}")).unwrap();
+            assert_eq!((&*params.name.to_string(), params.rtype), (expected, rtype));
         }
-        let all = asked("name=a&type=aaaa&client=192.0.2.7&to=%3A54&resolve=true").unwrap();
+        let all =
+            explain_params("name=a&type=aaaa&client=192.0.2.7&to=%3A54&resolve=true").unwrap();
         assert_eq!(all.rtype, Rtype::AAAA);
         assert_eq!(all.client, Some([192, 0, 2, 7].into()));
         assert_eq!((all.to.as_deref(), all.resolve), (Some(":54"), true));
     }
 
     #[test]
-    fn what_cannot_be_meant_is_refused_with_the_parameter() {
+    fn errors_name_the_invalid_parameter() {
         for (query, parameter, detail) in [
             ("", None, "the name is missing; add name=NAME"),
             (
@@ -281,13 +282,13 @@ mod tests {
             ),
             ("name=%zz", Some("name"), "name: cannot be read"),
         ] {
-            let fault = asked(query).unwrap_err();
+            let error = explain_params(query).unwrap_err();
             assert_eq!(
-                (fault.parameter.as_deref(), &*fault.detail),
+                (error.parameter.as_deref(), &*error.detail),
                 (parameter, detail)
             );
         }
-        let detail = |query| records(query).unwrap_err().detail;
+        let detail = |query| record_filter(query).unwrap_err().detail;
         assert_eq!(
             detail("limit=0"),
             "limit: \"0\" is not a number from 1 to 1000"
@@ -298,21 +299,21 @@ mod tests {
             "state: \"x\" is neither served nor hidden"
         );
         assert_eq!(
-            kinds("only=status,news").unwrap_err().detail,
+            event_kinds("only=status,news").unwrap_err().detail,
             "only: \"news\" is not one of status, change"
         );
         assert_eq!(
-            none("a=1").unwrap_err().detail,
+            expect_none("a=1").unwrap_err().detail,
             "a: this endpoint takes no parameters"
         );
     }
 
     #[test]
-    fn empty_fields_of_a_form_ask_for_everything() {
-        let filter = records("q=&type=&host=&state=").unwrap();
-        let everything = Filter {
-            limit: LIMIT,
-            ..Filter::default()
+    fn empty_form_fields_match_everything() {
+        let filter = record_filter("q=&type=&host=&state=").unwrap();
+        let everything = RecordFilter {
+            limit: DEFAULT_LIMIT,
+            ..RecordFilter::default()
         };
         assert_eq!(filter, everything);
     }

@@ -1,27 +1,27 @@
 //! Pools and checks in the API.
 
-use portolan_console::{Explanation, HostItem, List, PoolItem, TargetItem};
+use portolan_console::{Explanation, ListPage, PoolHostItem, PoolItem, PoolTargetItem};
 use portolan_docker::FailingCheck;
 use portolan_pool::PoolStatus;
-use portolan_table::{Reason, Source};
+use portolan_table::{HiddenReason, RecordSource};
 
-use super::facts::Gathered;
-use super::parameters::Fault;
+use super::facts::CollectedFacts;
+use super::parameters::ParameterError;
 use super::{Console, parameters};
-use crate::at_work::Layout;
+use crate::active_config::ConfigLayout;
 
 // === impl Console ===
 
 impl Console {
     /// The pools that the query of a URL asks for.
-    pub(super) fn pools(&self, query: &str) -> Result<List<PoolItem>, Fault> {
+    pub(super) fn pools(&self, query: &str) -> Result<ListPage<PoolItem>, ParameterError> {
         // Pools of several blocks may have one name, so they go by their places.
         let all = self.pool_items().enumerate().collect();
-        let list = List::part(all, &parameters::part(query)?, |(place, _)| {
-            place.to_string()
+        let list = ListPage::paginate(all, &parameters::pagination(query)?, |(index, _)| {
+            index.to_string()
         });
-        let List { items, total, next } = list.ok_or_else(parameters::gone)?;
-        Ok(List {
+        let ListPage { items, total, next } = list.ok_or_else(parameters::stale_cursor)?;
+        Ok(ListPage {
             items: items.into_iter().map(|(_, pool)| pool).collect(),
             total,
             next,
@@ -30,92 +30,95 @@ impl Console {
 
     /// All pools, then the containers whose checks fail.
     fn pool_items(&self) -> impl Iterator<Item = PoolItem> {
-        let failing = failing_checks(&self.0.at_work.load());
+        let failing = failing_checks(&self.0.active_config.load());
         let containers: Vec<_> = failing
             .chunk_by(|one, next| one.source == next.source)
-            .filter_map(container)
+            .filter_map(container_item)
             .collect();
         self.0
             .pools
             .statuses()
             .into_iter()
-            .map(item)
+            .map(pool_item)
             .chain(containers)
     }
 }
 
 /// Adds what health and the public address have to do with an answer.
 pub(super) fn explain(
-    told: Explanation,
-    gathered: &Gathered,
-    trace: &portolan_server::Trace,
+    explanation: Explanation,
+    collected: &CollectedFacts,
+    trace: &portolan_server::QueryTrace,
 ) -> Explanation {
     let is_plain = matches!(
-        &*told.cause,
+        &*explanation.cause,
         "known" | "wildcard" | "other_type" | "zone" | "not_in_zone"
     );
-    if !is_plain || !matches!(&*told.question.rtype, "A" | "AAAA") {
-        return told;
+    if !is_plain || !matches!(&*explanation.question.rtype, "A" | "AAAA") {
+        return explanation;
     }
     let rows = || {
-        gathered
+        collected
             .rows
             .iter()
-            .filter(|held| Some(held.row.layer) == trace.local.decider)
+            .filter(|entry| Some(entry.row.layer) == trace.local.decider)
     };
     // Otherwise a zone has answered from its own records.
-    let is_heard = told.records.is_empty() || !gathered.facts.owners.is_empty();
-    let Some(first) = rows().next().filter(|_| is_heard) else {
-        return told;
+    let is_from_rows = explanation.records.is_empty() || !collected.facts.owners.is_empty();
+    let Some(first) = rows().next().filter(|_| is_from_rows) else {
+        return explanation;
     };
-    if let Source::Pool(name) = &first.row.source {
-        let mut sources = gathered
+    if let RecordSource::Pool(name) = &first.row.source {
+        let mut sources = collected
             .layout
             .sources
             .iter()
-            .filter(|it| it.has(first.row.layer));
-        return match sources.find_map(|it| it.tellers.pools()?.status(name)) {
-            Some(pool) => told.of_pool(&item(pool)),
-            None => told,
+            .filter(|it| it.owns_layer(first.row.layer));
+        return match sources.find_map(|it| it.inspector.pools()?.status(name)) {
+            Some(pool) => explanation.for_pool(&pool_item(pool)),
+            None => explanation,
         };
     }
-    if rows().all(|held| held.row.hidden == Some(Reason::NoAddress)) {
-        return told.without_public_address();
+    if rows().all(|entry| entry.row.hidden == Some(HiddenReason::NoAddress)) {
+        return explanation.without_public_address();
     }
-    let checks = failing_checks(&gathered.layout);
+    let checks = failing_checks(&collected.layout);
     let (mut failing, mut is_elsewhere, mut is_served) = (Vec::new(), false, false);
-    for held in rows() {
+    for entry in rows() {
         let check = checks
             .iter()
-            .find(|it| it.source == held.row.source && held.row.rdata == it.address.into());
+            .find(|it| it.source == entry.row.source && entry.row.rdata == it.address.into());
         if let Some(cause) = check.and_then(FailingCheck::cause) {
-            failing.push(format!("{} ({cause})", held.owner.phrase()));
-            is_served |= held.row.hidden.is_none();
-        } else if held.row.hidden == Some(Reason::Down) {
-            failing.push(held.owner.phrase());
+            failing.push(format!("{} ({cause})", entry.owner.phrase()));
+            is_served |= entry.row.hidden.is_none();
+        } else if entry.row.hidden == Some(HiddenReason::Down) {
+            failing.push(entry.owner.phrase());
             is_elsewhere = true;
         }
     }
     failing.sort_unstable();
     failing.dedup();
     if failing.is_empty() {
-        told
+        explanation
     } else {
-        told.with_failing(&failing, is_elsewhere, is_served)
+        explanation.with_failing(&failing, is_elsewhere, is_served)
     }
 }
 
 /// A pool as people are told.
-fn item(pool: PoolStatus) -> PoolItem {
-    let targets = pool.targets.into_iter().map(|(target, cause)| TargetItem {
-        address: target.address.to_string(),
-        tier: usize::from(target.tier) + 1,
-        state: target.state.as_str().to_owned(),
-        votes_up: target.votes.up.into(),
-        votes_down: target.votes.down.into(),
-        cause,
-    });
-    let hosts = pool.hosts.into_iter().map(|host| HostItem {
+fn pool_item(pool: PoolStatus) -> PoolItem {
+    let targets = pool
+        .targets
+        .into_iter()
+        .map(|(target, cause)| PoolTargetItem {
+            address: target.address.to_string(),
+            tier: usize::from(target.tier) + 1,
+            state: target.state.as_str().to_owned(),
+            votes_up: target.votes.up.into(),
+            votes_down: target.votes.down.into(),
+            cause,
+        });
+    let hosts = pool.hosts.into_iter().map(|host| PoolHostItem {
         name: host.name.to_string(),
         addresses: host.addresses.iter().map(ToString::to_string).collect(),
         error: host.error,
@@ -131,17 +134,17 @@ fn item(pool: PoolStatus) -> PoolItem {
 }
 
 /// The checks of containers that fail on this server.
-fn failing_checks(layout: &Layout) -> Vec<FailingCheck> {
+fn failing_checks(layout: &ConfigLayout) -> Vec<FailingCheck> {
     layout
         .sources
         .iter()
-        .flat_map(|it| it.tellers.failing_checks())
+        .flat_map(|it| it.inspector.failing_checks())
         .collect()
 }
 
 /// The failing checks of one container as people are told.
-fn container(checks: &[FailingCheck]) -> Option<PoolItem> {
-    let targets = checks.iter().map(|check| TargetItem {
+fn container_item(checks: &[FailingCheck]) -> Option<PoolItem> {
+    let targets = checks.iter().map(|check| PoolTargetItem {
         address: check.address.to_string(),
         tier: 1,
         state: "down".to_owned(),

@@ -1,44 +1,47 @@
 //! Reads the problem registry for `status` and `explain`.
 
-use portolan_console::{Problem, Step};
-use portolan_problems::{Active, Severity};
+use portolan_console::{ExplanationStep, ProblemItem};
+use portolan_problems::{ActiveProblem, Severity};
 use portolan_proto::Name;
-use portolan_server::Trace;
+use portolan_server::QueryTrace;
 
-use super::stamp;
-use crate::at_work::Layout;
+use super::format_timestamp;
+use crate::active_config::ConfigLayout;
 use crate::load::redact;
 
 /// Returns all current problems, worst first.
-pub(super) fn all() -> Vec<Problem> {
-    portolan_problems::active().into_iter().map(shown).collect()
+pub(super) fn all() -> Vec<ProblemItem> {
+    portolan_problems::active()
+        .into_iter()
+        .map(to_api_problem)
+        .collect()
 }
 
 /// Returns the problems that can affect a query for `qname` that takes these steps.
 pub(super) fn affecting(
-    layout: &Layout,
+    layout: &ConfigLayout,
     qname: &Name,
-    trace: &Trace,
-    steps: &[Step],
-) -> Vec<Problem> {
-    let mut names = vec![qname, &trace.asked];
+    trace: &QueryTrace,
+    steps: &[ExplanationStep],
+) -> Vec<ProblemItem> {
+    let mut names = vec![qname, &trace.effective_name];
     names.extend(&trace.local.aliases);
     let reached = steps
         .iter()
         .filter(|it| !matches!(&*it.result, "skipped" | "not_reached"));
     let mut reached: Vec<&str> = reached.map(|it| &*it.step).collect();
     // Upstreams also resolve the target of a local alias, and cause the failures that are cached.
-    if trace.outlook.is_some() || trace.kept.as_ref().is_some_and(|kept| kept.is_failure) {
+    if trace.preview.is_some() || trace.cached.as_ref().is_some_and(|kept| kept.is_failure) {
         reached.push("forward");
     }
     // It is not a step, but it orders the addresses of every answer.
     let block = trace.block.as_ref().and_then(|block| layout.block(block));
-    if block.is_some_and(|block| block.place("loadbalance").is_some()) {
+    if block.is_some_and(|block| block.directive_location("loadbalance").is_some()) {
         reached.push("loadbalance");
     }
     let active = portolan_problems::active().into_iter();
     let related = active.filter(|active| affects(&active.problem, &names, &reached));
-    Problem::abridged(related.map(shown).collect())
+    ProblemItem::abridged(related.map(to_api_problem).collect())
 }
 
 /// Returns whether a problem can affect a query that involves `names` and the `reached` directives.
@@ -55,25 +58,25 @@ fn affects(problem: &portolan_problems::Problem, names: &[&Name], reached: &[&st
     is_within && (is_reached || !matches!(problem.plugin, Some("forward" | "cache")))
 }
 
-fn shown(Active { problem, since }: Active) -> Problem {
-    Problem {
+fn to_api_problem(ActiveProblem { problem, since }: ActiveProblem) -> ProblemItem {
+    ProblemItem {
         code: problem.kind.code.to_owned(),
         severity: problem.kind.severity.as_str().to_owned(),
         subject: redact(&problem.subject),
         title: redact(&problem.title),
         text: redact(&problem.detail),
         remedy: redact(&problem.remedy),
-        since: Some(stamp(since)),
+        since: Some(format_timestamp(since)),
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use portolan_problems::{Kind, Problem};
+    use portolan_problems::{Problem, ProblemKind};
 
     use super::*;
 
-    const KIND: Kind = Kind {
+    const KIND: ProblemKind = ProblemKind {
         severity: Severity::Warning,
         code: "test",
     };

@@ -1,25 +1,29 @@
 //! Publishers in the API.
 
-use portolan_console::{List, Publication};
+use portolan_console::{ListPage, PublicationItem};
 use portolan_proto::Name;
 use serde_json::{Value, json};
 
-use super::parameters::Fault;
+use super::parameters::ParameterError;
 use super::{Console, parameters};
-use crate::publish::ToldZone;
+use crate::publish::ZoneReport;
 
 // === impl Console ===
 
 impl Console {
     /// The zones of publishers that the query of a URL asks for.
-    pub(super) fn published(&self, query: &str) -> Result<List<ToldZone>, Fault> {
-        let part = parameters::part(query)?;
-        let key = |told: &ToldZone| format!("{} {}", told.publisher, told.zone);
-        List::part(self.0.publishers.zones(), &part, key).ok_or_else(parameters::gone)
+    pub(super) fn published(&self, query: &str) -> Result<ListPage<ZoneReport>, ParameterError> {
+        let part = parameters::pagination(query)?;
+        let key = |report: &ZoneReport| format!("{} {}", report.publisher, report.zone);
+        ListPage::paginate(self.0.publishers.zones(), &part, key)
+            .ok_or_else(parameters::stale_cursor)
     }
 
     /// Takes over the existing records of the name in the query.
-    pub(super) async fn take_over(&self, query: &str) -> Result<List<Publication>, Fault> {
+    pub(super) async fn take_over(
+        &self,
+        query: &str,
+    ) -> Result<ListPage<PublicationItem>, ParameterError> {
         let (name, only) = takeover_parameters(query)?;
         let items = self.0.publishers.take_over(&name, only.as_deref()).await;
         if items.is_empty() {
@@ -27,9 +31,9 @@ impl Console {
             let detail = format!(
                 "no publisher{which} is configured to publish {name} (see 'portolan publish')"
             );
-            return Err(Fault::of("name", detail));
+            return Err(ParameterError::new("name", detail));
         }
-        Ok(List {
+        Ok(ListPage {
             total: items.len(),
             items,
             next: None,
@@ -37,25 +41,28 @@ impl Console {
     }
 
     /// Lets the publisher that the query names delete the names that it holds.
-    pub(super) fn confirm(&self, query: &str) -> Result<Value, Fault> {
+    pub(super) fn confirm(&self, query: &str) -> Result<Value, ParameterError> {
         let name = parameters::publisher(query)?;
         match self.0.publishers.confirm(&name) {
             true => Ok(json!({ "name": name })),
-            false => Err(Fault::of("name", format!("there is no publisher {name:?}"))),
+            false => Err(ParameterError::new(
+                "name",
+                format!("there is no publisher {name:?}"),
+            )),
         }
     }
 }
 
 /// Reads the name to take over, and the publisher if only one is meant.
-fn takeover_parameters(query: &str) -> Result<(Name, Option<String>), Fault> {
+fn takeover_parameters(query: &str) -> Result<(Name, Option<String>), ParameterError> {
     let (mut name, mut publisher) = (None, None);
-    parameters::read(query, &["name", "publisher"], |key, value| {
+    parameters::for_each_parameter(query, &["name", "publisher"], |key, value| {
         match key {
             "name" => name = Some(Name::from_ascii_or_idn(&value).map_err(|it| it.to_string())?),
             _ => publisher = Some(value),
         }
         Ok(())
     })?;
-    let name = name.ok_or_else(|| Fault::of("name", "is missing".to_owned()))?;
+    let name = name.ok_or_else(|| ParameterError::new("name", "is missing".to_owned()))?;
     Ok((name, publisher))
 }

@@ -2,126 +2,130 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use portolan_console::{Filter, List, Owner, Records, Row};
+use portolan_console::{ListPage, RecordFilter, RecordItem, RecordOwner, RecordPageBuilder};
 use portolan_proto::{Name, Rdata};
-use portolan_table::{Explanation, Snapshot, Survey};
-use portolan_telemetry::admin::{Request, Response};
+use portolan_table::{RowExplanation, RowListing, TableSnapshot};
+use portolan_telemetry::admin::{AdminRequest, AdminResponse};
 
-use super::hidden::Rows;
+use super::hidden::RowsOfName;
 use super::owner::owner;
 use super::routes::json;
-use super::search::Search;
+use super::search::RowMatcher;
 use super::zone_records::ZoneRecords;
 use super::{Console, parameters};
-use crate::at_work::Layout;
+use crate::active_config::ConfigLayout;
 
 // === impl Console ===
 
 impl Console {
     /// The records that a request asks for, unless the client has them already.
-    pub(super) async fn tagged_records(&self, request: &Request) -> Response {
-        let filter = match parameters::records(&request.query) {
+    pub(super) async fn tagged_records(&self, request: &AdminRequest) -> AdminResponse {
+        let filter = match parameters::record_filter(&request.query) {
             Ok(filter) => filter,
-            Err(fault) => return fault.told(),
+            Err(error) => return error.into_response(),
         };
         // The tag is never newer than the records, so a client misses no change.
-        let (census, _) = self.0.builder.census().await;
-        let tag = self.tag(census.revision);
-        if request.has(&tag) {
-            return Response::Unchanged(tag);
+        let (name_counts, _) = self.0.builder.counts().await;
+        let tag = self.entity_tag(name_counts.revision);
+        if request.matches_etag(&tag) {
+            return AdminResponse::Unchanged(tag);
         }
         let list = self.records(filter).await;
-        Response::Tagged {
+        AdminResponse::Tagged {
             tag,
             text: json(&list),
         }
     }
 
     /// Tells apart what is said of different revisions, by processes and configurations.
-    fn tag(&self, revision: u64) -> String {
-        let seconds = |time: Option<SystemTime>| {
+    fn entity_tag(&self, revision: u64) -> String {
+        let millis = |time: Option<SystemTime>| {
             let since = time.and_then(|time| time.duration_since(UNIX_EPOCH).ok());
             since.unwrap_or_default().as_millis()
         };
-        let started = seconds(Some(self.0.started));
-        let layout = self.0.at_work.load();
-        let (loaded, zones) = (seconds(layout.loaded), ZoneRecords::of(&layout).digest());
+        let started = millis(Some(self.0.started));
+        let layout = self.0.active_config.load();
+        let (loaded, zones) = (millis(layout.loaded), ZoneRecords::new(&layout).digest());
         format!("{started:x}-{loaded:x}-{revision:x}-{zones:x}")
     }
 
     /// The records that are wanted.
-    pub(super) async fn records(&self, filter: Filter) -> List<Row> {
+    pub(super) async fn records(&self, filter: RecordFilter) -> ListPage<RecordItem> {
         let host = self.host();
-        let layout = self.0.at_work.load().clone();
-        let Some(survey) = self.0.builder.survey().await else {
-            return Records::new(&filter).finish();
+        let layout = self.0.active_config.load().clone();
+        let Some(listing) = self.0.builder.list_rows().await else {
+            return RecordPageBuilder::new(&filter).finish();
         };
         let snapshot = self.0.server.table().load_full();
         // It takes tens of milliseconds among a hundred thousand names: the other endpoints
         // do not wait for that.
-        let page =
-            tokio::task::spawn_blocking(move || page(&survey, &snapshot, &filter, &layout, &host));
+        let page = tokio::task::spawn_blocking(move || {
+            build_page(&listing, &snapshot, &filter, &layout, &host)
+        });
         // It has no way to fail.
-        let nothing = || Records::new(&Filter::default()).finish();
+        let nothing = || RecordPageBuilder::new(&RecordFilter::default()).finish();
         page.await.unwrap_or_else(|_| nothing())
     }
 }
 
 /// The records of a survey and of the zones that a filter takes.
-fn page(
-    survey: &Survey,
-    snapshot: &Snapshot,
-    filter: &Filter,
-    layout: &Layout,
+fn build_page(
+    listing: &RowListing,
+    snapshot: &TableSnapshot,
+    filter: &RecordFilter,
+    layout: &ConfigLayout,
     host: &str,
-) -> List<Row> {
-    let (mut records, mut search) = (Records::new(filter), Search::new(filter, survey, host));
-    let mut taken = Vec::new();
-    let reason = |owner: &Name, row: &Explanation, all: &[Explanation]| {
-        Rows {
+) -> ListPage<RecordItem> {
+    let (mut records, mut search) = (
+        RecordPageBuilder::new(filter),
+        RowMatcher::new(filter, listing, host),
+    );
+    let mut matches = Vec::new();
+    let reason = |owner: &Name, row: &RowExplanation, all: &[RowExplanation]| {
+        RowsOfName {
             snapshot,
             owner,
             all,
         }
-        .everywhere(layout, row)
+        .for_all_blocks(layout, row)
     };
-    survey.for_each(|wire, rows| {
-        search.judge(wire, rows, &mut taken);
+    listing.for_each(|wire, rows| {
+        search.match_rows(wire, rows, &mut matches);
         let name = || Name::from_wire(wire).unwrap_or_else(|_| Name::root());
         if let Some(state) = &filter.state
-            && taken.contains(&true)
+            && matches.contains(&true)
         {
             let (name, all) = (name(), rows.explain());
-            for (is_taken, row) in taken.iter_mut().zip(&all) {
-                *is_taken = *is_taken && reason(&name, row, &all).is_some() == (state == "hidden");
+            for (is_match, row) in matches.iter_mut().zip(&all) {
+                *is_match = *is_match && reason(&name, row, &all).is_some() == (state == "hidden");
             }
         }
-        let count = taken.iter().filter(|is_taken| **is_taken).count();
+        let count = matches.iter().filter(|is_match| **is_match).count();
         records.offer(wire, count, || {
             let (name, all) = (name(), rows.explain());
-            let wanted = all.iter().zip(&taken).filter(|(_, is_taken)| **is_taken);
+            let wanted = all.iter().zip(&matches).filter(|(_, is_match)| **is_match);
             let wanted = wanted.map(|(row, _)| {
                 let reason = reason(&name, row, &all);
                 let owner = owner(&row.source, host);
-                row_of(&name, row, layout.plugin(row.layer), reason, owner)
+                api_row(&name, row, layout.plugin(row.layer), reason, owner)
             });
             wanted.collect()
         });
     });
-    ZoneRecords::of(layout).offer(&mut records, filter, host);
+    ZoneRecords::new(layout).offer(&mut records, filter, host);
     records.finish()
 }
 
 /// One row of the table, as people are told.
-pub(super) fn row_of(
+pub(super) fn api_row(
     name: &Name,
-    row: &Explanation,
+    row: &RowExplanation,
     stage: &str,
     reason: Option<&str>,
-    owner: Owner,
-) -> Row {
-    let (rtype, value) = shown(&row.rdata);
-    Row {
+    owner: RecordOwner,
+) -> RecordItem {
+    let (rtype, value) = type_and_value(&row.rdata);
+    RecordItem {
         name: name.to_string(),
         rtype: rtype.to_owned(),
         value,
@@ -134,7 +138,7 @@ pub(super) fn row_of(
 }
 
 /// Type and value of a record of the table.
-pub(super) fn shown(rdata: &Rdata) -> (&'static str, String) {
+pub(super) fn type_and_value(rdata: &Rdata) -> (&'static str, String) {
     match rdata {
         Rdata::A(address) => ("A", address.to_string()),
         Rdata::Aaaa(address) => ("AAAA", address.to_string()),

@@ -3,101 +3,107 @@
 use std::future::ready;
 use std::pin::Pin;
 
-use portolan_console::{OPENAPI, SCRIPT, STYLE, UNWELL, WELL};
-use portolan_telemetry::admin::{Access, Handler, Method, Request, Response, Route, Serves};
+use portolan_console::{HEALTHY_ICON, OPENAPI, SCRIPT, STYLE, UNHEALTHY_ICON};
+use portolan_telemetry::admin::{
+    AdminRequest, AdminResponse, AdminRoute, EndpointKind, RouteAccess, RouteHandler, RouteMethod,
+};
 use serde::Serialize;
 
-use super::parameters::Fault;
+use super::parameters::ParameterError;
 use super::{Console, parameters};
 
 /// What tells people something.
-type Telling = Pin<Box<dyn Future<Output = Response> + Send>>;
+type ResponseFuture = Pin<Box<dyn Future<Output = AdminResponse> + Send>>;
 
 // === impl Console ===
 
 impl Console {
     /// The pages, and the API below `/api/v1/`.
-    pub(crate) fn routes(&self) -> Vec<Route> {
-        let told = |path, tell| route(path, self.told(tell));
+    pub(crate) fn routes(&self) -> Vec<AdminRoute> {
+        let endpoint = |path, handle| route(path, self.handler(handle));
         vec![
-            told("/", |console, _| {
+            endpoint("/", |console, _| {
                 Box::pin(async move { console.home_page().await })
             }),
-            told("/explain", |console, request| {
+            endpoint("/explain", |console, request| {
                 Box::pin(async move { console.explain_page(&request).await })
             }),
-            told("/records", |console, request| {
+            endpoint("/records", |console, request| {
                 Box::pin(async move { console.records_page(&request).await })
             }),
             asset("/style.css", "text/css", STYLE),
             asset("/live.js", "text/javascript", SCRIPT),
-            asset("/well.svg", "image/svg+xml", WELL),
-            asset("/unwell.svg", "image/svg+xml", UNWELL),
+            asset("/well.svg", "image/svg+xml", HEALTHY_ICON),
+            asset("/unwell.svg", "image/svg+xml", UNHEALTHY_ICON),
             asset("/api/v1/openapi.json", "application/json", OPENAPI),
-            told("/api/v1/status", |console, request| {
+            endpoint("/api/v1/status", |console, request| {
                 Box::pin(async move {
-                    respond(match parameters::none(&request.query) {
+                    respond(match parameters::expect_none(&request.query) {
                         Ok(()) => Ok(console.status().await),
-                        Err(fault) => Err(fault),
+                        Err(error) => Err(error),
                     })
                 })
             }),
-            told("/api/v1/explain", |console, request| {
+            endpoint("/api/v1/explain", |console, request| {
                 Box::pin(async move { respond(console.explain(&request).await) })
             }),
-            told("/api/v1/records", |console, request| {
+            endpoint("/api/v1/records", |console, request| {
                 Box::pin(async move { console.tagged_records(&request).await })
             }),
-            told("/api/v1/changes", |console, request| {
+            endpoint("/api/v1/changes", |console, request| {
                 Box::pin(ready(respond(console.changes(&request.query))))
             }),
-            told("/api/v1/members", |console, request| {
+            endpoint("/api/v1/members", |console, request| {
                 Box::pin(ready(respond(console.members(&request.query))))
             }),
-            told("/api/v1/sources", |console, request| {
+            endpoint("/api/v1/sources", |console, request| {
                 Box::pin(async move { respond(console.sources(&request.query).await) })
             }),
-            told("/api/v1/upstreams", |console, request| {
+            endpoint("/api/v1/upstreams", |console, request| {
                 Box::pin(ready(respond(console.upstreams(&request.query))))
             }),
-            told("/api/v1/pools", |console, request| {
+            endpoint("/api/v1/pools", |console, request| {
                 Box::pin(ready(respond(console.pools(&request.query))))
             }),
-            told("/api/v1/wan", |console, request| {
-                let told =
-                    parameters::none(&request.query).map(|()| crate::wan::document(&console.0.wan));
-                Box::pin(ready(respond(told)))
+            endpoint("/api/v1/wan", |console, request| {
+                let document = parameters::expect_none(&request.query)
+                    .map(|()| crate::wan::document(&console.0.wan));
+                Box::pin(ready(respond(document)))
             }),
-            told("/api/v1/publish", |console, request| {
+            endpoint("/api/v1/publish", |console, request| {
                 Box::pin(ready(respond(console.published(&request.query))))
             }),
-            Route {
-                method: Method::Post,
-                access: Access::Local,
-                ..told("/api/v1/publish/confirm", |console, request| {
+            AdminRoute {
+                method: RouteMethod::Post,
+                access: RouteAccess::Local,
+                ..endpoint("/api/v1/publish/confirm", |console, request| {
                     Box::pin(ready(respond(console.confirm(&request.query))))
                 })
             },
-            Route {
-                method: Method::Post,
-                access: Access::Local,
-                ..told("/api/v1/publish/take-over", |console, request| {
+            AdminRoute {
+                method: RouteMethod::Post,
+                access: RouteAccess::Local,
+                ..endpoint("/api/v1/publish/take-over", |console, request| {
                     Box::pin(async move { respond(console.take_over(&request.query).await) })
                 })
             },
-            told("/api/v1/events", |console, request| {
-                Box::pin(ready(console.events(&request).unwrap_or_else(Fault::told)))
+            endpoint("/api/v1/events", |console, request| {
+                Box::pin(ready(
+                    console
+                        .events(&request)
+                        .unwrap_or_else(ParameterError::into_response),
+                ))
             }),
-            Route {
-                access: Access::Owner,
-                ..told("/api/v1/top", |console, _| {
-                    Box::pin(async move { Response::Json(json(&console.asked())) })
+            AdminRoute {
+                access: RouteAccess::Owner,
+                ..endpoint("/api/v1/top", |console, _| {
+                    Box::pin(async move { AdminResponse::Json(json(&console.top_names())) })
                 })
             },
-            Route {
-                method: Method::Post,
-                access: Access::Local,
-                ..told("/api/v1/flush", |console, request| {
+            AdminRoute {
+                method: RouteMethod::Post,
+                access: RouteAccess::Local,
+                ..endpoint("/api/v1/flush", |console, request| {
                     Box::pin(ready(console.flush(&request.query)))
                 })
             },
@@ -105,27 +111,27 @@ impl Console {
     }
 
     /// Tells people something at each request.
-    fn told(&self, tell: fn(Self, Request) -> Telling) -> Handler {
+    fn handler(&self, handle: fn(Self, AdminRequest) -> ResponseFuture) -> RouteHandler {
         let console = self.clone();
-        Handler::for_request(move |request| tell(console.clone(), request))
+        RouteHandler::for_request(move |request| handle(console.clone(), request))
     }
 
     /// Forgets names of the cache.
-    fn flush(&self, query: &str) -> Response {
+    fn flush(&self, query: &str) -> AdminResponse {
         match self.0.caches.flush(query) {
-            Ok(report) => Response::Json(report),
-            Err(detail) => Response::BadParameter { name: None, detail },
+            Ok(report) => AdminResponse::Json(report),
+            Err(detail) => AdminResponse::BadParameter { name: None, detail },
         }
     }
 }
 
 // === impl Fault ===
 
-impl Fault {
+impl ParameterError {
     /// The same for programs.
-    pub(super) fn told(self) -> Response {
+    pub(super) fn into_response(self) -> AdminResponse {
         let Self { parameter, detail } = self;
-        Response::BadParameter {
+        AdminResponse::BadParameter {
             name: parameter,
             detail,
         }
@@ -133,32 +139,32 @@ impl Fault {
 }
 
 /// What may be read at a path.
-fn route(path: &'static str, handler: Handler) -> Route {
-    Route {
-        serves: Serves::Console,
+fn route(path: &'static str, handler: RouteHandler) -> AdminRoute {
+    AdminRoute {
+        serves: EndpointKind::Console,
         path,
-        method: Method::Get,
-        access: Access::Neighbors,
-        refusal: None,
+        method: RouteMethod::Get,
+        access: RouteAccess::AllowedNetworks,
+        method_hint: None,
         handler,
     }
 }
 
 /// A part of the pages, and its media type.
-fn asset(path: &'static str, kind: &'static str, text: &'static str) -> Route {
-    let handler = Handler::new(move |_| ready(Response::Asset(kind, text)));
+fn asset(path: &'static str, kind: &'static str, text: &'static str) -> AdminRoute {
+    let handler = RouteHandler::new(move |_| ready(AdminResponse::Asset(kind, text)));
     route(path, handler)
 }
 
 /// A response of the API.
-fn respond(told: Result<impl Serialize, Fault>) -> Response {
-    match told {
-        Ok(told) => Response::Json(json(&told)),
-        Err(fault) => fault.told(),
+fn respond(result: Result<impl Serialize, ParameterError>) -> AdminResponse {
+    match result {
+        Ok(result) => AdminResponse::Json(json(&result)),
+        Err(error) => error.into_response(),
     }
 }
 
 /// What has a shape has a JSON form.
-pub(super) fn json(told: &impl Serialize) -> String {
-    serde_json::to_string(told).unwrap_or_default()
+pub(super) fn json(value: &impl Serialize) -> String {
+    serde_json::to_string(value).unwrap_or_default()
 }

@@ -3,19 +3,19 @@
 
 use std::fmt::Write as _;
 
-use portolan_console::{CloseNames, Filter};
+use portolan_console::{RecordFilter, SimilarNames};
 use portolan_proto::{Name, Rdata};
-use portolan_table::{Survey, Surveyed, is_reverse};
+use portolan_table::{NameRows, RowListing, is_reverse};
 
+use super::display_name;
 use super::owner::owner;
-use super::plain;
 
 /// Tells which rows a filter takes by text, type and host.
-pub(super) struct Search<'f> {
+pub(super) struct RowMatcher<'f> {
     /// The filter.
-    filter: &'f Filter,
+    filter: &'f RecordFilter,
     /// What the filter makes of each source, by number; empty if it does not look at sources.
-    sources: Vec<Match>,
+    sources: Vec<SourceMatch>,
     /// Whether the text can be a part of an address.
     may_be_address: bool,
     /// A name or a value as text.
@@ -24,31 +24,39 @@ pub(super) struct Search<'f> {
 
 /// What a filter makes of a source.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Match {
+enum SourceMatch {
     /// The source is on another host than the wanted one.
     OtherHost,
     /// Its description has the text.
     HasText,
     /// The name or the value has to have the text.
-    Open,
+    Undecided,
 }
 
 // === impl Search ===
 
-impl<'f> Search<'f> {
+impl<'f> RowMatcher<'f> {
     /// A search in a survey, on a host of that name.
-    pub(super) fn new(filter: &'f Filter, survey: &Survey, host: &str) -> Self {
-        let judge = |source| {
+    pub(super) fn new(filter: &'f RecordFilter, listing: &RowListing, host: &str) -> Self {
+        let match_source = |source| {
             let owner = owner(source, host);
             match (&filter.host, &filter.text) {
-                (Some(host), _) if !host.eq_ignore_ascii_case(&owner.host) => Match::OtherHost,
-                (_, Some(text)) if owner.phrase().to_lowercase().contains(text) => Match::HasText,
-                _ => Match::Open,
+                (Some(host), _) if !host.eq_ignore_ascii_case(&owner.host) => {
+                    SourceMatch::OtherHost
+                }
+                (_, Some(text)) if owner.phrase().to_lowercase().contains(text) => {
+                    SourceMatch::HasText
+                }
+                _ => SourceMatch::Undecided,
             }
         };
         let mut sources = Vec::new();
         if filter.text.is_some() || filter.host.is_some() {
-            sources.extend(survey.sources().map(|it| it.map_or(Match::Open, judge)));
+            sources.extend(
+                listing
+                    .sources()
+                    .map(|it| it.map_or(SourceMatch::Undecided, match_source)),
+            );
         }
         let mut letters = filter.text.iter().flat_map(|text| text.chars());
         Self {
@@ -60,25 +68,29 @@ impl<'f> Search<'f> {
     }
 
     /// Sets `taken` to whether each row of a name is taken.
-    pub(super) fn judge(&mut self, name: &[u8], rows: &Surveyed<'_>, taken: &mut Vec<bool>) {
-        taken.clear();
+    pub(super) fn match_rows(&mut self, name: &[u8], rows: &NameRows<'_>, matches: &mut Vec<bool>) {
+        matches.clear();
         let filter = self.filter;
         if filter.is_forward_only && is_reverse(name) {
             return;
         }
         if self.sources.is_empty() && filter.rtype.is_none() {
-            return taken.resize(rows.count(), true);
+            return matches.resize(rows.count(), true);
         }
         let name_has_text = filter
             .text
             .as_ref()
             .is_none_or(|text| dotted(name, &mut self.buffer).contains(text));
-        taken.extend(rows.values().map(|(source, value)| {
-            let source = self.sources.get(source).copied().unwrap_or(Match::Open);
+        matches.extend(rows.values().map(|(source, value)| {
+            let source = self
+                .sources
+                .get(source)
+                .copied()
+                .unwrap_or(SourceMatch::Undecided);
             let is_its_type = |wanted: &str| value.rtype().mnemonic() == Some(wanted);
-            source != Match::OtherHost
+            source != SourceMatch::OtherHost
                 && filter.rtype.as_deref().is_none_or(is_its_type)
-                && (name_has_text || source == Match::HasText || self.has_text(&value))
+                && (name_has_text || source == SourceMatch::HasText || self.has_text(&value))
         }));
     }
 
@@ -99,12 +111,12 @@ impl<'f> Search<'f> {
 }
 
 /// The names that are close to one, and whether any name is known below its parent.
-pub(super) fn around(name: &Name, survey: &Survey) -> (Vec<(String, bool)>, bool) {
-    let text = plain(name);
+pub(super) fn similar_names(name: &Name, listing: &RowListing) -> (Vec<(String, bool)>, bool) {
+    let text = display_name(name);
     let parent = name.parent().filter(|parent| !parent.is_root());
-    let (mut close, mut has_siblings) = (CloseNames::new(&text), false);
+    let (mut close, mut has_siblings) = (SimilarNames::new(&text), false);
     let mut buffer = String::new();
-    survey.for_each(|other, _| {
+    listing.for_each(|other, _| {
         has_siblings |= parent
             .as_ref()
             .is_some_and(|it| other.ends_with(it.as_wire()));

@@ -1,12 +1,12 @@
 //! What the server counts for its metrics, read for people.
 
-use portolan_telemetry::metrics::Metrics;
+use portolan_telemetry::metrics::MetricsRegistry;
 use prometheus::proto::MetricType;
 
 /// The series of some families of counters and gauges: the value of the first label of each,
 /// and its own.
 pub(super) fn series<const N: usize>(
-    metrics: &Metrics,
+    metrics: &MetricsRegistry,
     names: &[&str; N],
 ) -> [Vec<(String, u64)>; N] {
     let families = metrics.registry().gather();

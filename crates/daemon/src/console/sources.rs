@@ -4,39 +4,42 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use portolan_console::{List, SourceItem};
-use portolan_table::{Census, Origin};
+use portolan_console::{ListPage, SourceItem};
+use portolan_table::{NameCounts, SourceGroup};
 
-use super::parameters::Fault;
-use super::{Console, kubernetes, parameters, stamp, zones};
+use super::parameters::ParameterError;
+use super::{Console, format_timestamp, kubernetes, parameters, zones};
 
 /// The kind of a source and its name, which say which one it is.
-type Key = (&'static str, Arc<str>);
+type SourceKey = (&'static str, Arc<str>);
 
 // === impl Console ===
 
 impl Console {
     /// The sources that the query of a URL asks for.
-    pub(super) async fn sources(&self, query: &str) -> Result<List<SourceItem>, Fault> {
-        let part = parameters::part(query)?;
-        let (census, _) = self.0.builder.census().await;
-        let mut items = self.all_sources(&census);
-        let layout = Arc::clone(&self.0.at_work.load());
+    pub(super) async fn sources(
+        &self,
+        query: &str,
+    ) -> Result<ListPage<SourceItem>, ParameterError> {
+        let part = parameters::pagination(query)?;
+        let (name_counts, _) = self.0.builder.counts().await;
+        let mut items = self.all_sources(&name_counts);
+        let layout = Arc::clone(&self.0.active_config.load());
         let zones = tokio::task::spawn_blocking(move || zones::sources(&layout));
         items.extend(zones.await.unwrap_or_default());
-        let list = List::part(items, &part, |source| {
+        let list = ListPage::paginate(items, &part, |source| {
             format!("{} {}", source.kind, source.name)
         });
-        list.ok_or_else(parameters::gone)
+        list.ok_or_else(parameters::stale_cursor)
     }
 
     /// All sources: engines first, then files and the configuration itself.
-    pub(super) fn all_sources(&self, census: &Census) -> Vec<SourceItem> {
-        let layout = self.0.at_work.load();
-        let mut names = names(census);
+    pub(super) fn all_sources(&self, name_counts: &NameCounts) -> Vec<SourceItem> {
+        let layout = self.0.active_config.load();
+        let mut names = names_by_source(name_counts);
         let mut items: Vec<SourceItem> = Vec::new();
         for engine in layout.engines() {
-            let away = *engine.away.borrow();
+            let away = *engine.unreachable_since.borrow();
             let name = engine.name.to_string();
             if items.iter().any(|item| item.name == name) {
                 continue;
@@ -47,12 +50,12 @@ impl Console {
                 names: names
                     .remove(&(DOCKER, Arc::clone(&engine.name)))
                     .unwrap_or(0),
-                since: away.map(stamp),
+                since: away.map(format_timestamp),
                 problem: away.map(|_| "does not answer".to_owned()),
                 name,
             });
         }
-        items.extend(kubernetes::sources(&layout, census));
+        items.extend(kubernetes::sources(&layout, name_counts));
         // Containers of an engine that is not followed any more are gone in a second.
         names.retain(|(kind, _), _| *kind != DOCKER);
         // Files without a name are there as well.
@@ -90,15 +93,15 @@ impl Console {
 }
 
 /// How many names engines and files have. Those of other members are not counted.
-fn names(census: &Census) -> BTreeMap<Key, usize> {
-    let mut names: BTreeMap<Key, usize> = BTreeMap::new();
-    for (origin, count) in &census.origins {
+fn names_by_source(name_counts: &NameCounts) -> BTreeMap<SourceKey, usize> {
+    let mut names: BTreeMap<SourceKey, usize> = BTreeMap::new();
+    for (origin, count) in &name_counts.origins {
         let key = match origin {
-            Origin::Engine(endpoint) => (DOCKER, Arc::clone(endpoint)),
-            Origin::HostsFile(path) => ("hosts", Arc::clone(path)),
-            Origin::TraefikFile(path) => ("traefik", Arc::clone(path)),
-            Origin::Member(_) | Origin::Kubernetes(_) => continue,
-            Origin::Inline => ("config", "the configuration".into()),
+            SourceGroup::Engine(endpoint) => (DOCKER, Arc::clone(endpoint)),
+            SourceGroup::HostsFile(path) => ("hosts", Arc::clone(path)),
+            SourceGroup::TraefikFile(path) => ("traefik", Arc::clone(path)),
+            SourceGroup::Member(_) | SourceGroup::Kubernetes(_) => continue,
+            SourceGroup::Inline => ("config", "the configuration".into()),
         };
         *names.entry(key).or_default() += count;
     }

@@ -2,16 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use portolan_console::{Bypassed, HiddenTypes};
+use portolan_console::{BypassedLocalName, HiddenTypes};
 use portolan_proto::{Name, Rcode, Rtype};
-use portolan_server::{AnswerRecord, Fallthrough, Inquiry, Server, Trace};
+use portolan_server::{AnswerRecord, Fallthrough, QueryTrace, Server, TraceRequest};
 use portolan_table::MAX_CHAIN;
 
-use super::plain;
-use crate::at_work::BlockAtWork;
+use super::display_name;
+use crate::active_config::ActiveBlock;
 
 /// Returns what keeps other types of a local name from being forwarded, if anything does.
-pub(super) fn hidden_types(block: &BlockAtWork, trace: &Trace) -> Option<HiddenTypes> {
+pub(super) fn hidden_types(block: &ActiveBlock, trace: &QueryTrace) -> Option<HiddenTypes> {
     let mut layers = block.layers.iter();
     let layer = layers.find(|it| Some(it.layer) == trace.local.decider)?;
     let is_forwarded_elsewhere = block.resolver.is_some() && trace.stanza.is_none();
@@ -19,7 +19,7 @@ pub(super) fn hidden_types(block: &BlockAtWork, trace: &Trace) -> Option<HiddenT
     if layer.plugin != trace.plugin
         || is_forwarded_elsewhere
         || !trace.local.aliases.is_empty()
-        || block.zones.around(&trace.asked).is_some()
+        || block.zones.enclosing(&trace.effective_name).is_some()
     {
         return None;
     }
@@ -29,7 +29,7 @@ pub(super) fn hidden_types(block: &BlockAtWork, trace: &Trace) -> Option<HiddenT
         });
     }
     let falls_through = matches!(&layer.fallthrough, Fallthrough::Within(zones)
-        if zones.iter().any(|zone| trace.asked.is_within(zone)));
+        if zones.iter().any(|zone| trace.effective_name.is_within(zone)));
     let missing = [
         (!falls_through).then_some("fallthrough"),
         (!layer.fallthrough_unsupported).then_some("fallthrough_unsupported"),
@@ -40,34 +40,38 @@ pub(super) fn hidden_types(block: &BlockAtWork, trace: &Trace) -> Option<HiddenT
 
 /// Returns the first name in the CNAME chain of a forwarded answer for which this server has other
 /// records than the upstream.
-pub(super) fn bypassed(server: &Server, inquiry: &Inquiry, trace: &Trace) -> Option<Bypassed> {
-    if !is_forwarded(trace) || inquiry.qtype == Rtype::CNAME {
+pub(super) fn bypassed(
+    server: &Server,
+    trace_request: &TraceRequest,
+    trace: &QueryTrace,
+) -> Option<BypassedLocalName> {
+    if !is_forwarded(trace) || trace_request.qtype == Rtype::CNAME {
         return None;
     }
     let answers = trace.answers();
     let values = |records: &[AnswerRecord]| -> BTreeSet<String> {
-        let asked = records.iter().filter(|it| it.rtype == inquiry.qtype);
+        let asked = records.iter().filter(|it| it.rtype == trace_request.qtype);
         asked
             .map(|it| it.value.trim_end_matches('.').to_owned())
             .collect()
     };
     let aliases = answers.iter().filter(|it| it.rtype == Rtype::CNAME);
     aliases.take(MAX_CHAIN).find_map(|alias| {
-        let target = Inquiry {
+        let target = TraceRequest {
             qname: alias.value.parse::<Name>().ok()?,
-            ..inquiry.clone()
+            ..trace_request.clone()
         };
         let local = server.trace(&target, Some(trace.listener))?;
         let is_local = !is_forwarded(&local) && !local.is_special;
         let local_values = values(&local.answers());
         let differs = local.rcode() == Some(Rcode::NOERROR) && local_values != values(&answers);
-        (is_local && differs).then(|| Bypassed {
-            name: plain(&target.qname),
+        (is_local && differs).then(|| BypassedLocalName {
+            name: display_name(&target.qname),
             values: local_values.into_iter().collect(),
         })
     })
 }
 
-fn is_forwarded(trace: &Trace) -> bool {
-    trace.kept.is_some() || trace.outlook.is_some()
+fn is_forwarded(trace: &QueryTrace) -> bool {
+    trace.cached.is_some() || trace.preview.is_some()
 }

@@ -1,24 +1,24 @@
 //! What each directive of the block says to a question.
 
-use portolan_console::{Row, Step};
-use portolan_forward::UpstreamState;
+use portolan_console::{ExplanationStep, RecordItem};
+use portolan_forward::UpstreamStatus;
 use portolan_proto::Rtype;
-use portolan_server::{Trace, Word};
-use portolan_table::{LayerId, Source};
+use portolan_server::{QueryTrace, StepOutcome};
+use portolan_table::{LayerId, RecordSource};
 
-use super::facts::Gathered;
-use super::held::Held;
-use super::records::{row_of, shown};
-use super::upstreams::answers;
-use crate::at_work::BlockAtWork;
-use crate::zones_at_work::has_zones;
+use super::facts::CollectedFacts;
+use super::records::{api_row, type_and_value};
+use super::rows::AttributedRow;
+use super::upstreams::describe_state;
+use crate::active_config::ActiveBlock;
+use crate::active_zones::has_zones;
 
 /// What a directive says: the result, and what there is to say about it.
-type Said = (&'static str, String);
+type StepSummary = (&'static str, String);
 
 /// The part of the trace that tells what a directive did.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Kind {
+enum StepKind {
     Layers,
     Zones,
     Signing,
@@ -31,16 +31,16 @@ enum Kind {
 }
 
 /// The directives of the block that is asked, in their order, and what each says.
-pub(super) fn steps(gathered: &Gathered, trace: &Trace) -> Vec<Step> {
+pub(super) fn steps(collected: &CollectedFacts, trace: &QueryTrace) -> Vec<ExplanationStep> {
     let block = trace.block.as_ref();
-    let Some(block) = block.and_then(|block| gathered.layout.block(block)) else {
+    let Some(block) = block.and_then(|block| collected.layout.block(block)) else {
         return Vec::new();
     };
     let mut steps = Vec::new();
-    if gathered.layout.blocks.len() > 1
-        && let Some(asked) = &gathered.facts.block
+    if collected.layout.blocks.len() > 1
+        && let Some(asked) = &collected.facts.block
     {
-        steps.push(Step {
+        steps.push(ExplanationStep {
             step: "block".to_owned(),
             result: "passes".to_owned(),
             text: asked.name.clone(),
@@ -55,26 +55,30 @@ pub(super) fn steps(gathered: &Gathered, trace: &Trace) -> Vec<Step> {
     let mut is_answered = false;
     for (name, written) in &block.stages {
         let is_repeated = steps.last().is_some_and(|step| step.step == *name);
-        let kind = Kind::of(block, name);
-        let said = match kind {
-            Kind::Layers if !is_repeated => {
-                let (result, text) = local(gathered, trace, block, name, is_answered);
-                match &gathered.facts.zone {
+        let kind = StepKind::classify(block, name);
+        let summary = match kind {
+            StepKind::Layers if !is_repeated => {
+                let (result, text) = local_summary(collected, trace, block, name, is_answered);
+                match &collected.facts.zone {
                     Some(zone) if zone.directive.name == *name => ("answers", text),
                     _ => (result, text),
                 }
             }
-            Kind::Zones => zone(gathered, trace, written, is_answered),
-            Kind::Signing => ("passes", gathered.facts.signing_step()),
-            Kind::Cache => cache(trace, is_over),
-            Kind::Forward => {
+            StepKind::Zones => zone(collected, trace, written, is_answered),
+            StepKind::Signing => ("passes", collected.facts.signing_step()),
+            StepKind::Cache => cache_summary(trace, is_over),
+            StepKind::Forward => {
                 stanza += 1;
-                forward(trace, stanza - 1, is_over)
+                forward_summary(trace, stanza - 1, is_over)
             }
-            Kind::Dns64 if gathered.facts.rtype == "AAAA" && trace.asked_type == Rtype::A => (
-                "passes",
-                "looks up A records and translates them to AAAA".to_owned(),
-            ),
+            StepKind::Dns64
+                if collected.facts.rtype == "AAAA" && trace.effective_type == Rtype::A =>
+            {
+                (
+                    "passes",
+                    "looks up A records and translates them to AAAA".to_owned(),
+                )
+            }
             // All lines of such a directive are asked as one.
             _ if let Some(step) = steps.last_mut().filter(|_| is_repeated) => {
                 step.written = step
@@ -83,21 +87,21 @@ pub(super) fn steps(gathered: &Gathered, trace: &Trace) -> Vec<Step> {
                     .map(|first| format!("{first}, {written}"));
                 continue;
             }
-            _ => match heard(trace, name, kind) {
-                Some(said) => said,
+            _ => match summary_from_notes(trace, name, kind) {
+                Some(summary) => summary,
                 None if *name == trace.plugin => ("answers", String::new()),
-                None if kind == Kind::Last => not_reached(),
+                None if kind == StepKind::Last => not_reached(),
                 None => continue,
             },
         };
-        is_over |= matches!(said.0, "answers" | "decides");
-        is_answered |= said.0 == "answers" || said.0 == "decides" && kind != Kind::Layers;
-        steps.push(Step {
+        is_over |= matches!(summary.0, "answers" | "decides");
+        is_answered |= summary.0 == "answers" || summary.0 == "decides" && kind != StepKind::Layers;
+        steps.push(ExplanationStep {
             step: (*name).to_owned(),
-            result: said.0.to_owned(),
-            text: said.1,
-            written: pool_place(gathered, block, name).or_else(|| Some(written.clone())),
-            rows: rows(gathered, trace, block, name),
+            result: summary.0.to_owned(),
+            text: summary.1,
+            written: pool_location(collected, block, name).or_else(|| Some(written.clone())),
+            rows: rows(collected, trace, block, name),
         });
     }
     steps
@@ -105,8 +109,8 @@ pub(super) fn steps(gathered: &Gathered, trace: &Trace) -> Vec<Step> {
 
 // === impl Kind ===
 
-impl Kind {
-    fn of(block: &BlockAtWork, directive: &str) -> Self {
+impl StepKind {
+    fn classify(block: &ActiveBlock, directive: &str) -> Self {
         match directive {
             // It has no layer if the environment switches it off.
             "traefik-externals" => Self::Layers,
@@ -123,98 +127,110 @@ impl Kind {
 }
 
 /// Where the pool is written that has the name, if the step is that of pools: all are one stage.
-fn pool_place(gathered: &Gathered, block: &BlockAtWork, step: &str) -> Option<String> {
-    let mut rows = gathered.rows.iter().filter(|it| block.has(it.row.layer));
-    rows.find_map(|held| match &held.row.source {
-        Source::Pool(pool) if step == "pool" => block.pool_place(pool),
+fn pool_location(collected: &CollectedFacts, block: &ActiveBlock, step: &str) -> Option<String> {
+    let mut rows = collected
+        .rows
+        .iter()
+        .filter(|it| block.has_layer(it.row.layer));
+    rows.find_map(|entry| match &entry.row.source {
+        RecordSource::Pool(pool) if step == "pool" => block.pool_location(pool),
         _ => None,
     })
 }
 
 /// That a directive is not asked.
-fn not_reached() -> Said {
+fn not_reached() -> StepSummary {
     ("not_reached", "not reached".to_owned())
 }
 
 /// What a guard or a stage has said that answers by itself.
-fn heard(trace: &Trace, name: &str, kind: Kind) -> Option<Said> {
-    let notes = trace.notes.iter().filter(|note| note.plugin == name);
-    let note = notes.min_by_key(|note| note.word == Word::Passes)?;
-    if kind == Kind::Last {
+fn summary_from_notes(trace: &QueryTrace, name: &str, kind: StepKind) -> Option<StepSummary> {
+    let notes = trace.steps.iter().filter(|note| note.plugin == name);
+    let note = notes.min_by_key(|note| note.outcome == StepOutcome::Passes)?;
+    if kind == StepKind::Last {
         return Some(("answers", "answers every query that reaches it".to_owned()));
     }
-    Some(match &note.word {
-        Word::Passes => ("passes", "passes the query on".to_owned()),
-        Word::Decides => ("answers", "answers the query".to_owned()),
-        Word::Denies => ("passes", "the name does not exist in its zones".to_owned()),
-        Word::Rewrites(name) => ("passes", format!("rewrites the name to {name}")),
-        Word::Leads(name) => ("answers", format!("answers with a CNAME to {name}")),
+    Some(match &note.outcome {
+        StepOutcome::Passes => ("passes", "passes the query on".to_owned()),
+        StepOutcome::Decides => ("answers", "answers the query".to_owned()),
+        StepOutcome::Denies => ("passes", "the name does not exist in its zones".to_owned()),
+        StepOutcome::Rewrites(name) => ("passes", format!("rewrites the name to {name}")),
+        StepOutcome::Chases(name) => ("answers", format!("answers with a CNAME to {name}")),
     })
 }
 
 /// What the directive with zones says that is written at a place.
-fn zone(gathered: &Gathered, trace: &Trace, written: &str, is_over: bool) -> Said {
-    let zone = gathered.facts.zone.as_ref();
+fn zone(
+    collected: &CollectedFacts,
+    trace: &QueryTrace,
+    written: &str,
+    is_over: bool,
+) -> StepSummary {
+    let zone = collected.facts.zone.as_ref();
     match zone.filter(|zone| zone.directive.written.as_deref() == Some(written)) {
-        Some(zone) => match zone.state.fault() {
-            Some(fault) => ("decides", format!("zone {} {fault}", zone.apex)),
+        Some(zone) => match zone.state.unavailable_reason() {
+            Some(error) => ("decides", format!("zone {} {error}", zone.apex)),
             None => (
                 "answers",
                 format!("zone {}, {} records", zone.apex, zone.records),
             ),
         },
-        None if is_over || !trace.notes.iter().any(|note| has_zones(note.plugin)) => not_reached(),
+        None if is_over || !trace.steps.iter().any(|note| has_zones(note.plugin)) => not_reached(),
         None => ("passes", "not in its zones".to_owned()),
     }
 }
 
 /// The layers of a block that a directive has.
-fn layers<'b>(block: &'b BlockAtWork, name: &str) -> impl Iterator<Item = LayerId> + use<'b> {
+fn layers<'b>(block: &'b ActiveBlock, name: &str) -> impl Iterator<Item = LayerId> + use<'b> {
     let name = name.to_owned();
     let layers = block.layers.iter().filter(move |it| it.plugin == name);
     layers.map(|it| it.layer)
 }
 
 /// What a directive says that has names.
-fn local(
-    gathered: &Gathered,
-    trace: &Trace,
-    block: &BlockAtWork,
+fn local_summary(
+    collected: &CollectedFacts,
+    trace: &QueryTrace,
+    block: &ActiveBlock,
     name: &str,
     is_over: bool,
-) -> Said {
+) -> StepSummary {
     let mine: Vec<LayerId> = layers(block, name).collect();
-    let words = trace.local.layers.iter();
-    let words: Vec<_> = words.filter(|word| mine.contains(&word.layer)).collect();
-    if words.iter().all(|word| !word.serves) {
+    let layer_traces = trace.local.layers.iter();
+    let layer_traces: Vec<_> = layer_traces
+        .filter(|layer_trace| mine.contains(&layer_trace.layer))
+        .collect();
+    if layer_traces.iter().all(|layer_trace| !layer_trace.serves) {
         return ("skipped", "does not handle this name".to_owned());
     }
-    let figures = gathered.figures.layers.iter();
-    let figures = figures.filter(|it| mine.contains(&it.layer));
-    let names: usize = figures.map(|it| it.names - it.reverse_names).sum();
+    let stats = collected.stats.layers.iter();
+    let stats = stats.filter(|it| mine.contains(&it.layer));
+    let names: usize = stats.map(|it| it.names - it.reverse_names).sum();
     let count = match names {
         0 => "no names".to_owned(),
         1 => "1 name".to_owned(),
         _ => format!("{names} names"),
     };
-    let has = words.iter().any(|word| word.has);
+    let has = layer_traces.iter().any(|layer_trace| layer_trace.has_name);
     let decides = trace.local.decider.is_some_and(|it| mine.contains(&it));
-    let is_in_zone = gathered.facts.zone.is_some();
-    let is_heard =
-        |held: &Held| mine.contains(&held.row.layer) && gathered.facts.owners.contains(&held.owner);
-    let is_hidden = |held: &Held| mine.contains(&held.row.layer) && held.reason.is_some();
+    let is_in_zone = collected.facts.zone.is_some();
+    let is_served = |entry: &AttributedRow| {
+        mine.contains(&entry.row.layer) && collected.facts.owners.contains(&entry.owner)
+    };
+    let is_hidden =
+        |entry: &AttributedRow| mine.contains(&entry.row.layer) && entry.reason.is_some();
     match (has, decides && trace.plugin == name) {
-        _ if is_in_zone && gathered.rows.iter().any(is_heard) => (
+        _ if is_in_zone && collected.rows.iter().any(is_served) => (
             "passes",
-            format!("adds to the zone: {}", answer(gathered, &mine)),
+            format!("adds to the zone: {}", describe_answer(collected, &mine)),
         ),
-        _ if is_in_zone && gathered.rows.iter().any(is_hidden) => {
+        _ if is_in_zone && collected.rows.iter().any(is_hidden) => {
             ("not_reached", "has this name, but is shadowed".to_owned())
         }
         _ if is_in_zone => ("passes", format!("{count}, none used in this answer")),
         _ if is_over && has => ("not_reached", "has this name, but is shadowed".to_owned()),
         _ if is_over => not_reached(),
-        (_, true) if trace.local.end.is_some() => ("answers", answer(gathered, &mine)),
+        (_, true) if trace.local.end.is_some() => ("answers", describe_answer(collected, &mine)),
         (_, true) => ("decides", format!("{count}, no match and no fallthrough")),
         (_, false) if names == 0 => ("passes", count),
         (_, false) => ("passes", format!("{count}, no match")),
@@ -222,16 +238,17 @@ fn local(
 }
 
 /// The records of the layers that answer, and who says so.
-fn answer(gathered: &Gathered, layers: &[LayerId]) -> String {
-    let is_served = |held: &&Held| layers.contains(&held.row.layer) && held.row.hidden.is_none();
+fn describe_answer(collected: &CollectedFacts, layers: &[LayerId]) -> String {
+    let is_served =
+        |entry: &&AttributedRow| layers.contains(&entry.row.layer) && entry.row.hidden.is_none();
     let mut lines: Vec<String> = Vec::new();
-    for held in gathered.rows.iter().filter(is_served).take(MAX_LINES) {
-        let (rtype, value) = shown(&held.row.rdata);
+    for entry in collected.rows.iter().filter(is_served).take(MAX_LINES) {
+        let (rtype, value) = type_and_value(&entry.row.rdata);
         let value = value.trim_end_matches('.');
-        lines.push(format!("{rtype} {value}, TTL {} s", held.row.ttl));
-        let label = held.owner.label.as_ref();
+        lines.push(format!("{rtype} {value}, TTL {} s", entry.row.ttl));
+        let label = entry.owner.label.as_ref();
         let label = label.map_or_else(String::new, |label| format!(", label {label}"));
-        let by = format!("{}{label}", held.owner.phrase());
+        let by = format!("{}{label}", entry.owner.phrase());
         if lines.contains(&by) {
             continue;
         }
@@ -241,10 +258,10 @@ fn answer(gathered: &Gathered, layers: &[LayerId]) -> String {
 }
 
 /// What the cache says.
-fn cache(trace: &Trace, is_over: bool) -> Said {
-    match &trace.kept {
+fn cache_summary(trace: &QueryTrace, is_over: bool) -> StepSummary {
+    match &trace.cached {
         _ if is_over => not_reached(),
-        Some(kept) => match kept.remaining {
+        Some(hit) => match hit.remaining {
             Some(seconds) => ("answers", format!("cached for another {seconds} s")),
             None => ("answers", "expired, served stale".to_owned()),
         },
@@ -254,15 +271,15 @@ fn cache(trace: &Trace, is_over: bool) -> Said {
 }
 
 /// What a `forward` directive says, by its number.
-fn forward(trace: &Trace, number: usize, is_over: bool) -> Said {
+fn forward_summary(trace: &QueryTrace, number: usize, is_over: bool) -> StepSummary {
     let order = trace
-        .outlook
+        .preview
         .as_ref()
-        .filter(|outlook| outlook.stanza == number);
+        .filter(|preview| preview.stanza == number);
     let is_own = trace.stanza == Some(number);
     match order {
         _ if is_over => not_reached(),
-        Some(outlook) => ("answers", upstreams(&outlook.upstreams)),
+        Some(preview) => ("answers", upstreams(&preview.upstreams)),
         None if is_own && trace.is_special => {
             ("decides", "special-use names are not forwarded".to_owned())
         }
@@ -274,29 +291,35 @@ fn forward(trace: &Trace, number: usize, is_over: bool) -> Said {
 }
 
 /// Upstreams in their order, each in a line.
-fn upstreams(upstreams: &[UpstreamState]) -> String {
+fn upstreams(upstreams: &[UpstreamStatus]) -> String {
     let lines = upstreams.iter().enumerate().map(|(index, upstream)| {
         let order = if index == 0 { "" } else { "then " };
-        format!("{order}{}, {}", upstream.address, answers(upstream))
+        format!("{order}{}, {}", upstream.address, describe_state(upstream))
     });
     lines.collect::<Vec<_>>().join("\n")
 }
 
 /// What a directive has of the name.
-fn rows(gathered: &Gathered, trace: &Trace, block: &BlockAtWork, name: &str) -> Vec<Row> {
+fn rows(
+    collected: &CollectedFacts,
+    trace: &QueryTrace,
+    block: &ActiveBlock,
+    name: &str,
+) -> Vec<RecordItem> {
     let mine: Vec<LayerId> = layers(block, name).collect();
-    let rows = gathered
+    let rows = collected
         .rows
         .iter()
         .filter(|it| mine.contains(&it.row.layer));
-    let shown = |held: &Held| {
-        let is_heard = gathered.facts.zone.is_some() || trace.local.decider == Some(held.row.layer);
-        let reason = held
+    let to_api_row = |entry: &AttributedRow| {
+        let is_served =
+            collected.facts.zone.is_some() || trace.local.decider == Some(entry.row.layer);
+        let reason = entry
             .reason
-            .or_else(|| (!is_heard).then_some("earlier_stage"));
-        row_of(&held.name, &held.row, name, reason, held.owner.clone())
+            .or_else(|| (!is_served).then_some("earlier_stage"));
+        api_row(&entry.name, &entry.row, name, reason, entry.owner.clone())
     };
-    rows.map(shown).collect()
+    rows.map(to_api_row).collect()
 }
 
 /// Most records that a step tells of.

@@ -4,51 +4,51 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use portolan_console::{POINTS, Sample, Status};
-use portolan_problems::Reporter;
-use portolan_server::{Families, Totals};
+use portolan_console::{CHART_POINTS, ChartSample, ServerStatus};
+use portolan_problems::ProblemReporter;
+use portolan_server::{Families, QueryTotals};
 use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 
 use crate::failures;
-use crate::parts::Parts;
+use crate::services::SharedServices;
 
 /// How often it is looked at: as often as the chart of ten minutes has points.
-const EVERY: Duration = Duration::from_millis(5_357);
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(5_357);
 
 /// What the chart spans.
-pub(super) const SPAN: Duration = Duration::from_secs(600);
+pub(super) const CHART_SPAN: Duration = Duration::from_secs(600);
 
 /// Over how many looks shares are taken: a minute.
-const MINUTE: usize = 11;
+const SAMPLES_PER_MINUTE: usize = 11;
 
 /// What became of questions. Clones are the same.
 #[derive(Clone)]
-pub(crate) struct Traffic {
+pub(crate) struct TrafficHistory {
     /// What blocks with `prometheus` count.
     exported: Families,
     /// What the others count.
     unexported: Families,
     /// What was counted at the last looks, oldest first.
-    looks: Arc<Mutex<VecDeque<(Instant, Totals)>>>,
+    snapshots: Arc<Mutex<VecDeque<(Instant, QueryTotals)>>>,
 }
 
 // === impl Traffic ===
 
-impl Traffic {
+impl TrafficHistory {
     /// What these have counted.
-    pub(crate) fn new(parts: &Parts) -> Self {
+    pub(crate) fn new(parts: &SharedServices) -> Self {
         Self {
             exported: parts.server_families.clone(),
             unexported: parts.unexported_families.clone(),
-            looks: Arc::default(),
+            snapshots: Arc::default(),
         }
     }
 
     /// Looks at it until `stop`.
-    pub(crate) async fn follow(self, stop: CancellationToken) {
-        let reporter = Reporter::new();
-        let mut ticks = tokio::time::interval(EVERY);
+    pub(crate) async fn run(self, stop: CancellationToken) {
+        let reporter = ProblemReporter::new();
+        let mut ticks = tokio::time::interval(SAMPLE_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tokio::select! {
@@ -57,40 +57,40 @@ impl Traffic {
             }
             let (minute, _) = self.last_minute();
             failures::report(&reporter, &minute);
-            let look = (Instant::now(), self.totals());
-            let mut looks = self.lock();
-            looks.push_back(look);
-            if looks.len() > POINTS {
-                looks.pop_front();
+            let snapshot = (Instant::now(), self.totals());
+            let mut snapshots = self.lock();
+            snapshots.push_back(snapshot);
+            if snapshots.len() > CHART_POINTS {
+                snapshots.pop_front();
             }
         }
     }
 
     /// What became of questions at each point of the chart, oldest first.
-    pub(super) fn samples(&self) -> Vec<Sample> {
-        let looks = self.lock();
-        let intervals = looks.iter().zip(looks.iter().skip(1));
+    pub(super) fn samples(&self) -> Vec<ChartSample> {
+        let snapshots = self.lock();
+        let intervals = snapshots.iter().zip(snapshots.iter().skip(1));
         intervals
             .map(|((then, before), (now, totals))| sample(&totals.since(before), *now - *then))
             .collect()
     }
 
     /// What became of questions within the last minute or so, and how long that is exactly.
-    pub(super) fn last_minute(&self) -> (Totals, Duration) {
+    pub(super) fn last_minute(&self) -> (QueryTotals, Duration) {
         let totals = self.totals();
-        let looks = self.lock();
-        match looks.get(looks.len().saturating_sub(MINUTE)) {
+        let snapshots = self.lock();
+        match snapshots.get(snapshots.len().saturating_sub(SAMPLES_PER_MINUTE)) {
             Some((then, before)) => (totals.since(before), then.elapsed()),
             None => Default::default(),
         }
     }
 
     /// Adds what became of questions within a time span to a status.
-    pub(super) fn tell(since: &Totals, span: Duration, status: &mut Status) {
+    pub(super) fn fill_status(since: &QueryTotals, span: Duration, status: &mut ServerStatus) {
         if since.all() == 0 || span.is_zero() {
             return;
         }
-        let Sample {
+        let ChartSample {
             known,
             cached,
             failed,
@@ -106,22 +106,24 @@ impl Traffic {
     }
 
     /// What all blocks have counted.
-    fn totals(&self) -> Totals {
+    fn totals(&self) -> QueryTotals {
         self.unexported.added_to(self.exported.totals())
     }
 
     /// The looks, locked. A panic elsewhere leaves them as good as they were.
-    fn lock(&self) -> MutexGuard<'_, VecDeque<(Instant, Totals)>> {
-        self.looks.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, VecDeque<(Instant, QueryTotals)>> {
+        self.snapshots
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// What became of questions within a time span.
-fn sample(totals: &Totals, span: Duration) -> Sample {
+fn sample(totals: &QueryTotals, span: Duration) -> ChartSample {
     let number = |count: u64| f64::from(u32::try_from(count).unwrap_or(u32::MAX));
     let all = number(totals.all());
     let share = |count| if all > 0.0 { number(count) / all } else { 0.0 };
-    Sample {
+    ChartSample {
         known: share(totals.known),
         cached: share(totals.cached),
         failed: share(totals.failed),

@@ -4,22 +4,22 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_problems::{Kind, Problem, Reporter};
+use portolan_problems::{Problem, ProblemKind, ProblemReporter};
 use portolan_proto::{Name, Rdata};
-use portolan_table::{Explanation, Snapshot, Source, Survey};
+use portolan_table::{RecordSource, RowExplanation, RowListing, TableSnapshot};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::hidden::{EARLIER_STAGE, NOT_ASKED, Rows};
-use super::{Shared, plain};
-use crate::at_work::{BlockAtWork, Layout};
-use crate::builder::Follower;
+use super::hidden::{EARLIER_STAGE, NOT_ASKED, RowsOfName};
+use super::{ConsoleState, display_name};
+use crate::active_config::{ActiveBlock, ConfigLayout};
+use crate::builder::TableObserver;
 
-const UNREACHABLE_NAME: Kind = Kind::notice("unreachable_name");
+const UNREACHABLE_NAME: ProblemKind = ProblemKind::notice("unreachable_name");
 
 /// How long the table has to stay unchanged before a check. Server blocks that read the same
 /// engine learn of a container at slightly different times.
-const QUIET: Duration = Duration::from_secs(1);
+const QUIET_PERIOD: Duration = Duration::from_secs(1);
 
 /// The longest wait for that.
 const MAX_DELAY: Duration = Duration::from_secs(10);
@@ -32,23 +32,23 @@ const MAX_PAUSE: Duration = Duration::from_mins(1);
 /// The most names that are reported.
 const MAX_NAMES: usize = 100;
 
-struct Changes(Arc<Notify>);
+struct ChangeNotifier(Arc<Notify>);
 
-impl Follower for Changes {
-    fn follow(&self) {
+impl TableObserver for ChangeNotifier {
+    fn on_table_change(&self) {
         self.0.notify_one();
     }
 }
 
 /// Checks the names after each change of the table or the configuration. Never returns.
-pub(super) async fn follow(shared: Arc<Shared>) {
-    let (reporter, changed) = (Reporter::new(), shared.at_work.replaced());
-    let follower = Arc::new(Changes(Arc::clone(&changed)));
-    let weak = Arc::<Changes>::downgrade(&follower);
-    shared.builder.add_follower(weak).await;
+pub(super) async fn run(shared: Arc<ConsoleState>) {
+    let (reporter, changed) = (ProblemReporter::new(), shared.active_config.replaced());
+    let follower = Arc::new(ChangeNotifier(Arc::clone(&changed)));
+    let weak = Arc::<ChangeNotifier>::downgrade(&follower);
+    shared.builder.add_observer(weak).await;
     loop {
         changed.notified().await;
-        let quiet = async { while timeout(QUIET, changed.notified()).await.is_ok() {} };
+        let quiet = async { while timeout(QUIET_PERIOD, changed.notified()).await.is_ok() {} };
         if timeout(MAX_DELAY, quiet).await.is_err() {
             // The last change may be incomplete, so another check has to follow.
             changed.notify_one();
@@ -59,22 +59,27 @@ pub(super) async fn follow(shared: Arc<Shared>) {
     }
 }
 
-async fn check(shared: &Shared) -> Option<Vec<Problem>> {
-    let layout = Arc::clone(&shared.at_work.load());
-    if !layout.has_docker() && layout.sources.iter().all(|it| it.tellers.pools().is_none()) {
+async fn check(shared: &ConsoleState) -> Option<Vec<Problem>> {
+    let layout = Arc::clone(&shared.active_config.load());
+    if !layout.has_docker()
+        && layout
+            .sources
+            .iter()
+            .all(|it| it.inspector.pools().is_none())
+    {
         return None;
     }
-    let survey = shared.builder.survey().await?;
+    let listing = shared.builder.list_rows().await?;
     let snapshot = shared.server.table().load_full();
-    let found = tokio::task::spawn_blocking(move || problems(&survey, &snapshot, &layout));
+    let found = tokio::task::spawn_blocking(move || problems(&listing, &snapshot, &layout));
     found.await.ok()
 }
 
-fn problems(survey: &Survey, snapshot: &Snapshot, layout: &Layout) -> Vec<Problem> {
-    let sources = survey.sources();
+fn problems(listing: &RowListing, snapshot: &TableSnapshot, layout: &ConfigLayout) -> Vec<Problem> {
+    let sources = listing.sources();
     let checked: Vec<bool> = sources.map(|it| it.is_some_and(is_checked)).collect();
     let (mut names, mut alias_targets) = (BTreeMap::new(), BTreeSet::new());
-    survey.for_each(|wire, rows| {
+    listing.for_each(|wire, rows| {
         let mut is_wanted = false;
         for (source, rdata) in rows.values() {
             is_wanted |= checked.get(source) == Some(&true) && !matches!(rdata, Rdata::Ptr(_));
@@ -91,7 +96,7 @@ fn problems(survey: &Survey, snapshot: &Snapshot, layout: &Layout) -> Vec<Proble
         .iter()
         .filter(|(name, _)| !alias_targets.contains(*name));
     let found = names.filter_map(|(owner, all)| {
-        let rows = Rows {
+        let rows = RowsOfName {
             snapshot,
             owner,
             all,
@@ -101,22 +106,26 @@ fn problems(survey: &Survey, snapshot: &Snapshot, layout: &Layout) -> Vec<Proble
     found.take(MAX_NAMES).collect()
 }
 
-fn is_checked(source: &Source) -> bool {
+fn is_checked(source: &RecordSource) -> bool {
     matches!(
         source,
-        Source::Container { .. } | Source::Service { .. } | Source::Pool(_)
+        RecordSource::Container { .. } | RecordSource::Service { .. } | RecordSource::Pool(_)
     )
 }
 
 /// Returns the problem of a name, unless it is answered or has another use.
-fn problem(rows: Rows<'_>, layout: &Layout) -> Option<Problem> {
+fn problem(rows: RowsOfName<'_>, layout: &ConfigLayout) -> Option<Problem> {
     let mut found = None;
     // Rows that their own layer hides, such as targets that are down, are reported elsewhere.
     let visible = || rows.all.iter().filter(|row| row.hidden.is_none());
     for row in visible().filter(|row| is_checked(&row.source)) {
-        let is_pool = matches!(row.source, Source::Pool(_));
-        let reason = rows.everywhere(layout, row)?;
-        for block in layout.blocks.iter().filter(|block| block.has(row.layer)) {
+        let is_pool = matches!(row.source, RecordSource::Pool(_));
+        let reason = rows.for_all_blocks(layout, row)?;
+        for block in layout
+            .blocks
+            .iter()
+            .filter(|block| block.has_layer(row.layer))
+        {
             if block.publishes || block.shares && !is_pool {
                 return None;
             }
@@ -131,20 +140,25 @@ fn problem(rows: Rows<'_>, layout: &Layout) -> Option<Problem> {
         }
     }
     // Another source may override a container's name on purpose. A pool has no other use.
-    let has_pool = visible().any(|row| matches!(row.source, Source::Pool(_)));
-    found.filter(|_| has_pool || visible().all(|row| rows.everywhere(layout, row).is_some()))
+    let has_pool = visible().any(|row| matches!(row.source, RecordSource::Pool(_)));
+    found.filter(|_| has_pool || visible().all(|row| rows.for_all_blocks(layout, row).is_some()))
 }
 
-fn not_asked(owner: &Name, row: &Explanation, block: &BlockAtWork, layout: &Layout) -> Problem {
-    let (name, own) = (plain(owner), &block.written);
+fn not_asked(
+    owner: &Name,
+    row: &RowExplanation,
+    block: &ActiveBlock,
+    layout: &ConfigLayout,
+) -> Problem {
+    let (name, own) = (display_name(owner), &block.written);
     let (plugin, source) = match &row.source {
-        Source::Container { name, .. } => ("docker-cluster", format!("Container {name}")),
-        Source::Service { name, .. } => ("docker-cluster", format!("Service {name}")),
+        RecordSource::Container { name, .. } => ("docker-cluster", format!("Container {name}")),
+        RecordSource::Service { name, .. } => ("docker-cluster", format!("Service {name}")),
         _ => ("pool", "A pool".to_owned()),
     };
     let mut blocks = layout.blocks.iter();
     let (cause, remedy) = match blocks.find(|it| it.is_routed(owner, row.rdata.rtype())) {
-        Some(BlockAtWork { written, .. }) => (
+        Some(ActiveBlock { written, .. }) => (
             format!("the block at {written} gets the queries for it"),
             format!(
                 "Serve the name from the server block at {written}, for example with {plugin}, \
@@ -166,8 +180,8 @@ fn not_asked(owner: &Name, row: &Explanation, block: &BlockAtWork, layout: &Layo
         .with_zone(owner)
 }
 
-fn hidden_pool(owner: &Name, block: &BlockAtWork) -> Problem {
-    let (name, written) = (plain(owner), &block.written);
+fn hidden_pool(owner: &Name, block: &ActiveBlock) -> Problem {
+    let (name, written) = (display_name(owner), &block.written);
     let title = format!("No query for {name} reaches its pool.");
     Problem::new(UNREACHABLE_NAME, &name, title)
         .with_detail(format!(

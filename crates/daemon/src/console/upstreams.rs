@@ -1,20 +1,20 @@
 //! The upstreams, and how they stand.
 
-use portolan_console::{List, UpstreamItem};
-use portolan_forward::UpstreamState;
+use portolan_console::{ListPage, UpstreamItem};
+use portolan_forward::UpstreamStatus;
 
-use super::parameters::Fault;
+use super::parameters::ParameterError;
 use super::{Console, parameters};
-use crate::at_work::Layout;
+use crate::active_config::ConfigLayout;
 
 // === impl Console ===
 
 impl Console {
     /// The upstreams that the query of a URL asks for.
-    pub(super) fn upstreams(&self, query: &str) -> Result<List<UpstreamItem>, Fault> {
-        let part = parameters::part(query)?;
+    pub(super) fn upstreams(&self, query: &str) -> Result<ListPage<UpstreamItem>, ParameterError> {
+        let part = parameters::pagination(query)?;
         let [sent] = &self.series(&["coredns_forward_requests_total"]);
-        let layout = self.0.at_work.load();
+        let layout = self.0.active_config.load();
         let upstreams = upstreams(&layout).into_iter();
         let items = upstreams.map(|(upstream, written)| {
             let sent = sent.iter().find(|(to, _)| *to == upstream.address);
@@ -33,16 +33,16 @@ impl Console {
             }
         });
         let items = items.collect();
-        let list = List::part(items, &part, |upstream| upstream.address.clone());
-        list.ok_or_else(parameters::gone)
+        let list = ListPage::paginate(items, &part, |upstream| upstream.address.clone());
+        list.ok_or_else(parameters::stale_cursor)
     }
 }
 
 /// The upstreams of a configuration in its order, and where the directive of each is written.
 /// Those that several directives have are told once, as failing if they fail for any,
 /// and otherwise as the directive sees them that knows most.
-pub(super) fn upstreams(layout: &Layout) -> Vec<(UpstreamState, Option<String>)> {
-    let mut all: Vec<(UpstreamState, Option<String>)> = Vec::new();
+pub(super) fn upstreams(layout: &ConfigLayout) -> Vec<(UpstreamStatus, Option<String>)> {
+    let mut all: Vec<(UpstreamStatus, Option<String>)> = Vec::new();
     for block in &layout.blocks {
         let stanzas = block.resolver.iter().flat_map(|it| it.stanzas());
         for (number, stanza) in stanzas.enumerate() {
@@ -51,9 +51,9 @@ pub(super) fn upstreams(layout: &Layout) -> Vec<(UpstreamState, Option<String>)>
                     .iter_mut()
                     .find(|(it, _)| it.address == upstream.address)
                 {
-                    None => all.push((upstream, block.stanza(number))),
+                    None => all.push((upstream, block.stanza_location(number))),
                     Some(known) if rank(&upstream) > rank(&known.0) => {
-                        *known = (upstream, block.stanza(number));
+                        *known = (upstream, block.stanza_location(number));
                     }
                     Some(_) => {}
                 }
@@ -63,7 +63,7 @@ pub(super) fn upstreams(layout: &Layout) -> Vec<(UpstreamState, Option<String>)>
     all
 }
 
-fn rank(upstream: &UpstreamState) -> (bool, bool, bool) {
+fn rank(upstream: &UpstreamStatus) -> (bool, bool, bool) {
     let (has_answered, has_failed) = (
         upstream.round_trip.is_some(),
         upstream.last_failure.is_some(),
@@ -72,7 +72,7 @@ fn rank(upstream: &UpstreamState) -> (bool, bool, bool) {
 }
 
 /// How an upstream answers: how long it takes, or what it does instead.
-pub(super) fn answers(upstream: &UpstreamState) -> String {
+pub(super) fn describe_state(upstream: &UpstreamStatus) -> String {
     match (failure(upstream), upstream.round_trip) {
         (Some(failure), _) => failure,
         (None, Some(time)) => format!("{:.0} ms", 1_000.0 * time.as_secs_f64()),
@@ -81,7 +81,7 @@ pub(super) fn answers(upstream: &UpstreamState) -> String {
 }
 
 /// What an upstream does instead of answering, if it fails.
-pub(super) fn failure(upstream: &UpstreamState) -> Option<String> {
+pub(super) fn failure(upstream: &UpstreamStatus) -> Option<String> {
     let failure = upstream.last_failure.unwrap_or("does not answer");
     upstream.fails().then(|| failure.to_owned())
 }

@@ -4,21 +4,21 @@ use std::cell::LazyCell;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
 
-use portolan_console::{Filter, Owner, Records, Row};
+use portolan_console::{RecordFilter, RecordItem, RecordOwner, RecordPageBuilder};
 use portolan_proto::{Name, RrsetRef, Rtype};
 use portolan_table::is_reverse;
 use portolan_zone::{Zone, value_text};
 
 use super::hidden::{self, EARLIER_STAGE};
-use crate::at_work::{BlockAtWork, Layout};
+use crate::active_config::{ActiveBlock, ConfigLayout};
 
 /// The zones of all blocks at one time. One that several blocks serve alike is there once.
-pub(super) struct ZoneRecords<'l>(Vec<Listed<'l>>);
+pub(super) struct ZoneRecords<'l>(Vec<ListedZone<'l>>);
 
 /// A zone that is there.
-struct Listed<'l> {
+struct ListedZone<'l> {
     /// The blocks that serve it.
-    blocks: Vec<&'l BlockAtWork>,
+    blocks: Vec<&'l ActiveBlock>,
     /// The directive that it is of.
     plugin: &'static str,
     /// Where that is written, which tells views apart.
@@ -33,20 +33,20 @@ struct Listed<'l> {
 
 impl<'l> ZoneRecords<'l> {
     /// The zones as they are now.
-    pub(super) fn of(layout: &'l Layout) -> Self {
+    pub(super) fn new(layout: &'l ConfigLayout) -> Self {
         let listed = layout.blocks.iter().flat_map(|block| {
             block.zones.all().into_iter().filter_map(move |zone| {
-                Some(Listed {
+                Some(ListedZone {
                     blocks: vec![block],
                     plugin: zone.plugin,
-                    written: block.zone_place(&zone),
+                    written: block.zone_location(&zone),
                     own: zone.own?,
                     served: zone.content.ok()?,
                 })
             })
         });
-        let mut listed: Vec<Listed<'l>> = listed.collect();
-        listed.sort_by_cached_key(Listed::identity);
+        let mut listed: Vec<ListedZone<'l>> = listed.collect();
+        listed.sort_by_cached_key(ListedZone::identity);
         listed.dedup_by(|later, first| {
             let is_same = later.identity() == first.identity();
             if is_same {
@@ -67,7 +67,12 @@ impl<'l> ZoneRecords<'l> {
     }
 
     /// Shows a page the records that a filter takes, on a host of that name.
-    pub(super) fn offer(&self, page: &mut Records<'_>, filter: &Filter, host: &str) {
+    pub(super) fn offer(
+        &self,
+        page: &mut RecordPageBuilder<'_>,
+        filter: &RecordFilter,
+        host: &str,
+    ) {
         let is_other = |wanted: &String| !wanted.eq_ignore_ascii_case(host);
         if filter.host.as_ref().is_some_and(is_other) {
             return;
@@ -80,7 +85,7 @@ impl<'l> ZoneRecords<'l> {
 
 // === impl Listed ===
 
-impl Listed<'_> {
+impl ListedZone<'_> {
     /// What is equal for equal zones.
     fn identity(&self) -> (Name, u64, u64) {
         (
@@ -91,14 +96,14 @@ impl Listed<'_> {
     }
 
     /// Shows a page the records that a filter takes.
-    fn offer(&self, page: &mut Records<'_>, filter: &Filter, host: &str) {
-        let owner = Owner {
+    fn offer(&self, page: &mut RecordPageBuilder<'_>, filter: &RecordFilter, host: &str) {
+        let owner = RecordOwner {
             kind: "zone".to_owned(),
-            name: Some(super::plain(self.own.apex())),
+            name: Some(super::display_name(self.own.apex())),
             file: self.written.clone(),
             host: host.to_owned(),
             here: true,
-            ..Owner::default()
+            ..RecordOwner::default()
         };
         let text = filter.text.as_deref();
         let text = text.filter(|text| !owner.phrase().to_lowercase().contains(text));
@@ -112,7 +117,7 @@ impl Listed<'_> {
             {
                 continue;
             }
-            let (set, is_replaced) = self.standing(&name, set);
+            let (set, is_replaced) = self.listed_rrset(&name, set);
             // Most records are not on the page, and need no state.
             let reason = LazyCell::new(|| match is_replaced {
                 true => Some(EARLIER_STAGE),
@@ -131,7 +136,7 @@ impl Listed<'_> {
                 text.is_none_or(|text| value_text(rtype, rdata).to_lowercase().contains(text))
             };
             let taken = || set.rdata().filter(has_text);
-            let row = |rdata| Row {
+            let row = |rdata| RecordItem {
                 name: name.to_string(),
                 rtype: rtype.to_string(),
                 value: value_text(rtype, rdata),
@@ -148,7 +153,7 @@ impl Listed<'_> {
     }
 
     /// One of its own RRsets as it is listed, and whether an earlier stage has taken its place.
-    fn standing<'z>(&'z self, name: &Name, set: RrsetRef<'z>) -> (RrsetRef<'z>, bool) {
+    fn listed_rrset<'z>(&'z self, name: &Name, set: RrsetRef<'z>) -> (RrsetRef<'z>, bool) {
         match self.served.rrset(name, set.rtype()) {
             // The serial is that of the version.
             Some(served) if set.rtype() == Rtype::SOA => (served, false),

@@ -1,16 +1,16 @@
 //! The zones that are served, and what they make of a name.
 
-use portolan_console::{DeeperName, SourceItem, Told, ZoneFacts, ZoneState};
+use portolan_console::{ConfigRef, DeeperName, SourceItem, ZoneFacts, ZoneState};
 use portolan_proto::{Name, Rtype};
-use portolan_server::{Trace, Word};
-use portolan_zone::Absence;
+use portolan_server::{QueryTrace, StepOutcome};
+use portolan_zone::Unavailable;
 
-use super::plain;
-use crate::at_work::{BlockAtWork, Layout};
-use crate::zones_at_work::{ZoneAtWork, has_zones};
+use super::display_name;
+use crate::active_config::{ActiveBlock, ConfigLayout};
+use crate::active_zones::{ActiveZone, has_zones};
 
 /// All zones. One that several blocks have is listed for each.
-pub(super) fn all(layout: &Layout) -> Vec<ZoneFacts> {
+pub(super) fn all(layout: &ConfigLayout) -> Vec<ZoneFacts> {
     let mut all = Vec::new();
     for block in &layout.blocks {
         all.extend(
@@ -25,10 +25,10 @@ pub(super) fn all(layout: &Layout) -> Vec<ZoneFacts> {
 }
 
 /// The zones as sources of names. This goes through all their records.
-pub(super) fn sources(layout: &Layout) -> Vec<SourceItem> {
+pub(super) fn sources(layout: &ConfigLayout) -> Vec<SourceItem> {
     let zones = layout.blocks.iter().flat_map(|block| block.zones.all());
     let items = zones.map(|zone| {
-        let problem = state_at(&zone, &zone.apex).fault();
+        let problem = state_at(&zone, &zone.apex).unavailable_reason();
         let mut last = None;
         let sets = zone.content.iter().flat_map(|content| content.rrsets());
         let names = sets.filter(|(name, _)| last.replace(name.clone()).as_ref() != Some(name));
@@ -38,7 +38,7 @@ pub(super) fn sources(layout: &Layout) -> Vec<SourceItem> {
             state: if problem.is_some() { "away" } else { "read" }.to_owned(),
             names: names.count(),
             since: None,
-            problem: problem.map(str::to_owned).or_else(|| zone.mistake.clone()),
+            problem: problem.map(str::to_owned).or_else(|| zone.error.clone()),
         }
     });
     let mut items: Vec<SourceItem> = items.collect();
@@ -48,19 +48,23 @@ pub(super) fn sources(layout: &Layout) -> Vec<SourceItem> {
 }
 
 /// The zone that answers a question, if one does.
-pub(super) fn answering(block: &BlockAtWork, trace: &Trace) -> Option<ZoneFacts> {
-    let note = trace.notes.iter().find(|note| has_zones(note.plugin))?;
-    let answers = matches!(note.word, Word::Decides | Word::Leads(_)) || has_zones(trace.plugin);
-    let zone = block.zones.around(&trace.asked).filter(|_| answers)?;
-    Some(facts(block, &zone, &trace.asked))
+pub(super) fn answering(block: &ActiveBlock, trace: &QueryTrace) -> Option<ZoneFacts> {
+    let note = trace.steps.iter().find(|note| has_zones(note.plugin))?;
+    let answers = matches!(note.outcome, StepOutcome::Decides | StepOutcome::Chases(_))
+        || has_zones(trace.plugin);
+    let zone = block
+        .zones
+        .enclosing(&trace.effective_name)
+        .filter(|_| answers)?;
+    Some(facts(block, &zone, &trace.effective_name))
 }
 
 /// How a zone stands to a name in it.
-pub(super) fn state_at(zone: &ZoneAtWork, name: &Name) -> ZoneState {
+pub(super) fn state_at(zone: &ActiveZone, name: &Name) -> ZoneState {
     let content = match &zone.content {
         Ok(content) => content,
-        Err(Absence::NotReady) => return ZoneState::NotLoaded,
-        Err(Absence::Expired) => return ZoneState::Expired,
+        Err(Unavailable::NotReady) => return ZoneState::NotLoaded,
+        Err(Unavailable::Expired) => return ZoneState::Expired,
     };
     let has = |name: &Name, rtype| content.rrset(name, rtype).is_some();
     let above = std::iter::successors(Some(name.clone()), Name::parent);
@@ -69,7 +73,7 @@ pub(super) fn state_at(zone: &ZoneAtWork, name: &Name) -> ZoneState {
         .filter(|it| *it != zone.apex && has(it, Rtype::NS))
         .last()
     {
-        Some(cut) => ZoneState::Delegated(plain(&cut)),
+        Some(cut) => ZoneState::Delegated(display_name(&cut)),
         None if has(&zone.apex, Rtype::RRSIG) => ZoneState::Signed,
         None => ZoneState::Open,
     }
@@ -77,7 +81,7 @@ pub(super) fn state_at(zone: &ZoneAtWork, name: &Name) -> ZoneState {
 
 /// Returns the name that makes `name` an empty non-terminal, or keeps a wildcard from matching it
 /// (RFC 4592 §2.2). This goes through the records of the zone.
-pub(super) fn deeper_name(zone: &ZoneAtWork, name: &Name) -> Option<DeeperName> {
+pub(super) fn deeper_name(zone: &ActiveZone, name: &Name) -> Option<DeeperName> {
     let content = zone.content.as_ref().ok()?;
     // In canonical order a name comes before those below it.
     let first_within = |top: &Name| {
@@ -97,29 +101,29 @@ pub(super) fn deeper_name(zone: &ZoneAtWork, name: &Name) -> Option<DeeperName> 
     });
     let blocker = own.or_else(|| first_within(&covered.as_ref()?.0))?;
     Some(DeeperName {
-        name: plain(&blocker),
-        wildcard: covered.map(|(_, wildcard)| plain(&wildcard)),
+        name: display_name(&blocker),
+        wildcard: covered.map(|(_, wildcard)| display_name(&wildcard)),
     })
 }
 
 /// What there is to say of a zone and a name in it.
-fn facts(block: &BlockAtWork, zone: &ZoneAtWork, name: &Name) -> ZoneFacts {
+fn facts(block: &ActiveBlock, zone: &ActiveZone, name: &Name) -> ZoneFacts {
     ZoneFacts {
-        apex: plain(&zone.apex),
-        directive: Told {
+        apex: display_name(&zone.apex),
+        directive: ConfigRef {
             name: zone.plugin.to_owned(),
-            written: block.zone_place(zone),
+            written: block.zone_location(zone),
         },
         state: state_at(zone, name),
         has_doubled_name: has_doubled_name(zone, name),
         signing: super::signing::facts(zone),
         records: zone.content.as_ref().map_or(0, |it| it.record_count()),
-        mistake: zone.mistake.clone(),
+        file_error: zone.error.clone(),
     }
 }
 
 /// Whether a zone has the name that a forgotten final dot makes of `name`.
-fn has_doubled_name(zone: &ZoneAtWork, name: &Name) -> bool {
+fn has_doubled_name(zone: &ActiveZone, name: &Name) -> bool {
     let (Ok(content), Ok(doubled)) = (&zone.content, format!("{name}{}", zone.apex).parse()) else {
         return false;
     };

@@ -3,41 +3,41 @@
 use std::sync::Arc;
 
 use portolan_config::ServerBlock;
-use portolan_files::zones::Finding;
+use portolan_files::zones::ZoneFileFinding;
 use portolan_zone::dnssec::entry_keys;
 use portolan_zone::{Zone, disk};
 
 use super::clock::now;
-use super::keys::{KeyError, KeyFiles, mistake_at};
+use super::keys::{KeyError, KeyFiles, error_at};
 
 /// Why a zone with signatures or NSEC3 is not signed again, and what to do.
 pub(crate) const PRESIGNED: &str = "is already signed: serve it without its RRSIG and NSEC3PARAM records, or leave it out of \
      'dnssec'";
 
 /// Reads the keys and the signed zone files of a block, and tells what is wrong with them.
-pub(crate) fn check(block: &ServerBlock) -> Vec<Finding> {
+pub(crate) fn check(block: &ServerBlock) -> Vec<ZoneFileFinding> {
     let Some(dnssec) = &block.dnssec else {
         return Vec::new();
     };
-    let (mut keys, mut doubts, mut mistakes) = (Vec::new(), Vec::new(), Vec::new());
+    let (mut keys, mut warnings, mut errors) = (Vec::new(), Vec::new(), Vec::new());
     for source in &dnssec.keys {
         match KeyFiles::read(source, dnssec) {
             Ok(files) => {
                 keys.push(Arc::clone(&files.key));
-                doubts.extend(files.exposed().map(|path| {
+                warnings.extend(files.world_readable_path().map(|path| {
                     format!(
                         "{} can be read by all users: run 'chmod 600' on it",
                         path.display()
                     )
                 }));
             }
-            Err(KeyError::Unreadable(_, message)) => doubts.push(message),
-            Err(KeyError::Mistake(mistake)) => mistakes.push(mistake),
+            Err(KeyError::Unreadable(_, message)) => warnings.push(message),
+            Err(KeyError::Invalid(error)) => errors.push(error),
         }
     }
     for zone in keys.iter().map(|key| key.owner()) {
         if entry_keys(zone, &keys, now()).is_empty() {
-            doubts.push(format!(
+            warnings.push(format!(
                 "no key of {zone} is active: run 'dnssec-settime -A now -I none -D none' on one \
                  of the keys"
             ));
@@ -50,14 +50,14 @@ pub(crate) fn check(block: &ServerBlock) -> Vec<Finding> {
             let loaded =
                 source.and_then(|source| Zone::read(apex, source, &mut disk::include).ok());
             if loaded.is_some_and(|loaded| loaded.zone.is_presigned()) {
-                mistakes.push(mistake_at(dnssec, format!("the zone {apex} {PRESIGNED}")));
+                errors.push(error_at(dnssec, format!("the zone {apex} {PRESIGNED}")));
             }
         }
     }
-    let doubts = doubts.into_iter().map(Finding::Unreadable);
-    mistakes
+    let warnings = warnings.into_iter().map(ZoneFileFinding::Unreadable);
+    errors
         .into_iter()
-        .map(Finding::Mistake)
-        .chain(doubts)
+        .map(ZoneFileFinding::Error)
+        .chain(warnings)
         .collect()
 }

@@ -7,23 +7,23 @@ use crate::version::BUILD_TIME;
 /// What time it is.
 #[expect(clippy::disallowed_methods, reason = "this is a shell")]
 pub(crate) fn now() -> u32 {
-    seconds(SystemTime::now())
+    unix_seconds(SystemTime::now())
 }
 
 /// A clock that says an earlier time is wrong.
-pub(crate) fn earliest() -> u32 {
-    let built = humantime::parse_rfc3339_weak(BUILD_TIME).map_or(FIRST_BUILD, seconds);
+pub(crate) fn earliest_plausible() -> u32 {
+    let built = humantime::parse_rfc3339_weak(BUILD_TIME).map_or(FALLBACK_BUILD_TIME, unix_seconds);
     built.saturating_sub(TOLERANCE)
 }
 
 /// A time in seconds.
-fn seconds(time: SystemTime) -> u32 {
+fn unix_seconds(time: SystemTime) -> u32 {
     let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
     u32::try_from(since.as_secs()).unwrap_or(u32::MAX)
 }
 
 /// 2026-01-01, for builds that do not tell their time.
-const FIRST_BUILD: u32 = 1_767_225_600;
+const FALLBACK_BUILD_TIME: u32 = 1_767_225_600;
 
 /// By how many seconds the clock of the build may have been ahead.
 const TOLERANCE: u32 = 86_400;

@@ -8,14 +8,14 @@ use portolan_zone::dnssec::entry_keys;
 
 use super::clock::now;
 use super::keys::KeyFiles;
-use crate::cli::Options;
-use crate::load::Origin;
+use crate::cli::ServerOptions;
+use crate::load::ConfigOrigin;
 
 /// The DS records of the keys that sign the DNSKEY RRset of a zone now, one a line.
-pub(crate) fn ds(options: &Options, zone: &str) -> anyhow::Result<String> {
+pub(crate) fn ds(options: &ServerOptions, zone: &str) -> anyhow::Result<String> {
     let apex = Name::from_ascii_or_idn(zone)
         .with_context(|| format!("'{zone}' is not a valid zone name"))?;
-    let origin = Origin::find(options)?;
+    let origin = ConfigOrigin::find(options)?;
     let config = origin.load(options.port)?.config;
     let blocks = config
         .blocks

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use portolan_config::{Dnssec, DnssecKey, Located};
 use portolan_proto::Name;
 use portolan_zone::dnssec::ZoneKey;
-use portolan_zone::{Fault, Mistake, disk};
+use portolan_zone::{ParseError, ParseErrorKind, disk};
 use tracing::{info, warn};
 
 /// A key, and the files that it was read from.
@@ -22,11 +22,11 @@ pub(crate) struct KeyFiles {
     /// The key as it is configured.
     source: Located<DnssecKey>,
     /// How they were when they were last looked at.
-    stamps: [Option<Stamp>; 2],
+    stamps: [Option<FileStamp>; 2],
 }
 
 /// What changes with a file: its inode, its size, and when it or its rights were changed.
-type Stamp = (u64, u64, i64, i64);
+type FileStamp = (u64, u64, i64, i64);
 
 /// Why there is no key.
 #[derive(Debug, thiserror::Error)]
@@ -36,7 +36,7 @@ pub(crate) enum KeyError {
     Unreadable(ErrorKind, String),
     /// What it has cannot be used.
     #[error(transparent)]
-    Mistake(#[from] Mistake),
+    Invalid(#[from] ParseError),
 }
 
 // === impl KeyFiles ===
@@ -78,10 +78,10 @@ impl KeyFiles {
                     }
                     _ => "name the key as dnssec-keygen printed it, with its directory",
                 };
-                let (place, path) = (&source.position, path.display());
+                let (position, path) = (&source.position, path.display());
                 KeyError::Unreadable(
                     error.kind(),
-                    format!("{place}: cannot read {path}: {error}: {remedy}"),
+                    format!("{position}: cannot read {path}: {error}: {remedy}"),
                 )
             })
         };
@@ -98,7 +98,7 @@ impl KeyFiles {
             let message = format!(
                 "this is a key of {owner}, which is not signed here: generate a key for this zone"
             );
-            return Err(mistake_at(source, message).into());
+            return Err(error_at(source, message).into());
         }
         Ok(Self {
             key,
@@ -133,32 +133,32 @@ impl KeyFiles {
     }
 
     /// The private file, if all users may read it.
-    pub(crate) fn exposed(&self) -> Option<PathBuf> {
+    pub(crate) fn world_readable_path(&self) -> Option<PathBuf> {
         let [_, private] = paths(&self.source);
         (fs::metadata(&private).ok()?.mode() & READ_BY_OTHERS != 0).then_some(private)
     }
 }
 
 /// A mistake in the configuration that shows only once files are read.
-pub(super) fn mistake_at<T>(written: &Located<T>, message: String) -> Mistake {
+pub(super) fn error_at<T>(written: &Located<T>, message: String) -> ParseError {
     let position = &written.position;
-    Mistake {
+    ParseError {
         file: Arc::clone(&position.file),
-        place: Some((position.line, position.column as usize)),
-        fault: Fault::BadKey(message),
+        position: Some((position.line, position.column as usize)),
+        kind: ParseErrorKind::BadKey(message),
     }
 }
 
 /// The public and the private file. A PEM file is both.
 fn paths(key: &DnssecKey) -> [PathBuf; 2] {
-    ["key", "private"].map(|ending| match key.pem_algorithm {
+    ["key", "private"].map(|extension| match key.pem_algorithm {
         Some(_) => key.path.clone(),
-        None => key.path.with_added_extension(ending),
+        None => key.path.with_added_extension(extension),
     })
 }
 
 /// How both files are now.
-fn stamps(key: &DnssecKey) -> [Option<Stamp>; 2] {
+fn stamps(key: &DnssecKey) -> [Option<FileStamp>; 2] {
     paths(key).map(|path| {
         let file = fs::metadata(path).ok()?;
         Some((file.ino(), file.size(), file.ctime(), file.ctime_nsec()))

@@ -1,11 +1,11 @@
 //! The arguments and the environment of a container.
 
-use super::draft::Draft;
-use super::flags::Flags;
-use super::node::Node;
+use super::draft::CorefileDraft;
+use super::flags::ExternalDnsFlags;
+use super::node::YamlNode;
 
 /// Returns whether a container runs external-dns, and not one of its webhooks.
-pub(super) fn is_external_dns(container: Node<'_>) -> anyhow::Result<bool> {
+pub(super) fn is_external_dns(container: YamlNode<'_>) -> anyhow::Result<bool> {
     let is_provider = |it: &&str| it.split('=').next() == Some("--provider");
     let mut has_provider = arguments(container)?.iter().any(is_provider);
     for variable in container.at("env")?.items() {
@@ -24,9 +24,9 @@ pub(super) fn is_external_dns(container: Node<'_>) -> anyhow::Result<bool> {
 
 /// Reads the flags and variables of a container.
 pub(super) fn read(
-    container: Node<'_>,
-    flags: &mut Flags,
-    draft: &mut Draft,
+    container: YamlNode<'_>,
+    flags: &mut ExternalDnsFlags,
+    draft: &mut CorefileDraft,
 ) -> anyhow::Result<()> {
     flags.add_arguments(&arguments(container)?)?;
     read_variables(container.at("env")?, flags)?;
@@ -37,7 +37,10 @@ pub(super) fn read(
 }
 
 /// Reads a list of variables in the form of a container's `env`.
-pub(super) fn read_variables(list: Node<'_>, flags: &mut Flags) -> anyhow::Result<()> {
+pub(super) fn read_variables(
+    list: YamlNode<'_>,
+    flags: &mut ExternalDnsFlags,
+) -> anyhow::Result<()> {
     for variable in list.items() {
         let is_indirect = variable.at("valueFrom")?.is_set()?;
         let value = variable.at("value")?.text().unwrap_or_default();
@@ -49,7 +52,7 @@ pub(super) fn read_variables(list: Node<'_>, flags: &mut Flags) -> anyhow::Resul
 }
 
 /// Returns `command` without the program, and `args`.
-fn arguments(container: Node<'_>) -> anyhow::Result<Vec<&str>> {
+fn arguments(container: YamlNode<'_>) -> anyhow::Result<Vec<&str>> {
     let command = container.at("command")?.texts().into_iter().skip(1);
     Ok(command.chain(container.at("args")?.texts()).collect())
 }

@@ -1,23 +1,23 @@
 //! The Corefile that is being written, and the notes about it.
 
 use anyhow::anyhow;
-use portolan_config::{Options, load_corefile};
+use portolan_config::{LoadOptions, load_corefile};
 
 /// The parts of the Corefile.
 #[derive(Default)]
-pub(super) struct Draft {
+pub(super) struct CorefileDraft {
     /// The properties of `k8s_gateway`.
-    pub(super) gateway: Properties,
+    pub(super) gateway: PropertyLines,
     /// The arguments of `publish`.
     pub(super) provider: Vec<String>,
     /// The properties of `publish`.
-    pub(super) publish: Properties,
+    pub(super) publish: PropertyLines,
     /// Further directives of the server block.
     pub(super) directives: Vec<&'static str>,
     /// Whether external-dns ran with `--dry-run`.
     pub(super) is_dry_run: bool,
     /// The properties of `publish` that name files, which need not exist during the import.
-    pub(super) files: Properties,
+    pub(super) files: PropertyLines,
     notes: Vec<String>,
     /// The reasons why the Corefile may publish more than external-dns did.
     holds: Vec<String>,
@@ -25,7 +25,7 @@ pub(super) struct Draft {
 
 /// The lines between the braces of a directive.
 #[derive(Default)]
-pub(super) struct Properties(Vec<String>);
+pub(super) struct PropertyLines(Vec<String>);
 
 /// The name of the publisher in the overlay of the Kubernetes deployment.
 pub(super) const PUBLISHER: &str = "public";
@@ -35,7 +35,7 @@ pub(super) const SECRET_VARIABLE: &str = "PORTOLAN_PUBLIC_SECRET";
 
 // === impl Draft ===
 
-impl Draft {
+impl CorefileDraft {
     /// Reports something that the user has to know or to do.
     pub(super) fn note(&mut self, text: impl Into<String>) {
         self.notes.push(text.into());
@@ -70,11 +70,11 @@ impl Draft {
 
     /// Loads the Corefile, with a placeholder for the secret, and notes its warnings.
     pub(super) fn check(&mut self) -> anyhow::Result<()> {
-        let options = Options {
+        let options = LoadOptions {
             default_port: None,
             env: &|name: &str| (name == SECRET_VARIABLE).then(|| "AAAA".repeat(11)),
         };
-        let text = self.server_block(&Properties::default());
+        let text = self.server_block(&PropertyLines::default());
         let loaded = load_corefile("Corefile", &text, &options).map_err(|errors| {
             let messages = errors.iter().map(|error| {
                 let line = text
@@ -102,7 +102,7 @@ impl Draft {
     }
 
     /// The block is for the root zone, so that `k8s_gateway` reads the names of all domains.
-    fn server_block(&self, files: &Properties) -> String {
+    fn server_block(&self, files: &PropertyLines) -> String {
         let indent = |line: &String| format!("        {line}");
         let mut lines = vec![".:1053 {\n    bind 127.0.0.1\n    k8s_gateway {".to_owned()];
         lines.extend(self.gateway.0.iter().map(indent));
@@ -120,7 +120,7 @@ impl Draft {
 
 // === impl Properties ===
 
-impl Properties {
+impl PropertyLines {
     /// Adds a property without arguments.
     pub(super) fn add_flag(&mut self, name: &str) {
         self.0.push(name.to_owned());

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context as _, bail, ensure};
 
 /// The flags that have not been translated yet.
-pub(super) struct Flags {
+pub(super) struct ExternalDnsFlags {
     /// The values by name, without dashes. A flag without a value has `None`.
     given: BTreeMap<String, Vec<Option<String>>>,
     /// The variables of external-dns. One whose value is kept in the cluster has `None`.
@@ -24,7 +24,7 @@ const MAX_VALUE_LENGTH: usize = 4_096;
 
 // === impl Flags ===
 
-impl Flags {
+impl ExternalDnsFlags {
     /// Starts without flags, in the environment of this process.
     pub(super) fn new(environment: BTreeMap<String, String>) -> Self {
         Self {

@@ -3,9 +3,9 @@
 use anyhow::ensure;
 
 use super::container;
-use super::draft::Draft;
-use super::flags::{Flags, is_flag_name};
-use super::node::Node;
+use super::draft::CorefileDraft;
+use super::flags::{ExternalDnsFlags, is_flag_name};
+use super::node::YamlNode;
 
 /// The values that become flags. A list repeats its flag.
 const FLAGS: &[(&str, &str)] = &[
@@ -56,10 +56,10 @@ const FLAGS: &[(&str, &str)] = &[
 ];
 
 /// The values that refer to variables in a Secret or a `ConfigMap`.
-const UNREAD: [&str; 3] = ["envFrom", "extraEnvVarsCM", "extraEnvVarsSecret"];
+const UNREADABLE_VALUES: [&str; 3] = ["envFrom", "extraEnvVarsCM", "extraEnvVarsSecret"];
 
 /// The other values that are read.
-const READ: [&str; 8] = [
+const OTHER_READ_VALUES: [&str; 8] = [
     "args",
     "extraArgs",
     "env",
@@ -72,10 +72,10 @@ const READ: [&str; 8] = [
 
 /// Reads the values of a release, whose namespace may be known.
 pub(super) fn read(
-    values: Node<'_>,
+    values: YamlNode<'_>,
     namespace: Option<&str>,
-    flags: &mut Flags,
-    draft: &mut Draft,
+    flags: &mut ExternalDnsFlags,
+    draft: &mut CorefileDraft,
 ) -> anyhow::Result<()> {
     let subchart = values.at("external-dns")?;
     let values = if subchart.is_set()? { subchart } else { values };
@@ -98,10 +98,10 @@ pub(super) fn read(
 
 /// Adds the flags that the charts set without being asked, or from the release.
 fn add_defaults(
-    values: Node<'_>,
+    values: YamlNode<'_>,
     namespace: Option<&str>,
-    flags: &mut Flags,
-    draft: &mut Draft,
+    flags: &mut ExternalDnsFlags,
+    draft: &mut CorefileDraft,
 ) -> anyhow::Result<()> {
     flags.add("policy", Some("upsert-only"));
     if !values.at("sources")?.is_set()? {
@@ -129,7 +129,7 @@ fn add_defaults(
 }
 
 /// Adds `extraArgs`, which is a list of arguments or a map from flags to values.
-fn add_extra_arguments(extra: Node<'_>, flags: &mut Flags) -> anyhow::Result<()> {
+fn add_extra_arguments(extra: YamlNode<'_>, flags: &mut ExternalDnsFlags) -> anyhow::Result<()> {
     flags.add_arguments(&extra.texts())?;
     for (name, value) in extra.entries()? {
         ensure!(
@@ -148,11 +148,11 @@ fn add_extra_arguments(extra: Node<'_>, flags: &mut Flags) -> anyhow::Result<()>
     Ok(())
 }
 
-fn report_other_values(values: Node<'_>, draft: &mut Draft) -> anyhow::Result<()> {
+fn report_other_values(values: YamlNode<'_>, draft: &mut CorefileDraft) -> anyhow::Result<()> {
     let mut others = Vec::new();
     for (key, value) in values.entries()? {
         let is_its_path = |(path, _): &(&str, &str)| path.split('.').next() == Some(key);
-        if !value.is_set()? || READ.contains(&key) || FLAGS.iter().any(is_its_path) {
+        if !value.is_set()? || OTHER_READ_VALUES.contains(&key) || FLAGS.iter().any(is_its_path) {
             continue;
         }
         let lower = key.to_ascii_lowercase();
@@ -160,7 +160,7 @@ fn report_other_values(values: Node<'_>, draft: &mut Draft) -> anyhow::Result<()
             true => key,
             false => "(a key with other characters)",
         };
-        if UNREAD.contains(&key) {
+        if UNREADABLE_VALUES.contains(&key) {
             draft.hold_for_unread(key);
         } else if ["filter", "exclu", "ignore", "namespace", "class"]
             .iter()

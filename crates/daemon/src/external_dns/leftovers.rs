@@ -1,7 +1,7 @@
 //! The flags that have no translation. Only their names are shown.
 
-use super::draft::Draft;
-use super::flags::{Flags, is_flag_name};
+use super::draft::CorefileDraft;
+use super::flags::{ExternalDnsFlags, is_flag_name};
 
 /// Flags without which other records would be published, and what to do instead.
 const FILTERS: [(&str, &str); 4] = [
@@ -117,7 +117,7 @@ const NOT_NEEDED_PREFIXES: &[&str] = &[
 ];
 
 /// Reports the flags that are left.
-pub(super) fn report(mut flags: Flags, draft: &mut Draft) {
+pub(super) fn report(mut flags: ExternalDnsFlags, draft: &mut CorefileDraft) {
     for (name, remedy) in FILTERS {
         if flags.discard(name) {
             draft.hold(format!("--{name} is not supported. {remedy}"));

@@ -1,34 +1,38 @@
 //! Finds external-dns in a YAML file: Helm values, a `HelmRelease` of Flux, or a workload.
 
 use anyhow::{anyhow, bail};
-use portolan_yaml::Document;
+use portolan_yaml::YamlDocument;
 
-use super::draft::Draft;
-use super::flags::Flags;
-use super::node::Node;
+use super::draft::CorefileDraft;
+use super::flags::ExternalDnsFlags;
+use super::node::YamlNode;
 use super::{container, helm};
 
 /// The description of one instance of external-dns.
 #[derive(Clone, Copy)]
-enum Instance<'d> {
-    Values(Node<'d>),
-    HelmRelease(Node<'d>),
-    Container(Node<'d>),
+enum ExternalDnsInstance<'d> {
+    Values(YamlNode<'d>),
+    HelmRelease(YamlNode<'d>),
+    Container(YamlNode<'d>),
 }
 
 /// Where a Pod, a Deployment or another workload, and a `CronJob` have their containers.
-const CONTAINERS: [&str; 3] = [
+const CONTAINER_PATHS: [&str; 3] = [
     "spec.containers",
     "spec.template.spec.containers",
     "spec.jobTemplate.spec.template.spec.containers",
 ];
 
 /// Reads the one instance that a file describes.
-pub(super) fn read(text: &str, flags: &mut Flags, draft: &mut Draft) -> anyhow::Result<()> {
+pub(super) fn read(
+    text: &str,
+    flags: &mut ExternalDnsFlags,
+    draft: &mut CorefileDraft,
+) -> anyhow::Result<()> {
     let (documents, mut instances) = (documents(text)?, Vec::new());
-    for root in documents.iter().map(Node::root) {
+    for root in documents.iter().map(YamlNode::root) {
         if root.at("apiVersion")?.text().is_none() && !root.entries()?.is_empty() {
-            instances.push(Instance::Values(root));
+            instances.push(ExternalDnsInstance::Values(root));
             continue;
         }
         for object in root.at("items")?.items().chain([root]) {
@@ -36,8 +40,8 @@ pub(super) fn read(text: &str, flags: &mut Flags, draft: &mut Draft) -> anyhow::
         }
     }
     match instances[..] {
-        [Instance::Values(values)] => helm::read(values, None, flags, draft),
-        [Instance::HelmRelease(release)] => {
+        [ExternalDnsInstance::Values(values)] => helm::read(values, None, flags, draft),
+        [ExternalDnsInstance::HelmRelease(release)] => {
             if release.at("spec.valuesFrom")?.is_set()? {
                 draft.hold_for_unread("valuesFrom");
             }
@@ -45,7 +49,7 @@ pub(super) fn read(text: &str, flags: &mut Flags, draft: &mut Draft) -> anyhow::
             let namespace = release.at("spec.targetNamespace")?.text().or(own);
             helm::read(release.at("spec.values")?, namespace, flags, draft)
         }
-        [Instance::Container(container)] => container::read(container, flags, draft),
+        [ExternalDnsInstance::Container(container)] => container::read(container, flags, draft),
         [] => bail!(
             "external-dns is not in this file: give its Helm values, its HelmRelease, or the \
              output of 'kubectl get deployment NAME -o yaml'"
@@ -57,17 +61,20 @@ pub(super) fn read(text: &str, flags: &mut Flags, draft: &mut Draft) -> anyhow::
     }
 }
 
-fn find<'d>(object: Node<'d>, instances: &mut Vec<Instance<'d>>) -> anyhow::Result<()> {
+fn find<'d>(
+    object: YamlNode<'d>,
+    instances: &mut Vec<ExternalDnsInstance<'d>>,
+) -> anyhow::Result<()> {
     if object.at("kind")?.text() == Some("HelmRelease")
         && (object.at("spec.values.provider")?.is_set()?
             || object.at("spec.chart.spec.chart")?.text() == Some("external-dns"))
     {
-        instances.push(Instance::HelmRelease(object));
+        instances.push(ExternalDnsInstance::HelmRelease(object));
     }
-    for path in CONTAINERS {
+    for path in CONTAINER_PATHS {
         for container in object.at(path)?.items() {
             if container::is_external_dns(container)? {
-                instances.push(Instance::Container(container));
+                instances.push(ExternalDnsInstance::Container(container));
             }
         }
     }
@@ -75,7 +82,7 @@ fn find<'d>(object: Node<'d>, instances: &mut Vec<Instance<'d>>) -> anyhow::Resu
 }
 
 /// Parses each document of a stream. `---` at the start of a line always begins one.
-fn documents(text: &str) -> anyhow::Result<Vec<Document<'_>>> {
+fn documents(text: &str) -> anyhow::Result<Vec<YamlDocument<'_>>> {
     let starts = text.match_indices("\n---").map(|(at, _)| at + 1);
     let is_marker = |at: &usize| {
         text.as_bytes()

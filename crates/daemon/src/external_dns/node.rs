@@ -1,25 +1,25 @@
 //! A position in a YAML document, which may be missing.
 
-use portolan_yaml::{Document, NodeId, TooComplex};
+use portolan_yaml::{NodeId, TooComplexError, YamlDocument};
 
 /// A node of a document. A missing node has no text, items or entries.
 #[derive(Clone, Copy)]
-pub(super) struct Node<'d> {
-    document: &'d Document<'d>,
+pub(super) struct YamlNode<'d> {
+    document: &'d YamlDocument<'d>,
     id: Option<NodeId>,
 }
 
 // === impl Node ===
 
-impl<'d> Node<'d> {
+impl<'d> YamlNode<'d> {
     /// Returns the root of a document.
-    pub(super) fn root(document: &'d Document<'d>) -> Self {
+    pub(super) fn root(document: &'d YamlDocument<'d>) -> Self {
         let id = document.root();
         Self { document, id }
     }
 
     /// Returns the node at a path of keys, such as `spec.values`.
-    pub(super) fn at(self, path: &str) -> Result<Self, TooComplex> {
+    pub(super) fn at(self, path: &str) -> Result<Self, TooComplexError> {
         let mut id = self.id;
         for key in path.split('.') {
             let Some(map) = id else { break };
@@ -37,7 +37,7 @@ impl<'d> Node<'d> {
     /// Returns the items of a list.
     pub(super) fn items(self) -> impl Iterator<Item = Self> {
         let items = self.id.map(|id| self.document.items(id));
-        items.into_iter().flatten().map(move |id| self.to(*id))
+        items.into_iter().flatten().map(move |id| self.with_id(*id))
     }
 
     /// Returns the text of a scalar, or the texts in a list.
@@ -46,20 +46,20 @@ impl<'d> Node<'d> {
     }
 
     /// Returns the entries of a map.
-    pub(super) fn entries(self) -> Result<Vec<(&'d str, Self)>, TooComplex> {
+    pub(super) fn entries(self) -> Result<Vec<(&'d str, Self)>, TooComplexError> {
         let entries = self.id.map(|id| self.document.entries(id)).transpose()?;
         let entries = entries.into_iter().flatten();
-        Ok(entries.map(|(key, id)| (key, self.to(id))).collect())
+        Ok(entries.map(|(key, id)| (key, self.with_id(id))).collect())
     }
 
     /// Returns whether the node is true in a Helm template: not empty, null or `false`.
-    pub(super) fn is_set(self) -> Result<bool, TooComplex> {
+    pub(super) fn is_set(self) -> Result<bool, TooComplexError> {
         Ok(self.text().is_some_and(|text| text != "false")
             || self.items().next().is_some()
             || !self.entries()?.is_empty())
     }
 
-    fn to(self, id: NodeId) -> Self {
+    fn with_id(self, id: NodeId) -> Self {
         let id = Some(id);
         Self { id, ..self }
     }

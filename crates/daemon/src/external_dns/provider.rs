@@ -5,11 +5,14 @@ use std::net::Ipv6Addr;
 use anyhow::{Context as _, bail, ensure};
 use portolan_config::PublishProvider;
 
-use super::draft::{Draft, PUBLISHER, SECRET_VARIABLE};
-use super::flags::Flags;
+use super::draft::{CorefileDraft, PUBLISHER, SECRET_VARIABLE};
+use super::flags::ExternalDnsFlags;
 
 /// Writes the arguments of `publish`, and the properties of its provider.
-pub(super) fn translate(flags: &mut Flags, draft: &mut Draft) -> anyhow::Result<PublishProvider> {
+pub(super) fn translate(
+    flags: &mut ExternalDnsFlags,
+    draft: &mut CorefileDraft,
+) -> anyhow::Result<PublishProvider> {
     let name = flags.take("provider")?.context(
         "there is no --provider: give the flags of external-dns, or a file with its Helm values or \
          its Deployment",
@@ -38,7 +41,7 @@ pub(super) fn translate(flags: &mut Flags, draft: &mut Draft) -> anyhow::Result<
     Ok(provider)
 }
 
-fn rfc2136(flags: &mut Flags, draft: &mut Draft) -> anyhow::Result<()> {
+fn rfc2136(flags: &mut ExternalDnsFlags, draft: &mut CorefileDraft) -> anyhow::Result<()> {
     ensure!(
         !flags.take_switch("rfc2136-gss-tsig")?,
         "--rfc2136-gss-tsig is not supported: the DNS server has to accept a TSIG key"
@@ -97,7 +100,7 @@ fn rfc2136(flags: &mut Flags, draft: &mut Draft) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn cloudflare(flags: &mut Flags, draft: &mut Draft) -> anyhow::Result<()> {
+fn cloudflare(flags: &mut ExternalDnsFlags, draft: &mut CorefileDraft) -> anyhow::Result<()> {
     draft.note(format!(
         "Set CF_API_TOKEN or {SECRET_VARIABLE} to an API token, or add 'token_file FILE'."
     ));
@@ -119,7 +122,7 @@ fn cloudflare(flags: &mut Flags, draft: &mut Draft) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn gandi(flags: &mut Flags, draft: &mut Draft) -> anyhow::Result<()> {
+fn gandi(flags: &mut ExternalDnsFlags, draft: &mut CorefileDraft) -> anyhow::Result<()> {
     draft.note(format!(
         "Set GANDI_PAT or {SECRET_VARIABLE} to a personal access token, or add 'token_file FILE'."
     ));
@@ -132,7 +135,7 @@ fn gandi(flags: &mut Flags, draft: &mut Draft) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn webhook(flags: &mut Flags, draft: &mut Draft) -> anyhow::Result<()> {
+fn webhook(flags: &mut ExternalDnsFlags, draft: &mut CorefileDraft) -> anyhow::Result<()> {
     let url = flags.take("webhook-provider-url")?;
     ensure!(
         url.as_ref().is_none_or(|url| !url.contains(['@', '?'])),

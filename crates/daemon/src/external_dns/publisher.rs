@@ -6,8 +6,8 @@ use anyhow::ensure;
 use portolan_config::PublishProvider;
 use sha2::{Digest as _, Sha256};
 
-use super::draft::Draft;
-use super::flags::Flags;
+use super::draft::CorefileDraft;
+use super::flags::ExternalDnsFlags;
 
 const MAX_OWNER_LENGTH: usize = 40;
 
@@ -16,8 +16,8 @@ const DEFAULT_TYPES: [&str; 3] = ["A", "AAAA", "CNAME"];
 /// Writes the properties of `publish` that do not depend on the provider.
 pub(super) fn translate(
     provider: PublishProvider,
-    flags: &mut Flags,
-    draft: &mut Draft,
+    flags: &mut ExternalDnsFlags,
+    draft: &mut CorefileDraft,
 ) -> anyhow::Result<()> {
     ownership(provider, flags, draft)?;
     draft.publish.add("policy", flags.take("policy")?);
@@ -64,8 +64,8 @@ pub(super) fn translate(
 
 fn ownership(
     provider: PublishProvider,
-    flags: &mut Flags,
-    draft: &mut Draft,
+    flags: &mut ExternalDnsFlags,
+    draft: &mut CorefileDraft,
 ) -> anyhow::Result<()> {
     let old = flags
         .take("txt-owner-id")?
@@ -127,7 +127,7 @@ fn new_owner(old: &str, affixes: &[String]) -> String {
     format!("{owner}-{hash:08x}")
 }
 
-fn names(flags: &mut Flags, draft: &mut Draft) -> anyhow::Result<()> {
+fn names(flags: &mut ExternalDnsFlags, draft: &mut CorefileDraft) -> anyhow::Result<()> {
     let domains = flags.take_all("domain-filter")?;
     let excluded = flags.take_all("exclude-domains")?;
     let pattern = flags.take("regex-domain-filter")?;
@@ -146,7 +146,7 @@ fn names(flags: &mut Flags, draft: &mut Draft) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn types(flags: &mut Flags, draft: &mut Draft) -> anyhow::Result<()> {
+fn types(flags: &mut ExternalDnsFlags, draft: &mut CorefileDraft) -> anyhow::Result<()> {
     let mut types = flags.take_all("managed-record-types")?;
     if types.is_empty() {
         types = DEFAULT_TYPES.map(str::to_owned).to_vec();
@@ -180,8 +180,8 @@ fn duration(
     property: &str,
     names: &[&str],
     allowed: RangeInclusive<u64>,
-    flags: &mut Flags,
-    draft: &mut Draft,
+    flags: &mut ExternalDnsFlags,
+    draft: &mut CorefileDraft,
 ) -> anyhow::Result<()> {
     let mut longest = None;
     for name in names {

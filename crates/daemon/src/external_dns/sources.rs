@@ -2,8 +2,8 @@
 
 use anyhow::ensure;
 
-use super::draft::Draft;
-use super::flags::Flags;
+use super::draft::CorefileDraft;
+use super::flags::ExternalDnsFlags;
 
 /// The sources of external-dns, and the kinds that they read.
 const SOURCES: [(&str, &str); 9] = [
@@ -19,7 +19,7 @@ const SOURCES: [(&str, &str); 9] = [
 ];
 
 /// The flags with one value that a property takes as it is.
-const SINGLE: [(&str, &str); 5] = [
+const SINGLE_VALUE_FLAGS: [(&str, &str); 5] = [
     ("kubeconfig", "kubeconfig"),
     ("label-filter", "labels"),
     ("annotation-filter", "annotations"),
@@ -30,7 +30,10 @@ const SINGLE: [(&str, &str); 5] = [
 const LEGACY_PREFIX: &str = "external-dns.alpha.kubernetes.io/";
 
 /// Writes the properties of `k8s_gateway`.
-pub(super) fn translate(flags: &mut Flags, draft: &mut Draft) -> anyhow::Result<()> {
+pub(super) fn translate(
+    flags: &mut ExternalDnsFlags,
+    draft: &mut CorefileDraft,
+) -> anyhow::Result<()> {
     let kinds = kinds(flags, draft)?;
     draft.gateway.add_flag("publish_only");
     draft.gateway.add("resources", &kinds);
@@ -46,7 +49,7 @@ pub(super) fn translate(flags: &mut Flags, draft: &mut Draft) -> anyhow::Result<
         );
     }
     draft.gateway.add("namespaces", namespace);
-    for (flag, property) in SINGLE {
+    for (flag, property) in SINGLE_VALUE_FLAGS {
         draft.gateway.add(property, flags.take(flag)?);
     }
     draft.gateway.add("gateway_namespaces", gateway_namespace);
@@ -83,7 +86,10 @@ pub(super) fn translate(flags: &mut Flags, draft: &mut Draft) -> anyhow::Result<
     Ok(())
 }
 
-fn kinds(flags: &mut Flags, draft: &mut Draft) -> anyhow::Result<Vec<&'static str>> {
+fn kinds(
+    flags: &mut ExternalDnsFlags,
+    draft: &mut CorefileDraft,
+) -> anyhow::Result<Vec<&'static str>> {
     let (version, kind) = (
         flags.take("crd-source-apiversion")?,
         flags.take("crd-source-kind")?,

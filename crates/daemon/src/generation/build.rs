@@ -4,66 +4,70 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use portolan_config as config;
-use portolan_config::{Config, Scheme, ServerBlock};
-use portolan_forward::{Predecessors, Resolver};
+use portolan_config::{Scheme, ServerBlock, ValidatedConfig};
+use portolan_forward::{PreviousStanzas, Resolver};
 use portolan_proto::Name;
-use portolan_server::{Block, BlockParts, Hooks, ListenAddr, Routing};
-use portolan_telemetry::admin::{Endpoint, Serves};
+use portolan_server::{BlockComponents, BlockHooks, ListenAddr, ListenerRouting, RuntimeBlock};
+use portolan_telemetry::admin::{AdminEndpoint, EndpointKind};
 use portolan_telemetry::errors::ErrorReporter;
-use portolan_telemetry::readiness::Monitor;
-use portolan_tsig::Keys;
+use portolan_telemetry::readiness::ReadinessMode;
+use portolan_tsig::TsigKeyring;
 
-use super::listeners::Listeners;
-use super::local::Local;
-use super::next::{Lasting, Next};
+use super::listeners::ListenerSetup;
+use super::local::BlockSources;
+use super::next::{PendingGeneration, RetainedState};
 use super::upstreams;
-use crate::at_work::BlockAtWork;
-use crate::hooks::{Errors, QueryLogs};
-use crate::parts::Parts;
-use crate::pipeline::{LocalNames, Pipeline, Surroundings};
-use crate::place::Place;
+use crate::active_config::ActiveBlock;
+use crate::hooks::{ErrorHook, QueryLogs};
+use crate::location::ConfigLocation;
+use crate::pipeline::{BlockPipeline, LocalNames, ZoneContext};
+use crate::services::SharedServices;
 use crate::{addresses, clusters, hooks, pipeline, publish, translate};
 
 /// A generation under construction.
-pub(super) struct Build<'a> {
+pub(super) struct GenerationBuilder<'a> {
     /// The one before, of which is kept what did not change.
-    before: &'a Lasting,
+    before: &'a RetainedState,
     /// What is built so far.
-    next: &'a mut Next,
+    next: &'a mut PendingGeneration,
     /// What generations share.
-    parts: &'a mut Parts,
+    parts: &'a mut SharedServices,
     /// The keys that messages are signed with.
-    keys: Arc<Keys>,
+    keys: Arc<TsigKeyring>,
     /// What listeners do before a query reaches a block.
-    listeners: Listeners,
+    listeners: ListenerSetup,
     /// Zones and their blocks, by listener.
-    routes: BTreeMap<ListenAddr, Vec<(Name, Arc<Block>)>>,
+    routes: BTreeMap<ListenAddr, Vec<(Name, Arc<RuntimeBlock>)>>,
     /// The listeners that have a block with `prometheus`.
     exported: BTreeSet<ListenAddr>,
-    predecessors: Arc<Predecessors>,
+    predecessors: Arc<PreviousStanzas>,
 }
 
 // === impl Build ===
 
-impl<'a> Build<'a> {
+impl<'a> GenerationBuilder<'a> {
     /// Nothing built yet.
-    pub(super) fn new(before: &'a Lasting, next: &'a mut Next, parts: &'a mut Parts) -> Self {
+    pub(super) fn new(
+        before: &'a RetainedState,
+        next: &'a mut PendingGeneration,
+        parts: &'a mut SharedServices,
+    ) -> Self {
         Self {
             predecessors: upstreams::predecessors(parts),
             before,
             next,
             parts,
             keys: Arc::default(),
-            listeners: Listeners::default(),
+            listeners: ListenerSetup::default(),
             routes: BTreeMap::new(),
             exported: BTreeSet::new(),
         }
     }
 
     /// Builds all of a configuration, block by block.
-    pub(super) async fn all(mut self, config: &Config) -> anyhow::Result<()> {
+    pub(super) async fn build(mut self, config: &ValidatedConfig) -> anyhow::Result<()> {
         self.keys = pipeline::keys(config);
-        self.listeners = Listeners::new(config, self.parts)?;
+        self.listeners = ListenerSetup::new(config, self.parts)?;
         for block in &config.blocks {
             self.add_block(&block.value).await?;
         }
@@ -75,9 +79,9 @@ impl<'a> Build<'a> {
             .iter()
             .any(|block| block.value.docker_cluster.is_some())
         {
-            self.next.plan.endpoints.push(Endpoint {
+            self.next.plan.endpoints.push(AdminEndpoint {
                 addr: config.version.to_string(),
-                serves: Serves::Version,
+                serves: EndpointKind::Version,
             });
         }
         for (listener, zones) in self.routes {
@@ -91,7 +95,7 @@ impl<'a> Build<'a> {
             self.next.plan.zones.extend(served);
             let routing = self
                 .listeners
-                .equip(listener, Routing::new(zones, unrouted))?;
+                .configure(listener, ListenerRouting::new(zones, unrouted))?;
             self.next.plan.routings.insert(listener, routing);
         }
         Ok(())
@@ -100,29 +104,30 @@ impl<'a> Build<'a> {
     /// Adds one server block to its listeners.
     async fn add_block(&mut self, block: &ServerBlock) -> anyhow::Result<()> {
         let zones: Vec<Name> = block.zones().cloned().collect();
-        let (before, clusters) = (self.before, &mut self.next.lasting.clusters);
+        let (before, clusters) = (self.before, &mut self.next.retained.clusters);
         let families = &self.parts.cluster_families;
-        clusters::add(block, &before.clusters, clusters, families).await?;
-        let local = Local::build(block, before, self.next, self.parts).await?;
-        let sources = local.running(&before.sources, &self.next.lasting.sources);
+        clusters::add_member(block, &before.clusters, clusters, families).await?;
+        let local = BlockSources::build(block, before, self.next, self.parts).await?;
+        let sources = local.running(&before.sources, &self.next.retained.sources);
         let gateways = sources.iter().filter_map(|it| it.kubernetes().cloned());
         let gateways = gateways.filter(|it| !it.config().publish_only).collect();
         let pools = sources
             .iter()
-            .find_map(|it| it.shown().tellers.pools().cloned());
-        let publishers = publish::planned(block, &sources);
+            .find_map(|it| it.info().inspector.pools().cloned());
+        let publishers = publish::plan(block, &sources);
         self.next.publishers.extend(publishers);
         let resolver = self.resolver(block).await?;
         let families = &self.parts.server_families;
-        let around = Surroundings {
+        let zone_context = ZoneContext {
             zones: &self.parts.zones,
             transfers: &self.parts.transfers,
             keys: Arc::clone(&self.keys),
             pools: pools.map(|it| it.resolved()).unwrap_or_default(),
-            begun: &self.next.begun,
+            activated: &self.next.activated,
         };
         let directive = block.docker_cluster.as_deref();
-        let member = directive.and_then(|it| clusters::member(it, &self.next.lasting.clusters));
+        let member =
+            directive.and_then(|it| clusters::running_member(it, &self.next.retained.clusters));
         let names = LocalNames {
             gateways,
             layers: &local.layers,
@@ -130,14 +135,15 @@ impl<'a> Build<'a> {
             versions: member.map(|member| member.versions()),
         };
         let (tasks, stop) = (&self.parts.tasks, &self.next.stop);
-        let pipeline = Pipeline::new(block, families, &around, names, tasks, stop).await?;
+        let pipeline =
+            BlockPipeline::new(block, families, &zone_context, names, tasks, stop).await?;
         let errors = block
             .errors
             .as_ref()
-            .map(|errors| self.reporter(&errors.value));
+            .map(|errors| self.error_reporter(&errors.value));
         let log = QueryLogs::open(block, &mut self.parts.dnstap)?.map(Arc::new);
         self.add_endpoints(block);
-        let mut shown = Vec::new();
+        let mut built_blocks = Vec::new();
         for ((scheme, port), (key, names)) in by_port(block) {
             let interfaces = &self.listeners.interfaces;
             for (listener, bind) in
@@ -145,8 +151,8 @@ impl<'a> Build<'a> {
             {
                 self.next
                     .plan
-                    .askers
-                    .listener(listener, bind.unwrap_or_else(|| key.clone()));
+                    .locations
+                    .add_listener(listener, bind.unwrap_or_else(|| key.clone()));
                 let zone = translate::longest_zone(&zones);
                 let (label, zone) = (listener.label(), zone.to_string());
                 let view = block.view_name();
@@ -161,111 +167,125 @@ impl<'a> Build<'a> {
                     let labels = [label.clone(), zone.clone(), view.to_owned()];
                     self.next.enabled.insert((labels, name));
                 }
-                let at_work = Arc::new(Block::new(BlockParts {
+                let built = Arc::new(RuntimeBlock::new(BlockComponents {
                     view: pipeline.view.clone(),
-                    guards: pipeline.guards(&label),
-                    first: self.listeners.with_discovery(&names, &pipeline.first),
+                    query_filters: pipeline.query_filters(&label),
+                    early_stages: self.listeners.with_discovery(&names, &pipeline.first),
                     local: local.layers.clone(),
                     zones: pipeline.zones.clone(),
                     resolver: resolver.clone(),
-                    last: pipeline.last.clone(),
-                    finishers: pipeline.finishers(&label),
-                    patience: pipeline.patience,
+                    late_stages: pipeline.last.clone(),
+                    response_filters: pipeline.response_filters(&label),
+                    query_timeout: pipeline.query_timeout,
                     tsig: pipeline.tsig.clone(),
                     transfers: pipeline.transfers.clone(),
-                    notified: pipeline.notified.clone(),
+                    notify_handler: pipeline.notified.clone(),
                     startup: local.startup.clone(),
-                    hooks: Hooks {
+                    hooks: BlockHooks {
                         log: log.clone().map(|log| log as Arc<_>),
                         errors: errors
                             .clone()
-                            .map(|errors| Arc::new(Errors(errors)) as Arc<_>),
+                            .map(|errors| Arc::new(ErrorHook(errors)) as Arc<_>),
                         metrics,
                         lookups: local.lookups.clone(),
                         refused_clients: Arc::clone(&self.parts.refused_clients),
                     },
                 }));
-                shown.push(Arc::clone(&at_work));
+                built_blocks.push(Arc::clone(&built));
                 let route = self.routes.entry(listener).or_default();
-                route.extend(
-                    names
-                        .iter()
-                        .map(|name| (name.clone(), Arc::clone(&at_work))),
-                );
+                route.extend(names.iter().map(|name| (name.clone(), Arc::clone(&built))));
             }
         }
-        let shown = BlockAtWork::new(block, &local.layers, pipeline.shown_zones, resolver, shown);
-        self.next.blocks.push(shown);
+        let active_block = ActiveBlock::new(
+            block,
+            &local.layers,
+            pipeline.active_zones,
+            resolver,
+            built_blocks,
+        );
+        self.next.blocks.push(active_block);
         Ok(())
     }
 
     async fn resolver(&mut self, block: &ServerBlock) -> anyhow::Result<Option<Resolver>> {
-        let (before, next) = (&self.before.caches, &mut self.next.lasting.caches);
+        let (before, next) = (&self.before.caches, &mut self.next.retained.caches);
         let previous = Arc::clone(&self.predecessors);
         upstreams::resolver(block, previous, before, next, self.parts, &self.next.stop).await
     }
 
     /// Adds the admin endpoints of a block.
     fn add_endpoints(&mut self, block: &ServerBlock) {
-        let mut add = |address: &config::ListenAddress, serves: Serves, place: Place| {
-            let addr = address.to_string();
-            self.next.plan.askers.endpoint(&addr, place);
-            self.next.plan.endpoints.push(Endpoint { addr, serves });
-        };
+        let mut add =
+            |address: &config::ListenAddress, serves: EndpointKind, location: ConfigLocation| {
+                let addr = address.to_string();
+                self.next.plan.locations.add_endpoint(&addr, location);
+                self.next
+                    .plan
+                    .endpoints
+                    .push(AdminEndpoint { addr, serves });
+            };
         if let Some(health) = &block.health {
-            let place = Place::of("health", health);
-            add(&health.value.address, Serves::Health, place);
+            let location = ConfigLocation::directive("health", health);
+            add(&health.value.address, EndpointKind::Health, location);
             self.next.lameduck = self.next.lameduck.max(health.value.lameduck);
         }
         if let Some(ready) = &block.ready {
-            let place = Place::of("ready", ready);
-            add(&ready.value.address, Serves::Ready, place);
-            if ready.value.monitor == config::Monitor::Continuously {
-                self.next.plan.monitor = Monitor::Continuously;
+            let location = ConfigLocation::directive("ready", ready);
+            add(&ready.value.address, EndpointKind::Ready, location);
+            if ready.value.monitor == config::ReadyMonitor::Continuously {
+                self.next.plan.monitor = ReadinessMode::Continuously;
             }
         }
         if let Some(prometheus) = &block.prometheus {
-            let place = Place::of("prometheus", prometheus);
-            add(&prometheus.value.address, Serves::Metrics, place);
+            let location = ConfigLocation::directive("prometheus", prometheus);
+            add(&prometheus.value.address, EndpointKind::Metrics, location);
         }
         let publisher = block.publish.first();
         if let Some((publish, port)) = publisher.and_then(|it| Some((it, it.health_port?))) {
             let address = config::ListenAddress::any(port);
-            for serves in [Serves::Health, Serves::Ready, Serves::Metrics] {
-                add(&address, serves, Place::of("publish", publish));
+            for serves in [
+                EndpointKind::Health,
+                EndpointKind::Ready,
+                EndpointKind::Metrics,
+            ] {
+                add(
+                    &address,
+                    serves,
+                    ConfigLocation::directive("publish", publish),
+                );
             }
         }
     }
 
     /// Adds the pages and the API: at every `health` address, unless `console` says otherwise.
-    fn add_console(&mut self, config: &Config) {
+    fn add_console(&mut self, config: &ValidatedConfig) {
         let console = config.console.as_ref();
         let plan = &mut self.next.plan;
-        let addresses: Vec<String> = match console.map(|console| &console.value.place) {
-            Some(config::ConsolePlace::Off) => Vec::new(),
-            Some(config::ConsolePlace::Address(address)) => {
+        let addresses: Vec<String> = match console.map(|console| &console.value.endpoint) {
+            Some(config::ConsoleEndpoint::Off) => Vec::new(),
+            Some(config::ConsoleEndpoint::Address(address)) => {
                 let address = address.to_string();
-                let place = console.map(|console| Place::of("console", console));
-                if let Some(place) = place {
-                    plan.askers.endpoint(&address, place);
+                let location = console.map(|console| ConfigLocation::directive("console", console));
+                if let Some(location) = location {
+                    plan.locations.add_endpoint(&address, location);
                 }
                 vec![address]
             }
-            None | Some(config::ConsolePlace::Health) => {
+            None | Some(config::ConsoleEndpoint::Health) => {
                 let health = plan.endpoints.iter();
-                let health = health.filter(|endpoint| endpoint.serves == Serves::Health);
+                let health = health.filter(|endpoint| endpoint.serves == EndpointKind::Health);
                 health.map(|endpoint| endpoint.addr.clone()).collect()
             }
         };
-        let endpoints = addresses.into_iter().map(|addr| Endpoint {
+        let endpoints = addresses.into_iter().map(|addr| AdminEndpoint {
             addr,
-            serves: Serves::Console,
+            serves: EndpointKind::Console,
         });
         plan.endpoints.extend(endpoints);
     }
 
     /// Adds the public address, and `/raw` at every `health` address and at its own.
-    fn add_wan(&mut self, config: &Config) {
+    fn add_wan(&mut self, config: &ValidatedConfig) {
         let Some(wan) = &config.wan_address else {
             return;
         };
@@ -273,10 +293,11 @@ impl<'a> Build<'a> {
         let plan = &mut self.next.plan;
         if let Some(address) = &wan.endpoint {
             let addr = address.to_string();
-            plan.askers.endpoint(&addr, Place::of("wan-address", wan));
-            plan.endpoints.push(Endpoint {
+            plan.locations
+                .add_endpoint(&addr, ConfigLocation::directive("wan-address", wan));
+            plan.endpoints.push(AdminEndpoint {
                 addr,
-                serves: Serves::PublicAddressPage,
+                serves: EndpointKind::PublicAddressPage,
             });
         }
         let health = config
@@ -284,14 +305,14 @@ impl<'a> Build<'a> {
             .iter()
             .filter_map(|block| Some(&block.health.as_ref()?.address));
         plan.endpoints
-            .extend(health.chain(&wan.endpoint).map(|address| Endpoint {
+            .extend(health.chain(&wan.endpoint).map(|address| AdminEndpoint {
                 addr: address.to_string(),
-                serves: Serves::PublicAddress,
+                serves: EndpointKind::PublicAddress,
             }));
     }
 
     /// The `errors` directive of a block, at work.
-    fn reporter(&mut self, directive: &config::ErrorLog) -> Arc<ErrorReporter> {
+    fn error_reporter(&mut self, directive: &config::ErrorLog) -> Arc<ErrorReporter> {
         let reporter = Arc::new(hooks::reporter(directive));
         let (running, stop) = (Arc::clone(&reporter), self.next.stop.clone());
         self.parts
@@ -303,12 +324,12 @@ impl<'a> Build<'a> {
 }
 
 /// The names of a block by scheme and port, and the first key that has these.
-fn by_port(block: &ServerBlock) -> BTreeMap<(Scheme, u16), (Place, Vec<Name>)> {
+fn by_port(block: &ServerBlock) -> BTreeMap<(Scheme, u16), (ConfigLocation, Vec<Name>)> {
     let mut ports = BTreeMap::new();
     for key in &block.keys {
         let (_, names) = ports
             .entry((key.value.scheme, key.value.port))
-            .or_insert_with(|| (Place::of_key(key), Vec::new()));
+            .or_insert_with(|| (ConfigLocation::block_key(key), Vec::new()));
         names.extend(key.value.zones.iter().cloned());
     }
     ports

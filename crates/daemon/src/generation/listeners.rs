@@ -5,34 +5,34 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use anyhow::Context as _;
-use portolan_config::{self as config, Config, Located, ServerBlock};
-use portolan_forward::{Clients, OwnAddress};
+use portolan_config::{self as config, Located, ServerBlock, ValidatedConfig};
+use portolan_forward::{AllowedClients, HostInterfaceAddress};
 use portolan_proto::Name;
 use portolan_server::{
-    Discovery, ListenAddr, ListenerSettings, Proxies, ProxyPolicy, Routing, Scheme, SocketOptions,
-    Stage,
+    DiscoveryStage, ListenAddr, ListenScheme, ListenerRouting, ListenerSettings, ProxyPolicy,
+    SocketOptions, Stage, TrustedProxies,
 };
 
-use crate::parts::Parts;
-use crate::place::Place;
+use crate::location::ConfigLocation;
+use crate::services::SharedServices;
 use crate::{addresses, tls, translate};
 
 /// The listeners of a configuration.
 #[derive(Default)]
-pub(super) struct Listeners {
+pub(super) struct ListenerSetup {
     /// The sockets and settings of each.
     settings: BTreeMap<ListenAddr, (SocketOptions, ListenerSettings)>,
     /// The addresses of the host. They can change while the configuration is built.
-    pub(super) interfaces: Vec<OwnAddress>,
+    pub(super) interfaces: Vec<HostInterfaceAddress>,
     /// Tells clients of the encrypted ones; `None` if there are none.
-    discovery: Option<Arc<Discovery>>,
+    discovery: Option<Arc<DiscoveryStage>>,
 }
 
 // === impl Listeners ===
 
-impl Listeners {
+impl ListenerSetup {
     /// Builds the listeners of a configuration.
-    pub(super) fn new(config: &Config, parts: &Parts) -> anyhow::Result<Self> {
+    pub(super) fn new(config: &ValidatedConfig, parts: &SharedServices) -> anyhow::Result<Self> {
         let (watcher, running) = (&parts.certificates, parts.server.listeners());
         let mut listeners = Self::default();
         if config.blocks.iter().any(|block| !block.bind.is_empty()) {
@@ -41,7 +41,7 @@ impl Listeners {
         let mut designated = Vec::new();
         for (addr, blocks) in blocks_by_listener(config, &listeners.interfaces)? {
             let mut settings = settings(addr.scheme, &blocks);
-            if addr.scheme == Scheme::Dns {
+            if addr.scheme == ListenScheme::Dns {
                 settings.rate_limiter = Some(super::rrl::limiter(&blocks, parts));
             } else {
                 let directive = first(&blocks, |block| &block.tls).with_context(|| {
@@ -51,9 +51,9 @@ impl Listeners {
                          to one of them"
                     )
                 })?;
-                let place = || Place::of("tls", directive).to_string();
-                settings.tls =
-                    tls::serve(directive, watcher, running.contains(&addr)).with_context(place)?;
+                let location = || ConfigLocation::directive("tls", directive).to_string();
+                settings.tls = tls::serve(directive, watcher, running.contains(&addr))
+                    .with_context(location)?;
                 let tls = settings.tls.as_ref().filter(|_| serves_root(addr, &blocks));
                 designated.extend(tls.and_then(|tls| tls::designated(directive, addr, tls)));
             }
@@ -66,8 +66,8 @@ impl Listeners {
         let is_encrypted = listeners
             .settings
             .keys()
-            .any(|addr| addr.scheme != Scheme::Dns);
-        listeners.discovery = is_encrypted.then(|| Arc::new(Discovery::new(designated)));
+            .any(|addr| addr.scheme != ListenScheme::Dns);
+        listeners.discovery = is_encrypted.then(|| Arc::new(DiscoveryStage::new(designated)));
         Ok(listeners)
     }
 
@@ -89,21 +89,25 @@ impl Listeners {
     }
 
     /// Gives the routing of a listener its sockets and settings.
-    pub(super) fn equip(&mut self, addr: ListenAddr, routing: Routing) -> anyhow::Result<Routing> {
+    pub(super) fn configure(
+        &mut self,
+        addr: ListenAddr,
+        routing: ListenerRouting,
+    ) -> anyhow::Result<ListenerRouting> {
         let changed = || {
             format!(
                 "the address {addr} appeared while the configuration was being loaded: try again"
             )
         };
         let (sockets, settings) = self.settings.remove(&addr).with_context(changed)?;
-        Ok(routing.on(sockets).with_settings(settings))
+        Ok(routing.with_sockets(sockets).with_settings(settings))
     }
 }
 
 /// The blocks of each listener, in the order of the text.
 fn blocks_by_listener<'c>(
-    config: &'c Config,
-    interfaces: &[OwnAddress],
+    config: &'c ValidatedConfig,
+    interfaces: &[HostInterfaceAddress],
 ) -> anyhow::Result<BTreeMap<ListenAddr, Vec<&'c ServerBlock>>> {
     let mut listeners: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for block in &config.blocks {
@@ -130,7 +134,7 @@ fn serves_root(addr: ListenAddr, blocks: &[&ServerBlock]) -> bool {
 }
 
 /// The settings of a listener, but for TLS.
-fn settings(scheme: Scheme, blocks: &[&ServerBlock]) -> ListenerSettings {
+fn settings(scheme: ListenScheme, blocks: &[&ServerBlock]) -> ListenerSettings {
     let timeouts = first(blocks, |block| &block.timeouts);
     let https = first(blocks, |block| &block.https)
         .map(|it| it.value)
@@ -142,7 +146,9 @@ fn settings(scheme: Scheme, blocks: &[&ServerBlock]) -> ListenerSettings {
         tls: None,
         rate_limiter: None,
         proxies: first(blocks, |block| &block.proxyproto).map(|it| proxies(it)),
-        max_connections: https.max_connections.filter(|_| scheme == Scheme::Https),
+        max_connections: https
+            .max_connections
+            .filter(|_| scheme == ListenScheme::Https),
         max_streams: first(blocks, |block| &block.quic).and_then(|it| it.max_streams),
     }
 }
@@ -156,10 +162,10 @@ fn first<'b, T>(
 }
 
 /// Who may tell the addresses of clients.
-fn proxies(directive: &config::ProxyProto) -> Proxies {
-    Proxies {
+fn proxies(directive: &config::ProxyProto) -> TrustedProxies {
+    TrustedProxies {
         allowed: match directive.allow.as_slice() {
-            [] => Clients::default(),
+            [] => AllowedClients::default(),
             ranges => ranges.iter().copied().collect(),
         },
         others: match directive.default {

@@ -4,46 +4,46 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use portolan_config::ServerBlock;
-use portolan_server::{LocalLayer, LookupLog, Startup};
+use portolan_server::{LocalLayer, LookupLog, StartupProgress};
 use portolan_table::LayerId;
 
-use super::next::{Lasting, Next};
+use super::next::{PendingGeneration, RetainedState};
 use super::source_set::SourceSet;
-use crate::parts::Parts;
-use crate::place::Place;
-use crate::source::{Source, SourceConfig};
-use crate::startup::Awaited;
+use crate::location::ConfigLocation;
+use crate::services::SharedServices;
+use crate::source::{RunningSource, SourceConfig};
+use crate::startup::AwaitedSources;
 
 /// The local names of a block.
-pub(super) struct Local {
+pub(super) struct BlockSources {
     /// The layers that have them, in the order in which they are asked.
     pub(super) layers: Vec<LocalLayer>,
     /// The layers of all its sources, also of those that no query asks.
     sources: Vec<LayerId>,
     /// How far their sources have come.
-    pub(super) startup: Startup,
+    pub(super) startup: StartupProgress,
     /// What counts the queries that reach them.
     pub(super) lookups: Option<Arc<dyn LookupLog>>,
 }
 
 // === impl Local ===
 
-impl Local {
+impl BlockSources {
     /// The local names of a block. Its sources are those of `before` that did not change, and
     /// new ones, which are then in `next`.
     pub(super) async fn build(
         block: &ServerBlock,
-        before: &Lasting,
-        next: &mut Next,
-        parts: &mut Parts,
+        before: &RetainedState,
+        next: &mut PendingGeneration,
+        parts: &mut SharedServices,
     ) -> anyhow::Result<Self> {
         let sources = parts.directives.sources(block);
-        let mut awaited = Awaited::default();
+        let mut awaited = AwaitedSources::default();
         let (mut layers, mut derived, mut all) = (Vec::new(), Vec::new(), Vec::new());
         for config in &sources {
-            let layer = layer(&**config, &mut awaited, before, next, parts).await;
-            let place = || Place::at(config.plugin(), config.position()).to_string();
-            let layer = layer.with_context(place)?;
+            let layer = source_layer(&**config, &mut awaited, before, next, parts).await;
+            let location = || ConfigLocation::at(config.plugin(), config.position()).to_string();
+            let layer = layer.with_context(location)?;
             let network = &parts.sources.network;
             all.push(layer);
             if config.answers() {
@@ -55,28 +55,32 @@ impl Local {
         Ok(Self {
             layers,
             sources: all,
-            startup: awaited.follow(&parts.tasks, &parts.stop),
+            startup: awaited.track(&parts.tasks, &parts.stop),
             lookups: sources.iter().find_map(|source| source.lookups()),
         })
     }
 
     /// Returns the sources of the block in their order. Each of them is either kept or new.
-    pub(super) fn running<'s>(&self, kept: &'s SourceSet, new: &'s SourceSet) -> Vec<&'s Source> {
+    pub(super) fn running<'s>(
+        &self,
+        kept: &'s SourceSet,
+        new: &'s SourceSet,
+    ) -> Vec<&'s RunningSource> {
         let find = |layer: &LayerId| kept.with_layer(*layer).or_else(|| new.with_layer(*layer));
         self.sources.iter().filter_map(find).collect()
     }
 }
 
 /// The layer of a source, which is `awaited`: one that runs, or a new one.
-async fn layer(
+async fn source_layer(
     config: &dyn SourceConfig,
-    awaited: &mut Awaited,
-    before: &Lasting,
-    next: &mut Next,
-    parts: &mut Parts,
+    awaited: &mut AwaitedSources,
+    before: &RetainedState,
+    next: &mut PendingGeneration,
+    parts: &mut SharedServices,
 ) -> anyhow::Result<LayerId> {
     let identity = config.identity();
-    let running = [&before.sources, &next.lasting.sources];
+    let running = [&before.sources, &next.retained.sources];
     let layer = match running.iter().find_map(|it| it.with_identity(&identity)) {
         Some(source) => {
             awaited.source(source);
@@ -84,11 +88,11 @@ async fn layer(
         }
         None => {
             let is_free = |layer| running.iter().all(|it| it.with_layer(layer).is_none());
-            let layer = parts.layers.number(is_free);
-            let clusters = &next.lasting.clusters;
-            let source = Source::start(config, layer, clusters, &parts.sources).await?;
+            let layer = parts.layers.allocate(is_free);
+            let clusters = &next.retained.clusters;
+            let source = RunningSource::start(config, layer, clusters, &parts.sources).await?;
             awaited.source(&source);
-            next.lasting.sources.push(source);
+            next.retained.sources.push(source);
             layer
         }
     };

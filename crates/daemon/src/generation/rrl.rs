@@ -5,13 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_config::{Rrl, ServerBlock};
-use portolan_forward::Clients;
+use portolan_forward::AllowedClients;
 use portolan_proto::Name;
 use portolan_server::{RateLimiter, RateLimits};
 
-use crate::parts::Parts;
+use crate::services::SharedServices;
 
-pub(super) fn limiter(blocks: &[&ServerBlock], parts: &Parts) -> Arc<RateLimiter> {
+pub(super) fn limiter(blocks: &[&ServerBlock], parts: &SharedServices) -> Arc<RateLimiter> {
     let directives = || blocks.iter().flat_map(|block| &block.rrl);
     let default = limits(&Rrl::default());
     let mut zones = Vec::new();
@@ -38,7 +38,7 @@ pub(super) fn limiter(blocks: &[&ServerBlock], parts: &Parts) -> Arc<RateLimiter
     let size = directives().map(|directive| directive.table_size).max();
     let size = size.unwrap_or_else(|| Rrl::default().table_size);
     Arc::new(RateLimiter::new(
-        Clients::local(parts.sources.network.neighbors()),
+        AllowedClients::local(parts.sources.network.neighbors()),
         zones,
         default,
         usize::try_from(size).unwrap_or(usize::MAX),

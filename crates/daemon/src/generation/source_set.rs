@@ -4,37 +4,37 @@ use std::collections::HashMap;
 
 use portolan_table::LayerId;
 
-use crate::source::{Identity, Source};
+use crate::source::{RunningSource, SourceIdentity};
 
 /// Sources in the order in which they were added, indexed by identity and by layer.
 #[derive(Default)]
 pub(super) struct SourceSet {
-    sources: Vec<Source>,
-    by_identity: HashMap<Identity, usize>,
+    sources: Vec<RunningSource>,
+    by_identity: HashMap<SourceIdentity, usize>,
     by_layer: HashMap<LayerId, usize>,
 }
 
 impl SourceSet {
-    pub(super) fn push(&mut self, source: Source) {
+    pub(super) fn push(&mut self, source: RunningSource) {
         let index = self.sources.len();
         self.by_identity.insert(source.identity().clone(), index);
         self.by_layer.insert(source.layer, index);
         self.sources.push(source);
     }
 
-    pub(super) fn with_identity(&self, identity: &Identity) -> Option<&Source> {
+    pub(super) fn with_identity(&self, identity: &SourceIdentity) -> Option<&RunningSource> {
         self.sources.get(*self.by_identity.get(identity)?)
     }
 
-    pub(super) fn with_layer(&self, layer: LayerId) -> Option<&Source> {
+    pub(super) fn with_layer(&self, layer: LayerId) -> Option<&RunningSource> {
         self.sources.get(*self.by_layer.get(&layer)?)
     }
 
-    pub(super) fn all(&self) -> &[Source] {
+    pub(super) fn all(&self) -> &[RunningSource] {
         &self.sources
     }
 
-    pub(super) fn into_vec(self) -> Vec<Source> {
+    pub(super) fn into_vec(self) -> Vec<RunningSource> {
         self.sources
     }
 }

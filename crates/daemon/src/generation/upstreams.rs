@@ -10,52 +10,52 @@ use portolan_forward as forward;
 use portolan_proto::Name;
 use tokio_util::sync::CancellationToken;
 
-use crate::parts::Parts;
-use crate::place::Place;
+use crate::location::ConfigLocation;
+use crate::services::SharedServices;
 use crate::translate;
 
 /// The caches of a generation, by the zones of their server blocks.
 #[derive(Default)]
-pub(super) struct Caches(BTreeMap<Arc<[Name]>, Vec<KeptCache>>);
+pub(super) struct RetainedCaches(BTreeMap<Arc<[Name]>, Vec<RetainedCache>>);
 
-struct KeptCache {
-    key: CacheKey,
-    cache: Arc<forward::Cache>,
+struct RetainedCache {
+    key: CacheIdentity,
+    cache: Arc<forward::ResponseCache>,
 }
 
 /// What a cache is made from.
 #[derive(Clone, Debug, PartialEq)]
-struct CacheKey {
+struct CacheIdentity {
     /// Zones of the server block.
     zones: Arc<[Name]>,
     /// The view of the server block, or nothing.
     view: String,
     /// The directive.
-    directive: config::Cache,
+    directive: config::CacheSettings,
     /// Where it gets its answers.
-    forwards: Vec<config::Forward>,
+    forwards: Vec<config::ForwardStanza>,
 }
 
-impl Caches {
-    pub(super) fn all(&self) -> Vec<Arc<forward::Cache>> {
+impl RetainedCaches {
+    pub(super) fn all(&self) -> Vec<Arc<forward::ResponseCache>> {
         let kept = self.0.values().flatten();
         kept.map(|it| Arc::clone(&it.cache)).collect()
     }
 
-    fn get(&self, key: &CacheKey) -> Option<&Arc<forward::Cache>> {
+    fn get(&self, key: &CacheIdentity) -> Option<&Arc<forward::ResponseCache>> {
         let kept = self.0.get(&key.zones)?.iter().find(|it| it.key == *key)?;
         Some(&kept.cache)
     }
 
-    fn insert(&mut self, key: CacheKey, cache: Arc<forward::Cache>) {
+    fn insert(&mut self, key: CacheIdentity, cache: Arc<forward::ResponseCache>) {
         let same_zones = self.0.entry(Arc::clone(&key.zones)).or_default();
-        same_zones.push(KeptCache { key, cache });
+        same_zones.push(RetainedCache { key, cache });
     }
 }
 
 /// Returns the `forward` stanzas that are in service.
-pub(super) fn predecessors(parts: &Parts) -> Arc<forward::Predecessors> {
-    let layout = parts.at_work.load();
+pub(super) fn predecessors(parts: &SharedServices) -> Arc<forward::PreviousStanzas> {
+    let layout = parts.active_config.load();
     let resolvers = layout.blocks.iter().flat_map(|block| &block.resolver);
     Arc::new(resolvers.flat_map(|it| it.stanzas()).cloned().collect())
 }
@@ -64,10 +64,10 @@ pub(super) fn predecessors(parts: &Parts) -> Arc<forward::Predecessors> {
 /// can be kept, and is added to `next`.
 pub(super) async fn resolver(
     block: &ServerBlock,
-    previous: Arc<forward::Predecessors>,
-    before: &Caches,
-    next: &mut Caches,
-    parts: &Parts,
+    previous: Arc<forward::PreviousStanzas>,
+    before: &RetainedCaches,
+    next: &mut RetainedCaches,
+    parts: &SharedServices,
     stop: &CancellationToken,
 ) -> anyhow::Result<Option<forward::Resolver>> {
     if block.forward.is_empty() {
@@ -77,30 +77,30 @@ pub(super) async fn resolver(
     let context = {
         // What it starts in the background belongs to the query runtime.
         let _queries = parts.queries.enter();
-        forward::Context::new(
+        forward::ForwardContext::new(
             parts.tasks.clone(),
             stop.clone(),
             parts.forward_families.clone(),
         )
         .with_max_in_flight(parts.pending)
-        .with_socket_room(parts.socket_room.clone())
+        .with_socket_budget(parts.socket_budget.clone())
     };
     let mut stanzas = Vec::new();
     for directive in &block.forward {
-        let place = Place::of("forward", directive);
+        let location = ConfigLocation::directive("forward", directive);
         let config = translate::forward(&directive.value, parts.sources.network.neighbors())
-            .with_context(|| place.to_string())?;
-        let (zones, surroundings) = (Arc::clone(&zones), context.clone());
-        let building = parts
-            .queries
-            .spawn(async move { forward::Forward::prepare(zones, config, &surroundings).await });
-        stanzas.push(building.await?.with_context(|| place.to_string())?);
+            .with_context(|| location.to_string())?;
+        let (zones, forward_context) = (Arc::clone(&zones), context.clone());
+        let building = parts.queries.spawn(async move {
+            forward::ForwardStanza::prepare(zones, config, &forward_context).await
+        });
+        stanzas.push(building.await?.with_context(|| location.to_string())?);
     }
-    let starting = async move { forward::Unstarted::start(stanzas, &previous).await };
+    let starting = async move { forward::UnstartedStanza::start(stanzas, &previous).await };
     let stanzas = parts.queries.spawn(starting).await?;
     let cache = block.cache.as_ref().map(|directive| {
         let forwards = block.forward.iter();
-        let key = CacheKey {
+        let key = CacheIdentity {
             zones,
             view: block.view_name().to_owned(),
             directive: directive.value.clone(),
@@ -116,11 +116,11 @@ pub(super) async fn resolver(
 /// A cache: the one of the generation before if nothing about it changed
 /// and it is not to begin anew.
 fn cache(
-    key: &CacheKey,
+    key: &CacheIdentity,
     block: &ServerBlock,
-    before: &Caches,
-    context: &forward::Context,
-) -> Arc<forward::Cache> {
+    before: &RetainedCaches,
+    context: &forward::ForwardContext,
+) -> Arc<forward::ResponseCache> {
     if let Some(kept) = before.get(key).filter(|_| !key.directive.flush_on_reload) {
         return Arc::clone(kept);
     }
@@ -131,5 +131,5 @@ fn cache(
         zones: zones.join(","),
         view: key.view.clone(),
     };
-    forward::Cache::new(translate::cache(&key.directive), &labels, context)
+    forward::ResponseCache::new(translate::cache(&key.directive), &labels, context)
 }

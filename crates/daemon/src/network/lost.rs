@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
 /// How long an address has to be missing. A restart of an interface takes less.
-const GRACE: Duration = Duration::from_secs(10);
+const GRACE_PERIOD: Duration = Duration::from_secs(10);
 
 /// The most missing addresses that are remembered. Beyond that, the oldest is forgotten.
 const MAX_MISSING: usize = 1024;
@@ -28,7 +28,9 @@ impl LostAddresses {
             missing.remove(&oldest);
         }
         self.present = present;
-        let lost = missing.iter().filter(|(_, since)| **since + GRACE <= now);
+        let lost = missing
+            .iter()
+            .filter(|(_, since)| **since + GRACE_PERIOD <= now);
         lost.map(|(address, _)| *address).collect()
     }
 }

@@ -4,16 +4,16 @@ use std::sync::Arc;
 
 use portolan_config as config;
 use portolan_config::ServerBlock;
-use portolan_server::{Acl, AclAction, AclPolicy, AclRule, Families, Guard};
+use portolan_server::{Acl, AclAction, AclPolicy, AclRule, Families, QueryFilter};
 
 /// Makes the guard of a block for one of its listeners, by whose name it counts.
-pub(super) fn guard(
+pub(super) fn query_filter(
     block: &ServerBlock,
     families: &Families,
-) -> Option<impl Fn(&str) -> Arc<dyn Guard> + use<>> {
+) -> Option<impl Fn(&str) -> Arc<dyn QueryFilter> + use<>> {
     let rules: Arc<[_]> = rules(block);
     let (families, view) = (families.clone(), block.view_name().to_owned());
-    let guard = move |listener: &str| -> Arc<dyn Guard> {
+    let guard = move |listener: &str| -> Arc<dyn QueryFilter> {
         Arc::new(Acl::new(Arc::clone(&rules), &families, listener, &view))
     };
     (!block.acl.is_empty()).then_some(guard)

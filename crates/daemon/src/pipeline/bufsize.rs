@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use portolan_config::ServerBlock;
-use portolan_server::{Bufsize, Guard};
+use portolan_server::{BufsizeFilter, QueryFilter};
 
 /// The guard of a block that has the directive.
-pub(super) fn guard(block: &ServerBlock) -> Option<Arc<dyn Guard>> {
-    Some(Arc::new(Bufsize(block.bufsize.as_ref()?.value)))
+pub(super) fn query_filter(block: &ServerBlock) -> Option<Arc<dyn QueryFilter>> {
+    Some(Arc::new(BufsizeFilter(block.bufsize.as_ref()?.value)))
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use portolan_config::ServerBlock;
-use portolan_server::{Chaos, Stage};
+use portolan_server::{ChaosStage, Stage};
 
 use crate::translate;
 use crate::version::VERSION;
@@ -13,7 +13,7 @@ pub(super) fn stages(block: &ServerBlock) -> Vec<Arc<dyn Stage>> {
     let chaos = block.chaos.iter().map(|chaos| {
         let version = chaos.version.clone();
         let version = version.unwrap_or_else(|| format!("Portolan-{VERSION}"));
-        Arc::new(Chaos::new(
+        Arc::new(ChaosStage::new(
             &version,
             &chaos.authors,
             &translate::host_name(),

@@ -3,17 +3,23 @@
 use std::sync::Arc;
 
 use portolan_config::ServerBlock;
-use portolan_server::{Dns64, Families, Finisher};
+use portolan_server::{Dns64Filter, Families, ResponseFilter};
 
 /// Makes the finisher of a block for one of its listeners, by whose name it counts.
-pub(super) fn finisher(
+pub(super) fn response_filter(
     block: &ServerBlock,
     families: &Families,
-) -> Option<impl Fn(&str) -> Arc<dyn Finisher> + use<>> {
+) -> Option<impl Fn(&str) -> Arc<dyn ResponseFilter> + use<>> {
     let from = block.dns64.as_ref()?.value;
     let families = families.clone();
-    Some(move |listener: &str| -> Arc<dyn Finisher> {
+    Some(move |listener: &str| -> Arc<dyn ResponseFilter> {
         let (all, ipv4) = (from.translate_all, from.allow_ipv4);
-        Arc::new(Dns64::new(from.prefix, all, ipv4, &families, listener))
+        Arc::new(Dns64Filter::new(
+            from.prefix,
+            all,
+            ipv4,
+            &families,
+            listener,
+        ))
     })
 }

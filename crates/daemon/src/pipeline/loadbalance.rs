@@ -9,29 +9,29 @@ use arc_swap::ArcSwap;
 use portolan_config as config;
 use portolan_config::ServerBlock;
 use portolan_files::WriteWatch;
-use portolan_problems::{Kind, Problem, Reporter};
-use portolan_server::{Finisher, LoadBalance, Weights};
+use portolan_problems::{Problem, ProblemKind, ProblemReporter};
+use portolan_server::{AddressWeights, LoadBalanceFilter, ResponseFilter};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::place::Place;
+use crate::location::ConfigLocation;
 
-const BAD_WEIGHTS_FILE: Kind = Kind::warning("bad_weights_file");
+const BAD_WEIGHTS_FILE: ProblemKind = ProblemKind::warning("bad_weights_file");
 
 /// The size limit of a file of weights, in bytes.
-const MAX_FILE: u64 = 16 << 20;
+const MAX_FILE_SIZE: u64 = 16 << 20;
 
 /// What orders the addresses in the responses of a block.
-pub(super) fn finisher(
+pub(super) fn response_filter(
     block: &ServerBlock,
     tasks: &TaskTracker,
     stop: &CancellationToken,
-) -> anyhow::Result<Option<Arc<dyn Finisher>>> {
+) -> anyhow::Result<Option<Arc<dyn ResponseFilter>>> {
     let Some(directive) = &block.loadbalance else {
         return Ok(None);
     };
     let order = start(&directive.value, tasks, stop)
-        .with_context(|| Place::of("loadbalance", directive).to_string())?;
+        .with_context(|| ConfigLocation::directive("loadbalance", directive).to_string())?;
     Ok(Some(Arc::new(order)))
 }
 
@@ -40,14 +40,14 @@ fn start(
     directive: &config::LoadBalance,
     tasks: &TaskTracker,
     stop: &CancellationToken,
-) -> anyhow::Result<LoadBalance> {
+) -> anyhow::Result<LoadBalanceFilter> {
     let weights = match &directive.policy {
         config::LoadBalancePolicy::RoundRobin => None,
         config::LoadBalancePolicy::Weighted { file, reload } => {
             let weights = Arc::new(ArcSwap::from_pointee(read_weights(file)?));
             if let Some(interval) = reload {
                 let stop = stop.clone();
-                let follow = follow_weights(file.clone().into(), *interval, Arc::clone(&weights));
+                let follow = reload_weights(file.clone().into(), *interval, Arc::clone(&weights));
                 tasks.spawn(async move {
                     stop.run_until_cancelled(follow).await;
                 });
@@ -55,21 +55,25 @@ fn start(
             Some(weights)
         }
     };
-    Ok(LoadBalance::new(weights, directive.prefer.clone()))
+    Ok(LoadBalanceFilter::new(weights, directive.prefer.clone()))
 }
 
 /// Reads a file of weights.
-fn read_weights(file: &Path) -> anyhow::Result<Weights> {
+fn read_weights(file: &Path) -> anyhow::Result<AddressWeights> {
     let name = file.display();
-    let bytes = portolan_text::file::read(file, MAX_FILE).with_context(|| name.to_string())?;
+    let bytes = portolan_text::file::read(file, MAX_FILE_SIZE).with_context(|| name.to_string())?;
     let text = String::from_utf8(bytes).with_context(|| name.to_string())?;
-    Weights::parse(&text).with_context(|| name.to_string())
+    AddressWeights::parse(&text).with_context(|| name.to_string())
 }
 
 /// Reads a file of weights again and again. A file with a mistake leaves the
 /// weights as they are, and is a problem until it is fixed.
-async fn follow_weights(file: Box<Path>, interval: Duration, weights: Arc<ArcSwap<Weights>>) {
-    let reporter = Reporter::new();
+async fn reload_weights(
+    file: Box<Path>,
+    interval: Duration,
+    weights: Arc<ArcSwap<AddressWeights>>,
+) {
+    let reporter = ProblemReporter::new();
     let mut writers = WriteWatch::new(&file).await;
     loop {
         tokio::time::sleep(interval).await;
@@ -91,7 +95,7 @@ async fn follow_weights(file: Box<Path>, interval: Duration, weights: Arc<ArcSwa
     }
 }
 
-fn raise_bad_file(reporter: &Reporter, file: &Path, error: &anyhow::Error) {
+fn raise_bad_file(reporter: &ProblemReporter, file: &Path, error: &anyhow::Error) {
     let file = file.to_string_lossy();
     let problem = Problem::new(
         BAD_WEIGHTS_FILE,

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use portolan_config::ServerBlock;
-use portolan_server::{Localhost, Stage};
+use portolan_server::{LocalhostStage, Stage};
 
 /// The stage of a block that has the directive.
 pub(super) fn stages(block: &ServerBlock) -> Vec<Arc<dyn Stage>> {
     let local = block.local.iter();
-    let local = local.map(|local| Arc::new(Localhost::new(local.localhost_prefix)) as _);
+    let local = local.map(|local| Arc::new(LocalhostStage::new(local.localhost_prefix)) as _);
     local.collect()
 }

@@ -3,9 +3,12 @@
 use std::sync::Arc;
 
 use portolan_config::ServerBlock;
-use portolan_server::{Finisher, Minimal};
+use portolan_server::{MinimalResponseFilter, ResponseFilter};
 
 /// The finisher of a block that has the directive.
-pub(super) fn finisher(block: &ServerBlock) -> Option<Arc<dyn Finisher>> {
-    block.minimal.as_ref().map(|_| Arc::new(Minimal) as _)
+pub(super) fn response_filter(block: &ServerBlock) -> Option<Arc<dyn ResponseFilter>> {
+    block
+        .minimal
+        .as_ref()
+        .map(|_| Arc::new(MinimalResponseFilter) as _)
 }

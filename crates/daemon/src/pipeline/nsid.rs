@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use portolan_config::ServerBlock;
-use portolan_server::{Finisher, Nsid};
+use portolan_server::{NsidFilter, ResponseFilter};
 
 use crate::translate;
 
 /// The finisher of a block that has the directive.
-pub(super) fn finisher(block: &ServerBlock) -> Option<Arc<dyn Finisher>> {
+pub(super) fn response_filter(block: &ServerBlock) -> Option<Arc<dyn ResponseFilter>> {
     let name = block.nsid.as_ref()?.value.clone();
     let name = name.unwrap_or_else(translate::host_name);
-    Some(Arc::new(Nsid(name)))
+    Some(Arc::new(NsidFilter(name)))
 }

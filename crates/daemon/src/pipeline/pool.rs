@@ -8,28 +8,31 @@ use std::sync::Arc;
 use arc_swap::Guard;
 use portolan_config::ServerBlock;
 use portolan_pool::SharedPool;
-use portolan_proto::{Message, Name, Rcode, Rdata, Reply, ReplyRecord, Rtype, Section};
-use portolan_server::{Finisher, Request};
-use portolan_target::{Pool, SHORT_TTL};
-use portolan_zone::Answer;
+use portolan_proto::{DecodedReply, Message, Name, Rcode, Rdata, ReplyRecord, Rtype, Section};
+use portolan_server::{DnsRequest, ResponseFilter};
+use portolan_target::{PoolDefinition, SHORT_TTL};
+use portolan_zone::ZoneAnswer;
 
-use super::zones::{aliases, moved};
-use crate::addresses::of_rdata;
-use crate::zones_at_work::has_zones;
+use super::zones::{aliases, rebase};
+use crate::active_zones::has_zones;
+use crate::addresses::from_rdata;
 
 /// The pools of a block, by name.
 #[derive(Debug)]
-struct Draw(HashMap<Name, SharedPool>);
+struct PoolSelector(HashMap<Name, SharedPool>);
 
 /// The finisher of a block, if its pools need one: without it the block keeps the short way.
-pub(super) fn finisher(block: &ServerBlock, resolved: &[SharedPool]) -> Option<Arc<dyn Finisher>> {
+pub(super) fn response_filter(
+    block: &ServerBlock,
+    resolved: &[SharedPool],
+) -> Option<Arc<dyn ResponseFilter>> {
     let has_zones = block.handlers().into_iter().any(has_zones);
     let may_be_empty =
-        |pool: &Pool| !pool.checks.is_empty() || pool.is_public() || pool.has_hosts();
+        |pool: &PoolDefinition| !pool.checks.is_empty() || pool.is_public() || pool.has_hosts();
     if !block
         .pool
         .iter()
-        .any(|pool| pool.draws() || has_zones && may_be_empty(pool))
+        .any(|pool| pool.needs_selection() || has_zones && may_be_empty(pool))
     {
         return None;
     }
@@ -39,20 +42,20 @@ pub(super) fn finisher(block: &ServerBlock, resolved: &[SharedPool]) -> Option<A
             pools.insert(name.clone(), Arc::clone(pool));
             for other in aliases
                 .iter()
-                .filter_map(|(alias, zone)| moved(name, zone, alias))
+                .filter_map(|(alias, zone)| rebase(name, zone, alias))
             {
                 pools.entry(other).or_insert_with(|| Arc::clone(pool));
             }
         }
     }
-    Some(Arc::new(Draw(pools)))
+    Some(Arc::new(PoolSelector(pools)))
 }
 
 // === impl Draw ===
 
-impl Draw {
+impl PoolSelector {
     /// The pool that has a name, or the closest wildcard above it.
-    fn find(&self, name: &Name) -> Option<Guard<Arc<Pool>>> {
+    fn find(&self, name: &Name) -> Option<Guard<Arc<PoolDefinition>>> {
         let pool = self.0.get(name).or_else(|| {
             let mut above = std::iter::successors(name.parent(), Name::parent);
             above.find_map(|name| self.0.get(&name.wildcard_child()?))
@@ -61,8 +64,8 @@ impl Draw {
     }
 }
 
-impl Finisher for Draw {
-    fn finish(&self, request: &Request<'_>, response: &mut Message) {
+impl ResponseFilter for PoolSelector {
+    fn finish(&self, request: &DnsRequest<'_>, response: &mut Message) {
         let query = request.query;
         if !matches!(query.qtype, Rtype::A | Rtype::AAAA) || response.rcode() != Rcode::NOERROR {
             return;
@@ -81,17 +84,17 @@ impl Finisher for Draw {
         let count = answers(query.qtype).count();
         if count == 0 {
             response.cap_ttls(Section::Authority, SHORT_TTL);
-        } else if count > 1 && pool.draws() {
-            let mut reply = Reply::of(response);
-            draw(&pool, &mut reply, query.qtype, rand::random());
+        } else if count > 1 && pool.needs_selection() {
+            let mut reply = DecodedReply::from_message(response);
+            select_addresses(&pool, &mut reply, query.qtype, rand::random());
             if let Some(drawn) = reply.to_message(query.question) {
                 *response = drawn;
             }
         }
     }
 
-    fn choose(&self, request: &Request<'_>, answer: &mut Answer) {
-        let Answer {
+    fn select_records(&self, request: &DnsRequest<'_>, answer: &mut ZoneAnswer) {
+        let ZoneAnswer {
             reply, unsigned, ..
         } = answer;
         // What is not signed here is drawn last, from what `localise_queries` leaves.
@@ -115,21 +118,21 @@ impl Finisher for Draw {
         {
             // A query that has waited for a signature begins anew, and has to draw the same.
             let hash = self.0.hasher().hash_one((query.id, request.client));
-            draw(&pool, reply, query.qtype, (hash >> 32) as u32);
+            select_addresses(&pool, reply, query.qtype, (hash >> 32) as u32);
         }
     }
 }
 
 /// Puts drawn addresses in the place of those of an answer. What is signed loses none.
-fn draw(pool: &Pool, reply: &mut Reply, qtype: Rtype, random: u32) {
+fn select_addresses(pool: &PoolDefinition, reply: &mut DecodedReply, qtype: Rtype, random: u32) {
     let answers = || reply.records.iter().filter(|it| is_answer(it, qtype));
-    let addresses: Vec<IpAddr> = answers().filter_map(|it| of_rdata(&it.rdata)).collect();
+    let addresses: Vec<IpAddr> = answers().filter_map(|it| from_rdata(&it.rdata)).collect();
     let is_signed = reply
         .records
         .iter()
         .any(|it| is_answer(it, Rtype::RRSIG) && it.rdata.starts_with(&qtype.0.to_be_bytes()));
     let drawn = pool
-        .draw(&addresses, random)
+        .select_addresses(&addresses, random)
         .filter(|drawn| !is_signed || drawn.len() == addresses.len());
     let mut drawn = drawn.unwrap_or(addresses).into_iter();
     reply.records.retain_mut(|record| {

@@ -5,25 +5,25 @@ use std::sync::Arc;
 use portolan_config as config;
 use portolan_config::ServerBlock;
 use portolan_server::{
-    AliasRewrite, Guard, NameMatch, NameRewrite, OptionAction, OptionData, OptionRewrite, Rewrite,
-    RewriteRule, RewriteStep, Substitution, TtlRange,
+    AliasRewrite, NameMatch, NameRewrite, NameSubstitution, OptionAction, OptionData,
+    OptionRewrite, QueryFilter, RewriteFilter, RewriteRule, RewriteStep, TtlRange,
 };
 use regex::Regex;
 
 /// The rules of a block, one after another.
-pub(super) fn guard(block: &ServerBlock) -> Option<Arc<dyn Guard>> {
+pub(super) fn query_filter(block: &ServerBlock) -> Option<Arc<dyn QueryFilter>> {
     let rules = block.rewrite.iter();
     let rules: Vec<_> = rules.filter_map(|rule| rewrite_rule(&rule.value)).collect();
-    (!rules.is_empty()).then(|| Arc::new(Rewrite { rules }) as _)
+    (!rules.is_empty()).then(|| Arc::new(RewriteFilter { rules }) as _)
 }
 
 /// A rule of `rewrite`. Its patterns were read with the configuration.
 fn rewrite_rule(from: &config::Rewrite) -> Option<RewriteRule> {
     let step = match &from.step {
-        config::RewriteStep::Name { from, to, answers } => {
+        config::RewriteAction::Name { from, to, answers } => {
             let substitution = |pattern: &str, to: &str| {
                 let (pattern, to) = (Regex::new(pattern).ok()?, to.to_owned());
-                Some(Substitution { pattern, to })
+                Some(NameSubstitution { pattern, to })
             };
             let owners = answers.iter().filter_map(|answer| match answer {
                 config::AnswerRule::Name(pattern, to) => substitution(pattern, to),
@@ -34,28 +34,28 @@ fn rewrite_rule(from: &config::Rewrite) -> Option<RewriteRule> {
                 _ => None,
             });
             RewriteStep::Name(NameRewrite {
-                from: names(from)?,
+                from: name_match(from)?,
                 to: to.clone(),
                 // CoreDNS puts whole names back without being told to.
-                reverts: from.kind == config::NameKind::Exact
+                reverts: from.kind == config::NameMatchKind::Exact
                     || answers.contains(&config::AnswerRule::Auto),
                 owners: owners.collect(),
                 targets: targets.collect(),
             })
         }
-        config::RewriteStep::Type(from, to) => RewriteStep::Type(*from, *to),
-        config::RewriteStep::Class(from, to) => RewriteStep::Class(*from, *to),
-        config::RewriteStep::Ttl(from, min, max) => {
+        config::RewriteAction::Type(from, to) => RewriteStep::Type(*from, *to),
+        config::RewriteAction::Class(from, to) => RewriteStep::Class(*from, *to),
+        config::RewriteAction::Ttl(from, min, max) => {
             let (min, max) = (*min, *max);
-            RewriteStep::Ttl(names(from)?, TtlRange { min, max })
+            RewriteStep::Ttl(name_match(from)?, TtlRange { min, max })
         }
-        config::RewriteStep::Alias { from, to } => RewriteStep::Alias(AliasRewrite {
-            from: names(from)?,
+        config::RewriteAction::Alias { from, to } => RewriteStep::Alias(AliasRewrite {
+            from: name_match(from)?,
             to: to.clone(),
         }),
-        config::RewriteStep::Option(rule) => RewriteStep::Option(option_rule(rule)),
-        config::RewriteStep::Rcode(from, before, after) => {
-            RewriteStep::Rcode(names(from)?, *before, *after)
+        config::RewriteAction::Option(rule) => RewriteStep::Option(option_rule(rule)),
+        config::RewriteAction::Rcode(from, before, after) => {
+            RewriteStep::Rcode(name_match(from)?, *before, *after)
         }
     };
     Some(RewriteRule {
@@ -65,7 +65,7 @@ fn rewrite_rule(from: &config::Rewrite) -> Option<RewriteRule> {
 }
 
 /// A rule about EDNS options.
-fn option_rule(from: &config::OptionRule) -> OptionRewrite {
+fn option_rule(from: &config::EdnsOptionRule) -> OptionRewrite {
     OptionRewrite {
         code: from.code,
         action: match from.action {
@@ -91,13 +91,13 @@ fn option_rule(from: &config::OptionRule) -> OptionRewrite {
 }
 
 /// Names as `rewrite` compares them.
-fn names(from: &config::NamePattern) -> Option<NameMatch> {
+fn name_match(from: &config::NamePattern) -> Option<NameMatch> {
     let text = from.text.clone();
     Some(match from.kind {
-        config::NameKind::Exact => NameMatch::Exact(text),
-        config::NameKind::Prefix => NameMatch::Prefix(text),
-        config::NameKind::Suffix => NameMatch::Suffix(text),
-        config::NameKind::Substring => NameMatch::Substring(text),
-        config::NameKind::Regex => NameMatch::Pattern(Regex::new(&text).ok()?),
+        config::NameMatchKind::Exact => NameMatch::Exact(text),
+        config::NameMatchKind::Prefix => NameMatch::Prefix(text),
+        config::NameMatchKind::Suffix => NameMatch::Suffix(text),
+        config::NameMatchKind::Substring => NameMatch::Substring(text),
+        config::NameMatchKind::Regex => NameMatch::Pattern(Regex::new(&text).ok()?),
     })
 }

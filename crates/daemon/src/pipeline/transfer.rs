@@ -7,10 +7,12 @@ use arc_swap::ArcSwap;
 use ipnet::IpNet;
 use portolan_config as config;
 use portolan_config::{ServerBlock, TransferClients};
-use portolan_server::{TransferClient, TransferPlaces, TransferRule, Transfers};
-use portolan_transfer::{Copies, CopyParts, Expiries, Notifier, Secondary};
-use portolan_tsig::Keys;
-use portolan_zone::Journals;
+use portolan_server::{TransferClient, TransferHandler, TransferLimiter, TransferRule};
+use portolan_transfer::{
+    ExpiryMetrics, NotifyTarget, SecondaryShared, SecondaryZoneSet, ZoneNotifier,
+};
+use portolan_tsig::TsigKeyring;
+use portolan_zone::JournalSet;
 use prometheus::{IntCounterVec, Opts, Registry};
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
@@ -19,22 +21,22 @@ use tokio_util::task::TaskTracker;
 use super::zones::BlockZones;
 
 /// What transfers have in common, whatever the configuration in effect.
-pub(crate) struct TransferParts {
+pub(crate) struct TransferServices {
     /// How many go out at a time.
-    places: Arc<TransferPlaces>,
+    limiter: Arc<TransferLimiter>,
     /// Transfers that ended.
     transfers: IntCounterVec,
     /// Versions that secondaries were told of.
     notifies: IntCounterVec,
     /// When copies expire.
-    expires: Expiries,
+    expires: ExpiryMetrics,
     /// The journals of each block, by its keys: a reload keeps them.
-    journals: Mutex<BTreeMap<String, Weak<ArcSwap<Journals>>>>,
+    journals: Mutex<BTreeMap<String, Weak<ArcSwap<JournalSet>>>>,
 }
 
 // === impl TransferParts ===
 
-impl TransferParts {
+impl TransferServices {
     /// Registers the figures.
     pub(crate) fn new(registry: &Registry) -> anyhow::Result<Self> {
         let counter = |name: &str, help: &str, labels: &[&str]| {
@@ -43,8 +45,8 @@ impl TransferParts {
             Ok::<_, prometheus::Error>(counter)
         };
         Ok(Self {
-            expires: Expiries::register(registry)?,
-            places: Arc::default(),
+            expires: ExpiryMetrics::register(registry)?,
+            limiter: Arc::default(),
             transfers: counter(
                 "portolan_transfers_total",
                 "Zone transfers that ended.",
@@ -60,10 +62,10 @@ impl TransferParts {
     }
 
     /// What copies of other servers' zones share.
-    pub(crate) fn copies(&self) -> CopyParts {
-        CopyParts {
-            places: Arc::new(Semaphore::new(Copies::PLACES)),
-            questions: Arc::new(Semaphore::new(Copies::QUESTIONS)),
+    pub(crate) fn secondary_shared(&self) -> SecondaryShared {
+        SecondaryShared {
+            transfer_permits: Arc::new(Semaphore::new(SecondaryZoneSet::MAX_CONCURRENT_TRANSFERS)),
+            query_permits: Arc::new(Semaphore::new(SecondaryZoneSet::MAX_CONCURRENT_QUERIES)),
             transfers: self.transfers.clone(),
             notifies: self.notifies.clone(),
             expires: self.expires.clone(),
@@ -76,25 +78,25 @@ impl TransferParts {
         &self,
         block: &ServerBlock,
         zones: &BlockZones,
-        keys: &Keys,
+        keys: &TsigKeyring,
         tasks: &TaskTracker,
-        (begun, stop): (&CancellationToken, &CancellationToken),
-    ) -> Option<Arc<Transfers>> {
+        (activated, stop): (&CancellationToken, &CancellationToken),
+    ) -> Option<Arc<TransferHandler>> {
         if block.transfer.is_empty() {
             return None;
         }
         let journals = self.journals_of(block);
         let directives = block.transfer.iter();
         let secondaries = directives.flat_map(|transfer| secondaries(transfer, keys));
-        let notifier = Notifier::new(
+        let notifier = ZoneNotifier::new(
             Arc::clone(&journals),
             secondaries.collect(),
             self.notifies.clone(),
         );
-        let (versions, begun) = (zones.transferred.versions(), begun.clone());
+        let (versions, activated) = (zones.transferred.versions(), activated.clone());
         let notify = async move {
             // Whoever is told asks at once.
-            begun.cancelled().await;
+            activated.cancelled().await;
             notifier.run(versions).await;
         };
         tasks.spawn(stop.clone().run_until_cancelled_owned(notify));
@@ -102,18 +104,18 @@ impl TransferParts {
             zones: transfer.zones.clone(),
             clients: transfer.to.iter().map(client).collect(),
         });
-        Some(Arc::new(Transfers {
+        Some(Arc::new(TransferHandler {
             zones: zones.transferred.clone(),
-            always_whole: zones.always_whole.clone(),
+            always_axfr: zones.always_whole.clone(),
             journals,
             rules: rules.collect(),
-            places: Arc::clone(&self.places),
+            limiter: Arc::clone(&self.limiter),
             count: self.transfers.clone(),
         }))
     }
 
     /// The journals of a block: those that it had before, or new ones.
-    fn journals_of(&self, block: &ServerBlock) -> Arc<ArcSwap<Journals>> {
+    fn journals_of(&self, block: &ServerBlock) -> Arc<ArcSwap<JournalSet>> {
         let mut known = self.journals.lock().unwrap_or_else(PoisonError::into_inner);
         known.retain(|_, journals| journals.strong_count() > 0);
         let keys = format!("{:?} {:?}", block.keys, block.bind);
@@ -127,7 +129,7 @@ impl TransferParts {
 }
 
 /// Somebody who gets zones.
-fn client(to: &config::TransferTo) -> TransferClient {
+fn client(to: &config::TransferGrant) -> TransferClient {
     TransferClient {
         network: match to.clients {
             TransferClients::Any => None,
@@ -139,12 +141,12 @@ fn client(to: &config::TransferTo) -> TransferClient {
 }
 
 /// The servers that a directive names, to be told of changes.
-fn secondaries(transfer: &config::Transfer, keys: &Keys) -> Vec<Secondary> {
-    let secondary = |to: &config::TransferTo| {
+fn secondaries(transfer: &config::Transfer, keys: &TsigKeyring) -> Vec<NotifyTarget> {
+    let secondary = |to: &config::TransferGrant| {
         let TransferClients::Server(server) = to.clients else {
             return None;
         };
-        Some(Secondary {
+        Some(NotifyTarget {
             zones: transfer.zones.clone(),
             server,
             source: transfer

@@ -2,28 +2,28 @@
 
 use std::sync::Arc;
 
-use portolan_config::{Config, Required, ServerBlock};
-use portolan_server::Tsig;
-use portolan_tsig::Keys;
+use portolan_config::{ServerBlock, TsigRequirement, ValidatedConfig};
+use portolan_server::TsigPolicy;
+use portolan_tsig::TsigKeyring;
 
 /// The keys of all blocks: each may use them.
-pub(crate) fn keys(config: &Config) -> Arc<Keys> {
+pub(crate) fn keys(config: &ValidatedConfig) -> Arc<TsigKeyring> {
     let directives = config.blocks.iter().filter_map(|block| block.tsig.as_ref());
     let keys = directives.flat_map(|tsig| &tsig.keys);
     Arc::new(keys.map(|key| key.value.clone()).collect())
 }
 
 /// What verifies the messages of a block: it has the directive, or names a key.
-pub(super) fn tsig(block: &ServerBlock, keys: &Arc<Keys>) -> Option<Arc<Tsig>> {
+pub(super) fn tsig(block: &ServerBlock, keys: &Arc<TsigKeyring>) -> Option<Arc<TsigPolicy>> {
     let keys = Arc::clone(keys);
     let tsig = match &block.tsig {
-        Some(tsig) => Tsig {
+        Some(tsig) => TsigPolicy {
             keys,
             zones: tsig.zones.clone(),
-            types: only(&tsig.require),
-            opcodes: only(&tsig.require_opcode),
+            types: required_values(&tsig.require),
+            opcodes: required_values(&tsig.require_opcode),
         },
-        None if block.names_keys() => Tsig {
+        None if block.references_tsig_keys() => TsigPolicy {
             keys,
             zones: block.zones().cloned().collect(),
             types: Some(Vec::new()),
@@ -35,9 +35,9 @@ pub(super) fn tsig(block: &ServerBlock, keys: &Arc<Keys>) -> Option<Arc<Tsig>> {
 }
 
 /// What has to be signed; `None` for all.
-fn only<T: Clone>(required: &Required<T>) -> Option<Vec<T>> {
+fn required_values<T: Clone>(required: &TsigRequirement<T>) -> Option<Vec<T>> {
     match required {
-        Required::All => None,
-        Required::Only(some) => Some(some.clone()),
+        TsigRequirement::All => None,
+        TsigRequirement::Only(some) => Some(some.clone()),
     }
 }

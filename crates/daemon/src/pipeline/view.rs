@@ -2,12 +2,12 @@
 
 use portolan_config::ServerBlock;
 use portolan_expression::Expression;
-use portolan_server::View;
+use portolan_server::ViewConditions;
 
 /// Which queries a block is for. The conditions were read with the configuration.
-pub(super) fn view(block: &ServerBlock) -> View {
+pub(super) fn view(block: &ServerBlock) -> ViewConditions {
     let conditions = block.view.iter().flat_map(|view| &view.conditions);
-    View(
+    ViewConditions(
         conditions
             .filter_map(|condition| Expression::parse(condition).ok())
             .collect(),

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use portolan_config::ServerBlock;
-use portolan_server::{Stage, Whoami};
+use portolan_server::{Stage, WhoamiStage};
 
 /// The stage of a block that has the directive.
 pub(super) fn stages(block: &ServerBlock) -> Vec<Arc<dyn Stage>> {
-    let whoami = block.whoami.as_ref().map(|_| Arc::new(Whoami) as _);
+    let whoami = block.whoami.as_ref().map(|_| Arc::new(WhoamiStage) as _);
     whoami.into_iter().collect()
 }

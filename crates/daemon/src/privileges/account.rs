@@ -7,7 +7,7 @@ use nix::unistd::{Gid, Group, Uid, User, getgrouplist};
 
 /// A user, with the groups that come with it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Account {
+pub(crate) struct UserAccount {
     /// The user.
     pub(crate) uid: Uid,
     /// Its group.
@@ -18,12 +18,12 @@ pub(crate) struct Account {
 
 // === impl Account ===
 
-impl Account {
+impl UserAccount {
     /// The account that container images have for this, and that Joyride had.
-    pub(crate) fn usual() -> Self {
+    pub(crate) fn container_default() -> Self {
         Self {
-            uid: Uid::from_raw(USUAL),
-            gid: Gid::from_raw(USUAL),
+            uid: Uid::from_raw(DEFAULT_ID),
+            gid: Gid::from_raw(DEFAULT_ID),
             groups: Vec::new(),
         }
     }
@@ -78,15 +78,15 @@ fn groups_of(user: &User) -> Vec<Gid> {
 }
 
 /// Number of the usual user and of its group.
-const USUAL: u32 = 1000;
+const DEFAULT_ID: u32 = 1000;
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
     /// User and group as numbers.
-    fn numbers(text: &str) -> anyhow::Result<(u32, u32)> {
-        let account = Account::parse(text)?;
+    fn parse_ids(text: &str) -> anyhow::Result<(u32, u32)> {
+        let account = UserAccount::parse(text)?;
         Ok((account.uid.as_raw(), account.gid.as_raw()))
     }
 
@@ -100,13 +100,13 @@ mod tests {
             ("root:54321", (0, 54321)),
             ("54321:root", (54321, 0)),
         ] {
-            assert_eq!(numbers(text)?, expected, "{text}");
+            assert_eq!(parse_ids(text)?, expected, "{text}");
         }
         Ok(())
     }
 
     #[test]
-    fn who_is_not_known_is_an_error() {
+    fn an_unknown_user_or_group_is_an_error() {
         for text in [
             "",
             ":",
@@ -115,7 +115,7 @@ mod tests {
             "1000:",
             "-1",
         ] {
-            assert!(numbers(text).is_err(), "{text}");
+            assert!(parse_ids(text).is_err(), "{text}");
         }
     }
 }

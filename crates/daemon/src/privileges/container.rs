@@ -11,7 +11,7 @@ use nix::unistd::{Pid, getppid};
 
 /// Whether a container runs this process and nothing else but its init.
 pub(crate) fn is_main_process() -> bool {
-    let marked = MARKS.iter().any(|mark| Path::new(mark).exists());
+    let marked = MARKER_FILES.iter().any(|mark| Path::new(mark).exists());
     is_main(Pid::this().as_raw(), getppid().as_raw(), marked)
 }
 
@@ -24,14 +24,14 @@ fn is_main(pid: i32, parent: i32, marked: bool) -> bool {
 }
 
 /// Files by which Docker and Podman mark a container.
-const MARKS: [&str; 2] = ["/.dockerenv", "/run/.containerenv"];
+const MARKER_FILES: [&str; 2] = ["/.dockerenv", "/run/.containerenv"];
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn the_first_process_and_the_child_of_a_container_s_init_are_main() {
+    fn pid_1_and_the_child_of_a_container_init_are_main_processes() {
         for (pid, parent, marked, expected) in [
             (1, 0, false, true),
             (1, 0, true, true),

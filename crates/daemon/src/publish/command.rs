@@ -3,30 +3,33 @@
 use std::process::ExitCode;
 
 use anyhow::anyhow;
-use portolan_console::{List, Publication};
-use portolan_telemetry::admin::Method;
+use portolan_console::{ListPage, PublicationItem};
+use portolan_telemetry::admin::RouteMethod;
 
+use super::report::ZoneReport;
 use super::takeover::names_to_take_over;
-use super::told::ToldZone;
-use crate::ask::{Server, ask_or_socket};
-use crate::cli::{Asker, Options, PublishAction, PublishArgs};
-use crate::tell::{DEGRADED, finish, read, show};
+use crate::admin_client::{AdminTarget, send_request_with_fallback};
+use crate::cli::{PublishAction, PublishArgs, ServerArgs, ServerOptions};
+use crate::inspect::{EXIT_DEGRADED, finish, parse_response, show};
 use crate::url::escaped;
 
 /// `portolan publish`.
-pub(crate) fn publish(options: &Options, args: &PublishArgs) -> ExitCode {
+pub(crate) fn publish(options: &ServerOptions, args: &PublishArgs) -> ExitCode {
     finish(match &args.action {
         None if args.take_over.is_empty() => list(options, &args.asker),
         None => take_over(options, args),
         Some(PublishAction::Confirm { .. }) if !args.take_over.is_empty() => Err(anyhow!(
             "'confirm' and --take-over are separate commands: run one after the other"
         )),
-        Some(PublishAction::Confirm { name, asker }) => {
+        Some(PublishAction::Confirm {
+            name,
+            asker: server,
+        }) => {
             let path = format!("/api/v1/publish/confirm?name={}", escaped(name));
-            let at = asker.at.as_deref().or(args.asker.at.as_deref());
+            let at = server.at.as_deref().or(args.asker.at.as_deref());
             post(options, at, &path).map(|body| {
                 show(
-                    asker,
+                    server,
                     &body,
                     vec![format!(
                         "the publisher {name} will now carry out its held deletions"
@@ -39,7 +42,7 @@ pub(crate) fn publish(options: &Options, args: &PublishArgs) -> ExitCode {
 }
 
 /// Has the running server take records over, and returns the exit code.
-fn take_over(options: &Options, args: &PublishArgs) -> anyhow::Result<u8> {
+fn take_over(options: &ServerOptions, args: &PublishArgs) -> anyhow::Result<u8> {
     let only = args.publisher.as_deref().map(escaped);
     let only = only
         .map(|it| format!("&publisher={it}"))
@@ -51,11 +54,11 @@ fn take_over(options: &Options, args: &PublishArgs) -> anyhow::Result<u8> {
         let path = format!("/api/v1/publish/take-over?name={}{only}", escaped(name));
         let body = post(options, args.asker.at.as_deref(), &path)?;
         let mut lines = Vec::new();
-        for told in read::<List<Publication>>(&body)?.items {
-            lines.push(format!("{name}: {}", told.text));
-            lines.extend(told.remedy.map(|remedy| format!("  {remedy}")));
-            if told.state != "published" {
-                code = DEGRADED;
+        for publication in parse_response::<ListPage<PublicationItem>>(&body)?.items {
+            lines.push(format!("{name}: {}", publication.text));
+            lines.extend(publication.remedy.map(|remedy| format!("  {remedy}")));
+            if publication.state != "published" {
+                code = EXIT_DEGRADED;
             }
         }
         show(&args.asker, &body, lines);
@@ -64,62 +67,63 @@ fn take_over(options: &Options, args: &PublishArgs) -> anyhow::Result<u8> {
 }
 
 /// Sends a request that changes something, which only the configuration's own server may get.
-fn post(options: &Options, at: Option<&str>, path: &str) -> anyhow::Result<String> {
-    match Server::named(at) {
-        Some(server) => server.request(Method::Post, path),
-        None => ask_or_socket(options, None, Method::Post, path),
+fn post(options: &ServerOptions, at: Option<&str>, path: &str) -> anyhow::Result<String> {
+    match AdminTarget::named(at) {
+        Some(server) => server.request(RouteMethod::Post, path),
+        None => send_request_with_fallback(options, None, RouteMethod::Post, path),
     }
 }
 
 /// Shows the names of all publishers, and gives the exit code.
-fn list(options: &Options, asker: &Asker) -> anyhow::Result<u8> {
-    let body = Server::find(options, asker.at.as_deref())?.get("/api/v1/publish?limit=1000")?;
-    let zones = read::<List<ToldZone>>(&body)?.items;
-    show(asker, &body, shown(&zones));
-    let is_stuck = |zone: &ToldZone| {
+fn list(options: &ServerOptions, server: &ServerArgs) -> anyhow::Result<u8> {
+    let body =
+        AdminTarget::find(options, server.at.as_deref())?.get("/api/v1/publish?limit=1000")?;
+    let zones = parse_response::<ListPage<ZoneReport>>(&body)?.items;
+    show(server, &body, format_zones(&zones));
+    let is_stuck = |zone: &ZoneReport| {
         zone.failure.is_some() || zone.names.iter().any(|name| name.state == "held")
     };
     Ok(if zones.iter().any(is_stuck) {
-        DEGRADED
+        EXIT_DEGRADED
     } else {
         0
     })
 }
 
 /// The lines that tell of zones.
-fn shown(zones: &[ToldZone]) -> Vec<String> {
+fn format_zones(zones: &[ZoneReport]) -> Vec<String> {
     if zones.is_empty() {
         let text = "nothing is published yet: no 'publish' is in effect, or the publisher waits for a \
              source of names (see portolan status)";
         return vec![text.to_owned()];
     }
     let mut lines = Vec::new();
-    for told in zones {
-        let left = told
+    for report in zones {
+        let left = report
             .names
             .iter()
             .filter(|it| it.state != "published")
             .count();
-        let since = match (&told.elsewhere, &told.success) {
+        let since = match (&report.elsewhere, &report.success) {
             (Some(member), _) => {
                 format!("published by the cluster member {member}: run this command there")
             }
-            (None, Some(success)) if told.failure.is_some() => {
+            (None, Some(success)) if report.failure.is_some() => {
                 format!("failing, last synchronized at {success}")
             }
             (None, Some(success)) if left > 0 => format!(
                 "{left} of {} names not published at {success}",
-                told.names.len()
+                report.names.len()
             ),
             (None, Some(success)) => format!("up to date at {success}"),
             (None, None) => "not synchronized yet".to_owned(),
         };
-        lines.push(format!("{} in {}: {since}", told.publisher, told.zone));
-        if let Some(failure) = &told.failure {
+        lines.push(format!("{} in {}: {since}", report.publisher, report.zone));
+        if let Some(failure) = &report.failure {
             lines.push(format!("  {failure}"));
-            lines.extend(told.hint.iter().map(|hint| format!("  {hint}")));
+            lines.extend(report.hint.iter().map(|hint| format!("  {hint}")));
         }
-        for name in &told.names {
+        for name in &report.names {
             let sources = name.sources.join(", ");
             lines.push(format!(
                 "  {}  {} since {}  {sources}",
@@ -133,19 +137,19 @@ fn shown(zones: &[ToldZone]) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::told::ToldName;
+    use super::super::report::NameReport;
     use super::*;
 
     #[test]
-    fn each_name_is_shown_with_its_state_and_why() {
-        let told = ToldZone {
+    fn each_name_is_shown_with_its_state_and_reason() {
+        let report = ZoneReport {
             publisher: "rfc2136".to_owned(),
             zone: "example.org.".to_owned(),
             success: Some("2026-01-01T00:00:00Z".to_owned()),
             failure: Some("no answer within 10s".to_owned()),
             hint: None,
             elsewhere: None,
-            names: vec![ToldName {
+            names: vec![NameReport {
                 name: "app.example.org.".to_owned(),
                 state: "manual".to_owned(),
                 since: "2026-01-01T00:00:00Z".to_owned(),
@@ -154,7 +158,7 @@ mod tests {
             }],
         };
         assert_eq!(
-            shown(&[told]),
+            format_zones(&[report]),
             [
                 "rfc2136 in example.org.: failing, last synchronized at 2026-01-01T00:00:00Z",
                 "  no answer within 10s",

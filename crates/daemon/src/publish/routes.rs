@@ -2,31 +2,43 @@
 
 use std::future::ready;
 
-use portolan_telemetry::admin::{Access, Handler, Method, Response, Route, Serves};
-use portolan_telemetry::readiness::{Readiness, Status};
+use portolan_telemetry::admin::{
+    AdminResponse, AdminRoute, EndpointKind, RouteAccess, RouteHandler, RouteMethod,
+};
+use portolan_telemetry::readiness::{Readiness, ReadinessStatus};
 
 use super::Publishers;
 
 /// The admin endpoints.
-pub(crate) fn routes(publishers: &Publishers, readiness: &Readiness) -> Vec<Route> {
-    let get = |serves, path, access, handler| Route {
+pub(crate) fn routes(publishers: &Publishers, readiness: &Readiness) -> Vec<AdminRoute> {
+    let get = |serves, path, access, handler| AdminRoute {
         serves,
         path,
-        method: Method::Get,
+        method: RouteMethod::Get,
         access,
-        refusal: None,
+        method_hint: None,
         handler,
     };
     let (readiness, awaited) = (readiness.clone(), publishers.clone());
-    let is_ready = Handler::new(move |_| {
+    let is_ready = RouteHandler::new(move |_| {
         ready(match readiness.status() {
-            Status::Ready if awaited.are_ready() => Response::Text("ok\n".to_owned()),
-            _ => Response::Unavailable("not ready\n".to_owned()),
+            ReadinessStatus::Ready if awaited.are_ready() => AdminResponse::Text("ok\n".to_owned()),
+            _ => AdminResponse::Unavailable("not ready\n".to_owned()),
         })
     });
-    let is_alive = Handler::new(|_| ready(Response::Text("ok\n".to_owned())));
+    let is_alive = RouteHandler::new(|_| ready(AdminResponse::Text("ok\n".to_owned())));
     vec![
-        get(Serves::Health, "/healthz", Access::Anyone, is_alive),
-        get(Serves::Ready, "/readyz", Access::Anyone, is_ready),
+        get(
+            EndpointKind::Health,
+            "/healthz",
+            RouteAccess::Anyone,
+            is_alive,
+        ),
+        get(
+            EndpointKind::Ready,
+            "/readyz",
+            RouteAccess::Anyone,
+            is_ready,
+        ),
     ]
 }

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use portolan_console::{Fate, Publication};
+use portolan_console::{PublicationItem, PublishState};
 use portolan_proto::Name;
 use tokio::time::{Instant, timeout_at};
 
-use super::{Publishers, Running};
+use super::{Publishers, RunningPublisher};
 use crate::cli::PublishArgs;
 
 /// How long a request waits for the publishers. The command waits longer for its response.
@@ -19,25 +19,25 @@ const TIMEOUT: Duration = Duration::from_secs(8);
 impl Publishers {
     /// Takes over the records of a name at every publisher that is asked to publish it, or at
     /// `only` one, and returns what each of them makes of the name afterwards.
-    pub(crate) async fn take_over(&self, name: &Name, only: Option<&str>) -> Vec<Publication> {
-        let is_meant = |running: &&Running| {
+    pub(crate) async fn take_over(&self, name: &Name, only: Option<&str>) -> Vec<PublicationItem> {
+        let is_meant = |running: &&RunningPublisher| {
             only.is_none_or(|only| only == running.directive.name)
-                && match self.fate(running, name) {
-                    None | Some(Fate::Unwanted) => false,
-                    Some(Fate::Kept { state, .. }) => state != "outside",
+                && match self.publish_state(running, name) {
+                    None | Some(PublishState::Unwanted) => false,
+                    Some(PublishState::Skipped { state, .. }) => state != "outside",
                     Some(_) => true,
                 }
         };
-        let handle = |it: &Running| (it.directive.name.clone(), it.takeovers.clone());
+        let handle = |it: &RunningPublisher| (it.directive.name.clone(), it.takeovers.clone());
         let meant: Vec<_> = self.lock().iter().filter(is_meant).map(handle).collect();
-        let (deadline, mut told) = (Instant::now() + TIMEOUT, Vec::new());
+        let (deadline, mut publications) = (Instant::now() + TIMEOUT, Vec::new());
         for (publisher, takeovers) in meant {
             let request = timeout_at(deadline, takeovers.request(name.clone()));
             if request.await.is_ok() {
-                let all = self.explain(name, &Fate::Unwanted).into_iter();
-                told.extend(all.filter(|it| it.publisher == publisher));
+                let all = self.explain(name, &PublishState::Unwanted).into_iter();
+                publications.extend(all.filter(|it| it.publisher == publisher));
             } else {
-                told.push(Publication {
+                publications.push(PublicationItem {
                     text: format!("{publisher} has not finished within {TIMEOUT:?}."),
                     remedy: Some("Check portolan status, and repeat the command.".to_owned()),
                     state: "pending".to_owned(),
@@ -45,7 +45,7 @@ impl Publishers {
                 });
             }
         }
-        told
+        publications
     }
 }
 

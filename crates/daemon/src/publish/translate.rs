@@ -7,25 +7,31 @@ use portolan_config as config;
 use portolan_config::{PublishAdopt, PublishNetwork, PublishOwnership, PublishProvider};
 use portolan_proto::Name;
 use portolan_publish as publish;
-use portolan_publish::Pace;
-use portolan_publish::mark::{Adopted, Affixes, Places, Program, Seal};
-use portolan_publish::plan::{
-    Domain, MaxDelete, Network, Networks, Ownership, Policy, Scope, Settings, Target,
+use portolan_publish::CycleTiming;
+use portolan_publish::ownership::{
+    AdoptionRule, ForeignPublisher, OwnershipAffixes, OwnershipKey, OwnershipNames,
 };
-use portolan_publish::rfc2136::{self, Rfc2136};
-use portolan_publish::web::{Api, Client, Cloudflare, Endpoint, Gandi, Token, Web, Webhook};
+use portolan_publish::plan::{
+    AddressFilter, AddressRange, DeletionLimit, DomainFilter, NameScope, OwnershipMode,
+    PlanSettings, SubstituteTarget, SyncPolicy,
+};
+use portolan_publish::rfc2136::{self, Rfc2136Provider};
+use portolan_publish::web::{
+    ApiClient, ApiEndpoint, ApiToken, CloudflareApi, GandiApi, HttpProvider, ProviderApi,
+    WebhookApi,
+};
 use portolan_transport::HostPort;
 use regex::Regex;
 use tokio_util::task::TaskTracker;
 
 /// What a publisher does.
-pub(super) fn translated(from: &config::Publish) -> publish::Config {
+pub(super) fn publisher_config(from: &config::Publish) -> publish::PublisherConfig {
     let (backoff, max_backoff) = from.backoff;
-    publish::Config {
+    publish::PublisherConfig {
         name: Arc::from(from.name.as_str()),
         zones: zones(from),
         settings: settings(from),
-        pace: Pace {
+        timing: CycleTiming {
             interval: from.interval,
             debounce: from.debounce,
             backoff,
@@ -37,9 +43,9 @@ pub(super) fn translated(from: &config::Publish) -> publish::Config {
 }
 
 /// What a publisher may do in its zones.
-fn settings(from: &config::Publish) -> Settings {
+fn settings(from: &config::Publish) -> PlanSettings {
     let domains = |domains: &[config::PublishDomain]| {
-        let domains = domains.iter().map(|domain| Domain {
+        let domains = domains.iter().map(|domain| DomainFilter {
             name: domain.name.clone(),
             is_below: domain.is_below,
         });
@@ -49,9 +55,9 @@ fn settings(from: &config::Publish) -> Settings {
     let pattern = |text: &Option<String>| text.as_ref().and_then(|text| Regex::new(text).ok());
     let networks = |networks: &[PublishNetwork]| {
         let networks = networks.iter().map(|network| match network {
-            PublishNetwork::Any => Network::Any,
-            PublishNetwork::Public => Network::Public,
-            PublishNetwork::Net(network) => Network::Net(*network),
+            PublishNetwork::Any => AddressRange::Any,
+            PublishNetwork::Public => AddressRange::Public,
+            PublishNetwork::Net(network) => AddressRange::Net(*network),
         });
         networks.collect()
     };
@@ -61,14 +67,14 @@ fn settings(from: &config::Publish) -> Settings {
         PublishProvider::Gandi => (300, 2_592_000),
         PublishProvider::Rfc2136 | PublishProvider::Webhook => (0, u32::MAX),
     };
-    Settings {
+    PlanSettings {
         owner: from.owner.clone(),
         policy: match from.policy {
-            config::PublishPolicy::Sync => Policy::Sync,
-            config::PublishPolicy::UpsertOnly => Policy::UpsertOnly,
-            config::PublishPolicy::CreateOnly => Policy::CreateOnly,
+            config::PublishPolicy::Sync => SyncPolicy::Sync,
+            config::PublishPolicy::UpsertOnly => SyncPolicy::UpsertOnly,
+            config::PublishPolicy::CreateOnly => SyncPolicy::CreateOnly,
         },
-        scope: Scope {
+        scope: NameScope {
             domains: domains(&from.domains),
             shared: Vec::new(),
             excluded: domains(&from.excluded),
@@ -76,70 +82,72 @@ fn settings(from: &config::Publish) -> Settings {
             excluded_pattern: pattern(&from.excluded_pattern),
         },
         types: from.types.clone(),
-        networks: Networks {
+        networks: AddressFilter {
             allowed: networks(&from.networks),
             excluded: networks(&from.excluded_networks),
         },
         target: from.target.as_ref().map(|target| match target {
-            config::PublishTarget::Addresses(addresses) => Target::Addresses(addresses.clone()),
-            config::PublishTarget::Public(_) => Target::Addresses(Vec::new()),
-            config::PublishTarget::Alias(name) => Target::Alias(name.clone()),
+            config::PublishTarget::Addresses(addresses) => {
+                SubstituteTarget::Addresses(addresses.clone())
+            }
+            config::PublishTarget::Public(_) => SubstituteTarget::Addresses(Vec::new()),
+            config::PublishTarget::Alias(name) => SubstituteTarget::Alias(name.clone()),
         }),
         ttl: from.ttl,
         min_ttl: from.min_ttl.max(min_ttl),
         max_ttl,
         proxied: is_cloudflare.then(|| domains(&from.proxied)),
         ownership: match from.ownership {
-            PublishOwnership::Txt => Ownership::Txt,
-            PublishOwnership::Comment => Ownership::Comment,
-            PublishOwnership::None => Ownership::None,
+            PublishOwnership::Txt => OwnershipMode::Txt,
+            PublishOwnership::Comment => OwnershipMode::Comment,
+            PublishOwnership::None => OwnershipMode::None,
         },
-        places: match &from.txt_suffix {
-            Some(suffix) => Places::behind(suffix, &from.txt_wildcard),
-            None => Places::new(&from.txt_label, &from.txt_wildcard),
+        ownership_names: match &from.txt_suffix {
+            Some(suffix) => OwnershipNames::with_suffix(suffix, &from.txt_wildcard),
+            None => OwnershipNames::new(&from.txt_label, &from.txt_wildcard),
         },
         has_provider_specific: from.provider == PublishProvider::Webhook,
         take_over: BTreeSet::new(),
         has_apex_alias: is_cloudflare,
         max_delete: match from.max_delete {
-            config::PublishLimit::Share(percent) => MaxDelete::Share(percent),
-            config::PublishLimit::Count(count) => MaxDelete::Count(count),
+            config::PublishDeleteLimit::Share(percent) => DeletionLimit::Share(percent),
+            config::PublishDeleteLimit::Count(count) => DeletionLimit::Count(count),
         },
         adopt: from.adopt.iter().map(adopted).collect(),
         // It was a key when the configuration was read.
-        seal: from
+        ownership_key: from
             .adopt_key
             .as_ref()
-            .and_then(|key| Seal::new(key.octets()).ok()),
+            .and_then(|key| OwnershipKey::new(key.octets()).ok()),
     }
 }
 
 /// Whose records are taken over.
-fn adopted(from: &PublishAdopt) -> Adopted {
+fn adopted(from: &PublishAdopt) -> AdoptionRule {
     let (program, owner) = match from {
-        PublishAdopt::ExternalDnsDocker(owner) => (Program::ExternalDnsDocker, owner),
+        PublishAdopt::ExternalDnsDocker(owner) => (ForeignPublisher::ExternalDnsDocker, owner),
         PublishAdopt::ExternalDns { owner, affixes } => {
             let [prefix, suffix, wildcard] = affixes.clone();
-            let affixes = Affixes {
+            let affixes = OwnershipAffixes {
                 prefix,
                 suffix,
                 wildcard,
             };
-            (Program::ExternalDns(affixes), owner)
+            (ForeignPublisher::ExternalDns(affixes), owner)
         }
     };
     let owner = owner.clone();
-    Adopted { program, owner }
+    AdoptionRule { program, owner }
 }
 
 /// What a publisher speaks to its servers with.
-pub(super) fn rfc2136(from: &config::Publish) -> Rfc2136 {
-    let servers = from.servers.iter().map(|server| rfc2136::Server {
+pub(super) fn rfc2136(from: &config::Publish) -> Rfc2136Provider {
+    let servers = from.servers.iter().map(|server| rfc2136::UpdateServer {
         host: server.host.clone(),
         port: server.port,
     });
     let filed = from.key.clone().filter(|key| key.file.is_some());
-    Rfc2136::new(rfc2136::Config {
+    Rfc2136Provider::new(rfc2136::Rfc2136Config {
         servers: servers.collect(),
         key: from.key.as_ref().map(|key| key.key.clone()),
         reread: filed.map(|key| Box::new(move || key.read_again()) as _),
@@ -152,20 +160,20 @@ pub(super) fn rfc2136(from: &config::Publish) -> Rfc2136 {
 }
 
 /// What a publisher speaks to its provider with, if that is HTTP.
-pub(super) fn web(from: &config::Publish, tasks: &TaskTracker) -> Option<Web> {
+pub(super) fn web(from: &config::Publish, tasks: &TaskTracker) -> Option<HttpProvider> {
     let api = match from.provider {
         PublishProvider::Rfc2136 => return None,
-        PublishProvider::Cloudflare => Api::Cloudflare(Cloudflare::new(
+        PublishProvider::Cloudflare => ProviderApi::Cloudflare(CloudflareApi::new(
             from.zone_ids.iter().cloned().collect(),
             from.comment.clone(),
         )),
-        PublishProvider::Gandi => Api::Gandi(Gandi {
+        PublishProvider::Gandi => ProviderApi::Gandi(GandiApi {
             sharing_id: from.sharing_id.clone(),
         }),
-        PublishProvider::Webhook => Api::Webhook(Webhook::new(zones(from))),
+        PublishProvider::Webhook => ProviderApi::Webhook(WebhookApi::new(zones(from))),
     };
     let url = from.url.clone()?;
-    let endpoint = Endpoint {
+    let endpoint = ApiEndpoint {
         server: HostPort {
             host: url.server.host,
             port: url.server.port,
@@ -173,12 +181,12 @@ pub(super) fn web(from: &config::Publish, tasks: &TaskTracker) -> Option<Web> {
         is_encrypted: url.is_encrypted,
         path: url.path,
     };
-    let token = from.token.clone().map(|token| Token {
+    let token = from.token.clone().map(|token| ApiToken {
         secret: token.secret().to_owned(),
         reread: Arc::new(move || token.read_again()),
     });
-    let client = Client::new(endpoint, token, from.timeout, tasks);
-    Some(Web::new(api, client, settings(from)))
+    let client = ApiClient::new(endpoint, token, from.timeout, tasks);
+    Some(HttpProvider::new(api, client, settings(from)))
 }
 
 /// The zones of a publisher. A webhook has one list for all names.

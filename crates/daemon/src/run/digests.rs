@@ -4,7 +4,7 @@ use prometheus::{IntCounter, IntGaugeVec, Opts};
 
 /// Which configurations were seen.
 #[derive(Default)]
-pub(super) struct Digests {
+pub(super) struct ConfigDigests {
     /// In effect.
     pub(super) current: String,
     /// Failed to load; not tried again until it changes.

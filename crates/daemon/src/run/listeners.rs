@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
-use portolan_server::{ListenAddr, Scheme, Server};
-use portolan_telemetry::admin::{Admin, Serves};
+use portolan_server::{ListenAddr, ListenScheme, Server};
+use portolan_telemetry::admin::{AdminServer, EndpointKind};
 
 /// The listeners that have been logged, so that a reload logs only those that it opens.
 #[derive(Debug, Default)]
@@ -17,14 +17,14 @@ pub(super) struct ListenerLog {
 
 impl ListenerLog {
     /// Logs each listener that has been opened since the last call.
-    pub(super) fn update(&mut self, server: &Server, admin: &Admin) {
+    pub(super) fn update(&mut self, server: &Server, admin: &AdminServer) {
         let dns: BTreeSet<_> = server.listeners().into_iter().collect();
         for listener in dns.difference(&self.dns) {
             let protocol = match listener.scheme {
-                Scheme::Dns => "UDP and TCP",
-                Scheme::Https => "HTTPS",
-                Scheme::Tls => "TLS",
-                Scheme::Quic => "QUIC",
+                ListenScheme::Dns => "UDP and TCP",
+                ListenScheme::Https => "HTTPS",
+                ListenScheme::Tls => "TLS",
+                ListenScheme::Quic => "QUIC",
             };
             let port = listener.port;
             match listener.ip.filter(|ip| !ip.is_unspecified()) {
@@ -34,7 +34,7 @@ impl ListenerLog {
                 }
             }
         }
-        let console: BTreeSet<_> = admin.addresses(Serves::Console).into_iter().collect();
+        let console: BTreeSet<_> = admin.addresses(EndpointKind::Console).into_iter().collect();
         for address in console.difference(&self.console) {
             let port = address.port();
             if address.ip().is_unspecified() {

@@ -4,23 +4,24 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-use portolan_config::{Extent, Ignored, Loaded};
-use portolan_problems::{Kind, Problem};
+use portolan_config::{IgnoredDirective, IgnoredExtent, LoadedConfig};
+use portolan_problems::{Problem, ProblemKind};
 
 use crate::load::LoadError;
 
-pub(super) const RELOAD_FAILED: Kind = Kind::warning("reload_failed");
-pub(super) const CONFIG_CHANGED: Kind = Kind::warning("config_changed");
-pub(super) const RELOAD_PENDING: Kind = Kind::info("reload_pending");
-pub(super) const CONFIG_UNREADABLE: Kind = Kind::info("config_unreadable");
-pub(super) const CONFIG_WARNINGS: Kind = Kind::info("config_warnings");
-pub(super) const DIRECTIVE_IGNORED: Kind = Kind::notice("directive_ignored");
-pub(super) const ADMIN_PORT_UNAVAILABLE: Kind = Kind::warning("admin_port_unavailable");
-pub(super) const VERSION_PORT_TAKEN: Kind = Kind::info("version_port_taken");
-pub(super) const NO_COMMAND_SOCKET: Kind = Kind::info("no_command_socket");
-pub(super) const PID_FILE_UNWRITABLE: Kind = Kind::warning("pid_file_unwritable");
-const LOG_STALLED: Kind = Kind::warning("log_stalled");
-const RUNNING_AS_ROOT: Kind = Kind::info("running_as_root");
+pub(super) const RELOAD_FAILED: ProblemKind = ProblemKind::warning("reload_failed");
+pub(super) const CONFIG_CHANGED: ProblemKind = ProblemKind::warning("config_changed");
+pub(super) const RELOAD_PENDING: ProblemKind = ProblemKind::info("reload_pending");
+pub(super) const CONFIG_UNREADABLE: ProblemKind = ProblemKind::info("config_unreadable");
+pub(super) const CONFIG_WARNINGS: ProblemKind = ProblemKind::info("config_warnings");
+pub(super) const DIRECTIVE_IGNORED: ProblemKind = ProblemKind::notice("directive_ignored");
+pub(super) const ADMIN_PORT_UNAVAILABLE: ProblemKind =
+    ProblemKind::warning("admin_port_unavailable");
+pub(super) const VERSION_PORT_TAKEN: ProblemKind = ProblemKind::info("version_port_taken");
+pub(super) const NO_COMMAND_SOCKET: ProblemKind = ProblemKind::info("no_command_socket");
+pub(super) const PID_FILE_UNWRITABLE: ProblemKind = ProblemKind::warning("pid_file_unwritable");
+const LOG_STALLED: ProblemKind = ProblemKind::warning("log_stalled");
+const RUNNING_AS_ROOT: ProblemKind = ProblemKind::info("running_as_root");
 
 /// The address of the version endpoint when the operator has not chosen one.
 const DEFAULT_VERSION_ADDRESS: &str = ":8081";
@@ -97,11 +98,11 @@ pub(super) fn config_unreadable(file: &str, user: u32) -> Problem {
 }
 
 /// Says what has no effect, without quoting the file: other hosts can read problems.
-pub(super) fn directive_ignored(ignored: &Ignored) -> Problem {
+pub(super) fn directive_ignored(ignored: &IgnoredDirective) -> Problem {
     let (name, at) = (ignored.directive, &ignored.position);
     let title = match ignored.extent {
-        Extent::Whole => format!("The {name} directive at {at} is ignored."),
-        Extent::Part => format!("A part of the {name} directive is ignored at {at}."),
+        IgnoredExtent::Whole => format!("The {name} directive at {at} is ignored."),
+        IgnoredExtent::Part => format!("A part of the {name} directive is ignored at {at}."),
     };
     Problem::new(DIRECTIVE_IGNORED, at.to_string(), title)
         .with_detail("It is written in the configuration, but has no effect.")
@@ -110,7 +111,7 @@ pub(super) fn directive_ignored(ignored: &Ignored) -> Problem {
 }
 
 /// Describes the warnings that [`directive_ignored`] does not cover.
-pub(super) fn config_warnings(file: &str, loaded: &Loaded) -> Option<Problem> {
+pub(super) fn config_warnings(file: &str, loaded: &LoadedConfig) -> Option<Problem> {
     let positions = loaded.warnings.iter().map(|warning| &warning.position);
     let mut others = positions.filter(|at| loaded.ignored.iter().all(|it| it.position != **at));
     let first = others.next()?;
@@ -197,7 +198,7 @@ pub(super) fn running_as_root(error: &anyhow::Error, user: &str) -> Problem {
 fn describe(error: &LoadError) -> String {
     match error {
         LoadError::Read { reason, .. } => format!("It cannot be read: {reason}."),
-        LoadError::Mistakes(errors) => match errors.iter().next() {
+        LoadError::Invalid(errors) => match errors.iter().next() {
             Some(first) => format!("There is an error at {}.", first.position()),
             None => "It has errors.".to_owned(),
         },

@@ -2,21 +2,21 @@
 
 use std::time::Duration;
 
-use portolan_config::Loaded;
+use portolan_config::LoadedConfig;
 
 use super::{Supervisor, problems};
 use crate::load::LoadError;
 use crate::process::warn;
 
 /// How long new sources may delay a reload; the old ones serve meanwhile.
-const RELOAD_PATIENCE: Duration = Duration::from_secs(5);
+const RELOAD_LOAD_TIMEOUT: Duration = Duration::from_secs(5);
 
 // === impl Supervisor ===
 
 impl Supervisor {
     /// Ends when the configuration is to be looked at again; never without a
     /// `reload` directive.
-    pub(super) fn next_look(&self) -> impl Future<Output = ()> + use<> {
+    pub(super) fn reload_timer(&self) -> impl Future<Output = ()> + use<> {
         let interval = self.reload.as_ref().map(|reload| {
             let jitter = reload.jitter.mul_f64(rand::random::<f64>());
             (reload.interval + jitter).saturating_sub(reload.jitter / 2)
@@ -30,7 +30,7 @@ impl Supervisor {
     }
 
     /// Starts to watch for writers of the configuration file, if `reload` is going to read it.
-    pub(super) async fn watch_writers(&mut self, config: &portolan_config::Config) {
+    pub(super) async fn watch_writers(&mut self, config: &portolan_config::ValidatedConfig) {
         if let (None, Some(_), Some(path)) = (&self.writers, &config.reload, self.origin.path()) {
             self.writers = Some(portolan_files::WriteWatch::new(path).await);
         }
@@ -55,7 +55,7 @@ impl Supervisor {
                 self.reload(loaded, FAILED).await;
             }
             Err(error) if Some(error.to_string()) == self.digests.failed => {}
-            Err(error) => self.failed(FAILED, error.to_string(), &error.into()),
+            Err(error) => self.report_failure(FAILED, error.to_string(), &error.into()),
         }
     }
 
@@ -64,12 +64,12 @@ impl Supervisor {
         let failed = format!("{signal}: the old configuration stays");
         match self.load().await {
             Ok(loaded) => self.reload(loaded, &failed).await,
-            Err(error) => self.failed(&failed, error.to_string(), &error.into()),
+            Err(error) => self.report_failure(&failed, error.to_string(), &error.into()),
         }
     }
 
     /// Reads the configuration without holding up the control plane.
-    pub(super) fn load(&self) -> impl Future<Output = Result<Loaded, LoadError>> + use<> {
+    pub(super) fn load(&self) -> impl Future<Output = Result<LoadedConfig, LoadError>> + use<> {
         let (origin, port) = (self.origin.clone(), self.port);
         let path = origin.to_string();
         let load = move || {
@@ -92,26 +92,26 @@ impl Supervisor {
     }
 
     /// Replaces the configuration in effect, or reports what has `failed`.
-    async fn reload(&mut self, loaded: Loaded, failed: &str) {
+    async fn reload(&mut self, loaded: LoadedConfig, failure_message: &str) {
         warn(&loaded);
-        match self.apply(&loaded, RELOAD_PATIENCE).await {
+        match self.apply(&loaded, RELOAD_LOAD_TIMEOUT).await {
             Ok(_zones) => {
                 self.counters.loaded(&self.digests.current);
                 tracing::info!("Reloading complete");
             }
-            Err(error) => self.failed(failed, loaded.config.digest, &error),
+            Err(error) => self.report_failure(failure_message, loaded.config.digest, &error),
         }
     }
 
     /// Reports that the old configuration stays, and remembers the new one by
     /// its digest or its mistakes: the timer does not try it again.
-    fn failed(&mut self, what: &str, which: String, error: &anyhow::Error) {
+    fn report_failure(&mut self, message: &str, fingerprint: String, error: &anyhow::Error) {
         self.counters.failed();
-        self.digests.failed = Some(which);
+        self.digests.failed = Some(fingerprint);
         self.clear_changes();
         let problem = problems::reload_failed(&self.origin.to_string(), error);
         // Every attempt is logged, not only the first, because the log has the full error.
-        tracing::error!(problem = problem.kind.code, "{what}: {error:#}");
+        tracing::error!(problem = problem.kind.code, "{message}: {error:#}");
         self.problems.raise_with(problem, |_| ());
     }
 

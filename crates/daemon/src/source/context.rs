@@ -1,32 +1,32 @@
 //! What sources are started with.
 
-use portolan_check::Prober;
-use portolan_feed::Feed;
-use portolan_pool::Pools;
+use portolan_check::HealthProber;
+use portolan_feed::SourceFeed;
+use portolan_pool::PoolRegistry;
 use portolan_table::{LayerId, LayerOptions, WildcardDepth};
-use portolan_wan::Wan;
+use portolan_wan::WanMonitor;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::builder::BuilderHandle;
-use crate::clusters::Running;
-use crate::network::Network;
-use crate::readiness::Holder;
+use crate::clusters::RunningMember;
+use crate::network::NetworkMonitor;
+use crate::readiness::ReadinessGate;
 
 /// What all sources share.
-pub(crate) struct SourceParts {
+pub(crate) struct SourceServices {
     /// The record table's writer.
     pub(crate) builder: BuilderHandle,
     /// The network of this host.
-    pub(crate) network: Network,
+    pub(crate) network: NetworkMonitor,
     /// Its public address.
-    pub(crate) wan: Wan,
+    pub(crate) wan: WanMonitor,
     /// Sends the probes of health checks.
-    pub(crate) prober: Prober,
+    pub(crate) prober: HealthProber,
     /// The pools.
-    pub(crate) pools: Pools,
+    pub(crate) pools: PoolRegistry,
     /// Makes `/ready` wait.
-    pub(crate) readiness: Holder,
+    pub(crate) readiness: ReadinessGate,
     /// The tasks of sources.
     pub(crate) tasks: TaskTracker,
     /// Ends them all.
@@ -34,23 +34,23 @@ pub(crate) struct SourceParts {
 }
 
 /// What one source is started with.
-pub(crate) struct Context<'a> {
+pub(crate) struct SourceContext<'a> {
     /// The number of its layer.
     pub(crate) layer: LayerId,
     /// The members of clusters that may share its names.
-    pub(crate) clusters: &'a [Running],
+    pub(crate) clusters: &'a [RunningMember],
     /// What all sources share.
-    pub(crate) parts: &'a SourceParts,
+    pub(crate) parts: &'a SourceServices,
     /// Ends the source.
     pub(crate) stop: CancellationToken,
 }
 
 // === impl Context ===
 
-impl Context<'_> {
+impl SourceContext<'_> {
     /// Adds the layer; once this returns, changes to it count. What its sources say is noted
     /// in `feed`, if somebody listens.
-    pub(crate) async fn add_layer(&self, wildcard_depth: WildcardDepth, feed: Option<Feed>) {
+    pub(crate) async fn add_layer(&self, wildcard_depth: WildcardDepth, feed: Option<SourceFeed>) {
         let options = LayerOptions { wildcard_depth };
         let builder = &self.parts.builder;
         builder.add_layer(self.layer, options, feed).await;

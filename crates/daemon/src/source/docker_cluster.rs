@@ -11,33 +11,35 @@ use std::sync::Arc;
 
 use portolan_cluster as cluster;
 use portolan_config as config;
-use portolan_config::{Located, Position, ServerBlock};
+use portolan_config::{Located, ServerBlock, SourcePosition};
 use portolan_docker as docker;
-use portolan_feed::{Feed, Wishes};
+use portolan_feed::{DesiredState, SourceFeed};
 use portolan_proto::Name;
 use portolan_server::LocalLayer;
 use portolan_table::{LayerId, LayerOptions, WildcardDepth};
 use prometheus::Registry;
 use tokio::sync::watch;
 
-use super::answered::{Answered, of_all_names};
-use super::context::Context;
-use super::directive::{Directive, Load, SourceConfig, Started, Starting};
-use super::host_ips::{AddressReport, Asker};
-use super::identity::Identity;
+use super::context::SourceContext;
+use super::directive::{
+    LoadProgress, SingleSourceDirective, SourceConfig, SourceHandles, StartFuture,
+};
+use super::host_ips::{AddressReporter, AddressRequester};
+use super::identity::SourceIdentity;
+use super::inspector::SourceInspector;
 use super::layers::derived;
-use super::tellers::Tellers;
-use crate::network::Network;
+use super::publish_input::{PublishInput, collecting_publishers};
+use crate::network::NetworkMonitor;
 use crate::{clusters, translate};
 
 /// The directive.
-pub(super) struct DockerCluster {
+pub(super) struct DockerClusterDirective {
     /// What its sources count.
-    families: docker::Families,
+    families: docker::DockerMetrics,
 }
 
 /// What a server block says of it.
-struct ContainersConfig {
+struct DockerSourceConfig {
     /// The directive.
     directive: Located<config::DockerCluster>,
     /// Names that this host has as a server of the block's zones.
@@ -47,12 +49,12 @@ struct ContainersConfig {
     /// The publishers that are told all its names.
     all_names: Vec<String>,
     /// What the source counts.
-    families: docker::Families,
+    families: docker::DockerMetrics,
 }
 
 /// What a source of container names is made from.
 #[derive(Debug, PartialEq)]
-struct Key {
+struct DockerSourceKey {
     /// The directive, without what it says of the cluster.
     directive: config::DockerCluster,
     /// Names that this host has as a server of zones.
@@ -62,35 +64,35 @@ struct Key {
     /// The publishers that are told all its names.
     all_names: Vec<String>,
     /// The member that its names are shared by.
-    member: Option<cluster::Config>,
+    member: Option<cluster::ClusterConfig>,
 }
 
 /// Name of the directive.
 const PLUGIN: &str = "docker-cluster";
 
 /// What names of containers need addresses for.
-const ASKER: Asker = Asker {
+const REQUESTER: AddressRequester = AddressRequester {
     plugin: PLUGIN,
     lost: "container names without portolan.target have no address",
 };
 
 // === impl DockerCluster ===
 
-impl DockerCluster {
+impl DockerClusterDirective {
     /// Registers what its sources count.
     pub(super) fn register(metrics: &Registry) -> anyhow::Result<Self> {
-        let families = docker::Families::register(metrics)?;
+        let families = docker::DockerMetrics::register(metrics)?;
         Ok(Self { families })
     }
 }
 
-impl Directive for DockerCluster {
+impl SingleSourceDirective for DockerClusterDirective {
     fn source(&self, block: &ServerBlock) -> Option<Box<dyn SourceConfig>> {
-        Some(Box::new(ContainersConfig {
+        Some(Box::new(DockerSourceConfig {
             directive: block.docker_cluster.clone()?,
             servers: block.zone.iter().flat_map(|it| it.own_servers()).collect(),
             publishes: !block.publish.is_empty(),
-            all_names: of_all_names(block),
+            all_names: collecting_publishers(block),
             families: self.families.clone(),
         }))
     }
@@ -98,29 +100,29 @@ impl Directive for DockerCluster {
 
 // === impl ContainersConfig ===
 
-impl SourceConfig for ContainersConfig {
+impl SourceConfig for DockerSourceConfig {
     fn plugin(&self) -> &'static str {
         PLUGIN
     }
 
-    fn position(&self) -> &Position {
+    fn position(&self) -> &SourcePosition {
         &self.directive.position
     }
 
-    fn identity(&self) -> Identity {
-        Identity::new(Key {
+    fn identity(&self) -> SourceIdentity {
+        SourceIdentity::new(DockerSourceKey {
             servers: self.servers.clone(),
             publishes: self.publishes,
             all_names: self.all_names.clone(),
             member: clusters::identity(&self.directive),
             directive: config::DockerCluster {
-                cluster: config::Cluster::default(),
+                cluster: config::ClusterOptions::default(),
                 ..self.directive.value.clone()
             },
         })
     }
 
-    fn local_layer(&self, layer: LayerId, network: &Network) -> LocalLayer {
+    fn local_layer(&self, layer: LayerId, network: &NetworkMonitor) -> LocalLayer {
         let directive = &self.directive.value;
         LocalLayer {
             layer,
@@ -136,14 +138,14 @@ impl SourceConfig for ContainersConfig {
         }
     }
 
-    fn derived_layer(&self, layer: LayerId, network: &Network) -> Option<LocalLayer> {
+    fn derived_layer(&self, layer: LayerId, network: &NetworkMonitor) -> Option<LocalLayer> {
         self.has_derived().then(|| LocalLayer {
             is_derived: true,
             ..self.local_layer(derived(layer), network)
         })
     }
 
-    fn start<'a>(&'a self, context: &'a Context<'_>) -> Starting<'a> {
+    fn start<'a>(&'a self, context: &'a SourceContext<'_>) -> StartFuture<'a> {
         Box::pin(self.start_engines(context))
     }
 
@@ -156,17 +158,17 @@ impl SourceConfig for ContainersConfig {
     }
 }
 
-impl ContainersConfig {
+impl DockerSourceConfig {
     /// Whether there may be names that patterns made, here or at other members.
     fn has_derived(&self) -> bool {
         !self.directive.names.is_empty() || self.directive.cluster.enabled
     }
 
     /// Follows the engines. Their names are shared by the member, if there is one.
-    async fn start_engines(&self, context: &Context<'_>) -> anyhow::Result<Started> {
+    async fn start_engines(&self, context: &SourceContext<'_>) -> anyhow::Result<SourceHandles> {
         let directive = &self.directive.value;
         let endpoints = endpoints::endpoints(directive)?;
-        let member = clusters::member(directive, context.clusters);
+        let member = clusters::running_member(directive, context.clusters);
         let written = add_layer(context.layer, member.is_some(), context).await;
         let attachment = if self.has_derived() {
             let derived = add_layer(derived(context.layer), member.is_some(), context).await;
@@ -180,64 +182,69 @@ impl ContainersConfig {
             || directive.host_name.is_some()
             || !self.servers.is_empty();
         let host_users = watch::Sender::new(usize::from(is_host_used));
-        let report = AddressReport::of_users(host_users.subscribe());
-        let host_ips = ASKER.follow_with(&directive.host, report, context);
+        let report = AddressReporter::new(host_users.subscribe());
+        let host_ips = REQUESTER.follow_with(&directive.host, report, context);
         host_name::serve(directive, &self.servers, host_ips.clone(), context).await;
         // Any member may be the one that publishes.
-        let shared = attachment.as_ref().map(cluster::Attachment::wishes);
-        let wishes = shared.or_else(|| self.publishes.then(Wishes::default));
-        let gathered = wishes.clone().filter(|_| !self.all_names.is_empty());
-        let answered = gathered.map(|gathered| Answered {
-            gathered,
-            ..Answered::default()
+        let shared = attachment.as_ref().map(cluster::LayerAttachment::desired);
+        let desired = shared.or_else(|| self.publishes.then(DesiredState::default));
+        let collected = desired.clone().filter(|_| !self.all_names.is_empty());
+        let publish_input = collected.map(|collected| PublishInput {
+            collected,
+            ..PublishInput::default()
         });
-        let wishes = answered.as_ref().map(|it| it.own.clone()).or(wishes);
+        let desired = publish_input.as_ref().map(|it| it.own.clone()).or(desired);
         let engines = endpoints.into_iter().map(|(name, endpoint)| {
             let config = engine::config(directive, name, endpoint, &host_ips, context.layer);
-            let config = docker::Config {
-                wishes: wishes.clone(),
-                wishes_all: answered.is_some(),
+            let config = docker::DockerConfig {
+                desired: desired.clone(),
+                desires_all_names: publish_input.is_some(),
                 host_users: host_users.clone(),
                 ..config
             };
-            engine::follow(config, directive.host.detect, &self.families, context)
+            engine::start(config, directive.host.detect, &self.families, context)
         });
         let (loads, engines): (Vec<_>, Vec<_>) = engines.unzip();
-        Ok(Started {
+        Ok(SourceHandles {
             awaited: member.map(|member| member.settled()).into_iter().collect(),
-            on_served: attachment
-                .map(|attachment| publish(attachment, &loads, answered.as_ref(), context)),
-            answered,
+            on_served: attachment.map(|attachment| {
+                share_on_served(attachment, &loads, publish_input.as_ref(), context)
+            }),
+            publish_input,
             loads,
-            wishes,
-            board: member.map(cluster::Cluster::board),
-            tellers: Tellers::Engines(engines),
+            desired,
+            election: member.map(cluster::ClusterHandle::election),
+            inspector: SourceInspector::Engines(engines),
         })
     }
 }
 
 /// Adds a layer, whose sources are heard if its names are shared.
-async fn add_layer(layer: LayerId, is_shared: bool, context: &Context<'_>) -> cluster::LayerFeed {
-    let feed = Feed::default();
+async fn add_layer(
+    layer: LayerId,
+    is_shared: bool,
+    context: &SourceContext<'_>,
+) -> cluster::LayerFeed {
+    let feed = SourceFeed::default();
     let options = LayerOptions {
         wildcard_depth: WildcardDepth::Any,
     };
-    let heard = is_shared.then(|| feed.clone());
+    let shared_feed = is_shared.then(|| feed.clone());
     let builder = &context.parts.builder;
-    builder.add_layer(layer, options, heard).await;
+    builder.add_layer(layer, options, shared_feed).await;
     cluster::LayerFeed { layer, feed }
 }
 
 /// Shares the names with other members, once that is called.
-fn publish(
-    attachment: cluster::Attachment,
-    loads: &[Load],
-    answered: Option<&Answered>,
-    context: &Context<'_>,
+fn share_on_served(
+    attachment: cluster::LayerAttachment,
+    loads: &[LoadProgress],
+    publish_input: Option<&PublishInput>,
+    context: &SourceContext<'_>,
 ) -> Box<dyn Fn()> {
     let attachment = Arc::new(attachment);
     let mut engines: Vec<_> = loads.iter().map(|load| load.is_complete.clone()).collect();
-    engines.extend(answered.map(|it| it.is_gathered.subscribe()));
+    engines.extend(publish_input.map(|it| it.is_collected.subscribe()));
     let (tasks, stop) = (context.parts.tasks.clone(), context.stop.clone());
     Box::new(move || {
         attachment.publish();

@@ -6,15 +6,15 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use portolan_config as config;
-use portolan_problems::{Kind, Problem, Reporter};
+use portolan_problems::{Problem, ProblemKind, ProblemReporter};
 use tokio::sync::watch;
 
 use self::problems::{LOST_HOST_ADDRESS, NO_HOST_ADDRESS, WRONG_HOST_ADDRESS};
-use super::context::Context;
+use super::context::SourceContext;
 
 /// Who asks for the addresses.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Asker {
+pub(super) struct AddressRequester {
     /// Its directive.
     pub(super) plugin: &'static str,
     /// What it lacks without an address.
@@ -22,29 +22,29 @@ pub(super) struct Asker {
 }
 
 /// Reports the faults of detected addresses. They are problems only while names use the addresses.
-pub(super) struct AddressReport {
-    reporter: Reporter,
-    faults: Vec<Problem>,
+pub(super) struct AddressReporter {
+    reporter: ProblemReporter,
+    errors: Vec<Problem>,
     users: watch::Receiver<usize>,
 }
 
 // === impl AddressReport ===
 
-impl AddressReport {
+impl AddressReporter {
     /// Creates a report for addresses that are in use while `users` is not zero.
-    pub(super) fn of_users(users: watch::Receiver<usize>) -> Self {
+    pub(super) fn new(users: watch::Receiver<usize>) -> Self {
         Self {
-            reporter: Reporter::new(),
-            faults: Vec::new(),
+            reporter: ProblemReporter::new(),
+            errors: Vec::new(),
             users,
         }
     }
 
     /// Records a fault. `log` gets the values of the fields `problem` and `hint`.
     pub(super) fn raise(&mut self, problem: Problem, log: impl FnOnce(Option<&str>, Option<&str>)) {
-        self.faults
+        self.errors
             .retain(|it| it.kind != problem.kind || it.subject != problem.subject);
-        self.faults.push(problem.clone());
+        self.errors.push(problem.clone());
         if *self.users.borrow() == 0 {
             return log(None, None);
         }
@@ -53,8 +53,8 @@ impl AddressReport {
     }
 
     /// Clears the faults of a kind whose subject `keep` rejects.
-    pub(super) fn retain(&mut self, kind: Kind, keep: impl Fn(&str) -> bool) {
-        self.faults
+    pub(super) fn retain(&mut self, kind: ProblemKind, keep: impl Fn(&str) -> bool) {
+        self.errors
             .retain(|it| it.kind != kind || keep(&it.subject));
         self.reporter.retain(kind, keep);
     }
@@ -68,11 +68,11 @@ impl AddressReport {
                 Ok(()) = self.users.changed() => {}
             }
             let is_used = *self.users.borrow() > 0;
-            for fault in &self.faults {
+            for error in &self.errors {
                 if is_used {
-                    self.reporter.raise(fault.clone());
+                    self.reporter.raise(error.clone());
                 } else {
-                    self.reporter.clear(fault.kind, &fault.subject);
+                    self.reporter.clear(error.kind, &error.subject);
                 }
             }
         }
@@ -81,24 +81,24 @@ impl AddressReport {
 
 // === impl Asker ===
 
-impl Asker {
+impl AddressRequester {
     /// The addresses that the names of a directive point to, as they change: those
     /// configured, and those found out if it asks for that.
     pub(super) fn follow(
         self,
         host: &config::HostAddresses,
-        context: &Context<'_>,
+        context: &SourceContext<'_>,
     ) -> watch::Receiver<Vec<IpAddr>> {
         let always_used = watch::channel(1).1;
-        self.follow_with(host, AddressReport::of_users(always_used), context)
+        self.follow_with(host, AddressReporter::new(always_used), context)
     }
 
     /// Follows the addresses as [`follow`](Self::follow) does, with faults going to `report`.
     pub(super) fn follow_with(
         self,
         host: &config::HostAddresses,
-        report: AddressReport,
-        context: &Context<'_>,
+        report: AddressReporter,
+        context: &SourceContext<'_>,
     ) -> watch::Receiver<Vec<IpAddr>> {
         self.report_lost(&host.addresses, report.users.clone(), context);
         let mut own = self.follow_own(host, report, context);
@@ -107,7 +107,7 @@ impl Asker {
         }
         let (targets, mut public) = (host.public.clone(), context.parts.wan.public());
         let (sender, addresses) =
-            watch::channel(all(&own.borrow(), &public.borrow().resolve(&targets)));
+            watch::channel(union(&own.borrow(), &public.borrow().resolve(&targets)));
         let follow = async move {
             loop {
                 tokio::select! {
@@ -115,7 +115,7 @@ impl Asker {
                     Ok(()) = public.changed() => {}
                     else => return,
                 }
-                let now = all(&own.borrow(), &public.borrow().resolve(&targets));
+                let now = union(&own.borrow(), &public.borrow().resolve(&targets));
                 sender.send_replace(now);
             }
         };
@@ -131,7 +131,7 @@ impl Asker {
         self,
         configured: &[IpAddr],
         mut users: watch::Receiver<usize>,
-        context: &Context<'_>,
+        context: &SourceContext<'_>,
     ) {
         if configured.is_empty() {
             return;
@@ -139,7 +139,7 @@ impl Asker {
         let configured: BTreeSet<IpAddr> = configured.iter().copied().collect();
         let mut lost = context.parts.network.lost();
         let follow = async move {
-            let reporter = Reporter::new();
+            let reporter = ProblemReporter::new();
             loop {
                 let is_used = *users.borrow_and_update() > 0;
                 let addresses = &configured & &*lost.borrow_and_update();
@@ -161,19 +161,19 @@ impl Asker {
     fn follow_own(
         self,
         host: &config::HostAddresses,
-        mut report: AddressReport,
-        context: &Context<'_>,
+        mut report: AddressReporter,
+        context: &SourceContext<'_>,
     ) -> watch::Receiver<Vec<IpAddr>> {
         if !host.detect {
             return watch::channel(host.addresses.clone()).1;
         }
         let configured = host.addresses.clone();
         let mut found = context.parts.network.addresses();
-        let (sender, addresses) = watch::channel(all(&configured, &found.borrow_and_update()));
+        let (sender, addresses) = watch::channel(union(&configured, &found.borrow_and_update()));
         self.report(&addresses.borrow(), &configured, &mut report);
         let follow = async move {
             while report.during(found.changed()).await.is_ok() {
-                let now = all(&configured, &found.borrow_and_update());
+                let now = union(&configured, &found.borrow_and_update());
                 self.report(&now, &configured, &mut report);
                 sender.send_replace(now);
             }
@@ -184,7 +184,7 @@ impl Asker {
     }
 
     /// Logs the addresses, and reports if there are none or a detected one is of no use.
-    fn report(self, addresses: &[IpAddr], configured: &[IpAddr], report: &mut AddressReport) {
+    fn report(self, addresses: &[IpAddr], configured: &[IpAddr], report: &mut AddressReporter) {
         let Self { plugin, lost } = self;
         if addresses.is_empty() {
             report.raise(problems::no_host_address(plugin, lost), |problem, hint| {
@@ -222,7 +222,7 @@ impl Asker {
 }
 
 /// Addresses of two kinds, each once and in order.
-fn all(configured: &[IpAddr], found: &[IpAddr]) -> Vec<IpAddr> {
+fn union(configured: &[IpAddr], found: &[IpAddr]) -> Vec<IpAddr> {
     let all: BTreeSet<IpAddr> = configured.iter().chain(found).copied().collect();
     all.into_iter().collect()
 }

@@ -3,51 +3,51 @@
 use std::sync::Arc;
 
 use portolan_config as config;
-use portolan_config::{Located, Position, ServerBlock};
+use portolan_config::{Located, ServerBlock, SourcePosition};
 use portolan_files as files;
 use portolan_server::LocalLayer;
 use portolan_table::{LayerId, WildcardDepth};
 use prometheus::Registry;
 
-use super::answered::{Answered, of_all_names};
-use super::context::Context;
-use super::directive::{Directive, SourceConfig, Started, Starting};
-use super::identity::Identity;
-use super::tellers::Tellers;
-use crate::network::Network;
+use super::context::SourceContext;
+use super::directive::{SingleSourceDirective, SourceConfig, SourceHandles, StartFuture};
+use super::identity::SourceIdentity;
+use super::inspector::SourceInspector;
+use super::publish_input::{PublishInput, collecting_publishers};
+use crate::network::NetworkMonitor;
 use crate::translate;
 
 /// The directive.
-pub(super) struct Hosts {
+pub(super) struct HostsDirective {
     /// What its sources count.
-    families: files::Families,
+    families: files::HostsMetrics,
 }
 
 /// What a server block says of it.
-struct HostsConfig {
+struct HostsSourceConfig {
     /// The directive.
     directive: Located<config::Hosts>,
     /// The publishers that are told all its names.
     all_names: Vec<String>,
     /// What the source counts.
-    families: files::Families,
+    families: files::HostsMetrics,
 }
 
 // === impl Hosts ===
 
-impl Hosts {
+impl HostsDirective {
     /// Registers what its sources count.
     pub(super) fn register(metrics: &Registry) -> anyhow::Result<Self> {
-        let families = files::Families::register(metrics)?;
+        let families = files::HostsMetrics::register(metrics)?;
         Ok(Self { families })
     }
 }
 
-impl Directive for Hosts {
+impl SingleSourceDirective for HostsDirective {
     fn source(&self, block: &ServerBlock) -> Option<Box<dyn SourceConfig>> {
-        Some(Box::new(HostsConfig {
+        Some(Box::new(HostsSourceConfig {
             directive: block.hosts.clone()?,
-            all_names: of_all_names(block),
+            all_names: collecting_publishers(block),
             families: self.families.clone(),
         }))
     }
@@ -55,21 +55,21 @@ impl Directive for Hosts {
 
 // === impl HostsConfig ===
 
-impl SourceConfig for HostsConfig {
+impl SourceConfig for HostsSourceConfig {
     fn plugin(&self) -> &'static str {
         "hosts"
     }
 
-    fn position(&self) -> &Position {
+    fn position(&self) -> &SourcePosition {
         &self.directive.position
     }
 
-    fn identity(&self) -> Identity {
-        Identity::new((self.directive.value.clone(), self.all_names.clone()))
+    fn identity(&self) -> SourceIdentity {
+        SourceIdentity::new((self.directive.value.clone(), self.all_names.clone()))
             .hashed_by(&self.directive.zones)
     }
 
-    fn local_layer(&self, layer: LayerId, network: &Network) -> LocalLayer {
+    fn local_layer(&self, layer: LayerId, network: &NetworkMonitor) -> LocalLayer {
         let directive = &self.directive.value;
         LocalLayer {
             layer,
@@ -85,34 +85,34 @@ impl SourceConfig for HostsConfig {
         }
     }
 
-    fn start<'a>(&'a self, context: &'a Context<'_>) -> Starting<'a> {
+    fn start<'a>(&'a self, context: &'a SourceContext<'_>) -> StartFuture<'a> {
         Box::pin(async {
-            let answered = (!self.all_names.is_empty()).then(Answered::default);
-            let feed = answered.as_ref().map(|it| it.feed.clone());
+            let publish_input = (!self.all_names.is_empty()).then(PublishInput::default);
+            let feed = publish_input.as_ref().map(|it| it.feed.clone());
             context.add_layer(WildcardDepth::One, feed).await;
-            let told = told(&self.directive.value, context.layer);
-            let tellers = Tellers::Hosts(Arc::new(told.clone()));
+            let task_config = build_config(&self.directive.value, context.layer);
+            let inspector = SourceInspector::Hosts(Arc::new(task_config.clone()));
             let handle = files::HostsTask::spawn(
-                told,
+                task_config,
                 context.parts.builder.batches(),
                 self.families.clone(),
                 &context.parts.tasks,
                 context.stop.clone(),
             );
-            Ok(Started {
-                answered: answered.map(|it| Answered {
-                    is_whole: Some(handle.whole),
+            Ok(SourceHandles {
+                publish_input: publish_input.map(|it| PublishInput {
+                    is_complete: Some(handle.complete),
                     ..it
                 }),
-                ..Started::from_files(handle.ready, tellers)
+                ..SourceHandles::from_files(handle.ready, inspector)
             })
         })
     }
 }
 
 /// What the source is told.
-fn told(from: &config::Hosts, layer: LayerId) -> files::Config {
-    files::Config {
+fn build_config(from: &config::Hosts, layer: LayerId) -> files::HostsConfig {
+    files::HostsConfig {
         paths: from
             .files
             .iter()
@@ -130,6 +130,6 @@ fn told(from: &config::Hosts, layer: LayerId) -> files::Config {
         ttl: from.ttl,
         reverse: from.reverse,
         reload: from.reload,
-        ..files::Config::new(layer)
+        ..files::HostsConfig::new(layer)
     }
 }

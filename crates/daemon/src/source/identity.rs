@@ -7,20 +7,20 @@ use std::sync::Arc;
 
 /// What a source is made from, whatever the source is: the same again is the same source.
 #[derive(Clone, Debug)]
-pub(crate) struct Identity {
-    parts: Arc<dyn Same>,
+pub(crate) struct SourceIdentity {
+    parts: Arc<dyn DynEq>,
     hash: u64,
 }
 
 /// What can be compared with something of any type.
-trait Same: Any + Debug {
+trait DynEq: Any + Debug {
     /// Whether `other` is of this type and equal.
-    fn is(&self, other: &dyn Any) -> bool;
+    fn dyn_eq(&self, other: &dyn Any) -> bool;
 }
 
 // === impl Identity ===
 
-impl Identity {
+impl SourceIdentity {
     /// What a source is made from.
     pub(crate) fn new(parts: impl PartialEq + Debug + 'static) -> Self {
         Self {
@@ -38,16 +38,16 @@ impl Identity {
     }
 }
 
-impl PartialEq for Identity {
+impl PartialEq for SourceIdentity {
     fn eq(&self, other: &Self) -> bool {
         let other: &dyn Any = &*other.parts;
-        self.parts.is(other)
+        self.parts.dyn_eq(other)
     }
 }
 
-impl Eq for Identity {}
+impl Eq for SourceIdentity {}
 
-impl Hash for Identity {
+impl Hash for SourceIdentity {
     fn hash<H: Hasher>(&self, state: &mut H) {
         self.hash.hash(state);
     }
@@ -55,8 +55,8 @@ impl Hash for Identity {
 
 // === impl Same ===
 
-impl<T: PartialEq + Debug + 'static> Same for T {
-    fn is(&self, other: &dyn Any) -> bool {
+impl<T: PartialEq + Debug + 'static> DynEq for T {
+    fn dyn_eq(&self, other: &dyn Any) -> bool {
         other.downcast_ref() == Some(self)
     }
 }
@@ -67,9 +67,9 @@ mod tests {
 
     #[test]
     fn sources_of_two_directives_are_never_the_same() {
-        let (text, number) = (Identity::new("5"), Identity::new(5));
-        assert_eq!(text, Identity::new("5"));
-        assert_ne!(text, Identity::new("6"));
+        let (text, number) = (SourceIdentity::new("5"), SourceIdentity::new(5));
+        assert_eq!(text, SourceIdentity::new("5"));
+        assert_ne!(text, SourceIdentity::new("6"));
         assert_ne!(text, number);
     }
 }

@@ -3,50 +3,52 @@
 use std::sync::Arc;
 
 use portolan_config as config;
-use portolan_config::{Located, Position, ServerBlock};
-use portolan_kubernetes::{Access, Clients, Config, Kind, Outlet, PLUGIN};
-use portolan_server::{LocalLayer, UnknownAction};
+use portolan_config::{Located, ServerBlock, SourcePosition};
+use portolan_kubernetes::{
+    ClusterAccess, KubernetesClients, KubernetesConfig, KubernetesSink, PLUGIN, ResourceKind,
+};
+use portolan_server::{LocalLayer, UnknownNameAction};
 use portolan_table::{LayerId, WildcardDepth};
 use prometheus::Registry;
 
-use super::answered::{Answered, of_all_names};
-use super::context::Context;
-use super::directive::{Load, SourceConfig, Sources, Started, Starting};
-use super::identity::Identity;
-use super::tellers::Tellers;
-use crate::network::Network;
+use super::context::SourceContext;
+use super::directive::{LoadProgress, SourceConfig, SourceDirective, SourceHandles, StartFuture};
+use super::identity::SourceIdentity;
+use super::inspector::SourceInspector;
+use super::publish_input::{PublishInput, collecting_publishers};
+use crate::network::NetworkMonitor;
 use crate::translate;
 
 /// The directive, with the clients that its sources share.
-pub(super) struct K8sGateway(Arc<Clients>);
+pub(super) struct K8sGatewayDirective(Arc<KubernetesClients>);
 
 /// What a server block says of one.
-struct GatewayConfig {
+struct GatewaySourceConfig {
     /// The directive.
     directive: Located<config::K8sGateway>,
     /// The publishers that its names are gathered for.
     publishers: Vec<String>,
     /// The clients that sources share.
-    clients: Arc<Clients>,
+    clients: Arc<KubernetesClients>,
 }
 
 // === impl K8sGateway ===
 
-impl K8sGateway {
+impl K8sGatewayDirective {
     /// Registers nothing until a source starts.
     pub(super) fn new(metrics: &Registry) -> Self {
-        Self(Arc::new(Clients::new(metrics)))
+        Self(Arc::new(KubernetesClients::new(metrics)))
     }
 }
 
-impl Sources for K8sGateway {
+impl SourceDirective for K8sGatewayDirective {
     fn sources(&self, block: &ServerBlock) -> Vec<Box<dyn SourceConfig>> {
         let takes_all = block.publish.iter().any(|it| it.all_names);
         let source = |directive: &Located<config::K8sGateway>| {
-            Box::new(GatewayConfig {
+            Box::new(GatewaySourceConfig {
                 directive: directive.clone(),
                 publishers: match takes_all || directive.publish_only {
-                    true => of_all_names(block),
+                    true => collecting_publishers(block),
                     false => Vec::new(),
                 },
                 clients: Arc::clone(&self.0),
@@ -58,31 +60,31 @@ impl Sources for K8sGateway {
 
 // === impl GatewayConfig ===
 
-impl SourceConfig for GatewayConfig {
+impl SourceConfig for GatewaySourceConfig {
     fn plugin(&self) -> &'static str {
         PLUGIN
     }
 
-    fn position(&self) -> &Position {
+    fn position(&self) -> &SourcePosition {
         &self.directive.position
     }
 
-    fn identity(&self) -> Identity {
-        Identity::new((self.directive.value.clone(), self.publishers.clone()))
+    fn identity(&self) -> SourceIdentity {
+        SourceIdentity::new((self.directive.value.clone(), self.publishers.clone()))
     }
 
     fn answers(&self) -> bool {
         !self.directive.publish_only
     }
 
-    fn local_layer(&self, layer: LayerId, _: &Network) -> LocalLayer {
+    fn local_layer(&self, layer: LayerId, _: &NetworkMonitor) -> LocalLayer {
         LocalLayer {
             layer,
             plugin: PLUGIN,
             zones: self.directive.zones.clone(),
             fallthrough: translate::fallthrough(self.directive.fallthrough.as_ref()),
             fallthrough_unsupported: false,
-            unknown: UnknownAction::NxDomain,
+            unknown: UnknownNameAction::NxDomain,
             is_hosts: false,
             is_derived: false,
             negative_ttl: self.directive.negative_ttl,
@@ -90,40 +92,40 @@ impl SourceConfig for GatewayConfig {
         }
     }
 
-    fn start<'a>(&'a self, context: &'a Context<'_>) -> Starting<'a> {
+    fn start<'a>(&'a self, context: &'a SourceContext<'_>) -> StartFuture<'a> {
         Box::pin(async {
-            let (parts, config) = (context.parts, told(self.directive.value.clone()));
+            let (parts, config) = (context.parts, build_config(self.directive.value.clone()));
             let client = self
                 .clients
                 .client(self.access()?, &config, &parts.tasks, &parts.stop)?;
             context.add_layer(WildcardDepth::Any, None).await;
-            let answered = (!self.publishers.is_empty()).then(Answered::default);
-            let outlet = Outlet {
+            let publish_input = (!self.publishers.is_empty()).then(PublishInput::default);
+            let sink = KubernetesSink {
                 layer: context.layer,
                 table: parts.builder.batches(),
-                wishes: answered.as_ref().map(|it| it.own.clone()),
+                desired: publish_input.as_ref().map(|it| it.own.clone()),
             };
             let handle = portolan_kubernetes::follow(
                 config,
                 client,
                 parts.wan.public(),
-                outlet,
+                sink,
                 context.stop.clone(),
             );
-            let load = Load {
-                is_over: handle.has_begun(),
+            let load = LoadProgress {
+                is_finished: handle.has_begun(),
                 is_complete: handle.is_ready(),
-                in_reach: None,
+                reachable: None,
             };
-            Ok(Started {
+            Ok(SourceHandles {
                 // No query waits for names that are not answered.
                 loads: self.answers().then_some(load).into_iter().collect(),
-                answered: answered.map(|it| Answered {
-                    is_whole: Some(handle.is_complete()),
+                publish_input: publish_input.map(|it| PublishInput {
+                    is_complete: Some(handle.is_complete()),
                     ..it
                 }),
-                tellers: Tellers::Kubernetes(handle),
-                ..Started::default()
+                inspector: SourceInspector::Kubernetes(handle),
+                ..SourceHandles::default()
             })
         })
     }
@@ -133,10 +135,10 @@ impl SourceConfig for GatewayConfig {
     }
 }
 
-impl GatewayConfig {
+impl GatewaySourceConfig {
     /// How the API server is reached.
-    fn access(&self) -> anyhow::Result<Access> {
-        Ok(Access::open(
+    fn access(&self) -> anyhow::Result<ClusterAccess> {
+        Ok(ClusterAccess::open(
             self.directive.kubeconfig.as_deref(),
             self.directive.context.as_deref(),
         )?)
@@ -144,12 +146,15 @@ impl GatewayConfig {
 }
 
 /// What the source is told.
-fn told(directive: config::K8sGateway) -> Config {
-    Config {
+fn build_config(directive: config::K8sGateway) -> KubernetesConfig {
+    KubernetesConfig {
         zones: directive.zones,
-        resources: directive
-            .resources
-            .map(|kinds| kinds.into_iter().filter_map(Kind::named).collect()),
+        resources: directive.resources.map(|kinds| {
+            kinds
+                .into_iter()
+                .filter_map(ResourceKind::from_name)
+                .collect()
+        }),
         ttl: directive.ttl,
         servers: std::iter::once(directive.apex)
             .chain(directive.secondary)

@@ -2,30 +2,30 @@
 
 use std::sync::Arc;
 
-use portolan_config::{Position, ServerBlock};
-use portolan_pool::Outlet;
+use portolan_config::{ServerBlock, SourcePosition};
+use portolan_pool::PoolSink;
 use portolan_proto::Name;
-use portolan_server::{Fallthrough, LocalLayer, UnknownAction};
+use portolan_server::{Fallthrough, LocalLayer, UnknownNameAction};
 use portolan_table::{LayerId, WildcardDepth};
-use portolan_target::{Pool, SHORT_TTL};
+use portolan_target::{PoolDefinition, SHORT_TTL};
 use tokio::sync::watch;
 
-use super::answered::{Answered, of_all_names};
-use super::context::Context;
-use super::directive::{Directive, SourceConfig, Started, Starting};
-use super::identity::Identity;
-use super::tellers::Tellers;
-use crate::network::Network;
+use super::context::SourceContext;
+use super::directive::{SingleSourceDirective, SourceConfig, SourceHandles, StartFuture};
+use super::identity::SourceIdentity;
+use super::inspector::SourceInspector;
+use super::publish_input::{PublishInput, collecting_publishers};
+use crate::network::NetworkMonitor;
 
 /// The directive.
 pub(super) struct PoolDirective;
 
 /// What a server block says of it.
-struct PoolsConfig {
+struct PoolSourceConfig {
     /// The pools.
-    pools: Vec<Arc<Pool>>,
+    pools: Vec<Arc<PoolDefinition>>,
     /// Where the first one stands.
-    position: Position,
+    position: SourcePosition,
     /// The zones of the block.
     zones: Vec<Name>,
     /// The publishers that are told all its names.
@@ -36,13 +36,13 @@ struct PoolsConfig {
 
 // === impl PoolDirective ===
 
-impl Directive for PoolDirective {
+impl SingleSourceDirective for PoolDirective {
     fn source(&self, block: &ServerBlock) -> Option<Box<dyn SourceConfig>> {
-        Some(Box::new(PoolsConfig {
+        Some(Box::new(PoolSourceConfig {
             position: block.pool.first()?.position.clone(),
             pools: block.pool.iter().map(|it| Arc::clone(&it.value)).collect(),
             zones: block.zones().cloned().collect(),
-            all_names: of_all_names(block),
+            all_names: collecting_publishers(block),
             is_last: block
                 .stages()
                 .iter()
@@ -54,20 +54,20 @@ impl Directive for PoolDirective {
 
 // === impl PoolsConfig ===
 
-impl SourceConfig for PoolsConfig {
+impl SourceConfig for PoolSourceConfig {
     fn plugin(&self) -> &'static str {
         "pool"
     }
 
-    fn position(&self) -> &Position {
+    fn position(&self) -> &SourcePosition {
         &self.position
     }
 
-    fn identity(&self) -> Identity {
-        Identity::new((self.pools.clone(), self.all_names.clone()))
+    fn identity(&self) -> SourceIdentity {
+        SourceIdentity::new((self.pools.clone(), self.all_names.clone()))
     }
 
-    fn local_layer(&self, layer: LayerId, _: &Network) -> LocalLayer {
+    fn local_layer(&self, layer: LayerId, _: &NetworkMonitor) -> LocalLayer {
         LocalLayer {
             layer,
             plugin: self.plugin(),
@@ -77,7 +77,7 @@ impl SourceConfig for PoolsConfig {
                 false => Fallthrough::Within(vec![Name::root()]),
             },
             fallthrough_unsupported: false,
-            unknown: UnknownAction::NxDomain,
+            unknown: UnknownNameAction::NxDomain,
             is_hosts: false,
             is_derived: false,
             negative_ttl: SHORT_TTL,
@@ -85,28 +85,28 @@ impl SourceConfig for PoolsConfig {
         }
     }
 
-    fn start<'a>(&'a self, context: &'a Context<'_>) -> Starting<'a> {
+    fn start<'a>(&'a self, context: &'a SourceContext<'_>) -> StartFuture<'a> {
         Box::pin(async {
             context.add_layer(WildcardDepth::Any, None).await;
             let parts = context.parts;
             let (loaded, mut is_loaded) = watch::channel(false);
-            let answered = (!self.all_names.is_empty()).then(Answered::default);
-            let outlet = Outlet {
-                wishes: answered.as_ref().map(|it| it.own.clone()),
+            let publish_input = (!self.all_names.is_empty()).then(PublishInput::default);
+            let sink = PoolSink {
+                desired: publish_input.as_ref().map(|it| it.own.clone()),
                 layer: context.layer,
                 table: parts.builder.batches(),
                 loaded: Some(Box::new(move || loaded.send_modify(|is| *is = true))),
             };
             let group = parts.pools.group(&self.pools);
-            let work = parts.pools.clone().run(Arc::clone(&group), outlet);
+            let work = parts.pools.clone().run(Arc::clone(&group), sink);
             parts
                 .tasks
                 .spawn(context.stop.clone().run_until_cancelled_owned(work));
             // The first rows wait for no probe, and the first query has to find them.
             drop(is_loaded.wait_for(|is| *is).await);
-            Ok(Started {
-                answered,
-                ..Started::from_files(is_loaded, Tellers::Pools(group))
+            Ok(SourceHandles {
+                publish_input,
+                ..SourceHandles::from_files(is_loaded, SourceInspector::Pools(group))
             })
         })
     }

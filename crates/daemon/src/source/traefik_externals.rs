@@ -4,41 +4,41 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use portolan_config as config;
-use portolan_config::{Located, Position, ServerBlock};
-use portolan_files::traefik::{Config, Families, TraefikTask, Variables};
+use portolan_config::{Located, ServerBlock, SourcePosition};
+use portolan_files::traefik::{EnvVariables, TraefikConfig, TraefikMetrics, TraefikTask};
 use portolan_proto::{Name, Rtype};
-use portolan_server::{LocalLayer, LookupLog, UnknownAction};
+use portolan_server::{LocalLayer, LookupLog, UnknownNameAction};
 use portolan_table::{LayerId, WildcardDepth};
 use prometheus::Registry;
 use tokio::sync::watch;
 
-use super::answered::{Answered, of_all_names};
-use super::context::Context;
-use super::directive::{Directive, SourceConfig, Started, Starting};
-use super::host_ips::Asker;
-use super::identity::Identity;
-use super::tellers::Tellers;
-use crate::network::Network;
+use super::context::SourceContext;
+use super::directive::{SingleSourceDirective, SourceConfig, SourceHandles, StartFuture};
+use super::host_ips::AddressRequester;
+use super::identity::SourceIdentity;
+use super::inspector::SourceInspector;
+use super::publish_input::{PublishInput, collecting_publishers};
+use crate::network::NetworkMonitor;
 use crate::translate;
 
 /// The directive.
-pub(super) struct TraefikExternals {
+pub(super) struct TraefikExternalsDirective {
     /// What its sources count.
-    families: Families,
+    families: TraefikMetrics,
 }
 
 /// What a server block says of it.
-struct ExternalsConfig {
+struct TraefikSourceConfig {
     /// The directive.
     directive: Located<config::TraefikExternals>,
     /// The publishers that are told all its names.
     all_names: Vec<String>,
     /// What the source counts.
-    families: Families,
+    families: TraefikMetrics,
 }
 
 /// Counts the queries that reach the directive.
-struct Queries(Families);
+struct TraefikQueryCounter(TraefikMetrics);
 
 /// Name of the directive.
 pub(crate) const PLUGIN: &str = "traefik-externals";
@@ -47,27 +47,27 @@ pub(crate) const PLUGIN: &str = "traefik-externals";
 const NEGATIVE_TTL: u32 = 30;
 
 /// What names of files need addresses for.
-const ASKER: Asker = Asker {
+const REQUESTER: AddressRequester = AddressRequester {
     plugin: PLUGIN,
     lost: "names of Traefik's files have no address and are not served",
 };
 
 // === impl TraefikExternals ===
 
-impl TraefikExternals {
+impl TraefikExternalsDirective {
     /// Registers what its sources count.
     pub(super) fn register(metrics: &Registry) -> anyhow::Result<Self> {
-        let families = Families::register(metrics)?;
+        let families = TraefikMetrics::register(metrics)?;
         Ok(Self { families })
     }
 }
 
-impl Directive for TraefikExternals {
+impl SingleSourceDirective for TraefikExternalsDirective {
     fn source(&self, block: &ServerBlock) -> Option<Box<dyn SourceConfig>> {
         let directive = block.traefik_externals.as_ref();
-        Some(Box::new(ExternalsConfig {
+        Some(Box::new(TraefikSourceConfig {
             directive: directive.filter(|directive| directive.enabled)?.clone(),
-            all_names: of_all_names(block),
+            all_names: collecting_publishers(block),
             families: self.families.clone(),
         }))
     }
@@ -75,27 +75,27 @@ impl Directive for TraefikExternals {
 
 // === impl ExternalsConfig ===
 
-impl SourceConfig for ExternalsConfig {
+impl SourceConfig for TraefikSourceConfig {
     fn plugin(&self) -> &'static str {
         PLUGIN
     }
 
-    fn position(&self) -> &Position {
+    fn position(&self) -> &SourcePosition {
         &self.directive.position
     }
 
-    fn identity(&self) -> Identity {
-        Identity::new((self.directive.value.clone(), self.all_names.clone()))
+    fn identity(&self) -> SourceIdentity {
+        SourceIdentity::new((self.directive.value.clone(), self.all_names.clone()))
     }
 
-    fn local_layer(&self, layer: LayerId, _: &Network) -> LocalLayer {
+    fn local_layer(&self, layer: LayerId, _: &NetworkMonitor) -> LocalLayer {
         LocalLayer {
             layer,
             plugin: PLUGIN,
             zones: vec![Name::root()],
             fallthrough: translate::fallthrough(self.directive.fallthrough.as_ref()),
             fallthrough_unsupported: false,
-            unknown: UnknownAction::Drop,
+            unknown: UnknownNameAction::Drop,
             is_hosts: false,
             is_derived: false,
             negative_ttl: NEGATIVE_TTL,
@@ -103,41 +103,41 @@ impl SourceConfig for ExternalsConfig {
         }
     }
 
-    fn start<'a>(&'a self, context: &'a Context<'_>) -> Starting<'a> {
+    fn start<'a>(&'a self, context: &'a SourceContext<'_>) -> StartFuture<'a> {
         Box::pin(async {
-            let answered = (!self.all_names.is_empty()).then(Answered::default);
-            let feed = answered.as_ref().map(|it| it.feed.clone());
+            let publish_input = (!self.all_names.is_empty()).then(PublishInput::default);
+            let feed = publish_input.as_ref().map(|it| it.feed.clone());
             context.add_layer(WildcardDepth::One, feed).await;
-            let host_ips = ASKER.follow(&self.directive.host, context);
-            let told = told(&self.directive.value, host_ips, context.layer);
-            let config = Arc::new(told.clone());
+            let host_ips = REQUESTER.follow(&self.directive.host, context);
+            let task_config = build_config(&self.directive.value, host_ips, context.layer);
+            let config = Arc::new(task_config.clone());
             let handle = TraefikTask::spawn(
-                told,
+                task_config,
                 context.parts.builder.batches(),
                 self.families.clone(),
                 &context.parts.tasks,
                 context.stop.clone(),
             );
-            let tellers = Tellers::Traefik(config, handle.clone());
-            Ok(Started {
-                answered: answered.map(|it| Answered {
-                    is_whole: Some(handle.whole),
+            let inspector = SourceInspector::Traefik(config, handle.clone());
+            Ok(SourceHandles {
+                publish_input: publish_input.map(|it| PublishInput {
+                    is_complete: Some(handle.complete),
                     ..it
                 }),
-                ..Started::from_files(handle.ready, tellers)
+                ..SourceHandles::from_files(handle.ready, inspector)
             })
         })
     }
 
     fn lookups(&self) -> Option<Arc<dyn LookupLog>> {
-        Some(Arc::new(Queries(self.families.clone())))
+        Some(Arc::new(TraefikQueryCounter(self.families.clone())))
     }
 }
 
 // === impl Queries ===
 
-impl LookupLog for Queries {
-    fn looked_up(&self, qtype: Rtype, plugin: Option<&'static str>) {
+impl LookupLog for TraefikQueryCounter {
+    fn record_lookup(&self, qtype: Rtype, plugin: Option<&'static str>) {
         // It is the last to be asked: what nobody knows is unknown to it.
         if plugin.is_none_or(|plugin| plugin == PLUGIN) {
             self.0.count_query(qtype, plugin.is_some());
@@ -146,14 +146,14 @@ impl LookupLog for Queries {
 }
 
 /// What the source is told.
-fn told(
+fn build_config(
     directive: &config::TraefikExternals,
     host_ips: watch::Receiver<Vec<IpAddr>>,
     layer: LayerId,
-) -> Config {
+) -> TraefikConfig {
     let directory = directive.directory.to_string_lossy().into_owned();
     let env_files = directive.env_files.iter();
-    Config {
+    TraefikConfig {
         env_files: env_files
             .map(|path| path.to_string_lossy().into_owned())
             .collect(),
@@ -161,12 +161,12 @@ fn told(
         ttl: directive.ttl,
         host_is_public: !directive.host.public.is_empty(),
         host_ips,
-        ..Config::new(layer, directory, Vec::new())
+        ..TraefikConfig::new(layer, directory, Vec::new())
     }
 }
 
 /// The environment of the process, as far as it is text.
-fn variables() -> Variables {
+fn variables() -> EnvVariables {
     std::env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
         .collect()

@@ -13,14 +13,14 @@ use rustix::termios::tcgetwinsize;
 use crate::terminal::is_plain;
 
 /// The terminal. What was on it comes back at the end.
-pub(super) struct Screen {
+pub(super) struct TerminalScreen {
     /// How it was set before.
     before: Termios,
 }
 
 // === impl Screen ===
 
-impl Screen {
+impl TerminalScreen {
     /// Takes the terminal.
     pub(super) fn open() -> anyhow::Result<Self> {
         let (stdin, stdout) = (std::io::stdin(), std::io::stdout());
@@ -58,7 +58,7 @@ impl Screen {
     }
 
     /// Waits for so long: whether somebody has seen enough.
-    pub(super) fn is_left(&self, time: Duration) -> anyhow::Result<bool> {
+    pub(super) fn wait_for_quit(&self, time: Duration) -> anyhow::Result<bool> {
         let mut stdin = std::io::stdin();
         let timeout = PollTimeout::try_from(time)?;
         let mut ready = [PollFd::new(stdin.as_fd(), PollFlags::POLLIN)];
@@ -76,7 +76,7 @@ impl Screen {
     }
 }
 
-impl Drop for Screen {
+impl Drop for TerminalScreen {
     fn drop(&mut self) {
         drop(write(LEAVE));
         // A terminal that is gone needs nothing.

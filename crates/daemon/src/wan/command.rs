@@ -4,18 +4,18 @@ use std::process::ExitCode;
 
 use serde_json::Value;
 
-use crate::ask::Server;
-use crate::cli::{Asker, Options};
-use crate::tell::{DEGRADED, finish, read, show};
+use crate::admin_client::AdminTarget;
+use crate::cli::{ServerArgs, ServerOptions};
+use crate::inspect::{EXIT_DEGRADED, finish, parse_response, show};
 
 /// Shows the public addresses, and what each server said.
-pub(crate) fn command(options: &Options, asker: &Asker) -> ExitCode {
+pub(crate) fn command(options: &ServerOptions, args: &ServerArgs) -> ExitCode {
     finish(
-        Server::find(options, asker.at.as_deref()).and_then(|server| {
+        AdminTarget::find(options, args.at.as_deref()).and_then(|server| {
             let body = server.get("/api/v1/wan")?;
-            let told: Value = read(&body)?;
-            let families = ["wan4", "wan6"].map(|name| (name, &told[name]));
-            let lines = match told["wan4"]["last_round"].is_null() {
+            let document: Value = parse_response(&body)?;
+            let families = ["wan4", "wan6"].map(|name| (name, &document[name]));
+            let lines = match document["wan4"]["last_round"].is_null() {
                 true => vec![
                     "the public address is not known: 'wan-address' is not configured, or its \
                      first lookup has not finished"
@@ -23,13 +23,13 @@ pub(crate) fn command(options: &Options, asker: &Asker) -> ExitCode {
                 ],
                 false => families.into_iter().flat_map(lines).collect(),
             };
-            show(asker, &body, lines);
+            show(args, &body, lines);
             let mut known = families
                 .iter()
                 .filter(|(_, it)| it["address"].is_string())
                 .peekable();
-            let is_well = known.peek().is_some() && known.all(|(_, it)| it["quorum"] == true);
-            Ok(if is_well { 0 } else { DEGRADED })
+            let is_healthy = known.peek().is_some() && known.all(|(_, it)| it["quorum"] == true);
+            Ok(if is_healthy { 0 } else { EXIT_DEGRADED })
         }),
     )
 }
@@ -65,9 +65,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_change_that_awaits_confirmation_is_told() {
+    fn a_change_that_awaits_confirmation_is_shown() {
         let family = json!({"address": "192.0.2.1", "quorum": true, "pending": "192.0.2.2"});
-        let told = lines(("wan4", &family)).concat();
-        assert!(told.contains("a change to 192.0.2.2 is pending"), "{told}");
+        let text = lines(("wan4", &family)).concat();
+        assert!(text.contains("a change to 192.0.2.2 is pending"), "{text}");
     }
 }

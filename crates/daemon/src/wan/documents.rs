@@ -3,14 +3,16 @@
 use std::future::ready;
 use std::time::SystemTime;
 
-use portolan_telemetry::admin::{Access, Handler, Method, Response, Route, Serves};
-use portolan_wan::Wan;
+use portolan_telemetry::admin::{
+    AdminResponse, AdminRoute, EndpointKind, RouteAccess, RouteHandler, RouteMethod,
+};
+use portolan_wan::WanMonitor;
 use serde_json::{Value, json};
 
-use crate::turnover::now;
+use crate::change_log::now;
 
 /// All that is known of the public address.
-pub(crate) fn document(wan: &Wan) -> Value {
+pub(crate) fn document(wan: &WanMonitor) -> Value {
     let [wan4, wan6] = wan.families().map(|family| {
         let answers = family.answers.iter().map(|answer| {
             json!({
@@ -23,8 +25,8 @@ pub(crate) fn document(wan: &Wan) -> Value {
         json!({
             "address": family.address.map(|it| it.to_string()),
             "pending": family.pending().map(|it| it.to_string()),
-            "since": family.since.map(date),
-            "last_round": family.last_round.map(date),
+            "since": family.since.map(format_timestamp),
+            "last_round": family.last_round.map(format_timestamp),
             "quorum": family.has_quorum,
             "answers": answers.collect::<Value>(),
         })
@@ -33,36 +35,38 @@ pub(crate) fn document(wan: &Wan) -> Value {
 }
 
 /// The endpoint of esddns.
-pub(crate) fn route(wan: Wan) -> Route {
-    Route {
-        serves: Serves::PublicAddress,
+pub(crate) fn route(wan: WanMonitor) -> AdminRoute {
+    AdminRoute {
+        serves: EndpointKind::PublicAddress,
         path: "/raw",
-        method: Method::Get,
-        access: Access::Anyone,
-        refusal: None,
-        handler: Handler::new(move |_| ready(Response::Json(raw(&wan).to_string()))),
+        method: RouteMethod::Get,
+        access: RouteAccess::Anyone,
+        method_hint: None,
+        handler: RouteHandler::new(move |_| ready(AdminResponse::Json(raw(&wan).to_string()))),
     }
 }
 
 /// Returns the route of `/`, which the liveness probe of esddns requests.
-pub(crate) fn page_route(wan: Wan) -> Route {
-    Route {
-        serves: Serves::PublicAddressPage,
+pub(crate) fn page_route(wan: WanMonitor) -> AdminRoute {
+    AdminRoute {
+        serves: EndpointKind::PublicAddressPage,
         path: "/",
-        method: Method::Get,
-        access: Access::Anyone,
-        refusal: None,
-        handler: Handler::new(move |_| ready(Response::Text(page(&wan)))),
+        method: RouteMethod::Get,
+        access: RouteAccess::Anyone,
+        method_hint: None,
+        handler: RouteHandler::new(move |_| ready(AdminResponse::Text(page(&wan)))),
     }
 }
 
 /// Returns the facts of `/raw` as text.
-fn page(wan: &Wan) -> String {
+fn page(wan: &WanMonitor) -> String {
     let [family, _] = wan.families();
     let address = family
         .address
         .map_or_else(|| "unknown".to_owned(), |it| it.to_string());
-    let checked = family.last_round.map_or_else(|| "never".to_owned(), date);
+    let checked = family
+        .last_round
+        .map_or_else(|| "never".to_owned(), format_timestamp);
     let record = wan.first_record().map_or_else(
         || "none".to_owned(),
         |(record, is_in_sync)| {
@@ -77,7 +81,7 @@ fn page(wan: &Wan) -> String {
 }
 
 /// The IPv4 address, and the first record that points to it.
-fn raw(wan: &Wan) -> Value {
+fn raw(wan: &WanMonitor) -> Value {
     let [family, _] = wan.families();
     let (record, is_in_sync) = wan.first_record().unzip();
     let data = record.map_or_else(
@@ -100,7 +104,7 @@ fn raw(wan: &Wan) -> Value {
     let address = family
         .address
         .map_or_else(|| json!({}), |it| it.to_string().into());
-    let polled = date(family.last_round.unwrap_or_else(now)).replace('T', " ");
+    let polled = format_timestamp(family.last_round.unwrap_or_else(now)).replace('T', " ");
     json!({
         "wan_ip_state": { "usable": family.address.is_some(), "IP": address },
         "record_state": { "in_sync": is_in_sync == Some(true), "record_data": data },
@@ -109,6 +113,6 @@ fn raw(wan: &Wan) -> Value {
 }
 
 /// A time in UTC (RFC 3339).
-fn date(time: SystemTime) -> String {
+fn format_timestamp(time: SystemTime) -> String {
     humantime::format_rfc3339_seconds(time).to_string()
 }

@@ -3,39 +3,39 @@
 use std::sync::Arc;
 
 use portolan_proto::{Name, Rtype};
-use portolan_table::{Snapshot, Table};
-use portolan_target::{Public, PublicRecord, RecordState};
-use portolan_wan::Wan;
+use portolan_table::{RecordTable, TableSnapshot};
+use portolan_target::{PublicAddresses, PublicRecord, RecordSyncState};
+use portolan_wan::WanMonitor;
 use tokio::sync::Notify;
 
-use crate::addresses::of_rdata;
-use crate::at_work::Layout;
-use crate::builder::{BuilderHandle, Follower};
+use crate::active_config::ConfigLayout;
+use crate::addresses::from_rdata;
+use crate::builder::{BuilderHandle, TableObserver};
 
 /// Tells of changes of the table.
 #[derive(Default)]
-struct Changes(Notify);
+struct TableChangeNotifier(Notify);
 
 /// So many records are followed.
 const MAX_RECORDS: usize = 100;
 
 // === impl Changes ===
 
-impl Follower for Changes {
-    fn follow(&self) {
+impl TableObserver for TableChangeNotifier {
+    fn on_table_change(&self) {
         self.0.notify_one();
     }
 }
 
 /// Tells `wan` of the records that the blocks of `layout` answer with, for ever.
-pub(crate) async fn follow(
-    wan: Wan,
-    table: Arc<Table>,
+pub(crate) async fn track_records(
+    wan: WanMonitor,
+    table: Arc<RecordTable>,
     builder: BuilderHandle,
-    layout: Arc<Layout>,
+    layout: Arc<ConfigLayout>,
 ) {
     let mut names = Vec::new();
-    for group in layout.sources.iter().filter_map(|it| it.tellers.pools()) {
+    for group in layout.sources.iter().filter_map(|it| it.inspector.pools()) {
         names.extend(
             group
                 .public()
@@ -45,11 +45,11 @@ pub(crate) async fn follow(
         );
     }
     wan.prefer(names);
-    let changes = Arc::new(Changes::default());
+    let changes = Arc::new(TableChangeNotifier::default());
     builder
-        .add_follower(Arc::<Changes>::downgrade(&changes))
+        .add_observer(Arc::<TableChangeNotifier>::downgrade(&changes))
         .await;
-    let (mut before, mut records) = (None::<Arc<Snapshot>>, Vec::<PublicRecord>::new());
+    let (mut before, mut records) = (None::<Arc<TableSnapshot>>, Vec::<PublicRecord>::new());
     loop {
         let (now, public) = (table.load_full(), *wan.public().borrow());
         now.changes_since(before.as_deref(), |name| {
@@ -60,25 +60,33 @@ pub(crate) async fn follow(
                 records.extend(find(&name, &now, &layout, &public));
             }
         });
-        wan.note_records("", &records);
+        wan.update_records("", &records);
         before = Some(now);
         changes.0.notified().await;
     }
 }
 
 /// The records of a name that have the public address.
-fn find(name: &Name, snapshot: &Snapshot, layout: &Layout, public: &Public) -> Vec<PublicRecord> {
-    let (holdings, mut records) = (snapshot.find(name.as_wire()), Vec::new());
+fn find(
+    name: &Name,
+    snapshot: &TableSnapshot,
+    layout: &ConfigLayout,
+    public: &PublicAddresses,
+) -> Vec<PublicRecord> {
+    let (entries, mut records) = (snapshot.find(name.as_wire()), Vec::new());
     for block in &layout.blocks {
-        let sets = block.layers.iter().flat_map(|it| holdings.rrsets(it.layer));
+        let sets = block.layers.iter().flat_map(|it| entries.rrsets(it.layer));
         for set in sets.filter(|set| matches!(set.rtype(), Rtype::A | Rtype::AAAA)) {
-            let address = set.rdata().filter_map(of_rdata).find(|it| public.has(*it));
+            let address = set
+                .rdata()
+                .filter_map(from_rdata)
+                .find(|it| public.has(*it));
             records.extend(address.map(|address| PublicRecord {
                 name: name.clone(),
                 zone: block.zone.clone(),
                 address,
                 ttl: set.ttl(),
-                state: RecordState::InSync,
+                state: RecordSyncState::InSync,
                 was_written: false,
             }));
         }

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 /// An address of this host.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Address {
+pub(super) struct LocalAddress {
     /// The address.
     pub(super) address: IpAddr,
     /// The interface that has it.

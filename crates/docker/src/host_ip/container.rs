@@ -8,32 +8,32 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::system;
-use crate::client::Client;
-use crate::endpoint::Endpoint;
-use crate::model::plain;
+use crate::client::EngineClient;
+use crate::endpoint::EngineEndpoint;
+use crate::model::strip_leading_slash;
 
 /// A container in an engine's list, as far as its addresses go.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
-struct Container {
+struct ListedContainerJson {
     /// Its names.
     names: Option<Vec<String>>,
     /// Its networks.
-    network_settings: Option<NetworkSettings>,
+    network_settings: Option<NetworkSettingsJson>,
 }
 
 /// The networks of a container.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
-struct NetworkSettings {
+struct NetworkSettingsJson {
     /// By name.
-    networks: Option<BTreeMap<String, Option<Network>>>,
+    networks: Option<BTreeMap<String, Option<NetworkAddressesJson>>>,
 }
 
 /// What a container has in a network.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-struct Network {
+struct NetworkAddressesJson {
     /// Its IPv4 address, or nothing.
     #[serde(rename = "IPAddress")]
     v4: Option<String>,
@@ -46,21 +46,24 @@ struct Network {
 /// engine says that there is one and the address is at one end of a veth pair:
 /// then this process is in that container, and other hosts do not reach it
 /// there. Of a macvlan, they would.
-pub async fn container_with(endpoint: &Endpoint, address: IpAddr) -> Option<String> {
+pub async fn container_owning_address(
+    endpoint: &EngineEndpoint,
+    address: IpAddr,
+) -> Option<String> {
     if !system::is_veth(address) {
         return None;
     }
     let (tracker, cancel) = (TaskTracker::new(), CancellationToken::new());
-    let client = Client::new(endpoint, &tracker, &cancel).ok()?;
+    let client = EngineClient::new(endpoint, &tracker, &cancel).ok()?;
     let list = client.list(false).await.ok();
     cancel.cancel();
-    find(list?.octets(), address)
+    find_container_name(list?.octets(), address)
 }
 
 /// The name of the container in a list that has an address.
-fn find(list: &[u8], address: IpAddr) -> Option<String> {
-    let containers: Vec<Container> = serde_json::from_slice(list).ok()?;
-    let has_it = |container: &Container| {
+fn find_container_name(list: &[u8], address: IpAddr) -> Option<String> {
+    let containers: Vec<ListedContainerJson> = serde_json::from_slice(list).ok()?;
+    let has_it = |container: &ListedContainerJson| {
         let settings = container.network_settings.as_ref();
         let networks = settings.and_then(|settings| settings.networks.as_ref());
         let mut networks = networks.into_iter().flat_map(BTreeMap::values).flatten();
@@ -72,7 +75,12 @@ fn find(list: &[u8], address: IpAddr) -> Option<String> {
     };
     let container = containers.into_iter().find(has_it)?;
     let names = container.names.unwrap_or_default();
-    Some(names.first().map(|name| plain(name)).unwrap_or_default())
+    Some(
+        names
+            .first()
+            .map(|name| strip_leading_slash(name))
+            .unwrap_or_default(),
+    )
 }
 
 #[cfg(test)]
@@ -93,9 +101,12 @@ mod tests {
             ("2001:db8::5", Some("dns")),
             ("10.88.0.6", None),
         ] {
-            let found = find(list, address.parse().unwrap());
+            let found = find_container_name(list, address.parse().unwrap());
             assert_eq!(found.as_deref(), expected, "{address}");
         }
-        assert_eq!(find(b"{}", "10.88.0.5".parse().unwrap()), None);
+        assert_eq!(
+            find_container_name(b"{}", "10.88.0.5".parse().unwrap()),
+            None
+        );
     }
 }

@@ -23,13 +23,13 @@ use nix::sys::socket::recv;
 use nix::sys::socket::send;
 use nix::sys::socket::socket;
 
-use super::address::Address;
+use super::address::LocalAddress;
 
 /// The addresses of this host at one moment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Host {
+pub(super) struct HostAddressSnapshot {
     /// All of them.
-    pub(super) addresses: Vec<Address>,
+    pub(super) addresses: Vec<LocalAddress>,
     /// Those that the default routes of IPv4 and IPv6 send from, or the stable
     /// neighbors of these.
     pub(super) routed: Vec<IpAddr>,
@@ -38,7 +38,7 @@ pub(super) struct Host {
 /// Where no packet is sent to: addresses behind the default route, the ones
 /// for documentation first (RFC 5737, RFC 3849), public ones in case the
 /// former are filtered.
-const PROBES: [[IpAddr; 2]; 2] = [
+const ROUTE_PROBES: [[IpAddr; 2]; 2] = [
     [
         IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)),
         IpAddr::V4(Ipv4Addr::new(9, 9, 9, 9)),
@@ -54,7 +54,7 @@ const IF_INET6: &str = "/proc/thread-self/net/if_inet6";
 
 /// Flags of an IPv6 address that is not to stay: temporary, duplicate,
 /// deprecated, tentative.
-const UNSTABLE: u8 = 0x01 | 0x08 | 0x20 | 0x40;
+const UNSTABLE_FLAGS: u8 = 0x01 | 0x08 | 0x20 | 0x40;
 
 /// The message that asks for an interface (rtnetlink(7)).
 const RTM_GETLINK: u16 = 18;
@@ -63,7 +63,7 @@ const RTM_GETLINK: u16 = 18;
 const NLM_F_REQUEST: u16 = 1;
 
 /// Octets of a netlink header and of what is said of an interface.
-const HEADERS: usize = 16 + 16;
+const HEADERS_LEN: usize = 16 + 16;
 
 /// The attribute that tells what is special about an interface.
 const IFLA_LINKINFO: u16 = 18;
@@ -73,43 +73,53 @@ const IFLA_INFO_KIND: u16 = 1;
 
 // === impl Host ===
 
-impl Host {
+impl HostAddressSnapshot {
     /// Looks at the host.
     pub(super) fn read() -> Self {
         // Without IPv6 there is no table.
-        let unstable = unstable(&fs::read_to_string(IF_INET6).unwrap_or_default());
-        let source = |probes: &[IpAddr; 2]| probes.iter().find_map(|probe| source(*probe).ok());
-        let sources: Vec<IpAddr> = PROBES.iter().filter_map(source).collect();
+        let unstable = parse_unstable_addresses(&fs::read_to_string(IF_INET6).unwrap_or_default());
+        let source = |probes: &[IpAddr; 2]| {
+            probes
+                .iter()
+                .find_map(|probe| source_address_for(*probe).ok())
+        };
+        let sources: Vec<IpAddr> = ROUTE_PROBES.iter().filter_map(source).collect();
         let addresses = match getifaddrs() {
             Ok(all) => all
-                .filter_map(|interface| address(interface, &unstable))
+                .filter_map(|interface| convert_interface_address(interface, &unstable))
                 .collect(),
             // A sandbox without netlink: these are all that is known.
-            Err(_) => sources.iter().copied().map(Address::of_unknown).collect(),
+            Err(_) => sources
+                .iter()
+                .copied()
+                .map(LocalAddress::without_interface)
+                .collect(),
         };
         let mut host = Self {
             addresses,
             routed: Vec::new(),
         };
-        let stable = sources.into_iter().filter_map(|source| host.stable(source));
+        let stable = sources
+            .into_iter()
+            .filter_map(|source| host.stable_equivalent(source));
         host.routed = stable.collect();
         host
     }
 
     /// What is known of an address, if the host has it.
-    pub(super) fn find(&self, address: IpAddr) -> Option<&Address> {
+    pub(super) fn find(&self, address: IpAddr) -> Option<&LocalAddress> {
         self.addresses.iter().find(|found| found.address == address)
     }
 
     /// An address that is still there tomorrow. Outgoing packets prefer temporary
     /// addresses (RFC 8981), which are no good as a target: the stable neighbor on
     /// the same interface is.
-    fn stable(&self, address: IpAddr) -> Option<IpAddr> {
+    fn stable_equivalent(&self, address: IpAddr) -> Option<IpAddr> {
         let own = self.find(address)?;
         if own.is_stable {
             return Some(address);
         }
-        let is_neighbor = |found: &&Address| {
+        let is_neighbor = |found: &&LocalAddress| {
             found.interface == own.interface
                 && found.address.is_ipv6()
                 && found.is_stable
@@ -122,9 +132,9 @@ impl Host {
 
 // === impl Address ===
 
-impl Address {
+impl LocalAddress {
     /// An address of which nothing else is known.
-    fn of_unknown(address: IpAddr) -> Self {
+    fn without_interface(address: IpAddr) -> Self {
         Self {
             address,
             interface: String::new(),
@@ -135,12 +145,15 @@ impl Address {
 }
 
 /// What the system says of an address of an interface.
-fn address(interface: InterfaceAddress, unstable: &BTreeSet<IpAddr>) -> Option<Address> {
+fn convert_interface_address(
+    interface: InterfaceAddress,
+    unstable: &BTreeSet<IpAddr>,
+) -> Option<LocalAddress> {
     let address = interface.address?;
     let v4 = address.as_sockaddr_in().map(|v4| IpAddr::from(v4.ip()));
     let v6 = address.as_sockaddr_in6().map(|v6| IpAddr::from(v6.ip()));
     let address = v4.or(v6)?;
-    Some(Address {
+    Some(LocalAddress {
         address,
         interface: interface.interface_name,
         is_tunnel: interface.flags.contains(InterfaceFlags::IFF_POINTOPOINT),
@@ -150,13 +163,15 @@ fn address(interface: InterfaceAddress, unstable: &BTreeSet<IpAddr>) -> Option<A
 
 /// Whether an address of this host is at one end of a veth pair.
 pub(super) fn is_veth(address: IpAddr) -> bool {
-    let host = Host::read();
-    let found = host.find(address).and_then(|found| kind(&found.interface));
+    let host = HostAddressSnapshot::read();
+    let found = host
+        .find(address)
+        .and_then(|found| interface_kind(&found.interface));
     found.as_deref() == Some("veth")
 }
 
 /// The address that packets to `probe` would come from.
-fn source(probe: IpAddr) -> io::Result<IpAddr> {
+fn source_address_for(probe: IpAddr) -> io::Result<IpAddr> {
     let local: IpAddr = match probe {
         IpAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
         IpAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
@@ -169,20 +184,20 @@ fn source(probe: IpAddr) -> io::Result<IpAddr> {
 /// The addresses that are not to stay, by the kernel's table of IPv6 addresses. A
 /// line has the address, index, prefix length, scope and flags in hexadecimal digits,
 /// and the interface's name.
-fn unstable(inet6: &str) -> BTreeSet<IpAddr> {
+fn parse_unstable_addresses(inet6: &str) -> BTreeSet<IpAddr> {
     let parse_line = |line: &str| {
         let mut fields = line.split_whitespace();
         let digits = fields.next().filter(|digits| digits.len() == 32)?;
         let address = Ipv6Addr::from(u128::from_str_radix(digits, 16).ok()?);
         let flags = u8::from_str_radix(fields.nth(3)?, 16).ok()?;
-        (flags & UNSTABLE != 0).then_some(IpAddr::V6(address))
+        (flags & UNSTABLE_FLAGS != 0).then_some(IpAddr::V6(address))
     };
     inet6.lines().filter_map(parse_line).collect()
 }
 
 /// What an interface is, in the kernel's word: `veth`, `macvlan`; `None` for a
 /// card. /sys would tell too, but of the network that it was mounted in.
-fn kind(interface: &str) -> Option<String> {
+fn interface_kind(interface: &str) -> Option<String> {
     let index = if_nametoindex(interface).ok()?;
     let socket = socket(
         AddressFamily::Netlink,
@@ -191,8 +206,8 @@ fn kind(interface: &str) -> Option<String> {
         SockProtocol::NetlinkRoute,
     )
     .ok()?;
-    let length = u32::try_from(HEADERS).ok()?;
-    let mut request = Vec::with_capacity(HEADERS);
+    let length = u32::try_from(HEADERS_LEN).ok()?;
+    let mut request = Vec::with_capacity(HEADERS_LEN);
     // Length, type, flags, sequence number, sender.
     request.extend(length.to_ne_bytes());
     request.extend(RTM_GETLINK.to_ne_bytes());
@@ -205,8 +220,8 @@ fn kind(interface: &str) -> Option<String> {
     send(socket.as_raw_fd(), &request, MsgFlags::empty()).ok()?;
     let mut answer = vec![0; 32 << 10];
     let length = recv(socket.as_raw_fd(), &mut answer, MsgFlags::empty()).ok()?;
-    let attributes = answer.get(HEADERS..length)?;
-    let kind = attribute(attribute(attributes, IFLA_LINKINFO)?, IFLA_INFO_KIND)?;
+    let attributes = answer.get(HEADERS_LEN..length)?;
+    let kind = find_attribute(find_attribute(attributes, IFLA_LINKINFO)?, IFLA_INFO_KIND)?;
     let text = String::from_utf8_lossy(kind);
     Some(text.trim_end_matches('\0').to_owned())
 }
@@ -214,7 +229,7 @@ fn kind(interface: &str) -> Option<String> {
 /// The value of an attribute among others: each has its length, which counts
 /// the first four octets, its type and its value, and begins at a multiple of
 /// four.
-fn attribute(mut all: &[u8], wanted: u16) -> Option<&[u8]> {
+fn find_attribute(mut all: &[u8], wanted: u16) -> Option<&[u8]> {
     loop {
         let (head, _) = all.split_first_chunk::<4>()?;
         let [l0, l1, t0, t1] = *head;
@@ -232,8 +247,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_table_of_ipv6_addresses_tells_which_are_not_to_stay() {
-        let unstable = unstable(
+    fn unstable_addresses_are_parsed_from_the_ipv6_table() {
+        let unstable = parse_unstable_addresses(
             "20010db8000000000000000000000099 02 40 00 01     eth0\n\
              20010db8000000000000000000000003 02 40 00 20     eth0\n\
              20010db8000000000000000000000001 02 40 00 80     eth0\n\
@@ -244,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn an_attribute_is_found_behind_others_and_in_none_that_is_cut_off() {
+    fn attribute_is_found_after_others_and_truncated_input_is_safe() {
         let mut all = Vec::new();
         for (kind, value) in [(3_u16, &b"eth0\0"[..]), (18, b"\x09\0\x01\0veth\0")] {
             let length = u16::try_from(4 + value.len()).unwrap();
@@ -253,30 +268,30 @@ mod tests {
             all.extend(value);
             all.resize(all.len().next_multiple_of(4), 0);
         }
-        assert_eq!(attribute(&all, 3), Some(&b"eth0\0"[..]));
-        assert_eq!(attribute(&all, 4), None);
+        assert_eq!(find_attribute(&all, 3), Some(&b"eth0\0"[..]));
+        assert_eq!(find_attribute(&all, 4), None);
         for length in 0..all.len() {
             // It ends, and does not panic.
-            let _ = attribute(&all[..length], 18);
+            let _ = find_attribute(&all[..length], 18);
         }
-        assert_eq!(attribute(&[0; 8], 5), None);
+        assert_eq!(find_attribute(&[0; 8], 5), None);
     }
 
     #[test]
-    fn loopback_is_no_veth() {
-        assert_ne!(kind("lo").as_deref(), Some("veth"));
-        assert_eq!(kind("no such interface"), None);
+    fn loopback_is_not_veth() {
+        assert_ne!(interface_kind("lo").as_deref(), Some("veth"));
+        assert_eq!(interface_kind("no such interface"), None);
     }
 
     #[test]
-    fn a_temporary_address_gives_way_to_its_stable_neighbor() {
-        let address = |text: &str, interface: &str, is_stable| Address {
+    fn temporary_address_is_replaced_by_a_stable_one_on_its_interface() {
+        let address = |text: &str, interface: &str, is_stable| LocalAddress {
             address: text.parse().unwrap(),
             interface: interface.to_owned(),
             is_tunnel: false,
             is_stable,
         };
-        let host = Host {
+        let host = HostAddressSnapshot {
             addresses: vec![
                 address("192.0.2.1", "eth0", true),
                 address("fe80::1", "eth0", true),
@@ -293,7 +308,11 @@ mod tests {
             ("192.0.2.1", Some("192.0.2.1")),
         ] {
             let expected: Option<IpAddr> = expected.map(|text| text.parse().unwrap());
-            assert_eq!(host.stable(routed.parse().unwrap()), expected, "{routed}");
+            assert_eq!(
+                host.stable_equivalent(routed.parse().unwrap()),
+                expected,
+                "{routed}"
+            );
         }
     }
 }

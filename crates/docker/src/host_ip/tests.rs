@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn addresses_nobody_can_reach_are_never_chosen() {
+fn unreachable_addresses_are_never_selected() {
     for text in [
         "0.0.0.0",
         "127.0.0.1",
@@ -11,95 +11,102 @@ fn addresses_nobody_can_reach_are_never_chosen() {
         "fe80::1",
         "fd00::1",
     ] {
-        let mut world = World::default();
-        assert_eq!(world.see(0, &[(text, "eth0")], &[text]), [""; 0], "{text}");
+        let mut world = SimulatedHost::default();
+        assert_eq!(
+            world.select_at(0, &[(text, "eth0")], &[text]),
+            [""; 0],
+            "{text}"
+        );
     }
 }
 
 #[test]
-fn a_network_that_comes_late_and_changes_is_followed_at_once() {
-    let mut world = World::default();
-    assert_eq!(world.see(0, &[("127.0.0.1", "lo")], &[]), [""; 0]);
+fn late_and_changing_addresses_are_followed_immediately() {
+    let mut world = SimulatedHost::default();
+    assert_eq!(world.select_at(0, &[("127.0.0.1", "lo")], &[]), [""; 0]);
     let first = [("192.0.2.1", "eth0"), ("2001:db8:1::1", "eth0")];
     let routed = ["192.0.2.1", "2001:db8:1::1"];
-    assert_eq!(world.see(1, &first, &routed), routed);
+    assert_eq!(world.select_at(1, &first, &routed), routed);
     let second = [("192.0.2.2", "eth0"), ("2001:db8:2::1", "eth0")];
     let routed = ["192.0.2.2", "2001:db8:2::1"];
-    assert_eq!(world.see(2, &second, &routed), routed);
+    assert_eq!(world.select_at(2, &second, &routed), routed);
 }
 
 #[test]
-fn an_address_that_is_still_there_is_kept_whatever_the_routes_say() {
-    let mut world = World::default();
+fn present_address_is_kept_when_routes_change() {
+    let mut world = SimulatedHost::default();
     let eth = ("192.0.2.1", "eth0");
-    assert_eq!(world.see(0, &[eth], &["192.0.2.1"]), ["192.0.2.1"]);
+    assert_eq!(world.select_at(0, &[eth], &["192.0.2.1"]), ["192.0.2.1"]);
     for (number, other) in [("10.8.0.2", "tun0"), ("198.51.100.1", "wlan0")]
         .into_iter()
         .enumerate()
     {
         let at = 10 * (number as u64 + 1);
         assert_eq!(
-            world.see(at, &[eth, other], &[other.0]),
+            world.select_at(at, &[eth, other], &[other.0]),
             ["192.0.2.1"],
             "{other:?}"
         );
     }
     // A lease that ends while a VPN has the default route.
     let vpn = ("10.8.0.2", "tun0");
-    assert_eq!(world.see(30, &[vpn], &["10.8.0.2"]), ["192.0.2.1"]);
-    assert_eq!(world.see(60, &[vpn], &["10.8.0.2"]), ["192.0.2.1"]);
+    assert_eq!(world.select_at(30, &[vpn], &["10.8.0.2"]), ["192.0.2.1"]);
+    assert_eq!(world.select_at(60, &[vpn], &["10.8.0.2"]), ["192.0.2.1"]);
     let again = ("192.0.2.7", "eth0");
-    assert_eq!(world.see(61, &[vpn, again], &["10.8.0.2"]), ["192.0.2.7"]);
+    assert_eq!(
+        world.select_at(61, &[vpn, again], &["10.8.0.2"]),
+        ["192.0.2.7"]
+    );
 }
 
 #[test]
 fn another_interface_takes_over_once_the_address_is_gone_for_a_while() {
-    let mut world = World::default();
+    let mut world = SimulatedHost::default();
     assert_eq!(
-        world.see(0, &[("192.0.2.1", "eth0")], &["192.0.2.1"]),
+        world.select_at(0, &[("192.0.2.1", "eth0")], &["192.0.2.1"]),
         ["192.0.2.1"]
     );
     let wlan = [("192.0.2.9", "wlan0")];
-    assert_eq!(world.see(10, &wlan, &["192.0.2.9"]), ["192.0.2.1"]);
-    assert_eq!(world.see(12, &wlan, &["192.0.2.9"]), ["192.0.2.1"]);
-    assert_eq!(world.see(13, &wlan, &["192.0.2.9"]), ["192.0.2.9"]);
+    assert_eq!(world.select_at(10, &wlan, &["192.0.2.9"]), ["192.0.2.1"]);
+    assert_eq!(world.select_at(12, &wlan, &["192.0.2.9"]), ["192.0.2.1"]);
+    assert_eq!(world.select_at(13, &wlan, &["192.0.2.9"]), ["192.0.2.9"]);
 }
 
 #[test]
-fn a_family_that_is_gone_is_let_go_unless_it_is_the_last() {
-    let mut world = World::default();
+fn missing_family_is_dropped_unless_it_is_the_last() {
+    let mut world = SimulatedHost::default();
     let (v4, v6) = (("192.0.2.1", "eth0"), ("2001:db8::1", "eth0"));
-    assert_eq!(world.see(0, &[v4, v6], &[v4.0, v6.0]), [v4.0, v6.0]);
-    assert_eq!(world.see(1, &[v4], &[v4.0]), [v4.0, v6.0]);
-    assert_eq!(world.see(4, &[v4], &[v4.0]), [v4.0]);
+    assert_eq!(world.select_at(0, &[v4, v6], &[v4.0, v6.0]), [v4.0, v6.0]);
+    assert_eq!(world.select_at(1, &[v4], &[v4.0]), [v4.0, v6.0]);
+    assert_eq!(world.select_at(4, &[v4], &[v4.0]), [v4.0]);
     // No network at all: nobody is better off without names.
-    assert_eq!(world.see(5, &[], &[]), [v4.0]);
-    assert_eq!(world.see(500, &[], &[]), [v4.0]);
-    assert_eq!(world.see(501, &[v6], &[v6.0]), [v6.0]);
+    assert_eq!(world.select_at(5, &[], &[]), [v4.0]);
+    assert_eq!(world.select_at(500, &[], &[]), [v4.0]);
+    assert_eq!(world.select_at(501, &[v6], &[v6.0]), [v6.0]);
 }
 
 #[test]
-fn a_deprecated_prefix_gives_way_as_soon_as_there_is_another() {
-    let mut world = World::default();
+fn deprecated_prefix_is_replaced_as_soon_as_there_is_another() {
+    let mut world = SimulatedHost::default();
     let (old, new) = (("2001:db8:1::1", "eth0"), ("2001:db8:2::1", "eth0"));
-    assert_eq!(world.see(0, &[old], &[old.0]), [old.0]);
-    assert_eq!(world.see(1, &[old, new], &[new.0]), [old.0]);
+    assert_eq!(world.select_at(0, &[old], &[old.0]), [old.0]);
+    assert_eq!(world.select_at(1, &[old, new], &[new.0]), [old.0]);
     world.deprecated.push(old.0);
-    assert_eq!(world.see(2, &[old], &[old.0]), [old.0]);
-    assert_eq!(world.see(3, &[old, new], &[new.0]), [new.0]);
+    assert_eq!(world.select_at(2, &[old], &[old.0]), [old.0]);
+    assert_eq!(world.select_at(3, &[old, new], &[new.0]), [new.0]);
 }
 
 #[test]
-fn this_host_has_addresses_that_others_can_reach_or_none() {
+fn real_host_yields_only_reachable_addresses() {
     let mut host_ips = HostIps::default();
-    host_ips.look(start());
+    host_ips.refresh(start());
     assert!(host_ips.addresses().into_iter().all(is_reachable));
-    assert!(!host_ips.look(start()), "nothing has changed");
+    assert!(!host_ips.refresh(start()), "nothing has changed");
 }
 
 /// A host, and what names point to there.
 #[derive(Default)]
-struct World {
+struct SimulatedHost {
     /// What names point to.
     host_ips: HostIps,
     /// Addresses whose prefix is on its way out.
@@ -108,22 +115,27 @@ struct World {
     start: Option<Instant>,
 }
 
-impl World {
+impl SimulatedHost {
     /// What names point to when the host has these addresses after so many
     /// seconds, of which these are sent from.
-    fn see(&mut self, second: u64, addresses: &[(&str, &str)], routed: &[&str]) -> Vec<String> {
-        let address = |(text, interface): &(&str, &str)| Address {
+    fn select_at(
+        &mut self,
+        second: u64,
+        addresses: &[(&str, &str)],
+        routed: &[&str],
+    ) -> Vec<String> {
+        let address = |(text, interface): &(&str, &str)| LocalAddress {
             address: text.parse().unwrap(),
             interface: (*interface).to_owned(),
             is_tunnel: interface.starts_with("tun"),
             is_stable: !self.deprecated.contains(text),
         };
-        let host = Host {
+        let host = HostAddressSnapshot {
             addresses: addresses.iter().map(address).collect(),
             routed: routed.iter().map(|text| text.parse().unwrap()).collect(),
         };
         let now = *self.start.get_or_insert_with(start) + Duration::from_secs(second);
-        self.host_ips.follow(&host, now);
+        self.host_ips.update(&host, now);
         let addresses = self.host_ips.addresses();
         addresses.iter().map(ToString::to_string).collect()
     }

@@ -2,54 +2,54 @@
 
 use std::sync::Arc;
 
-use portolan_feed::Wish;
-use portolan_table::Change;
-use portolan_table::Source;
+use portolan_feed::DesiredRecord;
+use portolan_table::RecordSource;
+use portolan_table::SourceChange;
 
-use crate::model::Id;
-use crate::names::Names;
+use crate::model::ContainerId;
+use crate::names::PackedNames;
 
 /// What to do now.
 #[derive(Debug, Default)]
-pub(crate) struct Actions {
+pub(crate) struct InventoryActions {
     /// For the table.
-    pub(crate) changes: Vec<Change>,
+    pub(crate) changes: Vec<SourceChange>,
     /// What other servers are to be told, by source; nothing withdraws it.
-    pub(crate) wishes: Vec<(Source, Vec<Wish>)>,
+    pub(crate) desired: Vec<(RecordSource, Vec<DesiredRecord>)>,
     /// Containers to inspect.
-    pub(crate) inspect: Vec<Ticket>,
+    pub(crate) inspect: Vec<InspectionRequest>,
     /// For people.
-    pub(crate) notices: Vec<Notice>,
+    pub(crate) notices: Vec<ServingNotice>,
     /// Fetch a list, as soon as may be.
     pub(crate) relist: bool,
 }
 
 /// A request for an inspection.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Ticket {
+pub(crate) struct InspectionRequest {
     /// The container.
-    pub(crate) id: Id,
+    pub(crate) id: ContainerId,
     /// Its generation at the time of the request.
     pub(super) generation: u64,
 }
 
 /// Something to tell people.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Notice {
+pub(crate) enum ServingNotice {
     /// Names are served from now on.
     Started {
         /// Container.
         name: Arc<str>,
         /// Its names.
-        hostnames: Names,
+        hostnames: PackedNames,
     },
     /// Names are no longer served.
     Stopped {
         /// Container.
         name: Arc<str>,
         /// Its names.
-        hostnames: Names,
+        hostnames: PackedNames,
     },
     /// One of the others, said of a service instead of a container.
-    OfService(Box<Self>),
+    Service(Box<Self>),
 }

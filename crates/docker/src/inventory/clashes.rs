@@ -13,24 +13,24 @@ use std::time::Instant;
 use portolan_problems::MAX_PER_KIND;
 use portolan_proto::Rdata;
 
-use super::container::Container;
-use super::faults::Fault;
-use crate::pattern::Derived;
+use super::container::TrackedContainer;
+use super::faults::InventoryProblem;
+use crate::pattern::DerivedNames;
 
 /// How long after a change names are compared: of many changes, once.
-const DELAY: Duration = Duration::from_secs(1);
+const DEBOUNCE_DELAY: Duration = Duration::from_secs(1);
 
 /// What is known of such names.
 #[derive(Debug, Default)]
-pub(super) struct Clashes {
+pub(super) struct NameClashDetector {
     /// When to compare names.
     due: Option<Instant>,
     /// The outcome of the last comparison.
-    faults: Vec<Fault>,
+    faults: Vec<InventoryProblem>,
 }
 
 /// The containers that have a name.
-struct Holders<'a> {
+struct NameOwners<'a> {
     /// The project of the first one.
     project: &'a Arc<str>,
     /// Where the name points there.
@@ -38,18 +38,18 @@ struct Holders<'a> {
     /// Another project.
     other: Option<&'a Arc<str>>,
     /// Whether the name points elsewhere, too.
-    are_apart: bool,
+    has_different_data: bool,
 }
 
 // === impl Clashes ===
 
-impl Clashes {
+impl NameClashDetector {
     /// Notes that names have changed.
     pub(super) fn note_change(&mut self, now: Instant) {
-        self.due.get_or_insert(now + DELAY);
+        self.due.get_or_insert(now + DEBOUNCE_DELAY);
     }
 
-    pub(super) fn faults(&self) -> &[Fault] {
+    pub(super) fn faults(&self) -> &[InventoryProblem] {
         &self.faults
     }
 
@@ -63,8 +63,8 @@ impl Clashes {
     pub(super) fn find<'a>(
         &mut self,
         now: Instant,
-        derived: &Derived,
-        containers: impl Iterator<Item = (&'a Container, &'a [IpAddr])>,
+        derived: &DerivedNames,
+        containers: impl Iterator<Item = (&'a TrackedContainer, &'a [IpAddr])>,
     ) {
         if self.due.is_none_or(|due| due > now) {
             return;
@@ -82,25 +82,25 @@ impl Clashes {
             };
             let data = records.data(addresses);
             for name in records.derived() {
-                let holders = holders.entry(name.clone()).or_insert_with(|| Holders {
+                let holders = holders.entry(name.clone()).or_insert_with(|| NameOwners {
                     project,
                     data: data.clone(),
                     other: None,
-                    are_apart: false,
+                    has_different_data: false,
                 });
                 if holders.project != project {
                     holders.other.get_or_insert(project);
                 }
-                holders.are_apart |= holders.data != data;
-                let Some(other) = holders.other.filter(|_| holders.are_apart) else {
+                holders.has_different_data |= holders.data != data;
+                let Some(other) = holders.other.filter(|_| holders.has_different_data) else {
                     continue;
                 };
                 if found.len() >= MAX_PER_KIND || !found.insert(name.clone()) {
                     continue;
                 }
-                self.faults.push(Fault::Clash {
+                self.faults.push(InventoryProblem::Clash {
                     projects: [holders.project.to_string(), other.to_string()],
-                    instead: derived.with_project(&name),
+                    instead: derived.suggest_pattern(&name),
                     name,
                 });
             }

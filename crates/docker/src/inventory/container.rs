@@ -4,58 +4,58 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
-use super::actions::Actions;
-use super::actions::Ticket;
-use super::faults::{AddressFault, Fault};
+use super::actions::InspectionRequest;
+use super::actions::InventoryActions;
+use super::faults::{AddressProblem, InventoryProblem};
 use super::pending_check::PendingCheck;
-use crate::config::Config;
-use crate::details::Details;
-use crate::model::Health;
-use crate::model::Id;
-use crate::model::Process;
-use crate::records::Records;
+use crate::config::DockerConfig;
+use crate::details::ContainerDetails;
+use crate::model::ContainerId;
+use crate::model::HealthStatus;
+use crate::model::ProcessState;
+use crate::records::ContainerRecords;
 
 /// A container.
 #[derive(Debug)]
-pub(super) struct Container {
+pub(super) struct TrackedContainer {
     /// Its name.
     pub(super) name: Arc<str>,
     /// Whether it has a process, as far as we know.
-    pub(super) process: Process,
+    pub(super) process: ProcessState,
     /// Whether the list that is being read has it.
     pub(super) is_listed: bool,
     /// Its health.
-    pub(super) health: Health,
+    pub(super) health: HealthStatus,
     /// Whether its health may be another by now.
-    pub(super) is_health_doubtful: bool,
+    pub(super) is_health_stale: bool,
     /// The health check whose result is awaited.
     pub(super) pending_check: Option<Box<PendingCheck>>,
     /// What its names amount to, once its labels are known.
-    pub(super) records: Option<Records>,
+    pub(super) records: Option<ContainerRecords>,
     /// The project that it belongs to, if that tells its names from others.
     pub(super) project: Option<Arc<str>>,
     /// Whether it has had another name when they were read.
     pub(super) is_renamed: bool,
     /// Whether the addresses of this host have changed since its names were screened.
-    pub(super) is_screening_doubtful: bool,
+    pub(super) is_screening_stale: bool,
     /// What an inspection told, if that names it.
-    pub(super) details: Option<Arc<Details>>,
+    pub(super) details: Option<Arc<ContainerDetails>>,
     /// Whether its aliases may be others by now.
-    pub(super) are_details_doubtful: bool,
+    pub(super) are_details_stale: bool,
     /// Its own addresses, if its names point there and they are known.
     pub(super) addresses: Option<Arc<[IpAddr]>>,
     /// Whether they may be others by now.
-    pub(super) is_address_doubtful: bool,
+    pub(super) is_address_stale: bool,
     /// Whether it may have got the address of another one, to which names still point.
-    pub(super) may_replace: bool,
+    pub(super) may_reuse_address: bool,
     /// The container whose network it shares, if they are those.
-    pub(super) network_host: Option<Id>,
+    pub(super) network_host: Option<ContainerId>,
     /// Why they are missing, if they are.
-    pub(super) address_fault: Option<Box<AddressFault>>,
+    pub(super) address_fault: Option<Box<AddressProblem>>,
     /// Its rows in the table.
-    pub(super) served: Option<Served>,
+    pub(super) served: Option<ServedContainer>,
     /// Where its inspection stands.
-    pub(super) inspection: Inspection,
+    pub(super) inspection: InspectionState,
     /// Changes with every event; tells whether an inspection is out of date.
     pub(super) generation: u64,
     /// Time of the last event, on the engine's clock.
@@ -64,7 +64,7 @@ pub(super) struct Container {
 
 /// What the table has of a container.
 #[derive(Debug)]
-pub(super) struct Served {
+pub(super) struct ServedContainer {
     /// The name that the owner of the rows goes by.
     pub(super) name: Arc<str>,
     /// Whether they are on standby.
@@ -74,23 +74,23 @@ pub(super) struct Served {
     /// When to withdraw them, if the container is gone.
     pub(super) until: Option<Instant>,
     /// What patterns made of names that the container had before.
-    pub(super) former: Vec<Former>,
+    pub(super) former: Vec<FormerName>,
 }
 
 /// What patterns made of a name that a container had before.
 #[derive(Debug)]
-pub(super) struct Former {
+pub(super) struct FormerName {
     /// The name.
     pub(super) name: Arc<str>,
     /// What the container asked for then.
-    pub(super) records: Records,
+    pub(super) records: ContainerRecords,
     /// When to withdraw the rows.
     pub(super) until: Instant,
 }
 
 /// Where an inspection stands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Inspection {
+pub(super) enum InspectionState {
     /// None is needed.
     Idle,
     /// One is under way.
@@ -118,29 +118,29 @@ const MAX_FAILURES: u32 = 6;
 
 // === impl Container ===
 
-impl Container {
+impl TrackedContainer {
     /// A container of which only the name is known.
     pub(super) fn new(name: &str) -> Self {
         Self {
             name: Arc::from(name),
-            process: Process::Stopped,
+            process: ProcessState::Stopped,
             is_listed: false,
-            health: Health::Unknown,
-            is_health_doubtful: false,
+            health: HealthStatus::Unknown,
+            is_health_stale: false,
             pending_check: None,
             records: None,
             project: None,
             is_renamed: false,
-            is_screening_doubtful: false,
+            is_screening_stale: false,
             details: None,
-            are_details_doubtful: false,
+            are_details_stale: false,
             addresses: None,
-            is_address_doubtful: false,
-            may_replace: false,
+            is_address_stale: false,
+            may_reuse_address: false,
             network_host: None,
             address_fault: None,
             served: None,
-            inspection: Inspection::Idle,
+            inspection: InspectionState::Idle,
             generation: 0,
             last_event: 0,
         }
@@ -148,20 +148,20 @@ impl Container {
 
     /// Its process begins: what its health check said before is void.
     pub(super) fn start(&mut self) {
-        self.process = Process::Running;
+        self.process = ProcessState::Running;
         self.pending_check = None;
-        self.doubt_address();
-        if self.health != Health::Unchecked {
-            self.health = Health::Unknown;
+        self.invalidate_address();
+        if self.health != HealthStatus::Unchecked {
+            self.health = HealthStatus::Unknown;
         }
     }
 
     /// Its addresses may be others from now on. It is asked for once more even if that was
     /// refused: then a list is fetched, which may have them.
-    pub(super) fn doubt_address(&mut self) {
-        self.is_address_doubtful = true;
-        if self.inspection == Inspection::Refused {
-            self.inspection = Inspection::Idle;
+    pub(super) fn invalidate_address(&mut self) {
+        self.is_address_stale = true;
+        if self.inspection == InspectionState::Refused {
+            self.inspection = InspectionState::Idle;
         }
     }
 
@@ -174,22 +174,22 @@ impl Container {
     }
 
     /// Whether it has to be told what names are made from.
-    pub(super) fn lacks_names(&self, config: &Config) -> bool {
+    pub(super) fn lacks_names(&self, config: &DockerConfig) -> bool {
         self.records.is_none()
-            || self.is_screening_doubtful
+            || self.is_screening_stale
             || self.is_renamed && config.derived.is_some()
-            || config.needs_details() && (self.details.is_none() || self.are_details_doubtful)
+            || config.needs_details() && (self.details.is_none() || self.are_details_stale)
     }
 
     /// Whether its names point to addresses of its own.
-    pub(super) fn has_own_target(&self, config: &Config) -> bool {
+    pub(super) fn has_own_target(&self, config: &DockerConfig) -> bool {
         let records = self.records.as_ref();
         records.is_some_and(|records| records.own_networks(config).is_some())
     }
 
     /// Whether it has to be told which addresses it has.
-    pub(super) fn lacks_address(&self, config: &Config) -> bool {
-        self.has_own_target(config) && (self.addresses.is_none() || self.is_address_doubtful)
+    pub(super) fn lacks_address(&self, config: &DockerConfig) -> bool {
+        self.has_own_target(config) && (self.addresses.is_none() || self.is_address_stale)
     }
 
     /// Returns whether it is served with the addresses of this host.
@@ -206,18 +206,18 @@ impl Container {
     }
 
     /// Returns what keeps a running container from having the right records, apart from its labels.
-    pub(super) fn fault(&self, id: &Id) -> Option<Fault> {
-        if self.process != Process::Running {
+    pub(super) fn fault(&self, id: &ContainerId) -> Option<InventoryProblem> {
+        if self.process != ProcessState::Running {
             return None;
         }
-        if let Inspection::InFlight { failures, .. } | Inspection::Waiting { failures, .. } =
-            self.inspection
+        if let InspectionState::InFlight { failures, .. }
+        | InspectionState::Waiting { failures, .. } = self.inspection
             && failures >= MAX_FAILURES
         {
             let name = Arc::clone(&self.name);
-            return Some(Fault::Inspection { name });
+            return Some(InventoryProblem::Inspection { name });
         }
-        Some(Fault::Address {
+        Some(InventoryProblem::Address {
             fault: self.address_fault.as_deref()?.clone(),
             zone: self
                 .records
@@ -232,31 +232,34 @@ impl Container {
     }
 
     /// Whether it should be served.
-    pub(super) fn is_eligible(&self, config: &Config) -> bool {
-        let has_rows = self.records.as_ref().is_some_and(Records::has_rows);
+    pub(super) fn is_eligible(&self, config: &DockerConfig) -> bool {
+        let has_rows = self
+            .records
+            .as_ref()
+            .is_some_and(ContainerRecords::has_rows);
         let is_located = self.addresses.is_some() || !self.has_own_target(config);
         has_rows
             && is_located
             && match self.process {
-                Process::Running => {
+                ProcessState::Running => {
                     !config.healthy_only
-                        || matches!(self.health, Health::Healthy | Health::Unchecked)
+                        || matches!(self.health, HealthStatus::Healthy | HealthStatus::Unchecked)
                 }
-                Process::Restarting => self.is_kept_restarting(config),
-                Process::Ended | Process::Stopped => self.is_kept_stopped(config),
-                Process::Removed => false,
+                ProcessState::Restarting => self.is_kept_restarting(config),
+                ProcessState::Ended | ProcessState::Stopped => self.is_kept_stopped(config),
+                ProcessState::Removed => false,
             }
     }
 
     /// Whether its names stay until it is removed. Not where they point to its own address:
     /// its engine gives that to others.
-    fn is_kept_stopped(&self, config: &Config) -> bool {
+    fn is_kept_stopped(&self, config: &DockerConfig) -> bool {
         config.keeps_stopped && !self.has_own_target(config)
     }
 
     /// Whether it was found stopped, and may have names that stay and take an inspection.
-    pub(super) fn lacks_kept_names(&self, config: &Config) -> bool {
-        !matches!(self.process, Process::Running | Process::Removed)
+    pub(super) fn lacks_kept_names(&self, config: &DockerConfig) -> bool {
+        !matches!(self.process, ProcessState::Running | ProcessState::Removed)
             && self.is_kept_stopped(config)
             && config.needs_details()
             && self.details.is_none()
@@ -265,46 +268,54 @@ impl Container {
     /// Whether its names stay while its engine is about to start it again: it
     /// is not stopped. Not where only healthy containers are wanted, and not
     /// where nothing is to outlive a process.
-    fn is_kept_restarting(&self, config: &Config) -> bool {
-        let may_be_unwell = !config.healthy_only || self.health == Health::Unchecked;
-        may_be_unwell && !config.linger.is_zero()
+    fn is_kept_restarting(&self, config: &DockerConfig) -> bool {
+        let may_be_unhealthy = !config.healthy_only || self.health == HealthStatus::Unchecked;
+        may_be_unhealthy && !config.linger.is_zero()
     }
 
     /// Asks for an inspection if something that matters is not known.
-    pub(super) fn ask(&mut self, id: &Id, config: &Config, now: Instant, actions: &mut Actions) {
-        let lacks_health = self.health == Health::Unknown
-            || self.is_health_doubtful
+    pub(super) fn inspect_if_needed(
+        &mut self,
+        id: &ContainerId,
+        config: &DockerConfig,
+        now: Instant,
+        actions: &mut InventoryActions,
+    ) {
+        let lacks_health = self.health == HealthStatus::Unknown
+            || self.is_health_stale
             || self
                 .pending_check
                 .as_ref()
                 .is_some_and(|check| check.due <= now);
         let is_wanted = match self.process {
-            Process::Running => {
+            ProcessState::Running => {
                 self.lacks_names(config)
                     || self.lacks_address(config)
-                    || self.may_replace
+                    || self.may_reuse_address
                     || config.healthy_only && lacks_health
             }
-            Process::Ended => self.is_kept_restarting(config) && !self.is_kept_stopped(config),
-            Process::Restarting | Process::Stopped | Process::Removed => false,
+            ProcessState::Ended => self.is_kept_restarting(config) && !self.is_kept_stopped(config),
+            ProcessState::Restarting | ProcessState::Stopped | ProcessState::Removed => false,
         };
         if !is_wanted && !self.lacks_kept_names(config) {
-            self.inspection = Inspection::Idle;
+            self.inspection = InspectionState::Idle;
             return;
         }
         let failures = match self.inspection {
-            Inspection::Idle => 0,
-            Inspection::Waiting { failures, at } if at <= now => failures,
-            Inspection::InFlight { .. } | Inspection::Waiting { .. } | Inspection::Refused => {
+            InspectionState::Idle => 0,
+            InspectionState::Waiting { failures, at } if at <= now => failures,
+            InspectionState::InFlight { .. }
+            | InspectionState::Waiting { .. }
+            | InspectionState::Refused => {
                 return;
             }
         };
         let generation = self.generation;
-        self.inspection = Inspection::InFlight {
+        self.inspection = InspectionState::InFlight {
             failures,
             generation,
         };
-        actions.inspect.push(Ticket {
+        actions.inspect.push(InspectionRequest {
             id: Arc::clone(id),
             generation,
         });

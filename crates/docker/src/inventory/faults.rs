@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use portolan_proto::Name;
 
-use super::Inventory;
-use crate::flagged::Flagged;
-use crate::labels::{Misspelt, Problems, Request};
-use crate::model::{Id, Kind};
-use crate::reasons::witness::{Reason, Witness};
+use super::ContainerInventory;
+use crate::explain::container_match::{ContainerMatch, MatchReason};
+use crate::flagged::FlaggedName;
+use crate::labels::{IgnoredValues, LabelRequest, MisspelledTarget};
+use crate::model::{ContainerId, WorkloadKind};
 
 /// How many flagged names of one container or service are reported as problems.
 const MAX_FLAGGED: usize = 5;
@@ -17,26 +17,26 @@ const MAX_FLAGGED: usize = 5;
 /// A lasting state that an operator should know about. `name` is that of a container or service
 /// unless it is a DNS name.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Fault {
+pub(crate) enum InventoryProblem {
     Labels {
-        kind: Kind,
-        id: Id,
+        kind: WorkloadKind,
+        id: ContainerId,
         name: Arc<str>,
-        faults: Arc<LabelFaults>,
+        faults: Arc<LabelDiagnostics>,
     },
     /// A name is left out, or is served although it is sensitive.
     Name {
-        kind: Kind,
-        id: Id,
+        kind: WorkloadKind,
+        id: ContainerId,
         name: Arc<str>,
-        flagged: Flagged,
+        flagged: FlaggedName,
     },
     /// Names point to this host although they should point to the container.
     Address {
-        id: Id,
+        id: ContainerId,
         name: Arc<str>,
         zone: Option<Name>,
-        fault: AddressFault,
+        fault: AddressProblem,
     },
     /// Inspections of a container keep failing.
     Inspection { name: Arc<str> },
@@ -53,33 +53,33 @@ pub(crate) enum Fault {
         instead: String,
     },
     /// The limit is reached, and `name` is the first one that is not followed.
-    TooMany { kind: Kind, name: Arc<str> },
+    TooMany { kind: WorkloadKind, name: Arc<str> },
 }
 
 /// A running container or service whose labels have faults.
 #[derive(Clone, Debug)]
-pub(super) struct Offender {
-    pub(super) kind: Kind,
-    pub(super) id: Id,
+pub(super) struct MislabeledWorkload {
+    pub(super) kind: WorkloadKind,
+    pub(super) id: ContainerId,
     pub(super) name: Arc<str>,
-    pub(super) faults: Arc<LabelFaults>,
+    pub(super) faults: Arc<LabelDiagnostics>,
 }
 
 /// What is wrong with the labels of one container or service.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct LabelFaults {
-    pub(crate) ignored: Problems,
-    pub(crate) misspelt: Option<Misspelt>,
-    pub(crate) flagged: Vec<Flagged>,
+pub(crate) struct LabelDiagnostics {
+    pub(crate) ignored: IgnoredValues,
+    pub(crate) misspelt: Option<MisspelledTarget>,
+    pub(crate) flagged: Vec<FlaggedName>,
     /// The first usable name.
     pub(crate) zone: Option<Name>,
 }
 
 /// Why a container's own address is not known.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum AddressFault {
+pub(crate) enum AddressProblem {
     /// It is not in the network that its label asks for.
-    NotInNetwork(Problems),
+    NotInNetwork(IgnoredValues),
     /// The engine does not know it.
     Unknown,
     /// The container whose network it shares is stopped or gone, or has no known address.
@@ -88,8 +88,8 @@ pub(crate) enum AddressFault {
 
 // === impl Offender ===
 
-impl Offender {
-    fn into_faults(self) -> Vec<Fault> {
+impl MislabeledWorkload {
+    fn into_faults(self) -> Vec<InventoryProblem> {
         let Self {
             kind,
             id,
@@ -97,15 +97,15 @@ impl Offender {
             faults,
         } = self;
         let flagged = faults.flagged.iter().take(MAX_FLAGGED);
-        let names = flagged.map(|flagged| Fault::Name {
+        let names = flagged.map(|flagged| InventoryProblem::Name {
             kind,
             id: Arc::clone(&id),
             name: Arc::clone(&name),
             flagged: flagged.clone(),
         });
-        let mut all: Vec<Fault> = names.collect();
+        let mut all: Vec<InventoryProblem> = names.collect();
         if faults.ignored.count > 0 || faults.misspelt.is_some() {
-            all.push(Fault::Labels {
+            all.push(InventoryProblem::Labels {
                 kind,
                 id,
                 name,
@@ -116,14 +116,14 @@ impl Offender {
     }
 
     /// Returns a witness if `name` is left out of this container or service.
-    fn witness(&self, name: &Name) -> Option<Witness> {
+    fn rejection_match(&self, name: &Name) -> Option<ContainerMatch> {
         let mut covering = self.faults.flagged.iter().filter(|it| it.covers(name));
         let reason = covering.find_map(|flagged| {
             let (cause, remedy) = flagged.verdict.refusal()?;
             let why = format!("{} is rejected because {cause}", flagged.text());
-            Some(Reason::NotAllowed { why, remedy })
+            Some(MatchReason::NotAllowed { why, remedy })
         })?;
-        Some(Witness {
+        Some(ContainerMatch {
             kind: self.kind,
             id: Arc::clone(&self.id),
             container: self.name.to_string(),
@@ -135,9 +135,9 @@ impl Offender {
 
 // === impl LabelFaults ===
 
-impl LabelFaults {
+impl LabelDiagnostics {
     /// Returns what is wrong with a request, if anything.
-    pub(super) fn of(request: Request) -> Option<Arc<Self>> {
+    pub(super) fn from_request(request: LabelRequest) -> Option<Arc<Self>> {
         let is_malformed = request.problems.count > 0 || request.misspelt.is_some();
         (is_malformed || !request.flagged.is_empty()).then(|| {
             Arc::new(Self {
@@ -152,20 +152,23 @@ impl LabelFaults {
 
 // === impl Inventory ===
 
-impl Inventory {
+impl ContainerInventory {
     /// Returns all current faults. The cost depends on their number, not on that of the containers.
-    pub(crate) fn faults(&self) -> BTreeSet<Fault> {
-        let troubled = self.troubled.iter();
-        let troubled = troubled.filter_map(|id| self.containers.get(id)?.fault(id));
-        let too_many = self.first_ignored.clone().map(|name| Fault::TooMany {
-            kind: Kind::Container,
-            name,
-        });
+    pub(crate) fn faults(&self) -> BTreeSet<InventoryProblem> {
+        let faulty = self.faulty.iter();
+        let faulty = faulty.filter_map(|id| self.containers.get(id)?.fault(id));
+        let too_many = self
+            .first_ignored
+            .clone()
+            .map(|name| InventoryProblem::TooMany {
+                kind: WorkloadKind::Container,
+                name,
+            });
         self.offenders()
-            .flat_map(Offender::into_faults)
-            .chain(troubled)
+            .flat_map(MislabeledWorkload::into_faults)
+            .chain(faulty)
             .chain(too_many)
-            .chain(self.unseen.fault().cloned())
+            .chain(self.unused_networks.fault().cloned())
             .chain(self.clashes.faults().iter().cloned())
             .chain(self.services.faults().iter().cloned())
             .collect()
@@ -177,11 +180,11 @@ impl Inventory {
     }
 
     /// Returns the running containers and services that ask for a name and are not allowed it.
-    pub(crate) fn left_out(&self, name: &Name) -> impl Iterator<Item = Witness> {
-        self.offenders().filter_map(|it| it.witness(name))
+    pub(crate) fn rejected_matches(&self, name: &Name) -> impl Iterator<Item = ContainerMatch> {
+        self.offenders().filter_map(|it| it.rejection_match(name))
     }
 
-    fn offenders(&self) -> impl Iterator<Item = Offender> {
+    fn offenders(&self) -> impl Iterator<Item = MislabeledWorkload> {
         let services = self.services.offenders().iter().cloned();
         self.mislabeled.offenders().chain(services)
     }

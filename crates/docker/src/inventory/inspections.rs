@@ -5,127 +5,138 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::time::Instant;
 
-use super::Inventory;
-use super::actions::Actions;
-use super::actions::Ticket;
-use super::container::Container;
-use super::container::Inspection;
-use crate::model::Health;
-use crate::model::Id;
-use crate::model::Inspected;
-use crate::model::Process;
+use super::ContainerInventory;
+use super::actions::InspectionRequest;
+use super::actions::InventoryActions;
+use super::container::InspectionState;
+use super::container::TrackedContainer;
+use crate::model::ContainerId;
+use crate::model::HealthStatus;
+use crate::model::InspectionResult;
+use crate::model::ProcessState;
 
 /// Delay before a failed inspection is tried again, doubled each time.
-const INSPECT_RETRY: Duration = Duration::from_millis(100);
+const INITIAL_INSPECT_BACKOFF: Duration = Duration::from_millis(100);
 
 /// Longest such delay.
-pub(super) const MAX_INSPECT_RETRY: Duration = Duration::from_secs(10);
+pub(super) const MAX_INSPECT_BACKOFF: Duration = Duration::from_secs(10);
 
 // === impl Inventory ===
 
-impl Inventory {
+impl ContainerInventory {
     /// Takes the outcome of an inspection.
     pub(crate) fn handle_inspect(
         &mut self,
-        ticket: &Ticket,
-        outcome: Inspected,
+        ticket: &InspectionRequest,
+        outcome: InspectionResult,
         now: Instant,
-    ) -> Actions {
-        let mut actions = Actions::default();
-        let Ticket { id, generation } = ticket;
+    ) -> InventoryActions {
+        let mut actions = InventoryActions::default();
+        let InspectionRequest { id, generation } = ticket;
         let Some(container) = self.containers.get_mut(id) else {
             return actions;
         };
-        let Inspection::InFlight {
+        let InspectionState::InFlight {
             failures,
-            generation: asked,
+            generation: requested_generation,
         } = container.inspection
         else {
             return actions;
         };
-        if asked != *generation {
+        if requested_generation != *generation {
             return actions;
         }
-        container.inspection = Inspection::Idle;
-        let is_current = asked == container.generation;
+        container.inspection = InspectionState::Idle;
+        let is_current = requested_generation == container.generation;
         match outcome {
-            Inspected::Failed => {
+            InspectionResult::Failed => {
                 // A proxy may let a list pass, which has addresses as well.
-                actions.relist = container.lacks_address(&self.config) || container.may_replace;
+                actions.relist =
+                    container.lacks_address(&self.config) || container.may_reuse_address;
                 let factor = 1_u32.checked_shl(failures).unwrap_or(u32::MAX);
-                let at = now + INSPECT_RETRY.saturating_mul(factor).min(MAX_INSPECT_RETRY);
+                let at = now
+                    + INITIAL_INSPECT_BACKOFF
+                        .saturating_mul(factor)
+                        .min(MAX_INSPECT_BACKOFF);
                 let failures = failures.saturating_add(1);
-                container.inspection = Inspection::Waiting { failures, at };
-                self.alarms.insert((at, Arc::clone(id)));
+                container.inspection = InspectionState::Waiting { failures, at };
+                self.deadlines.insert((at, Arc::clone(id)));
             }
-            Inspected::Refused => {
+            InspectionResult::Refused => {
                 // As above.
-                actions.relist = container.lacks_address(&self.config) || container.may_replace;
-                container.inspection = Inspection::Refused;
+                actions.relist =
+                    container.lacks_address(&self.config) || container.may_reuse_address;
+                container.inspection = InspectionState::Refused;
                 self.refusals.note(now);
             }
-            Inspected::Gone if is_current => container.process = Process::Removed,
-            Inspected::Gone => {}
-            Inspected::Found(observed) => {
-                let ends_refusals = self.refusals.end_with(id);
-                let runs = observed.process == Process::Running;
+            InspectionResult::Gone if is_current => container.process = ProcessState::Removed,
+            InspectionResult::Gone => {}
+            InspectionResult::Found(observed) => {
+                let ends_refusals = self.refusals.on_success(id);
+                let runs = observed.process == ProcessState::Running;
                 if is_current {
                     container.process = observed.process;
-                    container.is_health_doubtful = false;
+                    container.is_health_stale = false;
                     container.health = match (observed.health, container.health) {
                         // No check has a result yet, and none has failed.
-                        (Health::Unknown, Health::Unknown) => Health::Healthy,
-                        (Health::Unknown, known) | (known, _) => known,
+                        (HealthStatus::Unknown, HealthStatus::Unknown) => HealthStatus::Healthy,
+                        (HealthStatus::Unknown, known) | (known, _) => known,
                     };
                     if let Some(mut check) = container.pending_check.take()
                         && let Some(due) = check.handle_inspection(observed.checked_at, now)
                     {
                         container.pending_check = Some(check);
-                        self.alarms.insert((due, Arc::clone(id)));
+                        self.deadlines.insert((due, Arc::clone(id)));
                     }
                 }
                 if container.name.is_empty() {
                     container.rename(Some(&observed.name));
                 }
-                self.learn(id, observed.facts(), now);
+                self.update_records(id, observed.facts(), now);
                 if is_current && runs {
-                    self.vacate(&observed, now, &mut actions);
-                    self.locate(id, observed.networks.as_ref());
+                    self.expire_reassigned_addresses(&observed, now, &mut actions);
+                    self.update_own_addresses(id, observed.networks.as_ref());
                 }
                 // A list under way may have more containers.
                 if self.touched.is_none() {
-                    self.unseen.review();
+                    self.unused_networks.review();
                 }
                 if ends_refusals {
-                    for id in refused(&self.containers).cloned().collect::<Vec<Id>>() {
-                        self.ask_again(&id, now, &mut actions);
+                    for id in refused(&self.containers)
+                        .cloned()
+                        .collect::<Vec<ContainerId>>()
+                    {
+                        self.retry_inspection(&id, now, &mut actions);
                     }
                 }
             }
         }
-        self.settle(id, now, &mut actions);
+        self.reconcile(id, now, &mut actions);
         actions
     }
 
     /// Asks for one of the containers again whose inspection was refused, if that is due.
-    pub(super) fn retry_refused(&mut self, now: Instant, actions: &mut Actions) {
+    pub(super) fn retry_refused(&mut self, now: Instant, actions: &mut InventoryActions) {
         if let Some(id) = self.refusals.retry(now, refused(&self.containers)) {
-            self.ask_again(&id, now, actions);
+            self.retry_inspection(&id, now, actions);
         }
     }
 
     /// Asks for a container again whose inspection was refused.
-    fn ask_again(&mut self, id: &Id, now: Instant, actions: &mut Actions) {
+    fn retry_inspection(&mut self, id: &ContainerId, now: Instant, actions: &mut InventoryActions) {
         if let Some(container) = self.containers.get_mut(id) {
-            container.inspection = Inspection::Idle;
+            container.inspection = InspectionState::Idle;
         }
-        self.settle(id, now, actions);
+        self.reconcile(id, now, actions);
     }
 }
 
 /// The containers whose inspection was refused, in order.
-fn refused(containers: &BTreeMap<Id, Box<Container>>) -> impl Iterator<Item = &Id> + Clone {
-    let is_refused = |container: &Container| container.inspection == Inspection::Refused;
+fn refused(
+    containers: &BTreeMap<ContainerId, Box<TrackedContainer>>,
+) -> impl Iterator<Item = &ContainerId> + Clone {
+    let is_refused =
+        |container: &TrackedContainer| container.inspection == InspectionState::Refused;
     let refused = containers.iter();
     refused.filter_map(move |(id, container)| is_refused(container).then_some(id))
 }

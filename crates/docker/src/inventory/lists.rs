@@ -3,20 +3,20 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use super::Inventory;
-use super::actions::Actions;
-use super::bounds::MAX_CONTAINERS;
+use super::ContainerInventory;
+use super::actions::InventoryActions;
+use super::limits::MAX_CONTAINERS;
 use crate::labels;
-use crate::list::List;
-use crate::model::Health;
-use crate::model::Id;
-use crate::model::Observed;
-use crate::model::Process;
-use crate::swarm::Service;
+use crate::list::ContainerList;
+use crate::model::ContainerId;
+use crate::model::HealthStatus;
+use crate::model::ObservedContainer;
+use crate::model::ProcessState;
+use crate::swarm::SwarmService;
 
 // === impl Inventory ===
 
-impl Inventory {
+impl ContainerInventory {
     /// Notes that a list is asked for now.
     pub(crate) fn begin_list(&mut self, now: Instant) {
         self.touched = Some(self.ended.recent(now));
@@ -24,26 +24,26 @@ impl Inventory {
 
     /// Takes a list of all containers that run or are about to, and of stopped ones where
     /// their names are kept.
-    pub(crate) fn handle_list(&mut self, list: List, now: Instant) -> Actions {
-        let mut actions = Actions::default();
+    pub(crate) fn handle_list(&mut self, list: ContainerList, now: Instant) -> InventoryActions {
+        let mut actions = InventoryActions::default();
         let touched = self.touched.take().unwrap_or_default();
         if touched.len() >= MAX_CONTAINERS {
             actions.relist = true;
             return actions;
         }
         self.first_ignored = None;
-        let is_followed = |id: &str| self.containers.contains_key(id);
+        let is_tracked = |id: &str| self.containers.contains_key(id);
         self.mislabeled
-            .doubt(|id| touched.contains(id), is_followed);
+            .prepare_for_list(|id| touched.contains(id), is_tracked);
         // What is kept comes first, what is said afterwards: what is freed
         // between pieces that stay is memory lost.
         let with_stopped = self.config.keeps_stopped;
         list.for_each(|observed| {
             let is_wanted = with_stopped || observed.is_alive();
             if is_wanted && !touched.contains(&observed.id) {
-                self.vacate(observed, now, &mut actions);
+                self.expire_reassigned_addresses(observed, now, &mut actions);
                 self.on_listed(observed, now);
-                let runs = observed.process == Process::Running;
+                let runs = observed.process == ProcessState::Running;
                 self.mislabeled.set_running(&observed.id, runs);
             }
         });
@@ -51,39 +51,43 @@ impl Inventory {
         let untouched = self.containers.iter_mut();
         let untouched = untouched.filter(|(id, _)| !touched.contains(*id));
         let followed = untouched.filter_map(|(id, container)| {
-            let was_removed = container.process == Process::Removed;
+            let was_removed = container.process == ProcessState::Removed;
             if !std::mem::take(&mut container.is_listed) {
-                container.process = Process::Removed;
+                container.process = ProcessState::Removed;
             }
             (!was_removed).then(|| Arc::clone(id))
         });
-        for id in followed.collect::<Vec<Id>>() {
-            self.settle(&id, now, &mut actions);
+        for id in followed.collect::<Vec<ContainerId>>() {
+            self.reconcile(&id, now, &mut actions);
         }
-        self.unseen.review();
+        self.unused_networks.review();
         actions
     }
 
     /// Takes a list of all services of the swarm.
-    pub(crate) fn handle_services(&mut self, list: &[Service], now: Instant) -> Actions {
+    pub(crate) fn handle_services(
+        &mut self,
+        list: &[SwarmService],
+        now: Instant,
+    ) -> InventoryActions {
         self.services.handle_list(list, &self.host_ips, now)
     }
 
     /// A list shows that a container runs or is about to.
-    fn on_listed(&mut self, observed: &Observed, now: Instant) {
+    fn on_listed(&mut self, observed: &ObservedContainer, now: Instant) {
         let id = &observed.id;
-        let has_names = labels::has_names(&observed.labels, self.config.wanted());
+        let has_names = labels::has_names(&observed.labels, self.config.label_options());
         if !self.containers.contains_key(id) && !has_names {
             return;
         }
         let Some(container) = self.entry(id, &observed.name) else {
             return;
         };
-        if container.process != Process::Running {
+        if container.process != ProcessState::Running {
             container.start();
         }
         container.process = observed.process;
-        if observed.health != Health::Unknown {
+        if observed.health != HealthStatus::Unknown {
             container.health = observed.health;
         }
         container.is_listed = true;
@@ -91,11 +95,11 @@ impl Inventory {
         // The list is the truth: the engine's clock may have been set back.
         container.last_event = 0;
         // A list does not tell the networks that are those of another container.
-        container.is_address_doubtful |= observed.networks.is_none();
-        self.learn(id, observed.facts(), now);
+        container.is_address_stale |= observed.networks.is_none();
+        self.update_records(id, observed.facts(), now);
         // Others have no address.
-        if observed.process == Process::Running {
-            self.locate(id, observed.networks.as_ref());
+        if observed.process == ProcessState::Running {
+            self.update_own_addresses(id, observed.networks.as_ref());
         }
     }
 }

@@ -4,18 +4,18 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::faults::{LabelFaults, Offender};
-use crate::model::{Action, Event, Id, Kind};
+use super::faults::{LabelDiagnostics, MislabeledWorkload};
+use crate::model::{ContainerEvent, ContainerId, EventAction, WorkloadKind};
 
 /// Containers with labels that cannot be used, by id.
 #[derive(Debug, Default)]
-pub(super) struct Mislabeled(BTreeMap<Id, Entry>);
+pub(super) struct MislabeledContainers(BTreeMap<ContainerId, MislabeledEntry>);
 
 #[derive(Debug)]
-struct Entry {
+struct MislabeledEntry {
     name: Arc<str>,
-    runs: bool,
-    faults: Arc<LabelFaults>,
+    is_running: bool,
+    faults: Arc<LabelDiagnostics>,
 }
 
 /// How many are remembered.
@@ -23,10 +23,10 @@ const MAX_MISLABELED: usize = 4_096;
 
 // === impl Mislabeled ===
 
-impl Mislabeled {
+impl MislabeledContainers {
     /// Counts the running containers that have ignored labels.
     pub(super) fn count(&self) -> usize {
-        let counts = |entry: &&Entry| entry.runs && entry.faults.ignored.count > 0;
+        let counts = |entry: &&MislabeledEntry| entry.is_running && entry.faults.ignored.count > 0;
         self.0.values().filter(counts).count()
     }
 
@@ -36,10 +36,10 @@ impl Mislabeled {
     }
 
     /// Returns the running containers.
-    pub(super) fn offenders(&self) -> impl Iterator<Item = Offender> {
-        let running = self.0.iter().filter(|(_, entry)| entry.runs);
-        running.map(|(id, entry)| Offender {
-            kind: Kind::Container,
+    pub(super) fn offenders(&self) -> impl Iterator<Item = MislabeledWorkload> {
+        let running = self.0.iter().filter(|(_, entry)| entry.is_running);
+        running.map(|(id, entry)| MislabeledWorkload {
+            kind: WorkloadKind::Container,
             id: Arc::clone(id),
             name: Arc::clone(&entry.name),
             faults: Arc::clone(&entry.faults),
@@ -49,48 +49,57 @@ impl Mislabeled {
     /// Notes what has come of reading the labels of a container.
     pub(super) fn note(
         &mut self,
-        id: &Id,
+        id: &ContainerId,
         name: &Arc<str>,
-        faults: Option<Arc<LabelFaults>>,
-        runs: bool,
+        faults: Option<Arc<LabelDiagnostics>>,
+        is_running: bool,
     ) {
         self.0.remove(id);
         if let Some(faults) = faults.filter(|_| self.0.len() < MAX_MISLABELED) {
             let name = Arc::clone(name);
-            self.0.insert(Arc::clone(id), Entry { name, runs, faults });
+            self.0.insert(
+                Arc::clone(id),
+                MislabeledEntry {
+                    name,
+                    is_running,
+                    faults,
+                },
+            );
         }
     }
 
     /// Takes an event.
-    pub(super) fn handle_event(&mut self, event: &Event) {
+    pub(super) fn handle_event(&mut self, event: &ContainerEvent) {
         let Some(entry) = self.0.get_mut(&event.id) else {
             return;
         };
         match (event.action, &event.name) {
-            (Action::Start, _) => entry.runs = true,
-            (Action::Die | Action::Stop | Action::Destroy, _) => entry.runs = false,
-            (Action::Rename, Some(name)) => entry.name = name.as_str().into(),
+            (EventAction::Start, _) => entry.is_running = true,
+            (EventAction::Die | EventAction::Stop | EventAction::Destroy, _) => {
+                entry.is_running = false
+            }
+            (EventAction::Rename, Some(name)) => entry.name = name.as_str().into(),
             _ => {}
         }
     }
 
     /// Notes whether a container runs.
-    pub(super) fn set_running(&mut self, id: &str, runs: bool) {
+    pub(super) fn set_running(&mut self, id: &str, is_running: bool) {
         if let Some(entry) = self.0.get_mut(id) {
-            entry.runs = runs;
+            entry.is_running = is_running;
         }
     }
 
     /// Prepares for a list, which tells which containers run, except for those that events
     /// have touched. The labels of those that are not followed are read again.
-    pub(super) fn doubt(
+    pub(super) fn prepare_for_list(
         &mut self,
         is_touched: impl Fn(&str) -> bool,
-        is_followed: impl Fn(&str) -> bool,
+        is_tracked: impl Fn(&str) -> bool,
     ) {
         self.0.retain(|id, entry| {
-            entry.runs &= is_touched(id);
-            entry.runs || is_followed(id)
+            entry.is_running &= is_touched(id);
+            entry.is_running || is_tracked(id)
         });
     }
 }

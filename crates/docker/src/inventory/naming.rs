@@ -3,22 +3,27 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use super::Inventory;
-use super::bounds::MAX_LINGER;
-use super::container::Former;
-use super::faults::LabelFaults;
-use crate::model::Facts;
-use crate::model::Id;
-use crate::model::Process;
-use crate::records::Records;
+use super::ContainerInventory;
+use super::container::FormerName;
+use super::faults::LabelDiagnostics;
+use super::limits::MAX_LINGER;
+use crate::model::ContainerId;
+use crate::model::NamingInputs;
+use crate::model::ProcessState;
+use crate::records::ContainerRecords;
 use crate::screening;
 
 // === impl Inventory ===
 
-impl Inventory {
+impl ContainerInventory {
     /// Reads what a container asks for, unless that is known. Its labels never change;
     /// its name may.
-    pub(super) fn learn(&mut self, id: &Id, facts: Facts<'_>, now: Instant) {
+    pub(super) fn update_records(
+        &mut self,
+        id: &ContainerId,
+        facts: NamingInputs<'_>,
+        now: Instant,
+    ) {
         let Some(container) = self.containers.get_mut(id) else {
             return;
         };
@@ -26,20 +31,20 @@ impl Inventory {
             return;
         }
         container.is_renamed = false;
-        container.is_screening_doubtful = false;
+        container.is_screening_stale = false;
         let derived = self.config.derived.as_ref();
-        let project = derived.and_then(|derived| derived.unclear_project(facts.labels));
+        let project = derived.and_then(|derived| derived.project_if_ambiguous(facts.labels));
         container.project = project.map(Arc::from);
         if let Some(details) = facts.details.filter(|_| self.config.needs_details()) {
             container.details = Some(Arc::clone(details));
-            container.are_details_doubtful = false;
+            container.are_details_stale = false;
         }
-        let facts = Facts {
+        let facts = NamingInputs {
             details: container.details.as_ref(),
             ..facts
         };
         let request = screening::read(facts, &self.config);
-        let records = Records::new(&request);
+        let records = ContainerRecords::new(&request);
         let count = records.names().len();
         let before = container.records.replace(records);
         if let (Some(served), Some(before)) = (&mut container.served, before)
@@ -50,16 +55,16 @@ impl Inventory {
             let has_moved = served.name != container.name;
             if has_moved && before.has_derived() && !self.config.linger.is_zero() {
                 let until = now + self.config.linger.min(MAX_LINGER);
-                self.alarms.insert((until, Arc::clone(id)));
-                served.former.push(Former {
+                self.deadlines.insert((until, Arc::clone(id)));
+                served.former.push(FormerName {
                     name: Arc::clone(&served.name),
                     records: before,
                     until,
                 });
             }
         }
-        let runs = container.process == Process::Running;
-        let faults = LabelFaults::of(request);
+        let runs = container.process == ProcessState::Running;
+        let faults = LabelDiagnostics::from_request(request);
         self.mislabeled.note(id, &container.name, faults, runs);
     }
 }

@@ -9,9 +9,9 @@ use std::time::{Duration, Instant};
 /// How long a result is waited for: twice the default timeout of a check.
 const MAX_WAIT: Duration = Duration::from_mins(1);
 
-const SHORTEST_DELAY: Duration = Duration::from_millis(200);
+const MIN_POLL_DELAY: Duration = Duration::from_millis(200);
 
-const LONGEST_DELAY: Duration = Duration::from_secs(2);
+const MAX_POLL_DELAY: Duration = Duration::from_secs(2);
 
 /// How long before its event a check may have ended, in nanoseconds. This keeps an engine that
 /// sends the event after the check from being polled.
@@ -48,7 +48,7 @@ impl PendingCheck {
         let waited = now.saturating_duration_since(self.since);
         let has_ended =
             checked_at.is_some_and(|end| end.saturating_add(EVENT_LAG) >= self.announced);
-        self.due = now + (waited / 2).clamp(SHORTEST_DELAY, LONGEST_DELAY);
+        self.due = now + (waited / 2).clamp(MIN_POLL_DELAY, MAX_POLL_DELAY);
         (!has_ended && waited < MAX_WAIT).then_some(self.due)
     }
 }

@@ -8,29 +8,29 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::time::Instant;
 
-use crate::model::Id;
+use crate::model::ContainerId;
 
 /// Delay before a container is asked for again, doubled each time.
-const SHORTEST_DELAY: Duration = Duration::from_secs(1);
+const MIN_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Longest such delay.
-const LONGEST_DELAY: Duration = Duration::from_mins(5);
+const MAX_RETRY_DELAY: Duration = Duration::from_mins(5);
 
 /// When to ask again.
 #[derive(Debug, Default)]
-pub(super) struct Refusals {
+pub(super) struct RefusalBackoff {
     /// When that is, and the delay before; none while nothing is refused.
     next: Option<(Instant, Duration)>,
     /// The container that was asked for last.
-    last: Option<Id>,
+    last: Option<ContainerId>,
 }
 
 // === impl Refusals ===
 
-impl Refusals {
+impl RefusalBackoff {
     /// Notes that an inspection was refused.
     pub(super) fn note(&mut self, now: Instant) {
-        let first = (now + SHORTEST_DELAY, SHORTEST_DELAY);
+        let first = (now + MIN_RETRY_DELAY, MIN_RETRY_DELAY);
         self.next.get_or_insert(first);
     }
 
@@ -44,13 +44,13 @@ impl Refusals {
     pub(super) fn retry<'a>(
         &mut self,
         now: Instant,
-        refused: impl Iterator<Item = &'a Id> + Clone,
-    ) -> Option<Id> {
+        refused: impl Iterator<Item = &'a ContainerId> + Clone,
+    ) -> Option<ContainerId> {
         let (_, delay) = self.next.filter(|(due, _)| *due <= now)?;
-        let is_behind = |id: &&Id| self.last.as_ref().is_some_and(|last| *id > last);
-        let next = refused.clone().find(is_behind);
+        let is_after_last = |id: &&ContainerId| self.last.as_ref().is_some_and(|last| *id > last);
+        let next = refused.clone().find(is_after_last);
         let next = next.or_else(|| refused.clone().next()).map(Arc::clone);
-        let delay = (delay * 2).min(LONGEST_DELAY);
+        let delay = (delay * 2).min(MAX_RETRY_DELAY);
         self.next = next.is_some().then_some((now + delay, delay));
         self.last.clone_from(&next);
         next
@@ -58,7 +58,7 @@ impl Refusals {
 
     /// Notes that an inspection was answered. Says whether that ends the refusals: others
     /// may have been let pass all the while.
-    pub(super) fn end_with(&mut self, id: &Id) -> bool {
+    pub(super) fn on_success(&mut self, id: &ContainerId) -> bool {
         let is_last = self.last.as_ref() == Some(id);
         if is_last {
             *self = Self::default();

@@ -10,44 +10,44 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
-use super::actions::Actions;
-use super::actions::Notice;
-use super::bounds::MAX_LINGER;
-use super::faults::{Fault, LabelFaults, Offender};
-use super::teller::Teller;
-use crate::config::Config;
+use super::actions::InventoryActions;
+use super::actions::ServingNotice;
+use super::emitter::RowEmitter;
+use super::faults::{InventoryProblem, LabelDiagnostics, MislabeledWorkload};
+use super::limits::MAX_LINGER;
+use crate::config::DockerConfig;
+use crate::labels::LabelTarget;
 use crate::labels::MAX_TARGETS;
-use crate::labels::Target;
-use crate::model::Id;
-use crate::model::Kind;
-use crate::records::Records;
+use crate::model::ContainerId;
+use crate::model::WorkloadKind;
+use crate::records::ContainerRecords;
 use crate::screening;
-use crate::swarm::Service;
+use crate::swarm::SwarmService;
 
 /// The services of a swarm.
 #[derive(Debug)]
-pub(super) struct Services {
+pub(super) struct ServiceInventory {
     /// What is wanted of services.
-    config: Config,
+    config: DockerConfig,
     /// Those whose rows are in the table.
-    served: BTreeMap<Id, Served>,
+    served: BTreeMap<ContainerId, ServedService>,
     /// Those that were bound to nodes when they last had tasks: only tasks tell the network.
-    bound: BTreeSet<Id>,
+    bound: BTreeSet<ContainerId>,
     /// What was wrong in the last list.
-    faults: Vec<Fault>,
+    faults: Vec<InventoryProblem>,
     /// The running services of the last list whose labels have faults.
-    offenders: Vec<Offender>,
+    offenders: Vec<MislabeledWorkload>,
     /// How many that run have labels that cannot be used.
     mislabeled_count: usize,
 }
 
 /// What the table has of a service.
 #[derive(Debug, PartialEq)]
-struct Served {
+struct ServedService {
     /// Its name, which Swarm never changes.
     name: Arc<str>,
     /// What it asks for.
-    records: Records,
+    records: ContainerRecords,
     /// The addresses of its tasks or their nodes; none for those of this host.
     addresses: Vec<IpAddr>,
     /// Whether no task runs.
@@ -61,9 +61,9 @@ const MAX_SERVICES: usize = 16_384;
 
 // === impl Services ===
 
-impl Services {
+impl ServiceInventory {
     /// None yet.
-    pub(super) fn new(config: &Config) -> Self {
+    pub(super) fn new(config: &DockerConfig) -> Self {
         Self {
             config: config.for_services(),
             served: BTreeMap::new(),
@@ -77,11 +77,11 @@ impl Services {
     /// Takes a list of all services.
     pub(super) fn handle_list(
         &mut self,
-        list: &[Service],
+        list: &[SwarmService],
         host_ips: &[IpAddr],
         now: Instant,
-    ) -> Actions {
-        let mut actions = Actions::default();
+    ) -> InventoryActions {
+        let mut actions = InventoryActions::default();
         let mut before = std::mem::take(&mut self.served);
         self.faults.clear();
         self.offenders.clear();
@@ -92,24 +92,24 @@ impl Services {
             if service.is_bound_to_nodes || service.tasks.is_empty() && bound.contains(id) {
                 self.bound.insert(Arc::clone(id));
             }
-            let Some(served) = self.read(service) else {
+            let Some(served) = self.evaluate(service) else {
                 continue;
             };
             let old = before.remove(id);
             if old.as_ref() != Some(&served) {
-                served.tell(id, &self.config, host_ips, &mut actions);
+                served.emit(id, &self.config, host_ips, &mut actions);
             }
             let hostnames = served.records.names().clone();
             if hostnames.len() > 0 && old.is_none_or(|old| *old.records.names() != hostnames) {
                 let name = Arc::clone(&served.name);
-                report(Notice::Started { name, hostnames }, &mut actions);
+                push_service_notice(ServingNotice::Started { name, hostnames }, &mut actions);
             }
             self.served.insert(Arc::clone(id), served);
         }
-        if let Some(Service { observed, .. }) = list.get(MAX_SERVICES) {
+        if let Some(SwarmService { observed, .. }) = list.get(MAX_SERVICES) {
             let name = observed.name.as_str().into();
-            self.faults.push(Fault::TooMany {
-                kind: Kind::Service,
+            self.faults.push(InventoryProblem::TooMany {
+                kind: WorkloadKind::Service,
                 name,
             });
         }
@@ -118,7 +118,7 @@ impl Services {
                 .until
                 .get_or_insert_with(|| now + self.config.linger.min(MAX_LINGER));
             if until > now && !std::mem::replace(&mut served.is_standby, true) {
-                served.tell(&id, &self.config, host_ips, &mut actions);
+                served.emit(&id, &self.config, host_ips, &mut actions);
             }
             self.served.insert(id, served);
         }
@@ -127,26 +127,26 @@ impl Services {
     }
 
     /// Withdraws the rows that have lingered.
-    fn expire(&mut self, now: Instant, actions: &mut Actions) {
+    fn expire(&mut self, now: Instant, actions: &mut InventoryActions) {
         self.served.retain(|id, served| {
             if served.until.is_none_or(|until| until > now) {
                 return true;
             }
             served
-                .teller(id, &self.config, &[])
+                .emitter(id, &self.config, &[])
                 .withdraw(&served.name, false, actions);
             let (name, hostnames) = (Arc::clone(&served.name), served.records.names().clone());
             if hostnames.len() > 0 {
-                report(Notice::Stopped { name, hostnames }, actions);
+                push_service_notice(ServingNotice::Stopped { name, hostnames }, actions);
             }
             false
         });
     }
 
     /// Tells all rows again, with the addresses that this host has now.
-    pub(super) fn tell_all(&self, host_ips: &[IpAddr], actions: &mut Actions) {
+    pub(super) fn emit_all(&self, host_ips: &[IpAddr], actions: &mut InventoryActions) {
         for (id, served) in &self.served {
-            served.tell(id, &self.config, host_ips, actions);
+            served.emit(id, &self.config, host_ips, actions);
         }
     }
 
@@ -161,7 +161,7 @@ impl Services {
     }
 
     /// What a service asks for, if it is served.
-    pub(super) fn records(&self, id: &str) -> Option<&Records> {
+    pub(super) fn records(&self, id: &str) -> Option<&ContainerRecords> {
         self.served.get(id).map(|it| &it.records)
     }
 
@@ -179,11 +179,11 @@ impl Services {
         served.any(|it| it.records.uses_host(&it.addresses))
     }
 
-    pub(super) fn offenders(&self) -> &[Offender] {
+    pub(super) fn offenders(&self) -> &[MislabeledWorkload] {
         &self.offenders
     }
 
-    pub(super) fn faults(&self) -> &[Fault] {
+    pub(super) fn faults(&self) -> &[InventoryProblem] {
         &self.faults
     }
 
@@ -193,27 +193,28 @@ impl Services {
     }
 
     /// What the table should have of a service, if anything. Notes what is wrong with its labels.
-    fn read(&mut self, service: &Service) -> Option<Served> {
+    fn evaluate(&mut self, service: &SwarmService) -> Option<ServedService> {
         let name: Arc<str> = service.observed.name.as_str().into();
         let is_standby = service.tasks.is_empty();
         let request = screening::read(service.observed.facts(), &self.config);
-        let records = Records::new(&request);
+        let records = ContainerRecords::new(&request);
         let networks = records.own_networks(&self.config);
         let follows_nodes = self.bound.contains(&service.observed.id)
-            && matches!(request.target, None | Some(Target::Own(_)));
-        let addresses = addresses(service, networks, follows_nodes);
+            && matches!(request.target, None | Some(LabelTarget::Own(_)));
+        let addresses = service_addresses(service, networks, follows_nodes);
         let is_kept = self.config.keeps_stopped && networks.is_none() && !follows_nodes;
 
         self.mislabeled_count += usize::from(request.problems.count > 0 && !is_standby);
-        let faults = LabelFaults::of(request).filter(|_| !is_standby);
-        self.offenders.extend(faults.map(|faults| Offender {
-            kind: Kind::Service,
-            id: Arc::clone(&service.observed.id),
-            name: Arc::clone(&name),
-            faults,
-        }));
+        let faults = LabelDiagnostics::from_request(request).filter(|_| !is_standby);
+        self.offenders
+            .extend(faults.map(|faults| MislabeledWorkload {
+                kind: WorkloadKind::Service,
+                id: Arc::clone(&service.observed.id),
+                name: Arc::clone(&name),
+                faults,
+            }));
         let is_served = records.has_rows() && (!is_standby || is_kept);
-        is_served.then_some(Served {
+        is_served.then_some(ServedService {
             name,
             records,
             addresses,
@@ -225,30 +226,45 @@ impl Services {
 
 // === impl Served ===
 
-impl Served {
+impl ServedService {
     /// Tells the table and publishers of it.
-    fn tell(&self, id: &Id, config: &Config, host_ips: &[IpAddr], actions: &mut Actions) {
-        let teller = self.teller(id, config, host_ips);
-        teller.tell(&self.name, &self.records, self.is_standby, actions);
+    fn emit(
+        &self,
+        id: &ContainerId,
+        config: &DockerConfig,
+        host_ips: &[IpAddr],
+        actions: &mut InventoryActions,
+    ) {
+        let emitter = self.emitter(id, config, host_ips);
+        emitter.emit(&self.name, &self.records, self.is_standby, actions);
     }
 
     /// What writes its changes.
-    fn teller<'a>(&'a self, id: &'a Id, config: &'a Config, host_ips: &'a [IpAddr]) -> Teller<'a> {
+    fn emitter<'a>(
+        &'a self,
+        id: &'a ContainerId,
+        config: &'a DockerConfig,
+        host_ips: &'a [IpAddr],
+    ) -> RowEmitter<'a> {
         let host_ips = match self.addresses.is_empty() {
             true => host_ips,
             false => &self.addresses,
         };
-        Teller {
+        RowEmitter {
             config,
             host_ips,
-            kind: Kind::Service,
+            kind: WorkloadKind::Service,
             id,
         }
     }
 }
 
 /// The addresses of the tasks in `networks`, else those of their nodes if names follow these.
-fn addresses(service: &Service, networks: Option<&[String]>, follows_nodes: bool) -> Vec<IpAddr> {
+fn service_addresses(
+    service: &SwarmService,
+    networks: Option<&[String]>,
+    follows_nodes: bool,
+) -> Vec<IpAddr> {
     let mut addresses = BTreeSet::new();
     for task in &service.tasks {
         let own = networks
@@ -261,8 +277,10 @@ fn addresses(service: &Service, networks: Option<&[String]>, follows_nodes: bool
 }
 
 /// Tells people something about a service.
-fn report(notice: Notice, actions: &mut Actions) {
-    actions.notices.push(Notice::OfService(Box::new(notice)));
+fn push_service_notice(notice: ServingNotice, actions: &mut InventoryActions) {
+    actions
+        .notices
+        .push(ServingNotice::Service(Box::new(notice)));
 }
 
 #[cfg(test)]
@@ -270,25 +288,25 @@ mod tests {
     use portolan_table::LayerId;
 
     use super::*;
-    use crate::inventory::Inventory;
-    use crate::{Endpoint, clock, swarm};
+    use crate::inventory::ContainerInventory;
+    use crate::{EngineEndpoint, clock, swarm};
 
     #[test]
-    fn a_stopped_service_of_the_host_network_goes_with_the_list_after_linger() {
+    fn stopped_host_network_service_is_removed_by_the_first_list_after_linger() {
         let service = br#"[{"ID":"s","Spec":{"Labels":{"coredns.host.name":"a.lan"}}}]"#;
         let task = br#"[{"ID":"1","ServiceID":"s","NodeID":"a","Status":{"State":"running"},
             "NetworksAttachments":[{"Network":{"ID":"n","Spec":{"Name":"host"}}}]}]"#;
         let node = br#"[{"ID":"a","Status":{"Addr":"192.0.2.2"}}]"#;
-        let list = |tasks: &[u8]| swarm::read(service, tasks, node).unwrap();
-        let endpoint = Endpoint::Unix("unused".into());
-        let mut config = Config::new(
+        let list = |tasks: &[u8]| swarm::parse_services(service, tasks, node).unwrap();
+        let endpoint = EngineEndpoint::Unix("unused".into());
+        let mut config = DockerConfig::new(
             LayerId(1),
             "m".into(),
             endpoint,
             vec![[192, 0, 2, 1].into()],
         );
         config.keeps_stopped = true;
-        let (mut inventory, now) = (Inventory::new(Arc::new(config)), clock::now());
+        let (mut inventory, now) = (ContainerInventory::new(Arc::new(config)), clock::now());
         inventory.handle_services(&list(task), now);
         inventory.handle_services(&list(b"[]"), now);
         let due = inventory.services_due().unwrap();

@@ -2,25 +2,25 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use portolan_table::LayerId;
-use portolan_table::Row;
-use portolan_table::Source;
+use portolan_table::RecordRow;
+use portolan_table::RecordSource;
 use proptest::prelude::*;
 use serde_json::json;
 
-use super::inspections::MAX_INSPECT_RETRY;
-use super::serving::MAX_FORMER;
+use super::inspections::MAX_INSPECT_BACKOFF;
+use super::serving::MAX_FORMER_NAMES;
 use super::*;
-use crate::details::Details;
-use crate::endpoint::Endpoint;
-use crate::list::List;
-use crate::model::Action;
-use crate::model::Event;
-use crate::model::Health;
-use crate::model::Inspected;
-use crate::model::Kind;
+use crate::details::ContainerDetails;
+use crate::endpoint::EngineEndpoint;
+use crate::list::ContainerList;
+use crate::model::ContainerEvent;
+use crate::model::EventAction;
+use crate::model::HealthStatus;
+use crate::model::InspectionResult;
 use crate::model::Labels;
-use crate::model::Observed;
-use crate::model::Process;
+use crate::model::ObservedContainer;
+use crate::model::ProcessState;
+use crate::model::WorkloadKind;
 
 mod networks;
 mod patterns;
@@ -28,11 +28,14 @@ mod refusals;
 
 #[test]
 fn a_start_event_with_labels_is_served_at_once() {
-    let mut world = World::new(|_| {});
+    let mut world = InventoryFixture::new(|_| {});
     let actions = world.event(started("c1", "web.example"));
     assert_eq!(world.served(), ["c1 web.example."]);
     assert_eq!(actions.inspect, []);
-    assert!(matches!(&actions.notices[..], [Notice::Started { .. }]));
+    assert!(matches!(
+        &actions.notices[..],
+        [ServingNotice::Started { .. }]
+    ));
     assert_eq!(
         (
             world.inventory.container_count(),
@@ -44,19 +47,23 @@ fn a_start_event_with_labels_is_served_at_once() {
 
 #[test]
 fn a_container_beyond_the_limit_is_left_out_and_reported() {
-    let mut world = World::new(|_| {});
+    let mut world = InventoryFixture::new(|_| {});
     for number in 0..=MAX_CONTAINERS {
         world.event(started(&format!("c{number}"), "web.example"));
     }
     assert_eq!(world.inventory.container_count(), MAX_CONTAINERS);
     let faults = world.inventory.faults();
-    assert!(faults.iter().any(|it| matches!(it, Fault::TooMany { .. })));
+    assert!(
+        faults
+            .iter()
+            .any(|it| matches!(it, InventoryProblem::TooMany { .. }))
+    );
 }
 
 #[test]
 fn names_follow_the_addresses_of_the_host_unless_they_have_a_target() {
     let mut world =
-        World::new(|config| config.host_ips = tokio::sync::watch::channel(Vec::new()).1);
+        InventoryFixture::new(|config| config.host_ips = tokio::sync::watch::channel(Vec::new()).1);
     world.event(started("c1", "web.example"));
     let mut own = started("c2", "own.example");
     own.labels
@@ -79,13 +86,13 @@ fn names_follow_the_addresses_of_the_host_unless_they_have_a_target() {
 
 #[test]
 fn rows_outlive_their_container_by_the_linger_time() {
-    for end in [Action::Die, Action::Stop, Action::Destroy] {
-        let mut world = World::new(|_| {});
+    for end in [EventAction::Die, EventAction::Stop, EventAction::Destroy] {
+        let mut world = InventoryFixture::new(|_| {});
         world.event(started("c1", "web.example"));
         assert!(world.event(event("c1", end)).changes.is_empty());
-        world.pass(4_999);
+        world.advance(4_999);
         assert_eq!(world.served(), ["c1 web.example."], "{end:?}");
-        world.pass(1);
+        world.advance(1);
         assert!(world.served().is_empty(), "{end:?}");
         assert_eq!(
             (
@@ -94,61 +101,61 @@ fn rows_outlive_their_container_by_the_linger_time() {
             ),
             (0, 0)
         );
-        assert!(world.inventory.containers.is_empty() && world.inventory.alarms.is_empty());
+        assert!(world.inventory.containers.is_empty() && world.inventory.deadlines.is_empty());
     }
 }
 
 #[test]
 fn a_restart_within_the_linger_time_changes_nothing() {
-    let mut world = World::new(|_| {});
+    let mut world = InventoryFixture::new(|_| {});
     world.event(started("c1", "web.example"));
-    for action in [Action::Kill, Action::Die, Action::Stop] {
+    for action in [EventAction::Kill, EventAction::Die, EventAction::Stop] {
         world.event(event("c1", action));
-        world.pass(1_000);
+        world.advance(1_000);
     }
     let start = world.event(started("c1", "web.example"));
-    let restart = world.event(event("c1", Action::Restart));
+    let restart = world.event(event("c1", EventAction::Restart));
     assert!(start.changes.is_empty() && start.notices.is_empty() && !restart.relist);
-    world.pass(60_000);
+    world.advance(60_000);
     assert_eq!(world.served(), ["c1 web.example."]);
 }
 
 #[test]
-fn a_second_death_does_not_prolong_the_linger_time() {
-    let mut world = World::new(|_| {});
+fn second_exit_event_does_not_extend_the_linger_time() {
+    let mut world = InventoryFixture::new(|_| {});
     world.event(started("c1", "web.example"));
-    world.event(event("c1", Action::Die));
-    world.pass(4_000);
-    world.event(event("c1", Action::Destroy));
-    world.pass(1_000);
+    world.event(event("c1", EventAction::Die));
+    world.advance(4_000);
+    world.event(event("c1", EventAction::Destroy));
+    world.advance(1_000);
     assert!(world.served().is_empty());
 }
 
 #[test]
-fn without_linger_time_rows_go_at_once() {
-    let mut world = World::new(|config| config.linger = Duration::ZERO);
+fn rows_are_removed_immediately_without_linger_time() {
+    let mut world = InventoryFixture::new(|config| config.linger = Duration::ZERO);
     world.event(started("c1", "web.example"));
-    world.event(event("c1", Action::Die));
+    world.event(event("c1", EventAction::Die));
     assert!(world.served().is_empty());
 }
 
 #[test]
 fn containers_that_share_a_name_are_independent() {
-    let mut world = World::new(|_| {});
+    let mut world = InventoryFixture::new(|_| {});
     world.event(started("c1", "web.example"));
     world.event(started("c2", "web.example"));
-    world.event(event("c1", Action::Die));
-    world.pass(5_000);
+    world.event(event("c1", EventAction::Die));
+    world.advance(5_000);
     assert_eq!(world.served(), ["c2 web.example."]);
 }
 
 #[test]
 fn a_name_is_gone_once_its_last_container_is() {
-    let mut world = World::new(|config| config.linger = Duration::ZERO);
-    let told = |world: &World, actions: Actions| {
-        let news = world.inventory.news(actions.notices).into_iter();
+    let mut world = InventoryFixture::new(|config| config.linger = Duration::ZERO);
+    let stop_notices = |world: &InventoryFixture, actions: InventoryActions| {
+        let news = world.inventory.filter_notices(actions.notices).into_iter();
         let stopped = news.filter_map(|notice| match notice {
-            Notice::Stopped { hostnames, .. } => Some(format!("{hostnames:?}")),
+            ServingNotice::Stopped { hostnames, .. } => Some(format!("{hostnames:?}")),
             _ => None,
         });
         stopped.collect::<Vec<_>>()
@@ -161,198 +168,216 @@ fn a_name_is_gone_once_its_last_container_is() {
         ("c2", &["[old.example.]"]),
         ("c3", &["[web.example.]"]),
     ] {
-        let actions = world.event(event(id, Action::Die));
-        assert_eq!(told(&world, actions), expected, "{id}");
+        let actions = world.event(event(id, EventAction::Die));
+        assert_eq!(stop_notices(&world, actions), expected, "{id}");
     }
 }
 
 #[test]
 fn paused_containers_stay() {
-    let mut world = World::new(|_| {});
+    let mut world = InventoryFixture::new(|_| {});
     world.event(started("c1", "web.example"));
-    world.event(event("c1", Action::Pause));
+    world.event(event("c1", EventAction::Pause));
     world.list(&["c1"]);
-    world.event(event("c1", Action::Unpause));
-    world.pass(60_000);
+    world.event(event("c1", EventAction::Unpause));
+    world.advance(60_000);
     assert_eq!(world.served(), ["c1 web.example."]);
 }
 
 #[test]
 fn a_container_that_is_unpaused_but_unknown_is_served() {
-    let mut world = World::new(|_| {});
+    let mut world = InventoryFixture::new(|_| {});
     let mut unpaused = started("c1", "web.example");
-    unpaused.action = Action::Unpause;
+    unpaused.action = EventAction::Unpause;
     world.event(unpaused);
     assert_eq!(world.served(), ["c1 web.example."]);
 }
 
 #[test]
 fn a_renamed_container_keeps_its_rows_in_every_batch() {
-    let mut world = World::new(|_| {});
+    let mut world = InventoryFixture::new(|_| {});
     world.event(started("c1", "web.example"));
-    let mut renamed = event("c1", Action::Rename);
+    let mut renamed = event("c1", EventAction::Rename);
     renamed.name = Some("other".to_owned());
     let actions = world.event(renamed);
     assert_eq!(actions.changes.len(), 2);
     assert_eq!(world.served(), ["c1 web.example."]);
-    world.event(event("c1", Action::Die));
-    world.pass(5_000);
+    world.event(event("c1", EventAction::Die));
+    world.advance(5_000);
     assert!(world.table.is_empty());
 }
 
 #[test]
 fn an_event_without_labels_leads_to_an_inspection() {
-    let mut world = World::new(|_| {});
-    let ticket = world.event(event("c1", Action::Start)).inspect.remove(0);
+    let mut world = InventoryFixture::new(|_| {});
+    let ticket = world
+        .event(event("c1", EventAction::Start))
+        .inspect
+        .remove(0);
     assert!(world.served().is_empty());
-    world.inspected(&ticket, Inspected::Found(observed("c1", "web.example")));
+    world.inspected(
+        &ticket,
+        InspectionResult::Found(observed("c1", "web.example")),
+    );
     assert_eq!(world.served(), ["c1 web.example."]);
-    let again = world.event(event("c1", Action::Start));
+    let again = world.event(event("c1", EventAction::Start));
     assert_eq!(again.inspect, []);
 }
 
 #[test]
 fn a_container_without_names_is_forgotten_after_its_inspection() {
-    let mut world = World::new(|_| {});
-    let ticket = world.event(event("c1", Action::Start)).inspect.remove(0);
-    world.inspected(&ticket, Inspected::Found(observed("c1", "")));
+    let mut world = InventoryFixture::new(|_| {});
+    let ticket = world
+        .event(event("c1", EventAction::Start))
+        .inspect
+        .remove(0);
+    world.inspected(&ticket, InspectionResult::Found(observed("c1", "")));
     assert!(world.inventory.containers.is_empty());
 }
 
 #[test]
 fn a_failed_inspection_is_tried_again_until_the_container_is_gone() {
-    let mut world = World::new(|_| {});
-    let mut tickets = world.event(event("c1", Action::Start)).inspect;
+    let mut world = InventoryFixture::new(|_| {});
+    let mut tickets = world.event(event("c1", EventAction::Start)).inspect;
     for _ in 0..40 {
-        world.inspected(&tickets[0], Inspected::Failed);
-        assert!(world.pass(1).inspect.is_empty());
+        world.inspected(&tickets[0], InspectionResult::Failed);
+        assert!(world.advance(1).inspect.is_empty());
         let due = world.inventory.poll_timeout().unwrap();
-        assert!(due - world.now <= MAX_INSPECT_RETRY);
-        tickets = world.pass(10_000).inspect;
+        assert!(due - world.now <= MAX_INSPECT_BACKOFF);
+        tickets = world.advance(10_000).inspect;
         assert_eq!(tickets.len(), 1);
     }
-    world.inspected(&tickets[0], Inspected::Gone);
+    world.inspected(&tickets[0], InspectionResult::Gone);
     assert!(world.inventory.containers.is_empty());
 }
 
 #[test]
-fn an_inspection_of_a_former_life_is_not_taken_for_this_one() {
-    let mut world = World::new(|_| {});
-    let first = world.event(event("c1", Action::Start)).inspect.remove(0);
-    world.event(event("c1", Action::Die));
-    let second = world.event(event("c1", Action::Start)).inspect.remove(0);
-    world.inspected(&first, Inspected::Gone);
-    world.inspected(&second, Inspected::Found(observed("c1", "web.example")));
+fn inspection_from_before_a_restart_is_ignored() {
+    let mut world = InventoryFixture::new(|_| {});
+    let first = world
+        .event(event("c1", EventAction::Start))
+        .inspect
+        .remove(0);
+    world.event(event("c1", EventAction::Die));
+    let second = world
+        .event(event("c1", EventAction::Start))
+        .inspect
+        .remove(0);
+    world.inspected(&first, InspectionResult::Gone);
+    world.inspected(
+        &second,
+        InspectionResult::Found(observed("c1", "web.example")),
+    );
     assert_eq!(world.served(), ["c1 web.example."]);
 }
 
 #[test]
 fn healthy_only_waits_for_the_health_check() {
-    let mut world = World::new(|config| config.healthy_only = true);
+    let mut world = InventoryFixture::new(|config| config.healthy_only = true);
     let ticket = world.event(started("c1", "web.example")).inspect.remove(0);
     assert!(world.served().is_empty());
     let mut starting = observed("c1", "web.example");
-    starting.health = Health::Starting;
-    world.inspected(&ticket, Inspected::Found(starting));
+    starting.health = HealthStatus::Starting;
+    world.inspected(&ticket, InspectionResult::Found(starting));
     assert!(world.served().is_empty());
-    world.event(event("c1", Action::Health(Health::Healthy)));
+    world.event(event("c1", EventAction::Health(HealthStatus::Healthy)));
     assert_eq!(world.served(), ["c1 web.example."]);
-    world.event(event("c1", Action::Health(Health::Unhealthy)));
-    world.pass(4_999);
+    world.event(event("c1", EventAction::Health(HealthStatus::Unhealthy)));
+    world.advance(4_999);
     assert_eq!(world.served(), ["c1 web.example."]);
-    world.pass(1);
+    world.advance(1);
     assert!(world.served().is_empty());
-    world.event(event("c1", Action::Health(Health::Healthy)));
+    world.event(event("c1", EventAction::Health(HealthStatus::Healthy)));
     assert_eq!(world.served(), ["c1 web.example."]);
 }
 
 #[test]
 fn healthy_only_serves_a_container_without_a_check_when_it_runs() {
-    let mut world = World::new(|config| config.healthy_only = true);
+    let mut world = InventoryFixture::new(|config| config.healthy_only = true);
     let ticket = world.event(started("c1", "web.example")).inspect.remove(0);
     let mut unchecked = observed("c1", "web.example");
-    unchecked.health = Health::Unchecked;
-    world.inspected(&ticket, Inspected::Found(unchecked));
+    unchecked.health = HealthStatus::Unchecked;
+    world.inspected(&ticket, InspectionResult::Found(unchecked));
     assert_eq!(world.served(), ["c1 web.example."]);
-    world.event(event("c1", Action::Die));
+    world.event(event("c1", EventAction::Die));
     assert!(world.event(started("c1", "web.example")).inspect.is_empty());
     assert_eq!(world.list(&["c1"]).inspect, []);
 }
 
 #[test]
 fn a_late_health_event_does_not_bring_a_container_back() {
-    let mut world = World::new(|_| {});
+    let mut world = InventoryFixture::new(|_| {});
     world.event(started("c1", "web.example"));
-    world.event(event("c1", Action::Die));
-    world.event(event("c1", Action::Health(Health::Healthy)));
-    world.event(event("c1", Action::Pause));
-    world.pass(5_000);
+    world.event(event("c1", EventAction::Die));
+    world.event(event("c1", EventAction::Health(HealthStatus::Healthy)));
+    world.event(event("c1", EventAction::Pause));
+    world.advance(5_000);
     let mut late = started("c1", "web.example");
-    late.action = Action::Health(Health::Healthy);
+    late.action = EventAction::Health(HealthStatus::Healthy);
     world.event(late);
     assert!(world.served().is_empty());
 }
 
 #[test]
-fn an_event_that_was_overtaken_is_ignored() {
-    let mut world = World::new(|_| {});
-    world.event(Event {
+fn out_of_order_event_is_ignored() {
+    let mut world = InventoryFixture::new(|_| {});
+    world.event(ContainerEvent {
         time: 2_000_000_000,
         ..started("c1", "web.example")
     });
-    world.event(Event {
+    world.event(ContainerEvent {
         time: 1_000_000_000,
-        ..event("c1", Action::Die)
+        ..event("c1", EventAction::Die)
     });
-    world.pass(60_000);
+    world.advance(60_000);
     assert_eq!(world.served(), ["c1 web.example."]);
 }
 
 #[test]
-fn an_engine_whose_clock_was_set_back_is_obeyed() {
-    let mut world = World::new(|_| {});
-    world.event(Event {
+fn events_apply_after_the_engine_clock_is_set_back() {
+    let mut world = InventoryFixture::new(|_| {});
+    world.event(ContainerEvent {
         time: 3_600_000_000_000,
         ..started("c1", "web.example")
     });
-    world.event(Event {
+    world.event(ContainerEvent {
         time: 1_000_000_000,
-        ..event("c1", Action::Die)
+        ..event("c1", EventAction::Die)
     });
-    world.pass(5_000);
+    world.advance(5_000);
     assert!(world.served().is_empty());
 }
 
 #[test]
-fn a_restart_of_a_container_that_does_not_run_asks_for_a_list() {
-    let mut world = World::new(|_| {});
+fn restart_event_for_a_stopped_container_requests_a_list() {
+    let mut world = InventoryFixture::new(|_| {});
     world.event(started("c1", "web.example"));
-    world.event(event("c1", Action::Die));
-    assert!(world.event(event("c1", Action::Restart)).relist);
-    assert!(!world.event(event("c9", Action::Restart)).relist);
+    world.event(event("c1", EventAction::Die));
+    assert!(world.event(event("c1", EventAction::Restart)).relist);
+    assert!(!world.event(event("c9", EventAction::Restart)).relist);
 }
 
 #[test]
-fn a_list_adds_what_runs_and_lets_linger_what_is_gone() {
-    let mut world = World::new(|_| {});
+fn list_adds_running_containers_and_lets_missing_ones_linger() {
+    let mut world = InventoryFixture::new(|_| {});
     world.list(&["c1", "c2"]);
     assert_eq!(world.served(), ["c1 c1.example.", "c2 c2.example."]);
-    world.pass(60_000);
+    world.advance(60_000);
     world.list(&["c2", "c3"]);
     assert_eq!(world.served().len(), 3);
-    world.pass(4_999);
+    world.advance(4_999);
     assert_eq!(world.served().len(), 3);
-    world.pass(1);
+    world.advance(1);
     assert_eq!(world.served(), ["c2 c2.example.", "c3 c3.example."]);
 }
 
 #[test]
-fn a_list_does_not_undo_what_events_said_meanwhile() {
-    let mut world = World::new(|config| config.linger = Duration::ZERO);
+fn list_does_not_undo_concurrent_events() {
+    let mut world = InventoryFixture::new(|config| config.linger = Duration::ZERO);
     world.list(&["c1"]);
     world.inventory.begin_list(world.now);
-    world.event(event("c1", Action::Die));
-    world.event(event("c2", Action::Stop));
+    world.event(event("c1", EventAction::Die));
+    world.event(event("c2", EventAction::Stop));
     world.event(started("c3", "c3.example"));
     let list = ["c1", "c2"].map(|id| observed(id, &format!("{id}.example")));
     let actions = world.inventory.handle_list(listing(&list), world.now);
@@ -363,190 +388,202 @@ fn a_list_does_not_undo_what_events_said_meanwhile() {
 }
 
 #[test]
-fn a_list_that_comes_before_the_engine_has_cleaned_up_brings_nobody_back() {
+fn list_before_engine_cleanup_does_not_revive_a_container() {
     for linger in [0, 60] {
-        let mut world = World::new(|config| config.linger = Duration::from_secs(linger));
+        let mut world = InventoryFixture::new(|config| config.linger = Duration::from_secs(linger));
         world.list(&["c1", "c2"]);
-        world.event(event("c1", Action::Die));
+        world.event(event("c1", EventAction::Die));
         // It was asked for after the event, and has the container all the same.
         world.list(&["c1", "c2"]);
-        world.pass(linger * 1_000);
+        world.advance(linger * 1_000);
         assert_eq!(world.served(), ["c2 c2.example."], "{linger}");
         // What a later list says is true, and so is what an event says.
-        world.pass(10_000);
+        world.advance(10_000);
         world.list(&["c1", "c2"]);
         assert_eq!(world.served().len(), 2, "{linger}");
-        world.event(event("c1", Action::Die));
+        world.event(event("c1", EventAction::Die));
         world.event(started("c1", "c1.example"));
         world.list(&["c2"]);
-        world.pass(linger * 1_000);
+        world.advance(linger * 1_000);
         assert_eq!(world.served(), ["c2 c2.example."], "{linger}");
     }
 }
 
 #[test]
 fn a_container_that_is_being_restarted_stays_on_standby() {
-    let mut world = World::new(|_| {});
+    let mut world = InventoryFixture::new(|_| {});
     world.event(started("c1", "web.example"));
     for _ in 0..3 {
-        let ticket = world.event(event("c1", Action::Die)).inspect.remove(0);
-        world.pass(100);
+        let ticket = world.event(event("c1", EventAction::Die)).inspect.remove(0);
+        world.advance(100);
         assert_eq!(world.served(), ["c1 web.example."]);
-        world.inspected(&ticket, Inspected::Found(restarting("c1", "web.example")));
-        world.pass(60_000);
+        world.inspected(
+            &ticket,
+            InspectionResult::Found(restarting("c1", "web.example")),
+        );
+        world.advance(60_000);
         assert_eq!(world.served(), ["c1 web.example. (standby)"]);
         world.event(started("c1", "web.example"));
         assert_eq!(world.served(), ["c1 web.example."]);
     }
     // The engine gives it up.
-    let ticket = world.event(event("c1", Action::Die)).inspect.remove(0);
+    let ticket = world.event(event("c1", EventAction::Die)).inspect.remove(0);
     let mut exited = observed("c1", "web.example");
-    exited.process = Process::Stopped;
-    world.inspected(&ticket, Inspected::Found(exited));
-    world.pass(5_000);
+    exited.process = ProcessState::Stopped;
+    world.inspected(&ticket, InspectionResult::Found(exited));
+    world.advance(5_000);
     assert!(world.served().is_empty());
 }
 
 #[test]
 fn names_of_a_stopped_container_may_stay_until_it_is_removed() {
-    let mut world = World::new(|config| config.keeps_stopped = true);
+    let mut world = InventoryFixture::new(|config| config.keeps_stopped = true);
     world.event(started("c1", "web.example"));
-    assert_eq!(world.event(event("c1", Action::Die)).inspect, []);
-    world.event(event("c1", Action::Stop));
-    world.pass(4_999);
+    assert_eq!(world.event(event("c1", EventAction::Die)).inspect, []);
+    world.event(event("c1", EventAction::Stop));
+    world.advance(4_999);
     assert_eq!(world.served(), ["c1 web.example."]);
-    world.pass(1);
+    world.advance(1);
     assert_eq!(world.served(), ["c1 web.example. (standby)"]);
     // A list has it, and one that was not known.
-    let exited = ["c1", "c2"].map(|id| Observed {
-        process: Process::Stopped,
+    let exited = ["c1", "c2"].map(|id| ObservedContainer {
+        process: ProcessState::Stopped,
         ..observed(id, "web.example")
     });
     for _ in 0..2 {
         world.inventory.begin_list(world.now);
         let actions = world.inventory.handle_list(listing(&exited), world.now);
         world.apply(&actions);
-        world.pass(60_000);
+        world.advance(60_000);
         let standby = ["c1", "c2"].map(|id| format!("{id} web.example. (standby)"));
         assert_eq!(world.served(), standby);
     }
     world.event(started("c1", "web.example"));
-    world.event(event("c2", Action::Destroy));
-    world.pass(5_000);
+    world.event(event("c2", EventAction::Destroy));
+    world.advance(5_000);
     assert_eq!(world.served(), ["c1 web.example."]);
     world.list(&[]);
-    world.pass(5_000);
+    world.advance(5_000);
     assert!(world.served().is_empty() && world.inventory.containers.is_empty());
 }
 
 #[test]
-fn names_with_the_address_of_a_stopped_container_go_all_the_same() {
-    let mut world = World::new(|config| {
+fn stopped_container_with_own_address_loses_its_names_despite_keeps_stopped() {
+    let mut world = InventoryFixture::new(|config| {
         config.keeps_stopped = true;
         config.own_networks = Some(Vec::new());
     });
-    let asked = world.event(started("c1", "web.example"));
+    let requested = world.event(started("c1", "web.example"));
     let networks = json!({"Networks": {"lan": {"IPAddress": "192.0.2.7"}}});
-    let found = Observed {
+    let found = ObservedContainer {
         networks: Some(serde_json::from_value(networks).unwrap()),
         ..observed("c1", "web.example")
     };
-    world.inspected(&asked.inspect[0], Inspected::Found(found));
+    world.inspected(&requested.inspect[0], InspectionResult::Found(found));
     assert_eq!(world.served(), ["c1 web.example."]);
-    world.event(event("c1", Action::Die));
-    world.event(event("c1", Action::Stop));
-    world.pass(5_000);
+    world.event(event("c1", EventAction::Die));
+    world.event(event("c1", EventAction::Stop));
+    world.advance(5_000);
     assert!(world.served().is_empty());
 }
 
 #[test]
 fn an_engine_that_restarts_a_container_at_once_changes_nothing() {
-    let mut world = World::new(|_| {});
+    let mut world = InventoryFixture::new(|_| {});
     world.event(started("c1", "web.example"));
-    let mut ended = world.event(event("c1", Action::Die));
+    let mut ended = world.event(event("c1", EventAction::Die));
     let ticket = ended.inspect.remove(0);
-    let found = Inspected::Found(restarting("c1", "web.example"));
+    let found = InspectionResult::Found(restarting("c1", "web.example"));
     let inspected = world.inventory.handle_inspect(&ticket, found, world.now);
-    world.pass(1_000);
+    world.advance(1_000);
     let begun = world.event(started("c1", "web.example"));
     for actions in [ended, inspected, begun] {
         assert_eq!(actions.changes, []);
     }
-    world.pass(60_000);
+    world.advance(60_000);
     assert_eq!(world.served(), ["c1 web.example."]);
 }
 
 #[test]
-fn a_list_tells_which_containers_are_being_restarted() {
-    let mut world = World::new(|_| {});
+fn restarting_containers_in_a_list_are_on_standby() {
+    let mut world = InventoryFixture::new(|_| {});
     world.list(&["c1"]);
     for id in ["c1", "c2"] {
         let list = listing(&[restarting(id, &format!("{id}.example"))]);
         world.inventory.begin_list(world.now);
         let actions = world.inventory.handle_list(list, world.now);
         world.apply(&actions);
-        world.pass(5_000);
+        world.advance(5_000);
         assert_eq!(world.served(), [format!("{id} {id}.example. (standby)")]);
     }
 }
 
 #[test]
-fn names_of_the_well_and_those_without_linger_time_do_not_wait_for_a_restart() {
+fn healthy_only_and_zero_linger_do_not_wait_for_a_restart() {
     for adjust in [
-        |config: &mut Config| config.healthy_only = true,
-        |config: &mut Config| config.linger = Duration::ZERO,
+        |config: &mut DockerConfig| config.healthy_only = true,
+        |config: &mut DockerConfig| config.linger = Duration::ZERO,
     ] {
-        let mut world = World::new(adjust);
+        let mut world = InventoryFixture::new(adjust);
         world.event(started("c1", "web.example"));
-        world.event(event("c1", Action::Health(Health::Healthy)));
+        world.event(event("c1", EventAction::Health(HealthStatus::Healthy)));
         assert_eq!(world.served(), ["c1 web.example."]);
-        assert_eq!(world.event(event("c1", Action::Die)).inspect, []);
+        assert_eq!(world.event(event("c1", EventAction::Die)).inspect, []);
         let list = listing(&[restarting("c1", "web.example")]);
         world.inventory.begin_list(world.now);
         let actions = world.inventory.handle_list(list, world.now);
         world.apply(&actions);
-        world.pass(5_000);
+        world.advance(5_000);
         assert!(world.served().is_empty());
     }
 }
 
 #[test]
 fn a_health_check_without_a_result_leads_to_an_inspection_and_changes_nothing() {
-    let mut world = World::new(|config| {
+    let mut world = InventoryFixture::new(|config| {
         config.healthy_only = true;
         config.linger = Duration::ZERO;
     });
     world.event(started("c1", "web.example"));
-    world.event(event("c1", Action::Health(Health::Healthy)));
-    let checked = event("c1", Action::Health(Health::Unknown));
+    world.event(event("c1", EventAction::Health(HealthStatus::Healthy)));
+    let checked = event("c1", EventAction::Health(HealthStatus::Unknown));
     let ticket = world.event(checked.clone()).inspect.remove(0);
     assert_eq!(world.served(), ["c1 web.example."]);
     // Podman after unpause.
-    world.inspected(&ticket, Inspected::Found(observed("c1", "web.example")));
+    world.inspected(
+        &ticket,
+        InspectionResult::Found(observed("c1", "web.example")),
+    );
     assert_eq!(world.served(), ["c1 web.example."]);
     let ticket = world.event(checked).inspect.remove(0);
     let mut unhealthy = observed("c1", "web.example");
-    unhealthy.health = Health::Unhealthy;
-    world.inspected(&ticket, Inspected::Found(unhealthy));
+    unhealthy.health = HealthStatus::Unhealthy;
+    world.inspected(&ticket, InspectionResult::Found(unhealthy));
     assert!(world.served().is_empty());
 }
 
 #[test]
-fn what_was_asked_of_a_lost_connection_is_asked_again() {
-    let mut world = World::new(|_| {});
-    assert_eq!(world.event(event("c1", Action::Start)).inspect.len(), 1);
+fn requests_of_a_lost_connection_are_repeated() {
+    let mut world = InventoryFixture::new(|_| {});
+    assert_eq!(
+        world.event(event("c1", EventAction::Start)).inspect.len(),
+        1
+    );
     world.inventory.forget_requests();
-    assert_eq!(world.event(event("c1", Action::Start)).inspect.len(), 1);
+    assert_eq!(
+        world.event(event("c1", EventAction::Start)).inspect.len(),
+        1
+    );
 }
 
 #[test]
-fn the_table_follows_any_events_and_ends_at_the_list() {
+fn table_converges_to_the_list_after_any_events() {
     proptest!(ProptestConfig::with_cases(2_000), |(
         steps in prop::collection::vec(step(), 0..60),
         live in prop::collection::btree_set(0_u8..6, 0..6),
         healthy_only in any::<bool>(),
     )| {
-        let mut world = World::new(|config| config.healthy_only = healthy_only);
+        let mut world = InventoryFixture::new(|config| config.healthy_only = healthy_only);
         // Who may still be served, by the reference: those seen running, until
         // the linger time after they were last seen so.
         for step in steps {
@@ -561,8 +598,8 @@ fn the_table_follows_any_events_and_ends_at_the_list() {
         for ticket in &actions.inspect {
             let (id, name) = (&ticket.id, format!("{}.example", ticket.id));
             let mut found = observed(id, &name);
-            found.health = Health::Unchecked;
-            world.inspected(ticket, Inspected::Found(found));
+            found.health = HealthStatus::Unchecked;
+            world.inspected(ticket, InspectionResult::Found(found));
         }
         world.check();
         let expected: BTreeSet<String> = ids.iter().map(|id| format!("{id} {id}.example.")).collect();
@@ -571,7 +608,7 @@ fn the_table_follows_any_events_and_ends_at_the_list() {
         let due: BTreeSet<String> = expected.iter().filter(healthy).cloned().collect();
         prop_assert!(due.is_subset(&served), "{due:?} {served:?}");
         prop_assert!(served.is_subset(&before.union(&expected).cloned().collect()));
-        world.pass(5_000);
+        world.advance(5_000);
         world.check();
         let served: BTreeSet<String> = world.served().into_iter().collect();
         prop_assert_eq!(served, due);
@@ -579,51 +616,55 @@ fn the_table_follows_any_events_and_ends_at_the_list() {
 }
 
 /// The inventory, a table and a clock.
-struct World {
-    inventory: Inventory,
-    table: BTreeMap<Source, BTreeSet<String>>,
+struct InventoryFixture {
+    inventory: ContainerInventory,
+    table: BTreeMap<RecordSource, BTreeSet<String>>,
     now: Instant,
 }
 
 /// What may happen.
 #[derive(Clone, Debug)]
-enum Step {
-    Event(u8, Action, bool),
-    List(BTreeSet<u8>, Option<(u8, Action)>),
+enum RandomInput {
+    Event(u8, EventAction, bool),
+    List(BTreeSet<u8>, Option<(u8, EventAction)>),
     Inspect(u8, bool),
     Pass(u64),
     Reconnect,
 }
 
-impl World {
-    fn new(adjust: impl FnOnce(&mut Config)) -> Self {
-        let endpoint = Endpoint::Unix("/run/docker.sock".into());
+impl InventoryFixture {
+    fn new(adjust: impl FnOnce(&mut DockerConfig)) -> Self {
+        let endpoint = EngineEndpoint::Unix("/run/docker.sock".into());
         let addresses = vec!["192.0.2.1".parse().unwrap()];
-        let mut config = Config::new(LayerId(1), Arc::from("m"), endpoint, addresses);
+        let mut config = DockerConfig::new(LayerId(1), Arc::from("m"), endpoint, addresses);
         adjust(&mut config);
         let now = tokio::time::Instant::now().into_std();
         Self {
-            inventory: Inventory::new(Arc::new(config)),
+            inventory: ContainerInventory::new(Arc::new(config)),
             table: BTreeMap::new(),
             now,
         }
     }
 
-    fn event(&mut self, event: Event) -> Actions {
+    fn event(&mut self, event: ContainerEvent) -> InventoryActions {
         let actions = self.inventory.handle_event(event, self.now);
         self.apply(&actions);
         actions
     }
 
-    fn inspected(&mut self, ticket: &Ticket, outcome: Inspected) -> Actions {
+    fn inspected(
+        &mut self,
+        ticket: &InspectionRequest,
+        outcome: InspectionResult,
+    ) -> InventoryActions {
         let actions = self.inventory.handle_inspect(ticket, outcome, self.now);
         self.apply(&actions);
         actions
     }
 
-    fn list(&mut self, ids: &[&str]) -> Actions {
+    fn list(&mut self, ids: &[&str]) -> InventoryActions {
         self.inventory.begin_list(self.now);
-        let list: Vec<Observed> = ids
+        let list: Vec<ObservedContainer> = ids
             .iter()
             .map(|id| observed(id, &format!("{id}.example")))
             .collect();
@@ -632,16 +673,16 @@ impl World {
         actions
     }
 
-    fn pass(&mut self, millis: u64) -> Actions {
+    fn advance(&mut self, millis: u64) -> InventoryActions {
         self.now += Duration::from_millis(millis);
         let actions = self.inventory.handle_timeout(self.now);
         self.apply(&actions);
         actions
     }
 
-    fn step(&mut self, step: Step) {
+    fn step(&mut self, step: RandomInput) {
         match step {
-            Step::Event(n, action, labeled) => {
+            RandomInput::Event(n, action, labeled) => {
                 let name = format!("c{n}.example");
                 let event = event(&format!("c{n}"), action);
                 let labels = if labeled {
@@ -649,36 +690,40 @@ impl World {
                 } else {
                     Labels::new()
                 };
-                self.event(Event { labels, ..event });
+                self.event(ContainerEvent { labels, ..event });
             }
-            Step::List(ids, meanwhile) => {
+            RandomInput::List(ids, meanwhile) => {
                 self.inventory.begin_list(self.now);
                 if let Some((n, action)) = meanwhile {
-                    self.step(Step::Event(n, action, true));
+                    self.step(RandomInput::Event(n, action, true));
                 }
                 let observe = |n| observed(&format!("c{n}"), &format!("c{n}.example"));
-                let list: Vec<Observed> = ids.into_iter().map(observe).collect();
+                let list: Vec<ObservedContainer> = ids.into_iter().map(observe).collect();
                 let actions = self.inventory.handle_list(listing(&list), self.now);
                 self.apply(&actions);
             }
-            Step::Inspect(n, fails) => {
-                let id: Id = Arc::from(format!("c{n}"));
+            RandomInput::Inspect(n, fails) => {
+                let id: ContainerId = Arc::from(format!("c{n}"));
                 let inspection = self.inventory.containers.get(&id).map(|c| c.inspection);
-                let Some(Inspection::InFlight { generation, .. }) = inspection else {
+                let Some(InspectionState::InFlight { generation, .. }) = inspection else {
                     return;
                 };
-                let found = Inspected::Found(observed(&id, &format!("{id}.example")));
-                let outcome = if fails { Inspected::Failed } else { found };
-                self.inspected(&Ticket { id, generation }, outcome);
+                let found = InspectionResult::Found(observed(&id, &format!("{id}.example")));
+                let outcome = if fails {
+                    InspectionResult::Failed
+                } else {
+                    found
+                };
+                self.inspected(&InspectionRequest { id, generation }, outcome);
             }
-            Step::Pass(millis) => {
-                self.pass(millis);
+            RandomInput::Pass(millis) => {
+                self.advance(millis);
             }
-            Step::Reconnect => self.inventory.forget_requests(),
+            RandomInput::Reconnect => self.inventory.forget_requests(),
         }
     }
 
-    fn apply(&mut self, actions: &Actions) {
+    fn apply(&mut self, actions: &InventoryActions) {
         for change in &actions.changes {
             if change.rows.is_empty() {
                 assert!(
@@ -686,7 +731,7 @@ impl World {
                     "nothing to withdraw"
                 );
             } else {
-                let line = |row: &Row| {
+                let line = |row: &RecordRow| {
                     let is_standby = *row == row.clone().standby();
                     format!(
                         "{}{}",
@@ -710,7 +755,10 @@ impl World {
                 .served
                 .as_ref()
                 .is_some_and(|served| served.until.is_some());
-            let is_alive = matches!(container.process, Process::Running | Process::Restarting);
+            let is_alive = matches!(
+                container.process,
+                ProcessState::Running | ProcessState::Restarting
+            );
             assert!(is_alive || lingers, "{container:?}");
             if let Some(served) = &container.served {
                 let source = source(&self.inventory.config, id, &served.name);
@@ -723,12 +771,13 @@ impl World {
     fn is_settled_healthy(&self, entry: &str) -> bool {
         let id = entry.split(' ').next().unwrap();
         let container = self.inventory.containers.get(id);
-        container.is_some_and(|c| matches!(c.health, Health::Healthy | Health::Unchecked))
+        container
+            .is_some_and(|c| matches!(c.health, HealthStatus::Healthy | HealthStatus::Unchecked))
     }
 
     fn served(&self) -> Vec<String> {
-        let line = |(source, names): (&Source, &BTreeSet<String>)| {
-            let Source::Container { id, .. } = source else {
+        let line = |(source, names): (&RecordSource, &BTreeSet<String>)| {
+            let RecordSource::Container { id, .. } = source else {
                 panic!("{source:?}");
             };
             let names: Vec<&str> = names.iter().map(String::as_str).collect();
@@ -738,8 +787,8 @@ impl World {
     }
 }
 
-fn event(id: &str, action: Action) -> Event {
-    Event {
+fn event(id: &str, action: EventAction) -> ContainerEvent {
+    ContainerEvent {
         id: Arc::from(id),
         action,
         name: Some(format!("name-{id}")),
@@ -748,15 +797,15 @@ fn event(id: &str, action: Action) -> Event {
     }
 }
 
-fn started(id: &str, names: &str) -> Event {
-    Event {
+fn started(id: &str, names: &str) -> ContainerEvent {
+    ContainerEvent {
         labels: labels(names),
-        ..event(id, Action::Start)
+        ..event(id, EventAction::Start)
     }
 }
 
-fn observed(id: &str, names: &str) -> Observed {
-    Observed {
+fn observed(id: &str, names: &str) -> ObservedContainer {
+    ObservedContainer {
         id: Arc::from(id),
         name: format!("name-{id}"),
         labels: labels(names),
@@ -764,33 +813,33 @@ fn observed(id: &str, names: &str) -> Observed {
         details: None,
         checked_at: None,
         networks: None,
-        process: Process::Running,
-        health: Health::Unknown,
+        process: ProcessState::Running,
+        health: HealthStatus::Unknown,
     }
 }
 
-fn restarting(id: &str, names: &str) -> Observed {
-    Observed {
-        process: Process::Restarting,
+fn restarting(id: &str, names: &str) -> ObservedContainer {
+    ObservedContainer {
+        process: ProcessState::Restarting,
         ..observed(id, names)
     }
 }
 
-fn listing(containers: &[Observed]) -> List {
-    let show = |observed: &Observed| {
+fn listing(containers: &[ObservedContainer]) -> ContainerList {
+    let show = |observed: &ObservedContainer| {
         json!({
             "Id": &*observed.id,
             "Names": [format!("/{}", observed.name)],
             "Labels": observed.labels,
             "State": match observed.process {
-                Process::Running => "running",
-                Process::Restarting => "restarting",
-                Process::Ended | Process::Stopped | Process::Removed => "exited",
+                ProcessState::Running => "running",
+                ProcessState::Restarting => "restarting",
+                ProcessState::Ended | ProcessState::Stopped | ProcessState::Removed => "exited",
             },
         })
     };
     let list: serde_json::Value = containers.iter().map(show).collect();
-    List::new(list.to_string().into()).unwrap()
+    ContainerList::new(list.to_string().into()).unwrap()
 }
 
 fn labels(names: &str) -> Labels {
@@ -800,53 +849,53 @@ fn labels(names: &str) -> Labels {
     Labels::from([("coredns.host.name".to_owned(), names.to_owned())])
 }
 
-fn action() -> impl Strategy<Value = Action> {
+fn action() -> impl Strategy<Value = EventAction> {
     prop::sample::select(vec![
-        Action::Start,
-        Action::Restart,
-        Action::Die,
-        Action::Stop,
-        Action::Destroy,
-        Action::Pause,
-        Action::Unpause,
-        Action::Rename,
-        Action::Kill,
-        Action::Health(Health::Healthy),
-        Action::Health(Health::Unhealthy),
+        EventAction::Start,
+        EventAction::Restart,
+        EventAction::Die,
+        EventAction::Stop,
+        EventAction::Destroy,
+        EventAction::Pause,
+        EventAction::Unpause,
+        EventAction::Rename,
+        EventAction::Kill,
+        EventAction::Health(HealthStatus::Healthy),
+        EventAction::Health(HealthStatus::Unhealthy),
     ])
 }
 
-fn step() -> impl Strategy<Value = Step> {
+fn step() -> impl Strategy<Value = RandomInput> {
     prop_oneof![
-        8 => (0_u8..6, action(), any::<bool>()).prop_map(|(n, a, l)| Step::Event(n, a, l)),
+        8 => (0_u8..6, action(), any::<bool>()).prop_map(|(n, a, l)| RandomInput::Event(n, a, l)),
         2 => (prop::collection::btree_set(0_u8..6, 0..6), prop::option::of((0_u8..6, action())))
-            .prop_map(|(ids, meanwhile)| Step::List(ids, meanwhile)),
-        2 => (0_u8..6, any::<bool>()).prop_map(|(n, fails)| Step::Inspect(n, fails)),
-        2 => (0_u64..7_000).prop_map(Step::Pass),
-        1 => Just(Step::Reconnect),
+            .prop_map(|(ids, meanwhile)| RandomInput::List(ids, meanwhile)),
+        2 => (0_u8..6, any::<bool>()).prop_map(|(n, fails)| RandomInput::Inspect(n, fails)),
+        2 => (0_u64..7_000).prop_map(RandomInput::Pass),
+        1 => Just(RandomInput::Reconnect),
     ]
 }
 
 #[test]
-fn variables_are_asked_for_once_and_hold_up_no_other_name() {
-    let mut world = World::new(|config| config.nginx_proxy = true);
-    let asked = world.event(started("c1", "web.example"));
+fn variables_are_fetched_once_and_do_not_delay_other_names() {
+    let mut world = InventoryFixture::new(|config| config.nginx_proxy = true);
+    let requested = world.event(started("c1", "web.example"));
     assert_eq!(world.served(), ["c1 web.example."]);
-    let [ticket] = &asked.inspect[..] else {
-        panic!("{asked:?}");
+    let [ticket] = &requested.inspect[..] else {
+        panic!("{requested:?}");
     };
-    let refused = world.inspected(ticket, Inspected::Failed);
+    let refused = world.inspected(ticket, InspectionResult::Failed);
     assert!(refused.inspect.is_empty() && refused.changes.is_empty());
-    let again = world.pass(100).inspect;
-    let details = Details {
+    let again = world.advance(100).inspect;
+    let details = ContainerDetails {
         variables: serde_json::from_str(r#"["VIRTUAL_HOST=app.example"]"#).unwrap(),
-        ..Details::default()
+        ..ContainerDetails::default()
     };
-    let found = Observed {
+    let found = ObservedContainer {
         details: Some(Arc::new(details)),
         ..observed("c1", "web.example")
     };
-    world.inspected(&again[0], Inspected::Found(found));
+    world.inspected(&again[0], InspectionResult::Found(found));
     assert_eq!(world.served(), ["c1 app.example. web.example."]);
     world.check();
     assert!(world.list(&["c1"]).inspect.is_empty());
@@ -854,19 +903,19 @@ fn variables_are_asked_for_once_and_hold_up_no_other_name() {
 }
 
 #[test]
-fn an_alias_that_was_hardly_meant_is_a_fault_while_its_container_runs() {
-    let mut world = World::new(|_| {});
+fn misspelled_target_is_a_fault_while_its_container_runs() {
+    let mut world = InventoryFixture::new(|_| {});
     let mut start = started("c1", "web.example");
     let target = "containers".to_owned();
     start.labels.insert(crate::TARGET_LABEL.to_owned(), target);
     world.event(start.clone());
     let faults = world.inventory.faults();
     assert!(
-        matches!(faults.first(), Some(Fault::Labels { faults, .. }) if faults.misspelt.is_some())
+        matches!(faults.first(), Some(InventoryProblem::Labels { faults, .. }) if faults.misspelt.is_some())
     );
-    world.event(event("c1", Action::Die));
+    world.event(event("c1", EventAction::Die));
     assert!(world.inventory.faults().is_empty());
-    world.pass(5_000);
+    world.advance(5_000);
     world.event(start);
     assert_eq!(world.inventory.faults(), faults);
     assert_eq!(world.served(), ["c1 web.example."]);
@@ -874,59 +923,60 @@ fn an_alias_that_was_hardly_meant_is_a_fault_while_its_container_runs() {
 
 #[test]
 fn names_follow_the_own_address_of_a_container_without_a_gap() {
-    let mut world = World::new(|config| config.own_networks = Some(vec!["lan".to_owned()]));
+    let mut world =
+        InventoryFixture::new(|config| config.own_networks = Some(vec!["lan".to_owned()]));
     let in_lan = |address: Option<&str>| {
         let networks = address.map(|it| json!({"lan": {"IPAddress": it}}));
         let networks = json!({"Networks": networks});
-        Inspected::Found(Observed {
+        InspectionResult::Found(ObservedContainer {
             networks: Some(serde_json::from_value(networks).unwrap()),
             ..observed("c1", "web.example")
         })
     };
-    let data = |actions: &Actions| -> Vec<String> {
+    let data = |actions: &InventoryActions| -> Vec<String> {
         let rows = actions.changes.iter().flat_map(|change| &change.rows);
         rows.map(|row| format!("{:?}", row.rdata)).collect()
     };
-    let asked = world.event(started("c1", "web.example"));
-    assert_eq!((data(&asked).len(), asked.inspect.len()), (0, 1));
-    let found = world.inspected(&asked.inspect[0], in_lan(Some("192.0.2.7")));
+    let requested = world.event(started("c1", "web.example"));
+    assert_eq!((data(&requested).len(), requested.inspect.len()), (0, 1));
+    let found = world.inspected(&requested.inspect[0], in_lan(Some("192.0.2.7")));
     assert_eq!(data(&found), ["A(192.0.2.7)"]);
     // After a restart it has another one. Until that is known, whoever has its names has
     // them alone. What was asked at its death does not count.
-    let died = world.event(event("c1", Action::Die));
+    let died = world.event(event("c1", EventAction::Die));
     assert_eq!(world.served(), ["c1 web.example. (standby)"]);
     assert!(world.event(started("c1", "web.example")).changes.is_empty());
-    let asked = world.inspected(&died.inspect[0], in_lan(None));
-    assert_eq!((asked.changes.len(), asked.inspect.len()), (0, 1));
-    let found = world.inspected(&asked.inspect[0], in_lan(Some("192.0.2.8")));
+    let requested = world.inspected(&died.inspect[0], in_lan(None));
+    assert_eq!((requested.changes.len(), requested.inspect.len()), (0, 1));
+    let found = world.inspected(&requested.inspect[0], in_lan(Some("192.0.2.8")));
     assert_eq!(data(&found), ["A(192.0.2.8)"]);
     assert_eq!(found.changes.len(), 1);
     assert_eq!(world.served(), ["c1 web.example."]);
     // It leaves the network, and its names point to the host.
-    let asked = world.event(event("c1", Action::Network));
-    let found = world.inspected(&asked.inspect[0], in_lan(None));
+    let requested = world.event(event("c1", EventAction::Network));
+    let found = world.inspected(&requested.inspect[0], in_lan(None));
     assert_eq!(data(&found), ["A(192.0.2.1)"]);
     assert!(world.inventory.faults().is_empty());
     // A stopped container has none, which is nothing to tell of.
-    let died = world.event(event("c1", Action::Die));
-    let exited = Inspected::Found(Observed {
-        process: Process::Stopped,
+    let died = world.event(event("c1", EventAction::Die));
+    let exited = InspectionResult::Found(ObservedContainer {
+        process: ProcessState::Stopped,
         networks: serde_json::from_str(r#"{"Networks": {"lan": {"IPAddress": ""}}}"#).unwrap(),
         ..observed("c1", "web.example")
     });
     let found = world.inspected(&died.inspect[0], exited);
     assert!(found.changes.is_empty() && world.inventory.faults().is_empty());
-    let asked = world.event(started("c1", "web.example"));
-    world.inspected(&asked.inspect[0], in_lan(None));
+    let requested = world.event(started("c1", "web.example"));
+    world.inspected(&requested.inspect[0], in_lan(None));
     // An address that the engine does not know is a fault while that lasts.
     for (address, faults) in [(Some(""), 1), (Some(""), 1), (Some("192.0.2.8"), 0)] {
-        let asked = world.event(event("c1", Action::Network));
-        world.inspected(&asked.inspect[0], in_lan(address));
+        let requested = world.event(event("c1", EventAction::Network));
+        world.inspected(&requested.inspect[0], in_lan(address));
         assert_eq!(world.inventory.faults().len(), faults, "{address:?}");
     }
 }
 
 /// The owner of a container's rows.
-fn source(config: &Config, id: &Id, name: &Arc<str>) -> Source {
-    Kind::Container.source(Arc::clone(&config.member), Arc::clone(id), Arc::clone(name))
+fn source(config: &DockerConfig, id: &ContainerId, name: &Arc<str>) -> RecordSource {
+    WorkloadKind::Container.source(Arc::clone(&config.member), Arc::clone(id), Arc::clone(name))
 }

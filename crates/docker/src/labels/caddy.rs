@@ -8,12 +8,12 @@ use std::borrow::Cow;
 use portolan_text::words;
 
 use super::problems::MAX_LABEL_TEXT;
-use crate::model::Facts;
 use crate::model::Labels;
+use crate::model::NamingInputs;
 
 /// The hosts in one label.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Hosts<'a> {
+pub(super) struct CaddyLabelHosts<'a> {
     /// The label.
     pub(super) key: &'a str,
     /// The hosts, without scheme, port and path.
@@ -24,7 +24,7 @@ pub(super) struct Hosts<'a> {
 
 /// What a label is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Kind {
+enum CaddyLabelKind {
     /// The addresses of a site.
     Site,
     /// The hosts of a matcher.
@@ -34,13 +34,13 @@ enum Kind {
 }
 
 /// Whether a container has a site.
-pub(super) fn is_there(labels: &Labels, prefix: &str) -> bool {
+pub(super) fn has_site(labels: &Labels, prefix: &str) -> bool {
     let mut keys = labels.keys();
-    keys.any(|key| kind(key, prefix) == Some(Kind::Site))
+    keys.any(|key| kind(key, prefix) == Some(CaddyLabelKind::Site))
 }
 
 /// The hosts of all sites whose labels begin with `prefix`, in the order of the labels.
-pub(super) fn hosts<'a>(facts: Facts<'a>, prefix: &str) -> Vec<Hosts<'a>> {
+pub(super) fn hosts<'a>(facts: NamingInputs<'a>, prefix: &str) -> Vec<CaddyLabelHosts<'a>> {
     let of_caddy = facts
         .labels
         .iter()
@@ -51,17 +51,17 @@ pub(super) fn hosts<'a>(facts: Facts<'a>, prefix: &str) -> Vec<Hosts<'a>> {
     let mut budget = MAX_LABEL_TEXT;
     let read = labels.into_iter().filter_map(|(key, text, kind)| {
         let text = match kind {
-            Kind::Site | Kind::Hosts => text,
-            Kind::Matcher => text.trim_start().strip_prefix("host")?,
+            CaddyLabelKind::Site | CaddyLabelKind::Hosts => text,
+            CaddyLabelKind::Matcher => text.trim_start().strip_prefix("host")?,
         };
-        let is_apart = kind != Kind::Matcher || text.starts_with(char::is_whitespace);
+        let is_apart = kind != CaddyLabelKind::Matcher || text.starts_with(char::is_whitespace);
         is_apart.then(|| read(key, &fill_in(text, facts, &mut budget)))
     });
     read.collect()
 }
 
 /// What the label with that key is.
-fn kind(key: &str, prefix: &str) -> Option<Kind> {
+fn kind(key: &str, prefix: &str) -> Option<CaddyLabelKind> {
     let rest = key.strip_prefix(prefix)?;
     let (number, directive) = match rest.split_once('.') {
         Some((number, directive)) => (number, Some(directive)),
@@ -72,7 +72,7 @@ fn kind(key: &str, prefix: &str) -> Option<Kind> {
         return None;
     }
     let Some(directive) = directive else {
-        return Some(Kind::Site);
+        return Some(CaddyLabelKind::Site);
     };
     // A number before a directive says where it stands.
     let plain = |text: &str| match text.split_once('_') {
@@ -82,14 +82,14 @@ fn kind(key: &str, prefix: &str) -> Option<Kind> {
     let mut parts = directive.split('.').map(plain);
     let is_matcher = parts.next()?.starts_with('@');
     match (is_matcher, parts.next().as_deref(), parts.next()) {
-        (true, None, _) => Some(Kind::Matcher),
-        (true, Some("host"), None) => Some(Kind::Hosts),
+        (true, None, _) => Some(CaddyLabelKind::Matcher),
+        (true, Some("host"), None) => Some(CaddyLabelKind::Hosts),
         _ => None,
     }
 }
 
 /// Reads the hosts in a text.
-fn read<'a>(key: &'a str, text: &str) -> Hosts<'a> {
+fn read<'a>(key: &'a str, text: &str) -> CaddyLabelHosts<'a> {
     let (mut hosts, mut unknown) = (Vec::new(), Vec::new());
     for word in words(text) {
         let word = word.trim_matches('`');
@@ -99,7 +99,7 @@ fn read<'a>(key: &'a str, text: &str) -> Hosts<'a> {
             hosts.extend(host(word).map(str::to_owned));
         }
     }
-    Hosts {
+    CaddyLabelHosts {
         key,
         hosts,
         unknown,
@@ -126,7 +126,7 @@ fn host(address: &str) -> Option<&str> {
 /// Fills in the templates that refer to the container itself: `{{index .Labels "KEY"}}`
 /// and `{{index .Names 0}}`. Others stay as they are, without the spaces in them.
 /// So do those whose value is longer than the bytes that are left in `budget`.
-fn fill_in<'a>(text: &'a str, facts: Facts<'_>, budget: &mut usize) -> Cow<'a, str> {
+fn fill_in<'a>(text: &'a str, facts: NamingInputs<'_>, budget: &mut usize) -> Cow<'a, str> {
     if !text.contains("{{") {
         return Cow::Borrowed(text);
     }
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn variables_of_caddy_are_left_out() {
+    fn caddy_placeholders_are_skipped() {
         for text in [
             "{$DOMAIN}",
             "a.{env.X}",
@@ -254,7 +254,7 @@ mod tests {
         let labels: Labels = labels
             .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
             .collect();
-        let facts = Facts {
+        let facts = NamingInputs {
             labels: &labels,
             name: "app",
             image: "",

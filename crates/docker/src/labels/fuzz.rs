@@ -6,13 +6,15 @@ use std::sync::Arc;
 
 use portolan_proto::Name;
 use portolan_table::LayerId;
-use portolan_text::{Part, Pattern, Placeholder};
+use portolan_text::{NamePattern, PatternSegment, Placeholder};
 
-use crate::details::Details;
+use crate::details::ContainerDetails;
 use crate::labels::problems::MAX_PROBLEMS;
-use crate::labels::{MAX_TARGETS, MAX_TTL, Request, Target, Wanted, has_names, read};
-use crate::model::{Facts, Labels};
-use crate::pattern::Derived;
+use crate::labels::{
+    LabelOptions, LabelRequest, LabelTarget, MAX_TARGETS, MAX_TTL, has_names, read,
+};
+use crate::model::{Labels, NamingInputs};
+use crate::pattern::DerivedNames;
 
 /// Small enough for a short input to exceed it.
 const MAX_NAMES: usize = 8;
@@ -29,13 +31,13 @@ pub fn check(input: &[u8]) -> bool {
     // Each map of labels has another order of iteration.
     assert_eq!(read_lines(&lines), request);
 
-    assert!(request.written <= request.names.len() && request.names.len() <= MAX_NAMES);
+    assert!(request.explicit_count <= request.names.len() && request.names.len() <= MAX_NAMES);
     let distinct: HashSet<&Name> = request.names.iter().collect();
     assert_eq!(distinct.len(), request.names.len());
     request.names.iter().for_each(check_name);
     check_record(request.target.as_ref(), request.ttl);
     if let Some(published) = &request.published {
-        assert!(!request.is_withheld);
+        assert!(!request.is_publish_disabled);
         assert!(published.records.len() <= MAX_NAMES && published.publishers.len() <= MAX_NAMES);
         for record in &published.records {
             check_name(&record.name);
@@ -46,47 +48,52 @@ pub fn check(input: &[u8]) -> bool {
         assert!(check.timing.timeout <= check.timing.interval);
         assert!(!check.check.canonical().contains(char::is_control));
     }
-    assert!(request.problems.shown.len() <= MAX_PROBLEMS);
-    for description in &request.problems.shown {
+    assert!(request.problems.descriptions.len() <= MAX_PROBLEMS);
+    for description in &request.problems.descriptions {
         assert!(description.len() <= MAX_DESCRIPTION, "{description}");
         assert!(!description.contains(char::is_control), "{description:?}");
     }
     !request.names.is_empty() || request.published.is_some()
 }
 
-fn read_lines(lines: &[String]) -> Request {
+fn read_lines(lines: &[String]) -> LabelRequest {
     let pairs = lines.iter().filter_map(|line| line.split_once('='));
     let labels: Labels = pairs.map(|(key, text)| (key.into(), text.into())).collect();
     let variables = serde_json::from_value(lines.into()).expect("a list of strings");
-    let details = Arc::new(Details::new("id", variables, String::new(), []));
-    let facts = Facts {
+    let details = Arc::new(ContainerDetails::new("id", variables, String::new(), []));
+    let facts = NamingInputs {
         labels: &labels,
         name: "app",
         image: "",
         details: Some(&details),
     };
-    let pattern = |placeholder| Pattern(vec![Part::Value(placeholder), Part::Text(".lan".into())]);
+    let pattern = |placeholder| {
+        NamePattern(vec![
+            PatternSegment::Value(placeholder),
+            PatternSegment::Text(".lan".into()),
+        ])
+    };
     let placeholders = [
         Placeholder::Service,
         Placeholder::Project,
         Placeholder::Number,
         Placeholder::Label("aliases".into()),
     ];
-    let derived = Derived {
+    let derived = DerivedNames {
         layer: LayerId(1),
         patterns: placeholders.map(pattern).into(),
         node: "node".into(),
     };
-    let labels_only = Wanted {
+    let labels_only = LabelOptions {
         keys: &["coredns.host.name".to_owned()],
         rules: true,
         caddy: &["caddy".to_owned()],
         max_names: MAX_NAMES,
         publishes: true,
-        ..Wanted::default()
+        ..LabelOptions::default()
     };
     if has_names(&labels, labels_only) {
-        let everything = Wanted {
+        let everything = LabelOptions {
             nginx_proxy: true,
             derived: Some(&derived),
             ..labels_only
@@ -102,19 +109,19 @@ fn check_name(name: &Name) {
     assert_eq!(Name::from_host(&name.to_string()).ok().as_ref(), Some(name));
 }
 
-fn check_record(target: Option<&Target>, ttl: Option<u32>) {
+fn check_record(target: Option<&LabelTarget>, ttl: Option<u32>) {
     assert!(ttl.is_none_or(|ttl| ttl <= MAX_TTL));
     match target {
-        Some(Target::Addresses(addresses)) => {
+        Some(LabelTarget::Addresses(addresses)) => {
             assert!((1..=MAX_TARGETS).contains(&addresses.len()));
             assert!(!addresses.iter().any(IpAddr::is_unspecified));
         }
-        Some(Target::Public(targets)) => assert!((1..=MAX_TARGETS).contains(&targets.len())),
-        Some(Target::Alias(name)) => {
+        Some(LabelTarget::Public(targets)) => assert!((1..=MAX_TARGETS).contains(&targets.len())),
+        Some(LabelTarget::Alias(name)) => {
             check_name(name);
             assert!(!name.is_wildcard());
         }
-        Some(Target::Host | Target::Own(_)) | None => {}
+        Some(LabelTarget::Host | LabelTarget::Own(_)) | None => {}
     }
 }
 

@@ -2,15 +2,15 @@
 
 use std::fmt;
 
-use crate::shown::shown;
+use crate::escape::escape_for_log;
 
 /// What was ignored in the labels of a container.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Problems {
+pub(crate) struct IgnoredValues {
     /// How many texts.
     pub(crate) count: u64,
     /// The first ones, fit for a log.
-    pub(crate) shown: Vec<String>,
+    pub(crate) descriptions: Vec<String>,
 }
 
 /// How much of a label is read, in octets.
@@ -21,32 +21,38 @@ pub(super) const MAX_PROBLEMS: usize = 3;
 
 // === impl Problems ===
 
-impl Problems {
+impl IgnoredValues {
     /// Whether all that are described are about variables, and none about a label.
-    pub(crate) fn are_of_variables(&self) -> bool {
-        self.shown.iter().all(|it| it.starts_with("VIRTUAL_HOST"))
+    pub(crate) fn are_all_variables(&self) -> bool {
+        self.descriptions
+            .iter()
+            .all(|it| it.starts_with("VIRTUAL_HOST"))
     }
 
     /// Adds a text that is ignored, and why.
     pub(super) fn add(&mut self, key: &str, text: &str, reason: impl fmt::Display) {
         self.count += 1;
-        if self.shown.len() < MAX_PROBLEMS {
-            self.shown
-                .push(format!("{} = \"{}\": {reason}", shown(key), shown(text)));
+        if self.descriptions.len() < MAX_PROBLEMS {
+            self.descriptions.push(format!(
+                "{} = \"{}\": {reason}",
+                escape_for_log(key),
+                escape_for_log(text)
+            ));
         }
     }
 
     /// Adds `count` texts that are ignored for one reason.
     pub(super) fn add_many(&mut self, key: &str, count: usize, reason: impl fmt::Display) {
         self.count += u64::try_from(count).unwrap_or(u64::MAX);
-        if self.shown.len() < MAX_PROBLEMS {
-            self.shown.push(format!("{}: {reason}", shown(key)));
+        if self.descriptions.len() < MAX_PROBLEMS {
+            self.descriptions
+                .push(format!("{}: {reason}", escape_for_log(key)));
         }
     }
 }
 
 /// The part of a label that is read: its beginning, up to a separator.
-pub(super) fn bounded<'a>(key: &str, text: &'a str, problems: &mut Problems) -> &'a str {
+pub(super) fn bounded<'a>(key: &str, text: &'a str, problems: &mut IgnoredValues) -> &'a str {
     if text.len() <= MAX_LABEL_TEXT {
         return text;
     }

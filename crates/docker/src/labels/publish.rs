@@ -8,9 +8,9 @@ use portolan_proto::Rtype;
 use portolan_text::unquoted;
 use portolan_text::words;
 
-use super::problems::Problems;
+use super::problems::IgnoredValues;
 use super::problems::bounded;
-use super::target::Target;
+use super::target::LabelTarget;
 use super::target::read_target;
 use crate::model::Labels;
 
@@ -25,11 +25,11 @@ const PREFIX: &str = "external-dns.io/";
 
 /// What other servers are told of a container.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Published {
+pub(crate) struct PublishRequest {
     /// What labels of external-dns say.
-    pub(crate) records: Vec<PublishedName>,
+    pub(crate) records: Vec<ExternalDnsName>,
     /// Whether they are told its other names as well.
-    pub(crate) has_others: bool,
+    pub(crate) includes_other_names: bool,
     /// Whether Cloudflare is to proxy them, if a label says so.
     pub(crate) proxied: Option<bool>,
     /// The publishers that this is for; none for all.
@@ -38,11 +38,11 @@ pub(crate) struct Published {
 
 /// A name that other servers are told.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct PublishedName {
+pub(crate) struct ExternalDnsName {
     /// The name.
     pub(crate) name: Name,
     /// Where it points, if not to where the container's names do.
-    pub(crate) target: Option<Target>,
+    pub(crate) target: Option<LabelTarget>,
     /// TTL in seconds, if it has one.
     pub(crate) ttl: Option<u32>,
     /// The one type that it has, if that is asked for.
@@ -50,12 +50,12 @@ pub(crate) struct PublishedName {
 }
 
 /// Whether a container asks for something to be published.
-pub(super) fn is_there(labels: &Labels) -> bool {
-    labels.contains_key(PUBLISH_LABEL) || labels.keys().any(|key| index(key).is_some())
+pub(super) fn has_publish_labels(labels: &Labels) -> bool {
+    labels.contains_key(PUBLISH_LABEL) || labels.keys().any(|key| parse_hostname_key(key).is_some())
 }
 
 /// Whether a container asks that nothing of it is published.
-pub(super) fn is_withheld(labels: &Labels) -> bool {
+pub(super) fn is_disabled(labels: &Labels) -> bool {
     labels
         .get(PUBLISH_LABEL)
         .is_some_and(|text| unquoted(text).eq_ignore_ascii_case("false"))
@@ -65,20 +65,20 @@ pub(super) fn is_withheld(labels: &Labels) -> bool {
 pub(super) fn read(
     labels: &Labels,
     max_names: usize,
-    problems: &mut Problems,
-) -> Option<Published> {
-    let mut published = Published::default();
+    problems: &mut IgnoredValues,
+) -> Option<PublishRequest> {
+    let mut published = PublishRequest::default();
     if let Some(text) = labels.get(PUBLISH_LABEL) {
         match unquoted(text).to_ascii_lowercase().as_str() {
             "false" => return None,
-            "true" => published.has_others = true,
+            "true" => published.includes_other_names = true,
             "" => problems.add(
                 PUBLISH_LABEL,
                 text,
                 "expected true, false or names of publishers",
             ),
             _ => {
-                published.has_others = true;
+                published.includes_other_names = true;
                 let text = bounded(PUBLISH_LABEL, text, problems);
                 published.publishers = words(text).take(max_names).map(Arc::from).collect();
             }
@@ -92,7 +92,7 @@ pub(super) fn read(
     }
     let indexed = labels
         .iter()
-        .filter_map(|(key, text)| Some((index(key)?, (key, text))));
+        .filter_map(|(key, text)| Some((parse_hostname_key(key)?, (key, text))));
     // Those without a number come first.
     let indexed: BTreeMap<(Option<u64>, &str), (&String, &String)> = indexed.collect();
     let mut excess = 0;
@@ -108,8 +108,8 @@ pub(super) fn read(
         let target = match target {
             None => None,
             Some((key, text)) => match read_target(key, text, problems) {
-                Some(target @ (Target::Addresses(_) | Target::Alias(_))) => Some(target),
-                Some(Target::Public(_)) => {
+                Some(target @ (LabelTarget::Addresses(_) | LabelTarget::Alias(_))) => Some(target),
+                Some(LabelTarget::Public(_)) => {
                     problems.add(
                         key,
                         text,
@@ -118,10 +118,10 @@ pub(super) fn read(
                     continue;
                 }
                 // What it would point to instead was hardly meant.
-                Some(Target::Host | Target::Own(_)) | None => continue,
+                Some(LabelTarget::Host | LabelTarget::Own(_)) | None => continue,
             },
         };
-        if !fits(rtype, target.as_ref()) {
+        if !matches_type(rtype, target.as_ref()) {
             let rtype = rtype.map_or_else(String::new, |rtype| rtype.to_string());
             problems.add(
                 key,
@@ -131,7 +131,7 @@ pub(super) fn read(
             continue;
         }
         let ttl = label("ttl").and_then(|(key, text)| {
-            let ttl = seconds(unquoted(text));
+            let ttl = parse_ttl_seconds(unquoted(text));
             if ttl.is_none() {
                 problems.add(key, text, "expected a TTL such as 300 or 5m");
             }
@@ -140,7 +140,7 @@ pub(super) fn read(
         for word in words(bounded(key, text, problems)) {
             match Name::from_host(word) {
                 Ok(_) if published.records.len() >= max_names => excess += 1,
-                Ok(name) => published.records.push(PublishedName {
+                Ok(name) => published.records.push(ExternalDnsName {
                     name,
                     target: target.clone(),
                     ttl,
@@ -154,12 +154,12 @@ pub(super) fn read(
         let reason = format!("the container exceeds its limit of {max_names} names by {excess}");
         problems.add_many("external-dns.io/hostname", excess, reason);
     }
-    let is_empty = published.records.is_empty() && !published.has_others;
+    let is_empty = published.records.is_empty() && !published.includes_other_names;
     (!is_empty).then_some(published)
 }
 
 /// The number of a label with a name, if it has one, and what stands behind such labels.
-fn index(key: &str) -> Option<(Option<u64>, &str)> {
+fn parse_hostname_key(key: &str) -> Option<(Option<u64>, &str)> {
     let suffix = key.strip_prefix(PREFIX)?.strip_prefix("hostname")?;
     if suffix.is_empty() {
         return Some((None, suffix));
@@ -171,7 +171,10 @@ fn index(key: &str) -> Option<(Option<u64>, &str)> {
 }
 
 /// Reads a type: `Some(None)` where none is asked for, nothing if it is not published.
-fn read_type(label: Option<(&String, &String)>, problems: &mut Problems) -> Option<Option<Rtype>> {
+fn read_type(
+    label: Option<(&String, &String)>,
+    problems: &mut IgnoredValues,
+) -> Option<Option<Rtype>> {
     let Some((key, text)) = label.filter(|(_, text)| !unquoted(text).is_empty()) else {
         return Some(None);
     };
@@ -184,10 +187,10 @@ fn read_type(label: Option<(&String, &String)>, problems: &mut Problems) -> Opti
 }
 
 /// Whether a target has something of a type.
-fn fits(rtype: Option<Rtype>, target: Option<&Target>) -> bool {
+fn matches_type(rtype: Option<Rtype>, target: Option<&LabelTarget>) -> bool {
     match (rtype, target) {
         (None, _) | (_, None) => true,
-        (Some(rtype), Some(Target::Addresses(addresses))) => addresses.iter().any(|address| {
+        (Some(rtype), Some(LabelTarget::Addresses(addresses))) => addresses.iter().any(|address| {
             let own = if address.is_ipv4() {
                 Rtype::A
             } else {
@@ -200,7 +203,7 @@ fn fits(rtype: Option<Rtype>, target: Option<&Target>) -> bool {
 }
 
 /// The seconds that a text says: a number, or a time such as `1h30m`. At most a day.
-fn seconds(text: &str) -> Option<u32> {
+fn parse_ttl_seconds(text: &str) -> Option<u32> {
     if let Ok(seconds) = text.parse::<u32>() {
         return Some(seconds.min(super::ttl::MAX_TTL));
     }
@@ -227,25 +230,25 @@ mod tests {
     use super::*;
 
     /// What is published of a container with these labels, one a line, and what is wrong.
-    fn published(lines: &str) -> (Option<Published>, Problems) {
+    fn published(lines: &str) -> (Option<PublishRequest>, IgnoredValues) {
         let lines = lines.lines().map(str::trim).filter(|line| !line.is_empty());
         let label = |line: &str| {
             let (key, text) = line.split_once('=').unwrap();
             let key = key.replace("e/", "external-dns.io/");
             (key, text.to_owned())
         };
-        let mut problems = Problems::default();
+        let mut problems = IgnoredValues::default();
         let read = read(&lines.map(label).collect(), 100, &mut problems);
         (read, problems)
     }
 
     /// The records as text.
-    fn shown(published: &Published) -> Vec<String> {
+    fn format_records(published: &PublishRequest) -> Vec<String> {
         let records = published.records.iter().map(|record| {
             let target = match &record.target {
                 None => "host".to_owned(),
-                Some(Target::Addresses(addresses)) => format!("{addresses:?}"),
-                Some(Target::Alias(name)) => name.to_string(),
+                Some(LabelTarget::Addresses(addresses)) => format!("{addresses:?}"),
+                Some(LabelTarget::Alias(name)) => name.to_string(),
                 Some(other) => panic!("{other:?}"),
             };
             let ttl = record.ttl.map_or_else(String::new, |ttl| format!(" {ttl}"));
@@ -255,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_read_in_the_order_of_their_numbers_whatever_is_missing() {
+    fn names_are_ordered_by_number_despite_gaps() {
         let (found, problems) = published(
             "e/hostname-10=ten.example
              e/target-10=backend.internal
@@ -270,7 +273,7 @@ mod tests {
              e/hostname-3=host.example",
         );
         assert_eq!(
-            shown(&found.unwrap()),
+            format_records(&found.unwrap()),
             [
                 "one.example. [2001:db8::1]",
                 "two.example. [192.0.2.2] 90",
@@ -279,11 +282,11 @@ mod tests {
                 "ten.example. backend.internal.",
             ]
         );
-        assert_eq!(problems, Problems::default());
+        assert_eq!(problems, IgnoredValues::default());
     }
 
     #[test]
-    fn what_cannot_be_published_is_left_out_and_told() {
+    fn invalid_values_are_skipped_and_reported() {
         for (labels, left, fragment) in [
             ("e/hostname=a.example\ne/record-type=MX", 0, "only A, AAAA"),
             (
@@ -311,20 +314,25 @@ mod tests {
                 left,
                 "{labels}"
             );
-            let shown = problems.shown.join(";");
-            assert!(shown.contains(fragment), "{labels}: {shown}");
+            let descriptions = problems.descriptions.join(";");
+            assert!(descriptions.contains(fragment), "{labels}: {descriptions}");
         }
     }
 
     #[test]
-    fn our_label_beats_those_of_external_dns() {
+    fn publish_label_overrides_external_dns_labels() {
         let names = "e/hostname=a.example\nportolan.publish=";
         assert_eq!(published(&format!("{names}false")).0, None);
         let found = published(&format!("{names}true")).0.unwrap();
-        assert!(found.has_others && found.publishers.is_empty());
+        assert!(found.includes_other_names && found.publishers.is_empty());
         let found = published(&format!("{names}inside, outside")).0.unwrap();
         assert_eq!(found.publishers, ["inside".into(), "outside".into()]);
-        assert!(found.has_others);
-        assert!(!published("e/hostname=a.example").0.unwrap().has_others);
+        assert!(found.includes_other_names);
+        assert!(
+            !published("e/hostname=a.example")
+                .0
+                .unwrap()
+                .includes_other_names
+        );
     }
 }

@@ -5,7 +5,7 @@ use portolan_text::unquoted;
 use crate::model::Labels;
 
 /// Whether there is a rule that counts.
-pub(super) fn are_there(labels: &Labels) -> bool {
+pub(super) fn has_rules(labels: &Labels) -> bool {
     !is_off(labels) && labels.keys().any(|key| is_rule(key))
 }
 
@@ -43,7 +43,7 @@ fn is_rule(key: &str) -> bool {
 /// Whether a label keeps Traefik from the container.
 fn is_off(labels: &Labels) -> bool {
     labels.iter().any(|(key, value)| {
-        key.eq_ignore_ascii_case(ENABLE_LABEL) && FALSE.contains(&unquoted(value))
+        key.eq_ignore_ascii_case(ENABLE_LABEL) && FALSE_VALUES.contains(&unquoted(value))
     })
 }
 
@@ -51,7 +51,7 @@ fn is_off(labels: &Labels) -> bool {
 const ENABLE_LABEL: &str = "traefik.enable";
 
 /// The texts that Go reads as false.
-const FALSE: [&str; 6] = ["0", "f", "F", "false", "False", "FALSE"];
+const FALSE_VALUES: [&str; 6] = ["0", "f", "F", "false", "False", "FALSE"];
 
 /// Where routers are that know names.
 const SECTIONS: [&str; 2] = ["http", "tcp"];
@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn labels_of_rules_are_told_from_others() {
+    fn rule_labels_are_recognized() {
         for (key, expected) in [
             ("traefik.http.routers.app.rule", true),
             ("traefik.tcp.routers.app.rule", true),
@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_plain_no_turns_rules_off() {
+    fn only_a_false_value_disables_rules() {
         for (key, value, expected) in [
             ("traefik.enable", "false", false),
             ("traefik.enable", " False ", false),
@@ -99,7 +99,7 @@ mod tests {
                 ),
                 (key.to_owned(), value.to_owned()),
             ]);
-            assert_eq!(are_there(&labels), expected, "{key}={value}");
+            assert_eq!(has_rules(&labels), expected, "{key}={value}");
             assert_eq!(rules(&labels).len(), usize::from(expected), "{key}={value}");
         }
     }

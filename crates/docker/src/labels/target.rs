@@ -5,18 +5,18 @@ use std::net::IpAddr;
 use portolan_proto::Name;
 use portolan_text::words;
 
-use super::misspelt;
-use super::problems::Problems;
+use super::misspelled;
+use super::problems::IgnoredValues;
 use super::problems::bounded;
-use crate::network::Networks;
+use crate::network::ContainerNetworks;
 
 /// Where names point.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Target {
+pub(crate) enum LabelTarget {
     /// Addresses of either family.
     Addresses(Vec<IpAddr>),
     /// The public address, perhaps beside others.
-    Public(Vec<portolan_target::Target>),
+    Public(Vec<portolan_target::AddressTarget>),
     /// Another name.
     Alias(Name),
     /// This host.
@@ -34,7 +34,11 @@ pub const TARGET_LABEL: &str = "portolan.target";
 pub(crate) const MAX_TARGETS: usize = 64;
 
 /// Reads where names point. Nothing usable means the common target.
-pub(super) fn read_target(key: &str, text: &str, problems: &mut Problems) -> Option<Target> {
+pub(super) fn read_target(
+    key: &str,
+    text: &str,
+    problems: &mut IgnoredValues,
+) -> Option<LabelTarget> {
     let text = bounded(key, text, problems);
     let mut addresses: Vec<IpAddr> = Vec::new();
     let mut names = Vec::new();
@@ -57,26 +61,30 @@ pub(super) fn read_target(key: &str, text: &str, problems: &mut Problems) -> Opt
         (some, _) if some.iter().any(IpAddr::is_unspecified) => {
             "0.0.0.0 and :: are not valid targets"
         }
-        (_, []) => return Some(Target::Addresses(addresses)),
+        (_, []) => return Some(LabelTarget::Addresses(addresses)),
         _ if let Ok(mut targets) = names
             .iter()
             .map(|it| it.parse())
             .collect::<Result<Vec<_>, _>>() =>
         {
-            targets.extend(addresses.into_iter().map(portolan_target::Target::Fixed));
-            return Some(Target::Public(targets));
+            targets.extend(
+                addresses
+                    .into_iter()
+                    .map(portolan_target::AddressTarget::Fixed),
+            );
+            return Some(LabelTarget::Public(targets));
         }
-        ([], ["host"]) => return Some(Target::Host),
-        ([], ["container"]) => return Some(Target::Own(Vec::new())),
+        ([], ["host"]) => return Some(LabelTarget::Host),
+        ([], ["container"]) => return Some(LabelTarget::Own(Vec::new())),
         ([], [name]) if name.starts_with("container:") => {
             let network = name.trim_start_matches("container:");
-            return Some(Target::Own(vec![network.to_owned()]));
+            return Some(LabelTarget::Own(vec![network.to_owned()]));
         }
         ([], [name]) => match read_alias(name) {
-            Ok(alias) => return Some(Target::Alias(alias)),
+            Ok(alias) => return Some(LabelTarget::Alias(alias)),
             Err(mut reason) => {
                 let word = name.split_once(':').map(|(word, _)| word);
-                if word.and_then(misspelt::meant) == Some("container") {
+                if word.and_then(misspelled::closest_keyword) == Some("container") {
                     reason.push_str(": write container:NETWORK");
                 }
                 problems.add(key, text, reason);
@@ -105,10 +113,13 @@ fn read_alias(word: &str) -> Result<Name, String> {
 }
 
 /// A container is not in the network that its label asks for.
-pub(crate) fn no_network(network: &str, networks: &Networks) -> Problems {
-    let mut problems = Problems::default();
+pub(crate) fn missing_network_problem(
+    network: &str,
+    networks: &ContainerNetworks,
+) -> IgnoredValues {
+    let mut problems = IgnoredValues::default();
     let text = format!("container:{network}");
-    let reason = format!("its networks are {}", networks.shown());
+    let reason = format!("its networks are {}", networks.names_for_log());
     problems.add(TARGET_LABEL, &text, reason);
     problems
 }

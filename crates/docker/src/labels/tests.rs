@@ -5,7 +5,7 @@ use super::problems::MAX_LABEL_TEXT;
 use super::problems::MAX_PROBLEMS;
 use super::target::MAX_TARGETS;
 use super::*;
-use crate::details::Details;
+use crate::details::ContainerDetails;
 
 #[test]
 fn names_are_split_normalized_and_kept_in_order() {
@@ -41,12 +41,12 @@ fn names_are_split_normalized_and_kept_in_order() {
     ] {
         let request = read_one(text);
         assert_eq!(texts(&request.names), expected, "{text:?}");
-        assert_eq!(request.problems, Problems::default(), "{text:?}");
+        assert_eq!(request.problems, IgnoredValues::default(), "{text:?}");
     }
 }
 
 #[test]
-fn names_nobody_can_ask_for_are_skipped_and_counted() {
+fn invalid_names_are_skipped_and_counted() {
     let long_name = format!("{0}.{0}.{0}.{1}", "a".repeat(63), "b".repeat(62));
     let long_label = format!("{}.example", "a".repeat(64));
     for bad in [
@@ -72,10 +72,10 @@ fn names_nobody_can_ask_for_are_skipped_and_counted() {
         let request = read_one(&format!("{bad},good.example"));
         assert_eq!(texts(&request.names), ["good.example."], "{bad:?}");
         assert_eq!(request.problems.count, 1, "{bad:?}");
-        let shown = &request.problems.shown[0];
+        let description = &request.problems.descriptions[0];
         assert!(
-            shown.chars().all(|c| !c.is_control()) && shown.len() < 300,
-            "{shown}"
+            description.chars().all(|c| !c.is_control()) && description.len() < 300,
+            "{description}"
         );
     }
 }
@@ -85,15 +85,15 @@ fn labels_are_read_in_the_order_configured() {
     let labels = labels([("second", "b.example a.example"), ("first", "a.example")]);
     let keys = ["first".to_owned(), "second".to_owned()];
     assert_eq!(
-        texts(&read(&labels, wanted(&keys)).names),
+        texts(&read(&labels, options(&keys)).names),
         ["a.example.", "b.example."]
     );
-    assert!(has_names(&labels, wanted(&keys)));
-    assert!(!has_names(&labels, wanted(&["third".to_owned()])));
+    assert!(has_names(&labels, options(&keys)));
+    assert!(!has_names(&labels, options(&["third".to_owned()])));
 }
 
 #[test]
-fn rules_add_names_if_they_are_wanted() {
+fn rules_add_names_when_enabled() {
     let labels = labels([
         ("names", "a.example, b.example"),
         (
@@ -107,24 +107,24 @@ fn rules_add_names_if_they_are_wanted() {
         ("traefik.tcp.routers.t.rule", "HostSNI(`*`)"),
     ]);
     let keys = keys();
-    let without = read(&labels, wanted(&keys));
+    let without = read(&labels, options(&keys));
     assert_eq!(texts(&without.names), ["a.example.", "b.example."]);
-    let with = Wanted {
+    let with = LabelOptions {
         rules: true,
-        ..wanted(&keys)
+        ..options(&keys)
     };
     let request = read(&labels, with);
     assert_eq!(
         texts(&request.names),
         ["a.example.", "b.example.", "c.example.", "z.example."]
     );
-    assert_eq!(request.problems, Problems::default());
-    assert!(has_names(&labels, Wanted { keys: &[], ..with }));
-    assert!(!has_names(&labels, wanted(&[])));
+    assert_eq!(request.problems, IgnoredValues::default());
+    assert!(has_names(&labels, LabelOptions { keys: &[], ..with }));
+    assert!(!has_names(&labels, options(&[])));
 }
 
 #[test]
-fn bad_rules_are_counted_and_cost_no_other() {
+fn invalid_rules_are_counted_and_do_not_affect_others() {
     let labels = labels([
         ("traefik.http.routers.a.rule", "Host(`a.example`"),
         (
@@ -133,19 +133,19 @@ fn bad_rules_are_counted_and_cost_no_other() {
         ),
         ("traefik.http.routers.c.rule", "HostRegexp(`.*`)"),
     ]);
-    let wanted = Wanted {
+    let options = LabelOptions {
         keys: &[],
         rules: true,
         max_names: 9,
-        ..Wanted::default()
+        ..LabelOptions::default()
     };
-    let request = read(&labels, wanted);
+    let request = read(&labels, options);
     assert_eq!(texts(&request.names), ["good.example."]);
     assert_eq!(request.problems.count, 3);
 }
 
 #[test]
-fn the_bound_of_names_counts_lists_and_rules_together() {
+fn name_limit_covers_lists_and_rules_together() {
     let labels = labels([
         ("names", "a.example"),
         (
@@ -153,13 +153,13 @@ fn the_bound_of_names_counts_lists_and_rules_together() {
             "Host(`b.example`, `c.example`, `d.example`)",
         ),
     ]);
-    let wanted = Wanted {
+    let options = LabelOptions {
         keys: &keys(),
         rules: true,
         max_names: 2,
-        ..Wanted::default()
+        ..LabelOptions::default()
     };
-    let request = read(&labels, wanted);
+    let request = read(&labels, options);
     assert_eq!(texts(&request.names), ["a.example.", "b.example."]);
     assert_eq!(request.problems.count, 2);
 }
@@ -182,7 +182,7 @@ fn targets_are_addresses_or_one_name() {
 }
 
 #[test]
-fn an_alias_that_is_nearly_a_word_of_ours_is_obeyed_and_told_of() {
+fn alias_that_resembles_a_keyword_is_used_and_reported() {
     for (text, meant) in [
         ("containers", Some("container")),
         ("Container", Some("container")),
@@ -200,8 +200,11 @@ fn an_alias_that_is_nearly_a_word_of_ours_is_obeyed_and_told_of() {
         assert_eq!(request.misspelt.map(|it| it.meant), meant, "{text}");
     }
     let request = read_with(TARGET_LABEL, "containers:lan");
-    let shown = request.problems.shown.concat();
-    assert!(shown.ends_with(": write container:NETWORK"), "{shown}");
+    let description = request.problems.descriptions.concat();
+    assert!(
+        description.ends_with(": write container:NETWORK"),
+        "{description}"
+    );
 }
 
 #[test]
@@ -223,19 +226,21 @@ fn unusable_targets_are_ignored_with_a_warning() {
 }
 
 #[test]
-fn targets_beyond_the_bound_are_counted() {
+fn targets_beyond_the_limit_are_counted() {
     let text: Vec<String> = (0..70).map(|n| format!("192.0.2.{n}")).collect();
     let request = read_with(TARGET_LABEL, &text.join(" "));
-    assert!(matches!(request.target, Some(Target::Addresses(some)) if some.len() == MAX_TARGETS));
+    assert!(
+        matches!(request.target, Some(LabelTarget::Addresses(some)) if some.len() == MAX_TARGETS)
+    );
     assert_eq!(request.problems.count, 6);
     assert_eq!(
-        request.problems.shown,
+        request.problems.descriptions,
         ["portolan.target: the container exceeds its limit of 64 targets by 6"]
     );
 }
 
 #[test]
-fn ttls_end_at_a_day() {
+fn ttl_is_limited_to_one_day() {
     for (text, expected, problems) in [
         ("0", Some(0), 0),
         (" 300 ", Some(300), 0),
@@ -258,15 +263,15 @@ fn ttls_end_at_a_day() {
 fn ten_thousand_names_are_cut_to_the_first() {
     let text: Vec<String> = (0..10_000).map(|n| format!("n{n}.x")).collect();
     let keys = keys();
-    let wanted = Wanted {
+    let options = LabelOptions {
         max_names: 100,
-        ..wanted(&keys)
+        ..options(&keys)
     };
-    let request = read(&labels([("names", &*text.join(","))]), wanted);
+    let request = read(&labels([("names", &*text.join(","))]), options);
     assert_eq!(request.names.len(), 100);
     assert_eq!(request.names[99].to_string(), "n99.x.");
     assert!(request.problems.count > 5_000);
-    assert!(request.problems.shown.len() <= MAX_PROBLEMS);
+    assert!(request.problems.descriptions.len() <= MAX_PROBLEMS);
 }
 
 #[test]
@@ -279,17 +284,17 @@ fn a_huge_label_is_read_up_to_a_separator() {
 }
 
 #[test]
-fn patterns_name_a_container_after_its_labels_do() {
+fn derived_names_come_after_label_names() {
     let derived = derived(&["x", "y"]);
     let keys = keys();
-    let with = Wanted {
+    let with = LabelOptions {
         derived: Some(&derived),
-        ..wanted(&keys)
+        ..options(&keys)
     };
     let request = read(&labels([("names", "a.example,app.x")]), with);
     assert_eq!(texts(&request.names), ["a.example.", "app.x.", "app.y."]);
-    assert_eq!(request.written, 2);
-    let few = Wanted {
+    assert_eq!(request.explicit_count, 2);
+    let few = LabelOptions {
         max_names: 2,
         ..with
     };
@@ -299,21 +304,21 @@ fn patterns_name_a_container_after_its_labels_do() {
 }
 
 #[test]
-fn a_container_can_be_kept_from_patterns_and_rules() {
+fn container_can_opt_out_of_patterns_and_rules() {
     let derived = derived(&["x"]);
     let keys = keys();
     let only = ["traefik.enable=true", "dns"].map(|text| text.parse().unwrap());
-    let with = Wanted {
+    let with = LabelOptions {
         rules: true,
         derived: Some(&derived),
-        ..wanted(&keys)
+        ..options(&keys)
     };
-    let chosen = Wanted {
+    let chosen = LabelOptions {
         only: &only,
         ..with
     };
     let rule = ("traefik.http.routers.r.rule", "Host(`r.example`)");
-    for (label, wanted, is_open) in [
+    for (label, options, is_open) in [
         (("a", "b"), with, true),
         (("portolan.names", "off"), with, false),
         (("portolan.names", "\"Off\""), with, false),
@@ -322,7 +327,7 @@ fn a_container_can_be_kept_from_patterns_and_rules() {
         (("dns", ""), chosen, true),
         (("traefik.enable", "true"), chosen, true),
     ] {
-        let request = read(&labels([("names", "a.example"), rule, label]), wanted);
+        let request = read(&labels([("names", "a.example"), rule, label]), options);
         let expected = match is_open {
             true => vec!["a.example.", "r.example.", "app.x."],
             false => vec!["a.example."],
@@ -333,12 +338,12 @@ fn a_container_can_be_kept_from_patterns_and_rules() {
 }
 
 #[test]
-fn containers_for_one_command_have_no_names_by_patterns() {
+fn one_off_containers_get_no_derived_names() {
     let derived = derived(&["x"]);
     let keys = keys();
-    let with = Wanted {
+    let with = LabelOptions {
         derived: Some(&derived),
-        ..wanted(&keys)
+        ..options(&keys)
     };
     let one_off = ("com.docker.compose.oneoff", "True");
     let request = read(&labels([("names", "a.example"), one_off]), with);
@@ -347,9 +352,9 @@ fn containers_for_one_command_have_no_names_by_patterns() {
 
 #[test]
 fn variables_of_nginx_proxy_name_a_container() {
-    let with = Wanted {
+    let with = LabelOptions {
         nginx_proxy: true,
-        ..wanted(&[])
+        ..options(&[])
     };
     for (env, expected, problems) in [
         (
@@ -372,11 +377,11 @@ fn variables_of_nginx_proxy_name_a_container() {
         (r#"["VIRTUAL_HOST=port.lan:8080", "A=secret"]"#, &[], 1),
     ] {
         let variables = serde_json::from_str(env).unwrap();
-        let details = Arc::new(Details {
+        let details = Arc::new(ContainerDetails {
             variables,
-            ..Details::default()
+            ..ContainerDetails::default()
         });
-        let facts = Facts {
+        let facts = NamingInputs {
             labels: &Labels::new(),
             name: "app",
             image: "",
@@ -385,42 +390,42 @@ fn variables_of_nginx_proxy_name_a_container() {
         let request = super::read(facts, with);
         assert_eq!(texts(&request.names), expected, "{env}");
         assert_eq!(request.problems.count, problems, "{env}");
-        let shown = request.problems.shown.concat();
-        assert!(!shown.contains("secret"), "{shown}");
-        assert_eq!(shown.contains("port.lan:8080"), env.contains("8080"));
-        assert!(request.problems.are_of_variables());
-        assert!(super::read(facts, wanted(&[])).names.is_empty());
+        let description = request.problems.descriptions.concat();
+        assert!(!description.contains("secret"), "{description}");
+        assert_eq!(description.contains("port.lan:8080"), env.contains("8080"));
+        assert!(request.problems.are_all_variables());
+        assert!(super::read(facts, options(&[])).names.is_empty());
     }
 }
 
 #[test]
 fn sites_of_caddy_name_a_container() {
     let prefixes = ["caddy".to_owned()];
-    let with = Wanted {
+    let with = LabelOptions {
         caddy: &prefixes,
-        ..wanted(&[])
+        ..options(&[])
     };
     let sites = labels([
         ("caddy", "a.lan {$DOMAIN} b!.lan"),
         ("caddy.tls", "internal"),
     ]);
-    assert!(has_names(&sites, with) && !has_names(&sites, wanted(&[])));
+    assert!(has_names(&sites, with) && !has_names(&sites, options(&[])));
     let request = read(&sites, with);
     assert_eq!(texts(&request.names), ["a.lan."]);
-    assert_eq!((request.written, request.problems.count), (1, 2));
+    assert_eq!((request.explicit_count, request.problems.count), (1, 2));
 }
 
 /// Patterns that put the name of the container into these zones.
-fn derived(zones: &[&str]) -> Derived {
-    use portolan_text::Part;
-    use portolan_text::Pattern;
+fn derived(zones: &[&str]) -> DerivedNames {
+    use portolan_text::NamePattern;
+    use portolan_text::PatternSegment;
     use portolan_text::Placeholder;
 
     let pattern = |zone: &&str| {
-        let zone = Part::Text(format!(".{zone}"));
-        Pattern(vec![Part::Value(Placeholder::Container), zone])
+        let zone = PatternSegment::Text(format!(".{zone}"));
+        NamePattern(vec![PatternSegment::Value(Placeholder::Container), zone])
     };
-    Derived {
+    DerivedNames {
         layer: portolan_table::LayerId(1),
         patterns: zones.iter().map(pattern).collect(),
         node: "host-a".into(),
@@ -437,33 +442,33 @@ fn keys() -> [String; 1] {
     ["names".to_owned()]
 }
 
-fn wanted(keys: &[String]) -> Wanted<'_> {
-    Wanted {
+fn options(keys: &[String]) -> LabelOptions<'_> {
+    LabelOptions {
         keys,
         max_names: 1_000,
-        ..Wanted::default()
+        ..LabelOptions::default()
     }
 }
 
 /// Reads labels alone.
-fn read(labels: &Labels, wanted: Wanted<'_>) -> Request {
-    let facts = Facts {
+fn read(labels: &Labels, options: LabelOptions<'_>) -> LabelRequest {
+    let facts = NamingInputs {
         labels,
         name: "app",
         image: "",
         details: None,
     };
-    super::read(facts, wanted)
+    super::read(facts, options)
 }
 
-fn read_one(text: &str) -> Request {
-    read(&labels([("names", text)]), wanted(&keys()))
+fn read_one(text: &str) -> LabelRequest {
+    read(&labels([("names", text)]), options(&keys()))
 }
 
-fn read_with(key: &str, text: &str) -> Request {
+fn read_with(key: &str, text: &str) -> LabelRequest {
     read(
         &labels([("names", "app.example"), (key, text)]),
-        wanted(&keys()),
+        options(&keys()),
     )
 }
 
@@ -471,13 +476,13 @@ fn texts(names: &[Name]) -> Vec<String> {
     names.iter().map(Name::to_string).collect()
 }
 
-fn target_text(request: &Request) -> Option<String> {
+fn target_text(request: &LabelRequest) -> Option<String> {
     request.target.as_ref().map(|target| match target {
-        Target::Public(targets) => format!("{targets:?}"),
-        Target::Host => "this host".to_owned(),
-        Target::Own(networks) => format!("own {networks:?}"),
-        Target::Alias(name) => name.to_string(),
-        Target::Addresses(addresses) => {
+        LabelTarget::Public(targets) => format!("{targets:?}"),
+        LabelTarget::Host => "this host".to_owned(),
+        LabelTarget::Own(networks) => format!("own {networks:?}"),
+        LabelTarget::Alias(name) => name.to_string(),
+        LabelTarget::Addresses(addresses) => {
             let texts: Vec<String> = addresses.iter().map(IpAddr::to_string).collect();
             texts.join(" ")
         }

@@ -2,7 +2,7 @@
 
 use portolan_text::unquoted;
 
-use super::problems::Problems;
+use super::problems::IgnoredValues;
 
 /// Label with the TTL of a container's records, in seconds.
 pub const TTL_LABEL: &str = "portolan.ttl";
@@ -11,7 +11,7 @@ pub const TTL_LABEL: &str = "portolan.ttl";
 pub const MAX_TTL: u32 = 86_400;
 
 /// Reads a TTL. Nothing usable means the common one.
-pub(super) fn read_ttl(text: &str, problems: &mut Problems) -> Option<u32> {
+pub(super) fn read_ttl(text: &str, problems: &mut IgnoredValues) -> Option<u32> {
     match unquoted(text).parse() {
         Ok(ttl) if ttl <= MAX_TTL => Some(ttl),
         _ => {

@@ -2,7 +2,7 @@
 
 /// Why an engine cannot be used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Cause {
+pub(crate) enum OutageCause {
     NoSocket,
     /// Docker creates a directory for a mount whose source does not exist.
     NotASocket,
@@ -17,7 +17,7 @@ pub(crate) enum Cause {
     PortClosed,
     Unreachable,
     /// The engine accepts connections and does not respond.
-    Silent,
+    Unresponsive,
     Interrupted,
     Forbidden,
     ServerError,
@@ -33,7 +33,7 @@ pub(crate) enum Cause {
 
 // === impl Cause ===
 
-impl Cause {
+impl OutageCause {
     /// Returns whether an engine that restarts passes through this state.
     pub(crate) fn is_part_of_restart(self) -> bool {
         matches!(
@@ -42,7 +42,7 @@ impl Cause {
                 | Self::NotListening
                 | Self::PortClosed
                 | Self::Unreachable
-                | Self::Silent
+                | Self::Unresponsive
                 | Self::Interrupted
                 | Self::ServerError
         )
@@ -89,7 +89,7 @@ impl Cause {
                 "Check that the host name resolves, that the host is up, and that no firewall \
                  blocks the port."
             }
-            Self::Silent => {
+            Self::Unresponsive => {
                 "The engine accepts connections but does not respond. Wait if it is starting; \
                  otherwise restart it, or the proxy in front of it."
             }

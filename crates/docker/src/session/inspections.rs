@@ -6,33 +6,33 @@ use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 
-use crate::client::Client;
-use crate::error::Error;
-use crate::inventory::Ticket;
-use crate::model::Id;
-use crate::model::Inspected;
+use crate::client::EngineClient;
+use crate::error::EngineError;
+use crate::inventory::InspectionRequest;
+use crate::model::ContainerId;
+use crate::model::InspectionResult;
 
 /// The inspections of a connection, a few at a time.
-pub(super) struct Inspections {
+pub(super) struct InspectionQueue {
     /// Asks them.
-    client: Client,
+    client: EngineClient,
     /// Those under way.
-    pending: FuturesUnordered<BoxFuture<'static, Inspection>>,
+    pending: FuturesUnordered<BoxFuture<'static, CompletedInspection>>,
     /// Those that wait for their turn, one a container at most.
-    waiting: BTreeMap<Id, Ticket>,
+    waiting: BTreeMap<ContainerId, InspectionRequest>,
 }
 
 /// An inspection that is done.
-pub(super) type Inspection = (Ticket, Inspected, Option<Error>);
+pub(super) type CompletedInspection = (InspectionRequest, InspectionResult, Option<EngineError>);
 
 /// How many inspections are under way at once.
 const MAX_INSPECTIONS: usize = 8;
 
 // === impl Inspections ===
 
-impl Inspections {
+impl InspectionQueue {
     /// No inspection yet.
-    pub(super) fn new(client: Client) -> Self {
+    pub(super) fn new(client: EngineClient) -> Self {
         Self {
             client,
             pending: FuturesUnordered::new(),
@@ -41,9 +41,9 @@ impl Inspections {
     }
 
     /// Asks for more.
-    pub(super) fn add(&mut self, tickets: Vec<Ticket>) {
+    pub(super) fn add(&mut self, tickets: Vec<InspectionRequest>) {
         for ticket in tickets {
-            self.waiting.insert(Id::clone(&ticket.id), ticket);
+            self.waiting.insert(ContainerId::clone(&ticket.id), ticket);
         }
         while self.pending.len() < MAX_INSPECTIONS {
             let Some((_, ticket)) = self.waiting.pop_first() else {
@@ -63,7 +63,7 @@ impl Inspections {
     }
 
     /// The next one that is done. Cancel safe.
-    pub(super) async fn next(&mut self) -> Inspection {
+    pub(super) async fn next(&mut self) -> CompletedInspection {
         match self.pending.next().await {
             Some(done) => {
                 self.add(Vec::new());

@@ -5,44 +5,44 @@ use std::time::Instant;
 
 use futures_util::future::BoxFuture;
 
-use crate::client::Client;
+use crate::client::EngineClient;
 use crate::clock::now;
-use crate::error::Error;
-use crate::list::List;
+use crate::error::EngineError;
+use crate::list::ContainerList;
 
 /// The lists of a connection, one at a time.
-pub(super) struct Lists {
+pub(super) struct ListScheduler {
     /// Whether they have containers that have stopped.
     with_stopped: bool,
     /// The one under way.
-    pending: Option<BoxFuture<'static, Result<List, Error>>>,
+    pending: Option<BoxFuture<'static, Result<ContainerList, EngineError>>>,
     /// When to ask for the next one.
     pub(super) due: Instant,
     /// Whether the one under way is known not to be enough.
-    pub(super) again: bool,
+    pub(super) needs_another: bool,
     /// Failures in a row.
     pub(super) failures: u32,
 }
 
 /// Delay before a list that an event calls for.
-pub(super) const LIST_SOON: Duration = Duration::from_millis(100);
+pub(super) const RELIST_DELAY: Duration = Duration::from_millis(100);
 
 // === impl Lists ===
 
-impl Lists {
+impl ListScheduler {
     /// No list yet.
     pub(super) fn new(with_stopped: bool) -> Self {
         Self {
             with_stopped,
             pending: None,
             due: now(),
-            again: false,
+            needs_another: false,
             failures: 0,
         }
     }
 
     /// Asks for a list.
-    pub(super) fn begin(&mut self, client: &Client) {
+    pub(super) fn begin(&mut self, client: &EngineClient) {
         let (client, with_stopped) = (client.clone(), self.with_stopped);
         self.pending = Some(Box::pin(async move { client.list(with_stopped).await }));
     }
@@ -53,13 +53,13 @@ impl Lists {
     }
 
     /// An event calls for a list.
-    pub(super) fn soon(&mut self, now: Instant) {
-        self.again = self.pending.is_some();
-        self.due = self.due.min(now + LIST_SOON);
+    pub(super) fn schedule_soon(&mut self, now: Instant) {
+        self.needs_another = self.pending.is_some();
+        self.due = self.due.min(now + RELIST_DELAY);
     }
 
     /// The list under way. Cancel safe.
-    pub(super) async fn next(&mut self) -> Result<List, Error> {
+    pub(super) async fn next(&mut self) -> Result<ContainerList, EngineError> {
         match &mut self.pending {
             Some(pending) => {
                 let list = pending.await;

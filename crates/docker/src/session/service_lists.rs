@@ -8,52 +8,52 @@ use std::time::Instant;
 
 use futures_util::future::BoxFuture;
 
-use super::lists::LIST_SOON;
-use crate::client::Client;
+use super::lists::RELIST_DELAY;
+use crate::client::EngineClient;
 use crate::clock::sleep_until;
-use crate::error::Error;
-use crate::model::Action;
-use crate::model::Event;
+use crate::error::EngineError;
+use crate::model::ContainerEvent;
+use crate::model::EventAction;
 use crate::pattern::is_task;
-use crate::swarm::Service;
+use crate::swarm::SwarmService;
 
 /// The lists of services of a connection, one at a time.
-pub(super) struct ServiceLists {
+pub(super) struct ServiceListScheduler {
     /// The one under way.
-    pending: Option<BoxFuture<'static, Result<Vec<Service>, Error>>>,
+    pending: Option<BoxFuture<'static, Result<Vec<SwarmService>, EngineError>>>,
     /// When to ask for the next one.
     due: Instant,
     /// When something has changed last.
     changed_at: Instant,
     /// What came of the last one.
-    outcome: Option<Outcome>,
+    outcome: Option<ServiceListOutcome>,
 }
 
 /// What came of a request for services.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Outcome {
+pub(super) enum ServiceListOutcome {
     /// The engine has listed them.
     Listed,
     /// The engine is a worker, or in no swarm.
-    NoManager,
+    NotManager,
     /// A proxy does not let the request pass.
-    Barred,
+    Blocked,
     /// The engine cannot tell now, as when the swarm has no leader.
     Failed,
 }
 
 /// Shortest delay between two lists that no event calls for.
-const SHORTEST_DELAY: Duration = Duration::from_millis(500);
+const MIN_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Delay between two lists while nothing changes.
-const LONGEST_DELAY: Duration = Duration::from_secs(15);
+const MAX_POLL_INTERVAL: Duration = Duration::from_secs(15);
 
 /// Delay before an engine that is no manager is asked again.
-const WORKER_DELAY: Duration = Duration::from_mins(1);
+const WORKER_POLL_INTERVAL: Duration = Duration::from_mins(1);
 
 // === impl ServiceLists ===
 
-impl ServiceLists {
+impl ServiceListScheduler {
     /// The first list is due.
     pub(super) fn new(now: Instant) -> Self {
         Self {
@@ -65,21 +65,23 @@ impl ServiceLists {
     }
 
     /// Takes an event, which may call for a list.
-    pub(super) fn handle_event(&mut self, event: &Event, now: Instant) {
+    pub(super) fn handle_event(&mut self, event: &ContainerEvent, now: Instant) {
         let is_of_task = matches!(
             event.action,
-            Action::Start | Action::Die | Action::Health(_)
+            EventAction::Start | EventAction::Die | EventAction::Health(_)
         ) && is_task(&event.labels);
-        if event.action == Action::Swarm || is_of_task && self.outcome == Some(Outcome::Listed) {
+        if event.action == EventAction::Swarm
+            || is_of_task && self.outcome == Some(ServiceListOutcome::Listed)
+        {
             self.changed_at = now;
-            self.list_by(now + LIST_SOON);
+            self.list_by(now + RELIST_DELAY);
         }
     }
 
     /// Plans the next list. Says whether the outcome differs from the last one.
     pub(super) fn handle_outcome(
         &mut self,
-        outcome: Outcome,
+        outcome: ServiceListOutcome,
         has_changed: bool,
         now: Instant,
     ) -> bool {
@@ -88,8 +90,8 @@ impl ServiceLists {
         }
         let quiet = now.saturating_duration_since(self.changed_at);
         let delay = match outcome {
-            Outcome::NoManager => WORKER_DELAY,
-            _ => (quiet / 2).clamp(SHORTEST_DELAY, LONGEST_DELAY),
+            ServiceListOutcome::NotManager => WORKER_POLL_INTERVAL,
+            _ => (quiet / 2).clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL),
         };
         self.due = now + delay;
         self.outcome.replace(outcome) != Some(outcome)
@@ -101,7 +103,10 @@ impl ServiceLists {
     }
 
     /// Asks for the next list when it is due. Cancel safe.
-    pub(super) async fn next(&mut self, client: &Client) -> Result<Vec<Service>, Error> {
+    pub(super) async fn next(
+        &mut self,
+        client: &EngineClient,
+    ) -> Result<Vec<SwarmService>, EngineError> {
         if self.pending.is_none() {
             sleep_until(Some(self.due)).await;
         }
@@ -117,13 +122,13 @@ impl ServiceLists {
 
 // === impl Outcome ===
 
-impl Outcome {
+impl ServiceListOutcome {
     /// The outcome of a request that has this error, or none.
-    pub(super) fn of(error: Option<&Error>) -> Self {
+    pub(super) fn from_error(error: Option<&EngineError>) -> Self {
         match error {
             None => Self::Listed,
-            Some(error) if error.is_no_manager() => Self::NoManager,
-            Some(error) if error.is_barred() => Self::Barred,
+            Some(error) if error.is_not_swarm_manager() => Self::NotManager,
+            Some(error) if error.is_blocked() => Self::Blocked,
             Some(_) => Self::Failed,
         }
     }
@@ -136,16 +141,16 @@ mod tests {
 
     #[test]
     fn lists_slow_down_to_15_seconds_and_to_a_minute_on_a_worker() {
-        let mut lists = ServiceLists::new(now());
+        let mut lists = ServiceListScheduler::new(now());
         let mut delay = |outcome, has_changed| {
             let at = lists.due;
             lists.handle_outcome(outcome, has_changed, at);
             (lists.due - at).as_millis()
         };
-        let delays = [(); 12].map(|()| delay(Outcome::Listed, false));
+        let delays = [(); 12].map(|()| delay(ServiceListOutcome::Listed, false));
         assert!(delays.is_sorted());
         assert_eq!((delays[0], delays[11]), (500, 15_000));
-        assert_eq!(delay(Outcome::NoManager, false), 60_000);
-        assert_eq!(delay(Outcome::Listed, true), 500);
+        assert_eq!(delay(ServiceListOutcome::NotManager, false), 60_000);
+        assert_eq!(delay(ServiceListOutcome::Listed, true), 500);
     }
 }

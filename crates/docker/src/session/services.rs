@@ -1,37 +1,40 @@
 //! What follows from a list of services, or from its failure.
 
-use super::service_lists::Outcome;
-use super::service_lists::ServiceLists;
+use super::service_lists::ServiceListOutcome;
+use super::service_lists::ServiceListScheduler;
 use crate::clock::now;
-use crate::error::Error;
-use crate::inventory::Actions;
+use crate::error::EngineError;
+use crate::inventory::InventoryActions;
 use crate::problems::{self, PLUGIN, SWARM_FAILS};
-use crate::swarm::Service;
-use crate::watcher::End;
-use crate::watcher::Watcher;
+use crate::swarm::SwarmService;
+use crate::watcher::EngineWatcher;
+use crate::watcher::SessionEnd;
 
 // === impl Watcher ===
 
-impl Watcher {
+impl EngineWatcher {
     /// Takes a list of services, and gives what is left to do. An engine that is no manager
     /// has none; while one cannot tell, what is known stays.
     pub(super) async fn on_services(
         &mut self,
-        list: Result<Vec<Service>, Error>,
-        lists: &mut ServiceLists,
-    ) -> Result<Actions, End> {
+        list: Result<Vec<SwarmService>, EngineError>,
+        lists: &mut ServiceListScheduler,
+    ) -> Result<InventoryActions, SessionEnd> {
         let (services, error) = match list {
             Ok(services) => (services, None),
             Err(error) => (Vec::new(), Some(error)),
         };
-        let outcome = Outcome::of(error.as_ref());
-        let mut actions = Actions::default();
-        let is_known = matches!(outcome, Outcome::Listed | Outcome::NoManager);
+        let outcome = ServiceListOutcome::from_error(error.as_ref());
+        let mut actions = InventoryActions::default();
+        let is_known = matches!(
+            outcome,
+            ServiceListOutcome::Listed | ServiceListOutcome::NotManager
+        );
         if is_known {
             actions = self.inventory.handle_services(&services, now());
-            self.questions.services.send_replace(services);
+            self.explain_requests.services.send_replace(services);
         } else {
-            self.outlet.count_error();
+            self.sink.count_error();
         }
         let is_new = lists.handle_outcome(outcome, !actions.changes.is_empty(), now());
         self.report(error.as_ref(), is_new);
@@ -40,7 +43,7 @@ impl Watcher {
         }
         // Publishers remove what a complete sync lacks.
         if !is_known {
-            self.outlet.first_attempt_failed();
+            self.sink.first_attempt_failed();
         } else if std::mem::take(&mut self.awaits_services) {
             self.send_first(&mut actions).await?;
         }
@@ -48,10 +51,10 @@ impl Watcher {
     }
 
     /// Reports the outcome of a list. `is_new` says that it differs from the last one.
-    fn report(&self, error: Option<&Error>, is_new: bool) {
+    fn report(&self, error: Option<&EngineError>, is_new: bool) {
         let (plugin, endpoint) = (PLUGIN, &self.config.endpoint);
         match error {
-            Some(error) if !error.is_no_manager() => {
+            Some(error) if !error.is_not_swarm_manager() => {
                 let problem = problems::swarm_fails(endpoint, error);
                 self.reporter.raise_with(problem, |problem| {
                     tracing::warn!(

@@ -7,7 +7,7 @@ use portolan_table::LayerId;
 
 /// One `hosts` directive.
 #[derive(Clone, Debug)]
-pub struct Config {
+pub struct HostsConfig {
     /// Layer that the rows go to.
     pub layer: LayerId,
     /// Files, directories and patterns, each relative to the working directory
@@ -40,7 +40,7 @@ pub struct InlineLine {
 
 // === impl Config ===
 
-impl Config {
+impl HostsConfig {
     /// A directive without files, lines or zones, and the defaults otherwise.
     pub fn new(layer: LayerId) -> Self {
         Self {

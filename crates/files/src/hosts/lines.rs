@@ -3,31 +3,31 @@
 
 use portolan_proto::Name;
 
-use super::Config;
+use super::HostsConfig;
 use super::MAX_FILE_SIZE;
-use super::parse::Options;
+use super::parse::HostsParseOptions;
 use super::parse::parse_lines;
 use super::task::target;
 use crate::paths;
-use crate::paths::Listing;
+use crate::paths::PathListing;
 
 /// A line that has a name, or would have it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Line {
+pub struct HostsLineMatch {
     /// The file; none for the lines of the configuration itself.
     pub file: Option<String>,
     /// Number of the line in the file, or among those of the configuration. The first is 1.
     pub number: usize,
     /// What is wrong with it, if anything is.
-    pub fault: Option<String>,
+    pub error: Option<String>,
 }
 
 /// The lines of a directive that have a name, or would have it. Blocks.
-pub fn lines_with(config: &Config, name: &Name) -> Vec<Line> {
+pub fn lines_with(config: &HostsConfig, name: &Name) -> Vec<HostsLineMatch> {
     let selection = target(config).selection;
     let mut lines = Vec::new();
     for path in &config.paths {
-        let Listing::Files { found, .. } = paths::list(path, &selection) else {
+        let PathListing::Files { found, .. } = paths::list(path, &selection) else {
             continue;
         };
         for file in found {
@@ -35,24 +35,26 @@ pub fn lines_with(config: &Config, name: &Name) -> Vec<Line> {
         }
     }
     let inline = config.inline.iter().map(|line| line.text.as_bytes());
-    lines.extend(search(inline, config, name).map(|(number, fault)| Line {
-        file: None,
-        number,
-        fault,
-    }));
+    lines.extend(
+        search(inline, config, name).map(|(number, error)| HostsLineMatch {
+            file: None,
+            number,
+            error,
+        }),
+    );
     lines
 }
 
 /// The same in one file.
-fn lines_of(path: &str, config: &Config, name: &Name) -> Vec<Line> {
+fn lines_of(path: &str, config: &HostsConfig, name: &Name) -> Vec<HostsLineMatch> {
     let Ok(text) = portolan_text::file::read(path, MAX_FILE_SIZE) else {
         return Vec::new();
     };
     let lines = text.split(|&octet| octet == b'\n');
-    let found = search(lines, config, name).map(|(number, fault)| Line {
+    let found = search(lines, config, name).map(|(number, error)| HostsLineMatch {
         file: Some(path.to_owned()),
         number,
-        fault,
+        error,
     });
     found.collect()
 }
@@ -60,10 +62,10 @@ fn lines_of(path: &str, config: &Config, name: &Name) -> Vec<Line> {
 /// The numbers of lines that have a name, or would have it, and what is wrong with those.
 fn search<'l>(
     lines: impl Iterator<Item = &'l [u8]>,
-    config: &Config,
+    config: &HostsConfig,
     name: &Name,
 ) -> impl Iterator<Item = (usize, Option<String>)> {
-    let options = Options::new(&Config {
+    let options = HostsParseOptions::new(&HostsConfig {
         reverse: false,
         ..config.clone()
     });
@@ -81,12 +83,12 @@ fn search<'l>(
         if parsed.rows.iter().any(|row| row.owner == *name) {
             return Some((index + 1, None));
         }
-        let fault = parsed.bad_lines.into_iter().next()?;
+        let bad_line = parsed.bad_lines.into_iter().next()?;
         let text = String::from_utf8_lossy(line);
         let text = text.split('#').next().unwrap_or_default();
         let mut words = portolan_text::words(text);
         let has_it = words.any(|word| Name::from_host(word).is_ok_and(|it| it == *name));
-        has_it.then(|| (index + 1, Some(fault.error.to_string())))
+        has_it.then(|| (index + 1, Some(bad_line.error.to_string())))
     })
 }
 
@@ -98,25 +100,25 @@ mod tests {
     use crate::InlineLine;
 
     #[test]
-    fn lines_are_told_that_have_a_name_or_would() {
+    fn valid_and_invalid_lines_with_a_name_are_found() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("hosts");
         let text = "# app.x\n192.0.2.1 App.X b.x\n192.0.2 app.x\n192.0.2.1 myapp.x\n192.0.2 b.x";
         std::fs::write(&path, text).unwrap();
         let path = path.to_str().unwrap().to_owned();
-        let config = Config {
+        let config = HostsConfig {
             paths: vec![path.clone(), "/no/such/file".to_owned()],
             inline: vec![InlineLine {
                 text: "192.0.2.2 app.x".to_owned(),
                 position: "Corefile:3:5".to_owned(),
             }],
-            ..Config::new(LayerId(0))
+            ..HostsConfig::new(LayerId(0))
         };
         let found = lines_with(&config, &"app.x".parse().unwrap());
-        let line = |file: Option<&String>, number, fault: Option<&str>| Line {
+        let line = |file: Option<&String>, number, error: Option<&str>| HostsLineMatch {
             file: file.cloned(),
             number,
-            fault: fault.map(str::to_owned),
+            error: error.map(str::to_owned),
         };
         let expected = [
             line(Some(&path), 2, None),

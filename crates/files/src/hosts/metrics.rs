@@ -15,7 +15,7 @@ use prometheus::Registry;
 /// Metric families of all `hosts` directives. Cloning is cheap, and the clones
 /// count together.
 #[derive(Clone, Debug)]
-pub struct Families {
+pub struct HostsMetrics {
     /// Rows in effect by file.
     entries: IntGaugeVec,
     /// Lines left out by file.
@@ -32,18 +32,18 @@ pub struct Families {
 #[derive(Debug)]
 pub(crate) struct FileGauges {
     /// The families, to leave them.
-    families: Families,
+    families: HostsMetrics,
     /// Path of the file.
     path: Arc<str>,
     /// Rows in effect.
-    entries: Share,
+    entries: GaugeShare,
     /// Lines left out.
-    bad_lines: Share,
+    bad_lines: GaugeShare,
 }
 
 /// A part of the value of a gauge.
 #[derive(Debug)]
-struct Share {
+struct GaugeShare {
     /// The gauge.
     gauge: IntGauge,
     /// The part.
@@ -52,7 +52,7 @@ struct Share {
 
 // === impl Families ===
 
-impl Families {
+impl HostsMetrics {
     /// Creates the families and adds them to a registry.
     ///
     /// # Errors
@@ -94,14 +94,14 @@ impl Families {
         *holders.entry(Arc::clone(&path)).or_default() += 1;
         FileGauges {
             families: self.clone(),
-            entries: Share::of(&self.entries, &path),
-            bad_lines: Share::of(&self.bad_lines, &path),
+            entries: GaugeShare::new(&self.entries, &path),
+            bad_lines: GaugeShare::new(&self.bad_lines, &path),
             path,
         }
     }
 
     /// Takes note of the modification time of a file that was read.
-    pub(crate) fn read(&self, modified: SystemTime) {
+    pub(crate) fn record_reload(&self, modified: SystemTime) {
         if let Ok(age) = modified.duration_since(SystemTime::UNIX_EPOCH) {
             self.reloaded.set(age.as_secs_f64());
         }
@@ -139,9 +139,9 @@ impl Drop for FileGauges {
 
 // === impl Share ===
 
-impl Share {
+impl GaugeShare {
     /// A part of the gauge for a file, at zero.
-    fn of(family: &IntGaugeVec, path: &str) -> Self {
+    fn new(family: &IntGaugeVec, path: &str) -> Self {
         Self {
             gauge: family.with_label_values(&[path]),
             value: 0,
@@ -163,7 +163,7 @@ mod tests {
     #[test]
     fn directives_with_the_same_file_add_up() {
         let registry = Registry::new();
-        let families = Families::register(&registry).unwrap();
+        let families = HostsMetrics::register(&registry).unwrap();
         let mut one = families.file("/etc/hosts".into());
         let mut two = families.file("/etc/hosts".into());
         one.set(10, 1);
@@ -179,8 +179,8 @@ mod tests {
     #[test]
     fn names_can_be_registered_once() {
         let registry = Registry::new();
-        Families::register(&registry).unwrap();
-        assert!(Families::register(&registry).is_err());
+        HostsMetrics::register(&registry).unwrap();
+        assert!(HostsMetrics::register(&registry).is_err());
     }
 
     /// Values of `coredns_hosts_entries`.

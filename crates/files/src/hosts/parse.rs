@@ -15,13 +15,13 @@ use std::sync::Arc;
 use portolan_proto::HostNameError;
 use portolan_proto::Name;
 use portolan_proto::Rdata;
-use portolan_table::Row;
+use portolan_table::RecordRow;
 
-use crate::hosts::Config;
+use crate::hosts::HostsConfig;
 
 /// What to make of the lines.
 #[derive(Clone, Debug)]
-pub(crate) struct Options {
+pub(crate) struct HostsParseOptions {
     /// Names outside these are left out, unless there is none.
     zones: Arc<[Name]>,
     /// TTL of every row.
@@ -32,16 +32,16 @@ pub(crate) struct Options {
 
 /// What the lines say.
 #[derive(Debug, Default)]
-pub(crate) struct Parsed {
+pub(crate) struct ParsedHosts {
     /// Rows in the order of the lines, none twice.
-    pub(crate) rows: Vec<Row>,
+    pub(crate) rows: Vec<RecordRow>,
     /// How many lines were left out, wholly or in part.
     pub(crate) bad_count: usize,
     /// The first [`MAX_REPORTED`] of them.
     pub(crate) bad_lines: Vec<BadLine>,
     /// The first line that has a name point to 127.0.1.1 or the like, as Debian
     /// has it for the host's own: clients that ask for it find themselves.
-    pub(crate) own_line: Option<usize>,
+    pub(crate) loopback_line: Option<usize>,
 }
 
 /// A line that was left out, wholly or in part.
@@ -56,7 +56,7 @@ pub(crate) struct BadLine {
 }
 
 /// What is wrong with a line, and the word that shows it.
-type Fault<'l> = (LineError, &'l [u8]);
+type LineErrorAndWord<'l> = (LineError, &'l [u8]);
 
 /// What is wrong with a line.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -82,35 +82,38 @@ pub(crate) enum LineError {
 }
 
 /// The rows so far.
-struct Reader<'a> {
+struct HostsParser<'a> {
     /// What to make of the lines.
-    options: &'a Options,
+    options: &'a HostsParseOptions,
     /// Result so far.
-    parsed: Parsed,
+    parsed: ParsedHosts,
     /// How many names each address points to, [`MAX_NAMES_PER_POINTER`] at
     /// most.
     pointers: HashMap<IpAddr, u16>,
 }
 
 /// Reads a whole file.
-pub(crate) fn parse_file(text: &[u8], options: &Options) -> Parsed {
+pub(crate) fn parse_file(text: &[u8], options: &HostsParseOptions) -> ParsedHosts {
     parse_lines(text.split(|&octet| octet == b'\n'), options)
 }
 
 /// Reads lines one by one.
-pub(crate) fn parse_lines<'a>(lines: impl Iterator<Item = &'a [u8]>, options: &Options) -> Parsed {
-    let mut reader = Reader {
+pub(crate) fn parse_lines<'a>(
+    lines: impl Iterator<Item = &'a [u8]>,
+    options: &HostsParseOptions,
+) -> ParsedHosts {
+    let mut reader = HostsParser {
         options,
-        parsed: Parsed::default(),
+        parsed: ParsedHosts::default(),
         pointers: HashMap::new(),
     };
     for (index, line) in lines.enumerate() {
         let number = index + 1;
-        if let Err(fault) = reader.line(number, line) {
-            reader.parsed.report(number, fault);
+        if let Err(error) = reader.parse_line(number, line) {
+            reader.parsed.report(number, error);
         }
     }
-    let Reader {
+    let HostsParser {
         mut parsed,
         pointers,
         ..
@@ -123,9 +126,9 @@ pub(crate) fn parse_lines<'a>(lines: impl Iterator<Item = &'a [u8]>, options: &O
 
 // === impl Options ===
 
-impl Options {
+impl HostsParseOptions {
     /// What a directive asks for.
-    pub(crate) fn new(config: &Config) -> Self {
+    pub(crate) fn new(config: &HostsConfig) -> Self {
         Self {
             zones: config.zones.clone().into(),
             ttl: config.ttl,
@@ -141,16 +144,16 @@ impl Options {
 
 // === impl Parsed ===
 
-impl Parsed {
+impl ParsedHosts {
     /// Counts a bad line, and keeps it if it is among the first.
-    fn report(&mut self, number: usize, (error, word): Fault<'_>) {
+    fn report(&mut self, number: usize, (error, word): LineErrorAndWord<'_>) {
         self.bad_count += 1;
         if self.bad_lines.len() < MAX_REPORTED {
             let word = String::from_utf8_lossy(word);
             self.bad_lines.push(BadLine {
                 number,
                 error,
-                word: word.chars().take(MAX_SHOWN + 1).collect(),
+                word: word.chars().take(MAX_EXCERPT_CHARS + 1).collect(),
             });
         }
     }
@@ -162,8 +165,8 @@ impl BadLine {
     /// What to write instead, if it can be told.
     fn remedy(&self) -> Option<String> {
         match self.error {
-            LineError::BadAddress => address_meant(&self.word),
-            LineError::BadName(_) => name_meant(&self.word),
+            LineError::BadAddress => suggest_address(&self.word),
+            LineError::BadName(_) => suggest_name(&self.word),
             LineError::NotUtf8
             | LineError::NoName
             | LineError::TooManyNames
@@ -176,7 +179,7 @@ impl fmt::Display for BadLine {
     /// Quotes and escapes the word: it may hold anything.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (error, word) = (&self.error, &self.word);
-        if let Some((end, _)) = word.char_indices().nth(MAX_SHOWN) {
+        if let Some((end, _)) = word.char_indices().nth(MAX_EXCERPT_CHARS) {
             let beginning = word.get(..end).unwrap_or_default();
             return write!(f, "{error}: '{}...'", beginning.escape_debug());
         }
@@ -190,13 +193,18 @@ impl fmt::Display for BadLine {
 
 // === impl Reader ===
 
-impl Reader<'_> {
+impl HostsParser<'_> {
     /// Takes one line, without its line feed. After an error the good part of
     /// the line is in effect.
-    fn line<'l>(&mut self, number: usize, line: &'l [u8]) -> Result<(), Fault<'l>> {
+    fn parse_line<'l>(
+        &mut self,
+        number: usize,
+        line: &'l [u8],
+    ) -> Result<(), LineErrorAndWord<'l>> {
         let end = line.iter().position(|&octet| octet == b'#');
         let line = line.get(..end.unwrap_or(line.len())).unwrap_or(line);
-        let line = str::from_utf8(line).map_err(|_| (LineError::NotUtf8, not_text(line)))?;
+        let line =
+            str::from_utf8(line).map_err(|_| (LineError::NotUtf8, first_non_utf8_word(line)))?;
         let mut fields = portolan_text::words(line);
         let Some(first) = fields.next() else {
             return Ok(());
@@ -205,23 +213,23 @@ impl Reader<'_> {
         let mut names = 0;
         let mut outcome = Ok(());
         for field in fields {
-            let fault = |error| Err((error, field.as_bytes()));
+            let fail = |error| Err((error, field.as_bytes()));
             if begins_comment(field) {
-                return outcome.and_then(|()| fault(LineError::BadComment));
+                return outcome.and_then(|()| fail(LineError::BadComment));
             }
             names += 1;
             if names > MAX_NAMES_PER_LINE {
-                return fault(LineError::TooManyNames);
+                return fail(LineError::TooManyNames);
             }
             match Name::from_host(field) {
                 Ok(name) if !self.options.covers(&name) => {}
                 Ok(name) => {
-                    if is_own(address) {
-                        self.parsed.own_line.get_or_insert(number);
+                    if is_host_loopback(address) {
+                        self.parsed.loopback_line.get_or_insert(number);
                     }
-                    self.host(address, name);
+                    self.add_host(address, name);
                 }
-                Err(error) => outcome = outcome.and_then(|()| fault(LineError::BadName(error))),
+                Err(error) => outcome = outcome.and_then(|()| fail(LineError::BadName(error))),
             }
         }
         if names == 0 {
@@ -231,9 +239,9 @@ impl Reader<'_> {
     }
 
     /// Adds the rows of one name.
-    fn host(&mut self, address: IpAddr, name: Name) {
+    fn add_host(&mut self, address: IpAddr, name: Name) {
         let ttl = self.options.ttl;
-        self.parsed.rows.push(Row {
+        self.parsed.rows.push(RecordRow {
             owner: name.clone(),
             rdata: address.into(),
             ttl,
@@ -247,7 +255,7 @@ impl Reader<'_> {
         let count = self.pointers.entry(address).or_insert(0);
         if usize::from(*count) < MAX_NAMES_PER_POINTER {
             *count += 1;
-            self.parsed.rows.push(Row {
+            self.parsed.rows.push(RecordRow {
                 owner: Name::reverse(address),
                 rdata: Rdata::Ptr(name),
                 ttl,
@@ -266,7 +274,7 @@ fn parse_address(text: &str) -> Option<IpAddr> {
 }
 
 /// The first word of a line that is no text.
-fn not_text(line: &[u8]) -> &[u8] {
+fn first_non_utf8_word(line: &[u8]) -> &[u8] {
     let mut words = line.split(u8::is_ascii_whitespace);
     words
         .find(|word| str::from_utf8(word).is_err())
@@ -274,7 +282,7 @@ fn not_text(line: &[u8]) -> &[u8] {
 }
 
 /// What to write for a first word that is no address.
-fn address_meant(word: &str) -> Option<String> {
+fn suggest_address(word: &str) -> Option<String> {
     if let Ok(address) = word.parse::<SocketAddr>() {
         return Some(format!("write {} without a port", address.ip()));
     }
@@ -299,7 +307,7 @@ fn address_meant(word: &str) -> Option<String> {
 
 /// What to write for a name with a port, a path or a separator of another
 /// format.
-fn name_meant(word: &str) -> Option<String> {
+fn suggest_name(word: &str) -> Option<String> {
     let rest = word.split_once("://").map_or(word, |(_, rest)| rest);
     let name = rest.split([':', ';', '/']).next()?;
     (name != word && Name::from_host(name).is_ok()).then(|| format!("write {name}"))
@@ -314,13 +322,13 @@ fn begins_comment(field: &str) -> bool {
 
 /// Whether an address is one of a host for itself. Block lists have names point
 /// to 127.0.0.1, and mean it.
-fn is_own(address: IpAddr) -> bool {
+fn is_host_loopback(address: IpAddr) -> bool {
     address.is_loopback() && address.is_ipv4() && address != IpAddr::V4(Ipv4Addr::LOCALHOST)
 }
 
 /// Leaves out rows that stand further up already: an RRset is a set
 /// (RFC 2181 §5).
-fn drop_repeated(rows: &mut Vec<Row>) {
+fn drop_repeated(rows: &mut Vec<RecordRow>) {
     let mut order: Vec<usize> = (0..rows.len()).collect();
     order.sort_unstable_by(|&a, &b| rows[a].cmp(&rows[b]).then(a.cmp(&b)));
     let mut repeated = vec![false; rows.len()];
@@ -343,7 +351,7 @@ pub const MAX_NAMES_PER_LINE: usize = 1024;
 pub const MAX_NAMES_PER_POINTER: usize = 1024;
 
 /// Characters of a bad word that are shown.
-const MAX_SHOWN: usize = 80;
+const MAX_EXCERPT_CHARS: usize = 80;
 
 /// Bad lines that are reported one by one.
 pub(crate) const MAX_REPORTED: usize = 10;

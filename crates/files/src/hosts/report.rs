@@ -1,41 +1,41 @@
 //! Reports the lines of hosts files that are ignored or doubtful.
 
-use portolan_problems::{Problem, Reporter};
+use portolan_problems::{Problem, ProblemReporter};
 use tracing::warn;
 
-use super::parse::Parsed;
+use super::parse::ParsedHosts;
 use crate::problems::{BAD_HOSTS_LINES, DOUBTFUL_FILE, with_restart};
-use crate::target::Target;
+use crate::target::MonitorConfig;
 
 /// Raises or clears the problems of one file. `place` turns the number of a line into `FILE:LINE`.
 pub(super) fn lines(
-    reporter: &Reporter,
-    target: &Target,
+    reporter: &ProblemReporter,
+    target: &MonitorConfig,
     file: &str,
-    parsed: &Parsed,
-    place: impl Fn(usize) -> String,
+    parsed: &ParsedHosts,
+    position: impl Fn(usize) -> String,
 ) {
-    match parsed.own_line {
-        Some(number) => raise_loopback(reporter, target, file, &place(number)),
+    match parsed.loopback_line {
+        Some(number) => raise_loopback(reporter, target, file, &position(number)),
         None => drop(reporter.clear(DOUBTFUL_FILE, file)),
     }
     let Some(first) = parsed.bad_lines.first() else {
         reporter.clear(BAD_HOSTS_LINES, file);
         return;
     };
-    let (plugin, first_place) = (target.plugin, place(first.number));
+    let (plugin, first_position) = (target.plugin, position(first.number));
     let (title, others) = match parsed.bad_count {
         1 => (
-            format!("{first_place} is ignored, wholly or in part."),
+            format!("{first_position} is ignored, wholly or in part."),
             String::new(),
         ),
         count => (
-            format!("{first_place} and further lines are ignored, wholly or in part."),
+            format!("{first_position} and further lines are ignored, wholly or in part."),
             format!(" This is the first of {count} such lines; the log lists more."),
         ),
     };
     let problem = Problem::new(BAD_HOSTS_LINES, file, title)
-        .with_detail(format!("{first_place}: {first}.{others}"))
+        .with_detail(format!("{first_position}: {first}.{others}"))
         .with_remedy(with_restart(
             target,
             "Correct or remove the line.".to_owned(),
@@ -45,7 +45,7 @@ pub(super) fn lines(
     reporter.raise_with(problem.clone(), |_| {});
     let (problem, hint) = (problem.kind.code, &*problem.remedy);
     for line in &parsed.bad_lines {
-        warn!(plugin, place = place(line.number), error = %line, problem, hint, "bad line left out");
+        warn!(plugin, place = position(line.number), error = %line, problem, hint, "bad line left out");
     }
     let more = parsed.bad_count - parsed.bad_lines.len();
     if more > 0 {
@@ -53,7 +53,7 @@ pub(super) fn lines(
     }
 }
 
-fn raise_loopback(reporter: &Reporter, target: &Target, file: &str, place: &str) {
+fn raise_loopback(reporter: &ProblemReporter, target: &MonitorConfig, file: &str, position: &str) {
     let plugin = target.plugin;
     let problem = Problem::new(
         DOUBTFUL_FILE,
@@ -61,14 +61,14 @@ fn raise_loopback(reporter: &Reporter, target: &Target, file: &str, place: &str)
         "A hosts line points a name to a loopback address.",
     )
     .with_detail(format!(
-        "Clients that query the name at {place} will connect to themselves."
+        "Clients that query the name at {position} will connect to themselves."
     ))
     .with_remedy("If other hosts use the name, give it an address that they can reach.")
     .with_plugin(plugin);
     reporter.raise_with(problem, |problem| {
         warn!(
             plugin,
-            place,
+            "place" = position,
             problem = problem.kind.code,
             hint = problem.remedy,
             "names point to an address that every host has for itself: clients that ask for them find themselves"

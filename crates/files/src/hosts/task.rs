@@ -3,54 +3,54 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use portolan_problems::Reporter;
-use portolan_table::Batch;
-use portolan_table::Change;
-use portolan_table::Source;
+use portolan_problems::ProblemReporter;
+use portolan_table::ChangeBatch;
+use portolan_table::RecordSource;
+use portolan_table::SourceChange;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::debug;
 use tracing::info;
 
-use crate::follow::Follower;
-use crate::follow::Look;
+use crate::follow::FileMonitor;
+use crate::follow::ScanResult;
 use crate::follow::spawn;
-use crate::hosts::Config;
-use crate::hosts::Families;
+use crate::hosts::HostsConfig;
+use crate::hosts::HostsMetrics;
 use crate::hosts::MAX_FILE_SIZE;
 use crate::hosts::MAX_FILES;
 use crate::hosts::metrics::FileGauges;
-use crate::hosts::parse::Options;
-use crate::hosts::parse::Parsed;
+use crate::hosts::parse::HostsParseOptions;
+use crate::hosts::parse::ParsedHosts;
 use crate::hosts::parse::parse_file;
 use crate::hosts::parse::parse_lines;
 use crate::hosts::report;
-use crate::outlet::Handle;
-use crate::outlet::Outlet;
-use crate::paths::Directories;
+use crate::paths::DirectoryMode;
+use crate::paths::FileSelection;
 use crate::paths::NULL_DEVICE;
-use crate::paths::Selection;
 use crate::problems;
-use crate::stopped::Stopped;
-use crate::target::Target;
+use crate::sink::BatchSink;
+use crate::sink::FileTaskHandle;
+use crate::stopped::FileTaskError;
+use crate::target::MonitorConfig;
 
 /// Keeps the rows of one `hosts` directive true to its files.
 #[derive(Debug)]
 pub struct HostsTask {
     /// What the directive asks for.
-    config: Arc<Config>,
+    config: Arc<HostsConfig>,
     /// How lines are read.
-    options: Options,
+    options: HostsParseOptions,
     /// Looks at the files.
-    follower: Follower,
+    monitor: FileMonitor,
     /// Figures of each file in effect.
     gauges: BTreeMap<Arc<str>, FileGauges>,
     /// Where all the figures go.
-    metrics: Families,
+    metrics: HostsMetrics,
     /// Where the rows go.
-    outlet: Outlet,
-    reporter: Reporter,
+    sink: BatchSink,
+    reporter: ProblemReporter,
 }
 
 // === impl HostsTask ===
@@ -66,23 +66,23 @@ impl HostsTask {
     ///
     /// Outside of a tokio runtime.
     pub fn spawn(
-        config: Config,
-        changes: mpsc::Sender<Batch>,
-        metrics: Families,
+        config: HostsConfig,
+        changes: mpsc::Sender<ChangeBatch>,
+        metrics: HostsMetrics,
         tracker: &TaskTracker,
         cancel: CancellationToken,
-    ) -> Handle {
-        let (outlet, handle) = Outlet::new(changes);
+    ) -> FileTaskHandle {
+        let (sink, handle) = BatchSink::new(changes);
         let task = Self {
-            options: Options::new(&config),
-            follower: Follower::new(target(&config)),
+            options: HostsParseOptions::new(&config),
+            monitor: FileMonitor::new(target(&config)),
             gauges: BTreeMap::new(),
             config: Arc::new(config),
             metrics,
-            outlet,
-            reporter: Reporter::new(),
+            sink,
+            reporter: ProblemReporter::new(),
         };
-        let (target, ready) = (task.follower.target(), handle.ready.clone());
+        let (target, ready) = (task.monitor.target(), handle.ready.clone());
         spawn(
             problems::supervise(target, ready, task.run()),
             tracker,
@@ -92,59 +92,60 @@ impl HostsTask {
     }
 
     /// Runs until something stops it.
-    async fn run(mut self) -> Stopped {
-        let target = self.follower.target();
+    async fn run(mut self) -> FileTaskError {
+        let target = self.monitor.target();
         loop {
-            let round = problems::while_loading(&target, problems::SLOW_RELOAD, self.round());
+            let round =
+                problems::while_loading(&target, problems::SLOW_RELOAD, self.scan_and_publish());
             if let Err(error) = round.await {
                 return error;
             }
-            self.follower.rest().await;
+            self.monitor.wait_for_change().await;
         }
     }
 
     /// Looks at the files, and sends what changed.
-    async fn round(&mut self) -> Result<(), Stopped> {
+    async fn scan_and_publish(&mut self) -> Result<(), FileTaskError> {
         let options = self.options.clone();
-        let look = self
-            .follower
-            .look(move |_, text| parse_file(text, &options))
+        let scan = self
+            .monitor
+            .scan(move |_, text| parse_file(text, &options))
             .await?;
-        self.follower.report(|_| true);
-        let changes = self.take(look);
+        self.monitor.report(|_| true);
+        let changes = self.process_scan(scan);
         self.publish(changes).await?;
-        self.follower.watch().await;
+        self.monitor.watch().await;
         Ok(())
     }
 
     /// The changes that follow from a look.
-    fn take(&mut self, look: Look<Parsed>) -> Vec<Change> {
+    fn process_scan(&mut self, scan: ScanResult<ParsedHosts>) -> Vec<SourceChange> {
         let mut changes = Vec::new();
-        for load in look.loads {
-            self.metrics.read(load.seen.stamp.modified);
+        for load in scan.loads {
+            self.metrics.record_reload(load.seen.stamp.modified);
             let path = load.path;
             if let Some(parsed) = load.parsed {
                 self.report(&path, &parsed, |number| format!("{path}:{number}"));
-                changes.push(self.change(Source::HostsFile(path), parsed));
+                changes.push(self.change(RecordSource::HostsFile(path), parsed));
             }
         }
-        for path in look.withdrawn {
+        for path in scan.withdrawn {
             info!(plugin = PLUGIN, hostsfile = %path, "hosts file is gone, entries withdrawn");
             self.gauges.remove(&path);
             self.reporter.clear(problems::BAD_HOSTS_LINES, &path);
             self.reporter.clear(problems::DOUBTFUL_FILE, &path);
-            changes.push(self.change(Source::HostsFile(path), Parsed::default()));
+            changes.push(self.change(RecordSource::HostsFile(path), ParsedHosts::default()));
         }
         changes
     }
 
     /// Sends changes, if any; the first time in any case.
-    async fn publish(&mut self, mut changes: Vec<Change>) -> Result<(), Stopped> {
-        if self.outlet.is_fresh() {
+    async fn publish(&mut self, mut changes: Vec<SourceChange>) -> Result<(), FileTaskError> {
+        if self.sink.is_fresh() {
             changes.extend(self.inline());
             info!(
                 plugin = PLUGIN,
-                files = self.follower.loaded_count(),
+                files = self.monitor.loaded_count(),
                 entries = changes
                     .iter()
                     .map(|change| change.rows.len())
@@ -152,13 +153,13 @@ impl HostsTask {
                 "hosts loaded"
             );
         }
-        self.outlet
-            .publish(changes, self.follower.has_read_all())
+        self.sink
+            .publish(changes, self.monitor.has_read_all())
             .await
     }
 
     /// The rows of the configuration itself, if it has lines.
-    fn inline(&mut self) -> Option<Change> {
+    fn inline(&mut self) -> Option<SourceChange> {
         let config = Arc::clone(&self.config);
         if config.inline.is_empty() {
             return None;
@@ -169,12 +170,12 @@ impl HostsTask {
             let line = config.inline.get(number - 1);
             line.map_or_else(String::new, |line| line.position.clone())
         });
-        Some(self.change(Source::Inline, parsed))
+        Some(self.change(RecordSource::Inline, parsed))
     }
 
     /// A change to what was parsed.
-    fn change(&self, source: Source, parsed: Parsed) -> Change {
-        Change {
+    fn change(&self, source: RecordSource, parsed: ParsedHosts) -> SourceChange {
+        SourceChange {
             layer: self.config.layer,
             source,
             rows: parsed.rows,
@@ -182,31 +183,36 @@ impl HostsTask {
     }
 
     /// Counts and logs what was parsed; `place` says where a line stands.
-    fn report(&mut self, label: &Arc<str>, parsed: &Parsed, place: impl Fn(usize) -> String) {
+    fn report(
+        &mut self,
+        label: &Arc<str>,
+        parsed: &ParsedHosts,
+        position: impl Fn(usize) -> String,
+    ) {
         let metrics = &self.metrics;
         self.gauges
             .entry(Arc::clone(label))
             .or_insert_with(|| metrics.file(Arc::clone(label)))
             .set(parsed.rows.len(), parsed.bad_count);
         // Until it is ready, one line tells of all files.
-        if self.outlet.is_fresh() || &**label == INLINE {
+        if self.sink.is_fresh() || &**label == INLINE {
             debug!(plugin = PLUGIN, hostsfile = %label, entries = parsed.rows.len(), "hosts file read");
         } else {
             info!(plugin = PLUGIN, hostsfile = %label, entries = parsed.rows.len(), "hosts file read");
         }
         report::lines(
             &self.reporter,
-            &self.follower.target(),
+            &self.monitor.target(),
             label,
             parsed,
-            place,
+            position,
         );
     }
 }
 
 /// What a directive follows.
-pub(crate) fn target(config: &Config) -> Target {
-    Target {
+pub(crate) fn target(config: &HostsConfig) -> MonitorConfig {
+    MonitorConfig {
         plugin: PLUGIN,
         kind: "hosts file",
         missing: "File does not exist",
@@ -217,17 +223,17 @@ pub(crate) fn target(config: &Config) -> Target {
             "/etc/hosts.d/hosts",
             NULL_DEVICE,
         ],
-        selection: Selection {
+        selection: FileSelection {
             extensions: &[],
             excluded: &[],
             max_files: MAX_FILES,
-            directories: Directories::Files,
+            directories: DirectoryMode::Files,
         },
         max_size: MAX_FILE_SIZE,
         size_remedy: "Split it into smaller files, and name them or their directory in 'hosts'.",
         reload: config.reload,
         notify: config.notify,
-        takes_parts: true,
+        accepts_partial: true,
     }
 }
 

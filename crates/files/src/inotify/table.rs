@@ -8,21 +8,21 @@ use std::time::Instant;
 use rustix::fs::inotify::ReadFlags;
 use tokio::sync::Notify;
 
-use crate::points::ANY_NAME;
+use crate::watch_paths::ANY_NAME;
 
 /// A watch descriptor with the name of a directory entry, or without one for the place itself.
-pub(super) type Key = (i32, Option<OsString>);
+pub(super) type WatchKey = (i32, Option<OsString>);
 
 /// The most files whose unfinished writes are tracked at a time.
 const MAX_WRITTEN: usize = 16_384;
 
 /// The subscribers and the unfinished writes of an inotify instance.
 #[derive(Debug, Default)]
-pub(super) struct Table {
+pub(super) struct SubscriberTable {
     /// Every subscriber of a watch is also listed under the key without a name.
-    subscribers: BTreeMap<Key, BTreeMap<u64, Arc<Notify>>>,
+    subscribers: BTreeMap<WatchKey, BTreeMap<u64, Arc<Notify>>>,
     /// The time of the first write to each file that has not been closed since.
-    written: BTreeMap<Key, Instant>,
+    written: BTreeMap<WatchKey, Instant>,
     /// Watches that have lost their last subscriber.
     unused: BTreeSet<i32>,
     /// The number of subscriptions that are adding watches.
@@ -32,7 +32,7 @@ pub(super) struct Table {
 
 // === impl Table ===
 
-impl Table {
+impl SubscriberTable {
     /// Returns the ID of a subscriber that is about to add watches.
     pub(super) fn begin_subscription(&mut self) -> u64 {
         self.in_progress += 1;
@@ -41,7 +41,7 @@ impl Table {
     }
 
     /// Registers a subscriber that has added its watches.
-    pub(super) fn end_subscription(&mut self, id: u64, keys: &[Key], wake: &Arc<Notify>) {
+    pub(super) fn end_subscription(&mut self, id: u64, keys: &[WatchKey], wake: &Arc<Notify>) {
         self.in_progress -= 1;
         for key in keys {
             let subscribers = self.subscribers.entry(key.clone()).or_default();
@@ -51,7 +51,7 @@ impl Table {
     }
 
     /// Removes a subscriber.
-    pub(super) fn unsubscribe(&mut self, id: u64, keys: &[Key]) {
+    pub(super) fn unsubscribe(&mut self, id: u64, keys: &[WatchKey]) {
         for key in keys {
             let Some(subscribers) = self.subscribers.get_mut(key) else {
                 continue;
@@ -74,12 +74,12 @@ impl Table {
     }
 
     /// Returns the time of the first write to a file that has not been closed since.
-    pub(super) fn written_since(&self, key: &Key) -> Option<Instant> {
+    pub(super) fn written_since(&self, key: &WatchKey) -> Option<Instant> {
         self.written.get(key).copied()
     }
 
     /// Handles an event.
-    pub(super) fn handle(&mut self, key: Key, event: ReadFlags, now: Instant) {
+    pub(super) fn handle(&mut self, key: WatchKey, event: ReadFlags, now: Instant) {
         if event.contains(ReadFlags::QUEUE_OVERFLOW) {
             self.written.clear();
             let all = self.subscribers.values().flat_map(BTreeMap::values);
@@ -102,7 +102,7 @@ impl Table {
         }
     }
 
-    fn wake(&self, key: &Key) {
+    fn wake(&self, key: &WatchKey) {
         let subscribers = self.subscribers.get(key).into_iter();
         for wake in subscribers.flat_map(BTreeMap::values) {
             wake.notify_one();
@@ -119,7 +119,7 @@ mod tests {
 
     #[test]
     fn a_watch_is_removed_with_its_last_subscriber_once_no_subscription_is_in_progress() {
-        let (mut table, wake, keys) = (Table::default(), Arc::default(), [(7, None)]);
+        let (mut table, wake, keys) = (SubscriberTable::default(), Arc::default(), [(7, None)]);
         let [first, second] = [(); 2].map(|()| table.begin_subscription());
         table.end_subscription(first, &keys, &wake);
         table.unsubscribe(first, &keys);
@@ -133,7 +133,7 @@ mod tests {
 
     #[test]
     fn a_write_is_unfinished_until_the_file_is_closed_or_replaced() {
-        let (key, start): (Key, _) = ((7, Some("hosts".into())), Instant::now());
+        let (key, start): (WatchKey, _) = ((7, Some("hosts".into())), Instant::now());
         for end in [
             ReadFlags::CLOSE_WRITE,
             ReadFlags::MOVED_TO,
@@ -141,7 +141,7 @@ mod tests {
             ReadFlags::IGNORED,
             ReadFlags::QUEUE_OVERFLOW,
         ] {
-            let mut table = Table::default();
+            let mut table = SubscriberTable::default();
             table.handle(key.clone(), ReadFlags::MODIFY, start);
             let later = start + Duration::from_secs(1);
             table.handle(key.clone(), ReadFlags::MODIFY, later);

@@ -9,11 +9,11 @@ use portolan_table::LayerId;
 use tokio::sync::watch;
 
 /// Environment variables by name.
-pub type Variables = BTreeMap<String, String>;
+pub type EnvVariables = BTreeMap<String, String>;
 
 /// One `traefik-externals` directive.
 #[derive(Clone, Debug)]
-pub struct Config {
+pub struct TraefikConfig {
     /// Layer that the rows go to.
     pub layer: LayerId,
     /// Directory of the files. It need not exist yet.
@@ -22,7 +22,7 @@ pub struct Config {
     /// earlier ones. They need not exist yet.
     pub env_files: Vec<String>,
     /// Variables of the process. They beat those of the files.
-    pub variables: Arc<Variables>,
+    pub variables: Arc<EnvVariables>,
     /// Where the names point: the addresses of Traefik's host, which may change.
     pub host_ips: watch::Receiver<Vec<IpAddr>>,
     /// Whether they are the public ones: then names exist before they are known.
@@ -36,7 +36,7 @@ pub struct Config {
 
 // === impl Config ===
 
-impl Config {
+impl TraefikConfig {
     /// A directive without variables, with addresses that do not change and the
     /// defaults otherwise.
     pub fn new(layer: LayerId, directory: String, host_ips: Vec<IpAddr>) -> Self {

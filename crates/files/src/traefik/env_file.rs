@@ -10,27 +10,27 @@
 
 use std::borrow::Cow;
 
-use super::config::Variables;
+use super::config::EnvVariables;
 
 /// What a file says.
 #[derive(Debug, Default)]
 pub(crate) struct EnvFile {
     /// The variables in the order of the lines.
-    assignments: Vec<Assignment>,
+    assignments: Vec<EnvAssignment>,
     /// Numbers of lines that say nothing; the first line is 1.
     pub(crate) bad_lines: Vec<usize>,
 }
 
 /// A line that sets a variable.
 #[derive(Debug)]
-struct Assignment {
+struct EnvAssignment {
     /// Its name.
     name: String,
     /// Its value, as it is written.
     value: String,
     /// Whether other variables are named in the value, which has no single
     /// quotes then.
-    refers: bool,
+    has_references: bool,
 }
 
 /// Reads a file.
@@ -55,14 +55,14 @@ impl EnvFile {
 
     /// Sets the variables among others. References are to variables of the
     /// process, which come first, or to those set so far.
-    pub(crate) fn apply(&self, variables: &mut Variables, own: &Variables) {
+    pub(crate) fn apply(&self, variables: &mut EnvVariables, own: &EnvVariables) {
         for assignment in &self.assignments {
-            let value = if assignment.refers {
+            let value = if assignment.has_references {
                 let known = |name: &str| {
                     let own = own.get(name).filter(|value| !value.is_empty());
                     own.or_else(|| variables.get(name)).map(String::as_str)
                 };
-                replace(&assignment.value, &known, 0)
+                expand(&assignment.value, &known, 0)
             } else {
                 assignment.value.clone()
             };
@@ -74,7 +74,7 @@ impl EnvFile {
 /// Reads a line: nothing if it is bad, and nothing within if it sets no
 /// variable.
 #[expect(clippy::option_option, reason = "bad and empty are different things")]
-fn read_line(line: &str) -> Option<Option<Assignment>> {
+fn read_line(line: &str) -> Option<Option<EnvAssignment>> {
     let line = line.trim();
     if line.is_empty() || line.starts_with('#') {
         return Some(None);
@@ -92,9 +92,9 @@ fn read_line(line: &str) -> Option<Option<Assignment>> {
         return None;
     }
     let value = value.trim_start();
-    Some(Some(Assignment {
+    Some(Some(EnvAssignment {
         name: name.to_owned(),
-        refers: !value.starts_with('\'') && value.contains('$'),
+        has_references: !value.starts_with('\'') && value.contains('$'),
         value: read_value(value)?,
     }))
 }
@@ -103,7 +103,7 @@ fn read_line(line: &str) -> Option<Option<Assignment>> {
 /// stays as it is, so that whoever uses the value can tell, and so does one that
 /// would make the value longer than [`MAX_VALUE`]. `depth` is how many others the
 /// value is the default of.
-fn replace<'v>(value: &'v str, known: &dyn Fn(&str) -> Option<&'v str>, depth: usize) -> String {
+fn expand<'v>(value: &'v str, known: &dyn Fn(&str) -> Option<&'v str>, depth: usize) -> String {
     let mut replaced = String::new();
     let mut rest = value;
     while let Some((before, after)) = rest.split_once('$') {
@@ -113,8 +113,8 @@ fn replace<'v>(value: &'v str, known: &dyn Fn(&str) -> Option<&'v str>, depth: u
             rest = after;
             continue;
         }
-        let (found, after) = reference(after, known, depth);
-        let found = found.filter(|found| replaced.len() + found.len() <= MAX_VALUE);
+        let (found, after) = resolve_reference(after, known, depth);
+        let found = found.filter(|found| replaced.len() + found.len() <= MAX_VALUE_BYTES);
         let written = rest.get(before.len()..rest.len() - after.len());
         replaced.push_str(found.as_deref().or(written).unwrap_or_default());
         rest = after;
@@ -123,7 +123,7 @@ fn replace<'v>(value: &'v str, known: &dyn Fn(&str) -> Option<&'v str>, depth: u
 }
 
 /// What a reference stands for, without its `$`; what follows it.
-fn reference<'v>(
+fn resolve_reference<'v>(
     text: &'v str,
     known: &dyn Fn(&str) -> Option<&'v str>,
     depth: usize,
@@ -150,7 +150,7 @@ fn reference<'v>(
     let found = match (value, default) {
         (Some(value), default) if default.is_some() || otherwise.is_empty() => Some(value.into()),
         (None, Some(default)) if depth < MAX_DEPTH => {
-            Some(replace(default, known, depth + 1).into())
+            Some(expand(default, known, depth + 1).into())
         }
         _ => None,
     };
@@ -188,11 +188,11 @@ fn is_name_part(c: char) -> bool {
 fn read_value(text: &str) -> Option<String> {
     if let Some(quoted) = text.strip_prefix('\'') {
         let (value, rest) = quoted.split_once('\'')?;
-        return is_over(rest).then(|| value.to_owned());
+        return is_line_end(rest).then(|| value.to_owned());
     }
     if let Some(quoted) = text.strip_prefix('"') {
         let (value, rest) = read_escaped(quoted)?;
-        return is_over(rest).then_some(value);
+        return is_line_end(rest).then_some(value);
     }
     // A comment is apart by white space.
     let mut before = ' ';
@@ -206,7 +206,7 @@ fn read_value(text: &str) -> Option<String> {
 }
 
 /// Whether nothing follows a quoted value.
-fn is_over(rest: &str) -> bool {
+fn is_line_end(rest: &str) -> bool {
     let rest = rest.trim_start();
     rest.is_empty() || rest.starts_with('#')
 }
@@ -233,7 +233,7 @@ fn read_escaped(text: &str) -> Option<(String, &str)> {
 }
 
 /// Octets of the longest value that references make.
-const MAX_VALUE: usize = 4096;
+const MAX_VALUE_BYTES: usize = 4096;
 
 /// How many defaults of references may be in one another.
 const MAX_DEPTH: usize = 8;
@@ -263,24 +263,24 @@ mod tests {
             ("A=$B", "A", "$B"),
         ] {
             let file = parse(line.as_bytes());
-            let expected = Variables::from([(name.to_owned(), value.to_owned())]);
+            let expected = EnvVariables::from([(name.to_owned(), value.to_owned())]);
             assert_eq!(variables(&file), expected, "{line}");
             assert_eq!(file.bad_lines, [0; 0], "{line}");
         }
     }
 
     #[test]
-    fn the_last_of_several_counts_and_comments_do_not() {
+    fn the_last_assignment_wins_and_comments_are_ignored() {
         let file = parse(b"# A=0\nA=1\n\n  # A=2\nPATH\nA=3\n");
         assert_eq!(
             variables(&file),
-            Variables::from([("A".into(), "3".into())])
+            EnvVariables::from([("A".into(), "3".into())])
         );
         assert_eq!(file.bad_lines, [0; 0]);
     }
 
     #[test]
-    fn bad_lines_are_told_and_cost_no_other() {
+    fn bad_lines_are_reported_and_do_not_affect_others() {
         let file = parse(b"A=1\nno name=1\n=1\nB='x\nC=\"x\nD=\"x\" y\n\xff=1\nno name\nE=2\n");
         assert_eq!(file.bad_lines, [2, 3, 4, 5, 6, 7, 8]);
         assert_eq!(variables(&file).into_keys().collect::<Vec<_>>(), ["A", "E"]);
@@ -288,7 +288,7 @@ mod tests {
 
     #[test]
     fn references_are_replaced_as_compose_replaces_them() {
-        let own = Variables::from([("OWN".into(), "own".into()), ("EMPTY".into(), "".into())]);
+        let own = EnvVariables::from([("OWN".into(), "own".into()), ("EMPTY".into(), "".into())]);
         for (value, expected) in [
             ("$B.$OWN", "b.own"),
             ("${B}c", "bc"),
@@ -306,7 +306,7 @@ mod tests {
             ("${B", "${B"),
         ] {
             let file = parse(format!("B=b\nA={value}\n").as_bytes());
-            let mut variables = Variables::new();
+            let mut variables = EnvVariables::new();
             file.apply(&mut variables, &own);
             assert_eq!(variables["A"], expected, "{value}");
         }
@@ -314,23 +314,23 @@ mod tests {
 
     #[test]
     fn values_that_multiply_are_bounded() {
-        let long = "b".repeat(MAX_VALUE);
+        let long = "b".repeat(MAX_VALUE_BYTES);
         for line in ["A=$A$A$A$A\n", "A=$B$A\n"] {
             let text = format!("A=aaaa\nB={long}\n{}", line.repeat(99));
             let length = variables(&parse(text.as_bytes()))["A"].len();
-            assert!(length < 2 * MAX_VALUE, "{line}: {length}");
+            assert!(length < 2 * MAX_VALUE_BYTES, "{line}: {length}");
         }
     }
 
     #[test]
-    fn a_reference_that_is_too_long_costs_nothing_else() {
-        let long = "b".repeat(MAX_VALUE);
+    fn an_overlong_reference_is_left_as_written() {
+        let long = "b".repeat(MAX_VALUE_BYTES);
         let file = parse(format!("B={long}\nA=a.$B.c\n").as_bytes());
         assert_eq!(variables(&file)["A"], "a.$B.c");
     }
 
     #[test]
-    fn braces_that_are_too_many_stay_as_they_are() {
+    fn deeply_nested_braces_are_left_as_written() {
         for braces in ["${", "${A:-"] {
             let value = braces.repeat((1 << 20) / braces.len());
             let file = parse(format!("A={value}\nB={value}{}", "}".repeat(1 << 18)).as_bytes());
@@ -340,21 +340,21 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_text_makes_it_panic(text in prop::collection::vec(any::<u8>(), 0..200)) {
+        fn arbitrary_input_does_not_panic(text in prop::collection::vec(any::<u8>(), 0..200)) {
             parse(&text);
         }
 
         #[test]
-        fn what_is_quoted_is_read_as_it_was(value in "[^'\\n\\r]*") {
+        fn single_quoted_values_are_literal(value in "[^'\\n\\r]*") {
             let file = parse(format!("A='{value}'").as_bytes());
             prop_assert_eq!(variables(&file).remove("A"), Some(value));
         }
     }
 
     /// The variables of a file alone.
-    fn variables(file: &EnvFile) -> Variables {
-        let mut variables = Variables::new();
-        file.apply(&mut variables, &Variables::new());
+    fn variables(file: &EnvFile) -> EnvVariables {
+        let mut variables = EnvVariables::new();
+        file.apply(&mut variables, &EnvVariables::new());
         variables
     }
 }

@@ -5,66 +5,66 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use portolan_problems::Problem;
-use portolan_problems::Reporter;
+use portolan_problems::ProblemReporter;
 use tracing::info;
 use tracing::warn;
 
 use super::PLUGIN;
-use super::config::Variables;
+use super::config::EnvVariables;
 use super::env_file;
 use super::env_file::EnvFile;
-use crate::follow::Follower;
+use crate::follow::FileMonitor;
 use crate::problems::BAD_ENV_LINES;
-use crate::stopped::Stopped;
-use crate::target::Target;
+use crate::stopped::FileTaskError;
+use crate::target::MonitorConfig;
 
 /// Follows the files of variables.
 #[derive(Debug)]
-pub(crate) struct Environment {
+pub(crate) struct TemplateEnvironment {
     /// Looks at the files, if there are any.
-    follower: Option<Follower>,
+    monitor: Option<FileMonitor>,
     /// What each file says.
     files: BTreeMap<Arc<str>, EnvFile>,
     /// Variables of the process.
-    own: Arc<Variables>,
+    process_env: Arc<EnvVariables>,
     /// All variables.
-    merged: Arc<Variables>,
-    reporter: Reporter,
+    merged: Arc<EnvVariables>,
+    reporter: ProblemReporter,
 }
 
 // === impl Environment ===
 
-impl Environment {
+impl TemplateEnvironment {
     /// Has not looked yet.
-    pub(crate) fn new(target: Target, own: &Arc<Variables>) -> Self {
+    pub(crate) fn new(target: MonitorConfig, own: &Arc<EnvVariables>) -> Self {
         Self {
-            follower: (!target.paths.is_empty()).then(|| Follower::new(target)),
+            monitor: (!target.paths.is_empty()).then(|| FileMonitor::new(target)),
             files: BTreeMap::new(),
-            own: Arc::clone(own),
+            process_env: Arc::clone(own),
             merged: Arc::clone(own),
-            reporter: Reporter::new(),
+            reporter: ProblemReporter::new(),
         }
     }
 
     /// The variables in effect.
-    pub(crate) fn variables(&self) -> Arc<Variables> {
+    pub(crate) fn variables(&self) -> Arc<EnvVariables> {
         Arc::clone(&self.merged)
     }
 
     /// Whether each file has been read.
     pub(crate) fn has_read_all(&self) -> bool {
-        self.follower.as_ref().is_none_or(Follower::has_read_all)
+        self.monitor.as_ref().is_none_or(FileMonitor::has_read_all)
     }
 
     /// Looks at the files; whether the variables may be others.
-    pub(crate) async fn look(&mut self) -> Result<bool, Stopped> {
-        let Some(follower) = &mut self.follower else {
+    pub(crate) async fn scan(&mut self) -> Result<bool, FileTaskError> {
+        let Some(monitor) = &mut self.monitor else {
             return Ok(false);
         };
-        let look = follower.look(|_, text| env_file::parse(text)).await?;
-        follower.report(|_| true);
+        let scan = monitor.scan(|_, text| env_file::parse(text)).await?;
+        monitor.report(|_| true);
         let mut changed = false;
-        for load in look.loads {
+        for load in scan.loads {
             let Some(file) = load.parsed else {
                 continue;
             };
@@ -73,18 +73,21 @@ impl Environment {
             self.files.insert(load.path, file);
             changed = true;
         }
-        for path in look.withdrawn {
+        for path in scan.withdrawn {
             self.reporter.clear(BAD_ENV_LINES, &path);
             changed |= self.files.remove(&path).is_some();
         }
         if changed {
-            let mut merged = Variables::new();
-            for path in follower.in_order() {
+            let mut merged = EnvVariables::new();
+            for path in monitor.in_order() {
                 if let Some(file) = self.files.get(&path) {
-                    file.apply(&mut merged, &self.own);
+                    file.apply(&mut merged, &self.process_env);
                 }
             }
-            let own = self.own.iter().filter(|(_, value)| !value.is_empty());
+            let own = self
+                .process_env
+                .iter()
+                .filter(|(_, value)| !value.is_empty());
             merged.extend(own.map(|(name, value)| (name.clone(), value.clone())));
             self.merged = Arc::new(merged);
         }
@@ -93,15 +96,15 @@ impl Environment {
 
     /// Watches what the last look depended on.
     pub(crate) async fn watch(&mut self) {
-        if let Some(follower) = &mut self.follower {
-            follower.watch().await;
+        if let Some(monitor) = &mut self.monitor {
+            monitor.watch().await;
         }
     }
 
     /// Waits until there is a reason to look.
-    pub(crate) async fn rest(&self) {
-        match &self.follower {
-            Some(follower) => follower.rest().await,
+    pub(crate) async fn wait_for_change(&self) {
+        match &self.monitor {
+            Some(monitor) => monitor.wait_for_change().await,
             None => std::future::pending().await,
         }
     }
@@ -109,7 +112,7 @@ impl Environment {
 
 /// Raises or clears the problem of a file's invalid lines. They are not quoted, because they may
 /// contain secrets.
-fn report_bad_lines(reporter: &Reporter, path: &str, file: &EnvFile) {
+fn report_bad_lines(reporter: &ProblemReporter, path: &str, file: &EnvFile) {
     let Some(line) = file.bad_lines.first() else {
         reporter.clear(BAD_ENV_LINES, path);
         return;

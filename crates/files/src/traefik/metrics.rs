@@ -10,7 +10,7 @@ use prometheus::Registry;
 /// Metric families of all `traefik-externals` directives. Cloning is cheap,
 /// and the clones count together.
 #[derive(Clone, Debug)]
-pub struct Families {
+pub struct TraefikMetrics {
     /// Names in effect.
     records: IntGauge,
     /// Routers left out.
@@ -25,9 +25,9 @@ pub struct Families {
 
 /// The part of one directive in the gauges. Dropping takes the part away.
 #[derive(Debug)]
-pub(crate) struct Share {
+pub(crate) struct TraefikGauges {
     /// The families.
-    families: Families,
+    families: TraefikMetrics,
     /// Names in effect.
     records: i64,
     /// Routers left out.
@@ -36,7 +36,7 @@ pub(crate) struct Share {
 
 // === impl Families ===
 
-impl Families {
+impl TraefikMetrics {
     /// Creates the families and adds them to a registry.
     ///
     /// # Errors
@@ -91,8 +91,8 @@ impl Families {
     }
 
     /// A part in the gauges, at zero.
-    pub(crate) fn share(&self) -> Share {
-        Share {
+    pub(crate) fn share(&self) -> TraefikGauges {
+        TraefikGauges {
             families: self.clone(),
             records: 0,
             bad_routers: 0,
@@ -102,11 +102,11 @@ impl Families {
 
 // === impl Share ===
 
-impl Share {
+impl TraefikGauges {
     /// Takes the figures in effect.
     pub(crate) fn set(&mut self, records: usize, bad_routers: usize) {
-        change(&self.families.records, &mut self.records, records);
-        change(
+        update_gauge(&self.families.records, &mut self.records, records);
+        update_gauge(
             &self.families.bad_routers,
             &mut self.bad_routers,
             bad_routers,
@@ -114,14 +114,14 @@ impl Share {
     }
 }
 
-impl Drop for Share {
+impl Drop for TraefikGauges {
     fn drop(&mut self) {
         self.set(0, 0);
     }
 }
 
 /// Changes a part of a gauge.
-fn change(gauge: &IntGauge, part: &mut i64, value: usize) {
+fn update_gauge(gauge: &IntGauge, part: &mut i64, value: usize) {
     let value = i64::try_from(value).unwrap_or(i64::MAX);
     gauge.add(value - *part);
     *part = value;

@@ -3,25 +3,25 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use portolan_problems::{Problem, Reporter};
+use portolan_problems::{Problem, ProblemReporter};
 use tracing::warn;
 
 use super::MAX_NAMES;
 use super::PLUGIN;
-use super::routers::{FileError, Parsed, RouterError};
+use super::routers::{ParsedRouters, RouterError, TraefikFileError};
 use crate::problems::{BAD_TRAEFIK_FILE, BAD_TRAEFIK_ROUTERS, DOUBTFUL_FILE, FILE_TOO_LARGE};
 
 /// The problems of the content of all files.
 #[derive(Debug, Default)]
-pub(super) struct Report {
-    reporter: Reporter,
-    logged: BTreeMap<Arc<str>, Logged>,
+pub(super) struct TraefikReporter {
+    reporter: ProblemReporter,
+    logged: BTreeMap<Arc<str>, LoggedWarnings>,
 }
 
 /// What has been logged about a file. One problem covers all its routers, but the log has a line
 /// for each cause.
 #[derive(Debug, Default)]
-struct Logged {
+struct LoggedWarnings {
     /// The variables that are missing.
     missing: BTreeSet<String>,
     /// The routers that are ignored for each variable and function.
@@ -33,9 +33,9 @@ struct Logged {
 
 // === impl Report ===
 
-impl Report {
+impl TraefikReporter {
     /// Reports a file that cannot be parsed.
-    pub(super) fn broken(&self, path: &str, error: &FileError, has_old_names: bool) {
+    pub(super) fn broken(&self, path: &str, error: &TraefikFileError, has_old_names: bool) {
         self.reporter.clear(BAD_TRAEFIK_ROUTERS, path);
         let problem = Problem::new(BAD_TRAEFIK_FILE, path, format!("{path} cannot be parsed."))
             .with_detail(match has_old_names {
@@ -57,7 +57,7 @@ impl Report {
     }
 
     /// Reports the routers of a parsed file whose names are not served.
-    pub(super) fn parsed(&mut self, path: &Arc<str>, parsed: &Parsed) {
+    pub(super) fn parsed(&mut self, path: &Arc<str>, parsed: &ParsedRouters) {
         self.reporter.clear(BAD_TRAEFIK_FILE, path);
         self.logged
             .entry(Arc::clone(path))
@@ -109,8 +109,8 @@ impl Report {
 
 // === impl Logged ===
 
-impl Logged {
-    fn log(&mut self, path: &str, parsed: &Parsed) {
+impl LoggedWarnings {
+    fn log(&mut self, path: &str, parsed: &ParsedRouters) {
         if parsed.has_pattern && !std::mem::replace(&mut self.has_pattern, true) {
             warn!(
                 plugin = PLUGIN,
@@ -119,12 +119,12 @@ impl Logged {
                 "HostRegexp stands for names that nobody can list: they are not published"
             );
         }
-        let before = std::mem::replace(&mut self.lacking, parsed.lacking.clone());
-        let has_others = |cause: &str| before.get(cause) != parsed.lacking.get(cause);
-        let named = |cause: &str| parsed.lacking.get(cause).map(|it| it.join(", "));
-        for (variable, routers) in &parsed.missing {
+        let before = std::mem::replace(&mut self.lacking, parsed.skipped_routers.clone());
+        let has_others = |cause: &str| before.get(cause) != parsed.skipped_routers.get(cause);
+        let named = |cause: &str| parsed.skipped_routers.get(cause).map(|it| it.join(", "));
+        for (variable, routers) in &parsed.missing_variables {
             if !self.missing.contains(variable) || has_others(variable) {
-                let hint = variable.contains(':').then_some(HINT);
+                let hint = variable.contains(':').then_some(DEFAULT_SYNTAX_HINT);
                 warn!(
                     plugin = PLUGIN,
                     file = %path,
@@ -137,8 +137,8 @@ impl Logged {
                 );
             }
         }
-        self.missing = parsed.missing.keys().cloned().collect();
-        for (function, routers) in &parsed.unknown {
+        self.missing = parsed.missing_variables.keys().cloned().collect();
+        for (function, routers) in &parsed.unknown_functions {
             if !self.unknown.contains(function) || has_others(function) {
                 warn!(
                     plugin = PLUGIN,
@@ -150,7 +150,7 @@ impl Logged {
                 );
             }
         }
-        self.unknown = parsed.unknown.keys().cloned().collect();
+        self.unknown = parsed.unknown_functions.keys().cloned().collect();
         for bad in &parsed.bad_routers {
             warn!(
                 plugin = PLUGIN,
@@ -161,8 +161,11 @@ impl Logged {
                 "rule left out, wholly or in part"
             );
         }
-        let told_above = parsed.missing.values().chain(parsed.unknown.values());
-        let known = parsed.bad_routers.len() + told_above.sum::<usize>();
+        let already_logged = parsed
+            .missing_variables
+            .values()
+            .chain(parsed.unknown_functions.values());
+        let known = parsed.bad_routers.len() + already_logged.sum::<usize>();
         let more = parsed.bad_count.saturating_sub(known);
         if more > 0 {
             warn!(plugin = PLUGIN, file = %path, more, "further rules left out");
@@ -171,7 +174,7 @@ impl Logged {
 }
 
 /// Describes the first router of a file that is ignored, if there is one.
-fn bad_routers(path: &str, parsed: &Parsed) -> Option<Problem> {
+fn bad_routers(path: &str, parsed: &ParsedRouters) -> Option<Problem> {
     let (router, cause, remedy) = match parsed.bad_routers.first() {
         Some(bad) => (
             &bad.router,
@@ -182,9 +185,9 @@ fn bad_routers(path: &str, parsed: &Parsed) -> Option<Problem> {
             }.to_owned(),
         ),
         None => {
-            let (gap, routers) = parsed.lacking.first_key_value()?;
-            let (cause, remedy) = match (parsed.missing.contains_key(gap), gap.contains(':')) {
-                (true, true) => ("variable is not set", format!("Correct the rule: {HINT}.")),
+            let (gap, routers) = parsed.skipped_routers.first_key_value()?;
+            let (cause, remedy) = match (parsed.missing_variables.contains_key(gap), gap.contains(':')) {
+                (true, true) => ("variable is not set", format!("Correct the rule: {DEFAULT_SYNTAX_HINT}.")),
                 (true, false) => (
                     "variable is not set or is empty",
                     "Set the variable in the environment of this server or in an env_file."
@@ -212,8 +215,11 @@ fn bad_routers(path: &str, parsed: &Parsed) -> Option<Problem> {
 }
 
 /// Describes what may keep a valid file from giving all the names that Traefik routes.
-fn unknown_names(path: &str, parsed: &Parsed) -> Option<Problem> {
-    let function = parsed.unknown.iter().find(|(_, routers)| **routers == 0);
+fn unknown_names(path: &str, parsed: &ParsedRouters) -> Option<Problem> {
+    let function = parsed
+        .unknown_functions
+        .iter()
+        .find(|(_, routers)| **routers == 0);
     let detail = match function {
         Some((function, _)) => {
             format!(
@@ -239,4 +245,5 @@ fn unknown_names(path: &str, parsed: &Parsed) -> Option<Problem> {
 
 /// What to do about a variable whose name holds a default, as compose files
 /// have it: to Go it is all name.
-const HINT: &str = r#"templates have defaults apart: {{ env "NAME" | default "value" }}"#;
+const DEFAULT_SYNTAX_HINT: &str =
+    r#"templates have defaults apart: {{ env "NAME" | default "value" }}"#;

@@ -2,15 +2,15 @@
 
 use portolan_proto::Name;
 
-use super::Config;
+use super::EnvVariables;
 use super::MAX_FILE_SIZE;
-use super::Variables;
+use super::TraefikConfig;
 use super::env_file;
 use super::routers;
 
 /// The router of a file that is for a name. Blocks.
-pub fn router_with(config: &Config, path: &str, name: &Name) -> Option<String> {
-    let mut variables = Variables::new();
+pub fn router_with(config: &TraefikConfig, path: &str, name: &Name) -> Option<String> {
+    let mut variables = EnvVariables::new();
     for file in &config.env_files {
         if let Some(text) = read(file) {
             env_file::parse(&text).apply(&mut variables, &config.variables);
@@ -41,7 +41,7 @@ mod tests {
             "http:\n  routers:\n    other: {rule: Host(`b.x`)}\n    nas: {rule: Host(`a.x`)}\n";
         std::fs::write(&path, text).unwrap();
         let path = path.to_str().unwrap();
-        let config = Config::new(LayerId(0), String::new(), Vec::new());
+        let config = TraefikConfig::new(LayerId(0), String::new(), Vec::new());
         let router = |name: &str| router_with(&config, path, &name.parse().unwrap());
         assert_eq!(router("a.x").as_deref(), Some("nas"));
         assert_eq!(router("c.x"), None);

@@ -4,34 +4,34 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::collections::HashSet;
 
-use portolan_gotemplate::Gap;
-use portolan_gotemplate::Gaps;
 use portolan_gotemplate::Template;
 use portolan_gotemplate::TemplateError;
-use portolan_gotemplate::is_mark;
+use portolan_gotemplate::UnresolvedValue;
+use portolan_gotemplate::UnresolvedValues;
+use portolan_gotemplate::is_marker;
 use portolan_proto::Name;
-use portolan_traefik::BadName;
-use portolan_traefik::Rule;
+use portolan_traefik::InvalidHostName;
+use portolan_traefik::RouterRule;
 use portolan_traefik::RuleError;
-use portolan_yaml::Document;
-use portolan_yaml::TooComplex;
+use portolan_yaml::TooComplexError;
+use portolan_yaml::YamlDocument;
 use portolan_yaml::YamlError;
 
-use super::config::Variables;
+use super::config::EnvVariables;
 
 /// What the routers of a file say.
 #[derive(Debug, Default)]
-pub(crate) struct Parsed {
+pub(crate) struct ParsedRouters {
     /// The names they are for, each once, in the order of the file.
     pub(crate) names: Vec<Name>,
     /// Variables without a value, and how many routers are left out for each.
-    pub(crate) missing: BTreeMap<String, usize>,
+    pub(crate) missing_variables: BTreeMap<String, usize>,
     /// Functions of the template that are not known, and how many routers are
     /// left out for each.
-    pub(crate) unknown: BTreeMap<String, usize>,
+    pub(crate) unknown_functions: BTreeMap<String, usize>,
     /// The first [`MAX_REPORTED`] routers that are left out for each of these variables and
     /// functions.
-    pub(crate) lacking: BTreeMap<String, Vec<String>>,
+    pub(crate) skipped_routers: BTreeMap<String, Vec<String>>,
     /// How many routers were left out, or have a text that is no name.
     pub(crate) bad_count: usize,
     /// The first [`MAX_REPORTED`] of them, those apart that lack a value.
@@ -60,7 +60,7 @@ pub(crate) enum RouterError {
     Rule(#[from] RuleError),
     /// One of its names is none; the others count.
     #[error("bad name: {0}")]
-    Name(BadName),
+    Name(InvalidHostName),
     /// It is outside the sections that Traefik reads.
     #[error("the key {0:?} is at the top level, where Traefik does not look for routers")]
     TopLevel(String),
@@ -68,7 +68,7 @@ pub(crate) enum RouterError {
 
 /// Why a file says nothing.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum FileError {
+pub(crate) enum TraefikFileError {
     /// It is no text.
     #[error("line {line}: not valid UTF-8: save the file in that encoding")]
     NotUtf8 {
@@ -92,7 +92,11 @@ pub(crate) enum FileError {
 }
 
 /// Reads a file. Its extension says what it is.
-pub(crate) fn parse(path: &str, text: &[u8], variables: &Variables) -> Result<Parsed, FileError> {
+pub(crate) fn parse(
+    path: &str,
+    text: &[u8],
+    variables: &EnvVariables,
+) -> Result<ParsedRouters, TraefikFileError> {
     parse_for(path, text, variables, None)
 }
 
@@ -100,10 +104,10 @@ pub(crate) fn parse(path: &str, text: &[u8], variables: &Variables) -> Result<Pa
 pub(crate) fn parse_for(
     path: &str,
     text: &[u8],
-    variables: &Variables,
+    variables: &EnvVariables,
     sought: Option<&Name>,
-) -> Result<Parsed, FileError> {
-    let text = str::from_utf8(text).map_err(|error| FileError::NotUtf8 {
+) -> Result<ParsedRouters, TraefikFileError> {
+    let text = str::from_utf8(text).map_err(|error| TraefikFileError::NotUtf8 {
         line: line_at(text, error.valid_up_to()),
     })?;
     // Traefik gives its templates no data but this.
@@ -111,16 +115,16 @@ pub(crate) fn parse_for(
     let env = |name: &str| variables.get(name).cloned();
     let rendered = Template::parse(text)?.render(&data, &env)?;
     let text = without_lone_gaps(&rendered.text);
-    let mut reader = Reader {
-        parsed: Parsed::default(),
+    let mut reader = RouterCollector {
+        parsed: ParsedRouters::default(),
         gaps: &rendered.gaps,
         seen: HashSet::new(),
         rules: HashSet::new(),
         sought,
     };
     for gap in rendered.gaps.iter() {
-        if let Gap::Unknown(function) = gap {
-            reader.parsed.unknown.insert(short(function), 0);
+        if let UnresolvedValue::Unknown(function) = gap {
+            reader.parsed.unknown_functions.insert(excerpt(function), 0);
         }
     }
     let extension = path.rsplit_once('.').map_or("", |(_, extension)| extension);
@@ -133,11 +137,11 @@ pub(crate) fn parse_for(
 }
 
 /// The routers so far.
-struct Reader<'g> {
+struct RouterCollector<'g> {
     /// Result so far.
-    parsed: Parsed,
+    parsed: ParsedRouters,
     /// What the text lacks.
-    gaps: &'g Gaps,
+    gaps: &'g UnresolvedValues,
     /// The names so far.
     seen: HashSet<Name>,
     /// The rules so far.
@@ -148,33 +152,37 @@ struct Reader<'g> {
 
 // === impl Reader ===
 
-impl Reader<'_> {
+impl RouterCollector<'_> {
     /// Takes a router.
     fn router(&mut self, router: &str, rule: &str) {
         self.rules.insert(rule.to_owned());
         if let Some(gap) = self.gaps.first_in(rule) {
             let routers = match gap {
-                Gap::Unset(variable) => self.parsed.missing.entry(short(variable)),
-                Gap::Unknown(function) => self.parsed.unknown.entry(short(function)),
+                UnresolvedValue::Unset(variable) => {
+                    self.parsed.missing_variables.entry(excerpt(variable))
+                }
+                UnresolvedValue::Unknown(function) => {
+                    self.parsed.unknown_functions.entry(excerpt(function))
+                }
             };
             let named = self
                 .parsed
-                .lacking
+                .skipped_routers
                 .entry(routers.key().clone())
                 .or_default();
             if named.len() < MAX_REPORTED {
-                named.push(short(router));
+                named.push(excerpt(router));
             }
             *routers.or_default() += 1;
             self.parsed.bad_count += 1;
             return;
         }
-        match Rule::parse(rule) {
+        match RouterRule::parse(rule) {
             Ok(rule) => {
                 self.parsed.has_pattern |= rule.has_pattern;
                 for name in rule.names {
                     if self.sought == Some(&name) {
-                        self.parsed.found.get_or_insert_with(|| short(router));
+                        self.parsed.found.get_or_insert_with(|| excerpt(router));
                     }
                     if self.seen.insert(name.clone()) {
                         self.parsed.names.push(name);
@@ -191,7 +199,7 @@ impl Reader<'_> {
     /// Reports a router that is at or below the top-level `key`, unless it serves as a YAML anchor.
     fn misplaced(&mut self, key: &str, router: &str, rule: &str) {
         if !key.starts_with("x-") && !key.starts_with('.') && !self.rules.contains(rule) {
-            self.report(router, RouterError::TopLevel(short(key)));
+            self.report(router, RouterError::TopLevel(excerpt(key)));
         }
     }
 
@@ -199,14 +207,17 @@ impl Reader<'_> {
     fn report(&mut self, router: &str, error: RouterError) {
         self.parsed.bad_count += 1;
         if self.parsed.bad_routers.len() < MAX_REPORTED {
-            let router = short(router);
+            let router = excerpt(router);
             self.parsed.bad_routers.push(BadRouter { router, error });
         }
     }
 }
 
 /// Takes the routers of a YAML document.
-fn read_yaml(document: &Document<'_>, reader: &mut Reader<'_>) -> Result<(), TooComplex> {
+fn read_yaml(
+    document: &YamlDocument<'_>,
+    reader: &mut RouterCollector<'_>,
+) -> Result<(), TooComplexError> {
     let Some(root) = document.root() else {
         return Ok(());
     };
@@ -241,19 +252,19 @@ fn read_yaml(document: &Document<'_>, reader: &mut Reader<'_>) -> Result<(), Too
 }
 
 /// Takes the routers of a TOML text.
-fn read_toml(text: &str, reader: &mut Reader<'_>) -> Result<(), FileError> {
+fn read_toml(text: &str, reader: &mut RouterCollector<'_>) -> Result<(), TraefikFileError> {
     let root: toml::Table = text.parse().map_err(|error: toml::de::Error| {
         let start = error.span().map_or(0, |span| span.start);
         let line = line_at(text.as_bytes(), start);
         let odd = text.lines().nth(line.saturating_sub(1));
-        let odd = odd.and_then(portolan_text::oddity);
+        let odd = odd.and_then(portolan_text::paste_error_hint);
         let odd = odd.map_or_else(String::new, |odd| format!(" ({odd})"));
         let message = format!("{}{odd}", error.message());
-        FileError::Toml { line, message }
+        TraefikFileError::Toml { line, message }
     })?;
     for section in SECTIONS {
-        let section = member(&root, section).and_then(toml::Value::as_table);
-        let routers = section.and_then(|section| member(section, "routers")?.as_table());
+        let section = get_ignore_case(&root, section).and_then(toml::Value::as_table);
+        let routers = section.and_then(|section| get_ignore_case(section, "routers")?.as_table());
         for (name, router) in routers.into_iter().flatten() {
             if let Some(rule) = toml_rule(router) {
                 reader.router(name, rule);
@@ -275,7 +286,7 @@ fn read_toml(text: &str, reader: &mut Reader<'_>) -> Result<(), FileError> {
 }
 
 fn toml_rule(router: &toml::Value) -> Option<&str> {
-    member(router.as_table()?, "rule")?.as_str()
+    get_ignore_case(router.as_table()?, "rule")?.as_str()
 }
 
 /// Returns whether a key is `routers`, or a dotted form such as `http.routers`.
@@ -285,7 +296,7 @@ fn is_routers_key(key: &str) -> bool {
 }
 
 /// The value of a key, whatever its case: Traefik has it so.
-fn member<'t>(table: &'t toml::Table, key: &str) -> Option<&'t toml::Value> {
+fn get_ignore_case<'t>(table: &'t toml::Table, key: &str) -> Option<&'t toml::Value> {
     table
         .iter()
         .find(|(name, _)| name.eq_ignore_ascii_case(key))
@@ -295,10 +306,10 @@ fn member<'t>(table: &'t toml::Table, key: &str) -> Option<&'t toml::Value> {
 /// A text without the lines that hold nothing but gaps: such as a block that is
 /// left out because its condition is not known. The text around them counts.
 fn without_lone_gaps(text: &str) -> Cow<'_, str> {
-    if !text.contains(is_mark) {
+    if !text.contains(is_marker) {
         return text.into();
     }
-    let is_lone = |line: &str| line.chars().all(|c| c.is_whitespace() || is_mark(c));
+    let is_lone = |line: &str| line.chars().all(|c| c.is_whitespace() || is_marker(c));
     let lines = text.split_inclusive('\n');
     lines
         .map(|line| if is_lone(line) { "\n" } else { line })
@@ -315,8 +326,8 @@ fn line_at(text: &[u8], octet: usize) -> usize {
 }
 
 /// The beginning of a text.
-fn short(text: &str) -> String {
-    text.chars().take(MAX_SHOWN).collect()
+fn excerpt(text: &str) -> String {
+    text.chars().take(MAX_EXCERPT_CHARS).collect()
 }
 
 /// Where routers are that know names.
@@ -326,7 +337,7 @@ const SECTIONS: [&str; 2] = ["http", "tcp"];
 pub(crate) const MAX_REPORTED: usize = 10;
 
 /// Characters of a text that are shown.
-const MAX_SHOWN: usize = 48;
+const MAX_EXCERPT_CHARS: usize = 48;
 
 #[cfg(test)]
 mod tests;

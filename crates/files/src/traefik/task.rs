@@ -8,62 +8,62 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use portolan_proto::Name;
-use portolan_table::Batch;
-use portolan_table::Change;
-use portolan_table::Row;
-use portolan_table::Source;
+use portolan_table::ChangeBatch;
+use portolan_table::RecordRow;
+use portolan_table::RecordSource;
+use portolan_table::SourceChange;
 use tokio::sync::mpsc;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::info;
 
-use super::Config;
 use super::EXCLUDED;
 use super::EXTENSIONS;
-use super::Families;
 use super::MAX_FILE_SIZE;
 use super::MAX_FILES;
 use super::PLUGIN;
-use super::environment::Environment;
-use super::ledger::Ledger;
-use super::metrics::Share;
-use super::report::Report;
+use super::TraefikConfig;
+use super::TraefikMetrics;
+use super::environment::TemplateEnvironment;
+use super::metrics::TraefikGauges;
+use super::name_index::NameIndex;
+use super::report::TraefikReporter;
 use super::routers;
-use super::routers::FileError;
-use super::routers::Parsed;
-use crate::follow::Follower;
-use crate::follow::Look;
+use super::routers::ParsedRouters;
+use super::routers::TraefikFileError;
+use crate::follow::FileMonitor;
+use crate::follow::ScanResult;
 use crate::follow::spawn;
-use crate::outlet::Handle;
-use crate::outlet::Outlet;
-use crate::paths::Directories;
-use crate::paths::Selection;
+use crate::paths::DirectoryMode;
+use crate::paths::FileSelection;
 use crate::problems;
-use crate::stopped::Stopped;
-use crate::target::Target;
+use crate::sink::BatchSink;
+use crate::sink::FileTaskHandle;
+use crate::stopped::FileTaskError;
+use crate::target::MonitorConfig;
 
 /// Keeps the rows of one `traefik-externals` directive true to its files.
 #[derive(Debug)]
 pub struct TraefikTask {
     /// What the directive asks for.
-    config: Config,
+    config: TraefikConfig,
     /// Looks at the directory.
-    follower: Follower,
+    monitor: FileMonitor,
     /// The variables of templates.
-    environment: Environment,
+    environment: TemplateEnvironment,
     /// The addresses that the rows in effect have.
     host_ips: Vec<IpAddr>,
     /// The names in effect.
-    ledger: Ledger,
+    names: NameIndex,
     /// The problems of the content of the files.
-    report: Report,
+    report: TraefikReporter,
     /// The part in the gauges.
-    share: Share,
+    gauges: TraefikGauges,
     /// Where the figures go.
-    metrics: Families,
+    metrics: TraefikMetrics,
     /// Where the rows go.
-    outlet: Outlet,
+    sink: BatchSink,
 }
 
 // === impl TraefikTask ===
@@ -79,26 +79,26 @@ impl TraefikTask {
     ///
     /// Outside of a tokio runtime.
     pub fn spawn(
-        config: Config,
-        changes: mpsc::Sender<Batch>,
-        metrics: Families,
+        config: TraefikConfig,
+        changes: mpsc::Sender<ChangeBatch>,
+        metrics: TraefikMetrics,
         tracker: &TaskTracker,
         cancel: CancellationToken,
-    ) -> Handle {
-        let (outlet, handle) = Outlet::new(changes);
+    ) -> FileTaskHandle {
+        let (sink, handle) = BatchSink::new(changes);
         let host_ips = config.host_ips.borrow().clone();
         let task = Self {
             host_ips,
-            follower: Follower::new(directory(&config)),
-            environment: Environment::new(env_files(&config), &config.variables),
-            ledger: Ledger::default(),
-            report: Report::default(),
-            share: metrics.share(),
+            monitor: FileMonitor::new(directory(&config)),
+            environment: TemplateEnvironment::new(env_files(&config), &config.variables),
+            names: NameIndex::default(),
+            report: TraefikReporter::default(),
+            gauges: metrics.share(),
             config,
             metrics,
-            outlet,
+            sink,
         };
-        let (target, ready) = (task.follower.target(), handle.ready.clone());
+        let (target, ready) = (task.monitor.target(), handle.ready.clone());
         spawn(
             problems::supervise(target, ready, task.run()),
             tracker,
@@ -108,21 +108,22 @@ impl TraefikTask {
     }
 
     /// Runs until something stops it.
-    async fn run(mut self) -> Stopped {
-        let target = self.follower.target();
+    async fn run(mut self) -> FileTaskError {
+        let target = self.monitor.target();
         loop {
-            let round = problems::while_loading(&target, problems::SLOW_RELOAD, self.round());
+            let round =
+                problems::while_loading(&target, problems::SLOW_RELOAD, self.scan_and_publish());
             if let Err(error) = round.await {
                 return error;
             }
             tokio::select! {
-                () = self.follower.rest() => {}
-                () = self.environment.rest() => {}
-                () = moved(&mut self.config.host_ips) => {
+                () = self.monitor.wait_for_change() => {}
+                () = self.environment.wait_for_change() => {}
+                () = wait_for_address_change(&mut self.config.host_ips) => {
                     self.host_ips.clone_from(&self.config.host_ips.borrow());
-                    let all = self.ledger.files();
+                    let all = self.names.files();
                     let changes = all.map(|(path, names)| self.change(Arc::clone(path), names));
-                    if let Err(error) = self.outlet.publish(changes.collect(), self.has_all()).await {
+                    if let Err(error) = self.sink.publish(changes.collect(), self.has_all()).await {
                         return error;
                     }
                 }
@@ -131,61 +132,64 @@ impl TraefikTask {
     }
 
     /// Looks at the files, and sends what changed.
-    async fn round(&mut self) -> Result<(), Stopped> {
-        if self.environment.look().await? {
-            self.follower.forget();
+    async fn scan_and_publish(&mut self) -> Result<(), FileTaskError> {
+        if self.environment.scan().await? {
+            self.monitor.forget();
         }
         let variables = self.environment.variables();
-        let look = self
-            .follower
-            .look(move |path, text| routers::parse(path, text, &variables))
+        let scan = self
+            .monitor
+            .scan(move |path, text| routers::parse(path, text, &variables))
             .await?;
-        self.follower.report(|_| true);
-        let changes = self.take(look);
-        self.share
-            .set(self.ledger.name_count(), self.ledger.bad_count());
-        if self.outlet.is_fresh() {
+        self.monitor.report(|_| true);
+        let changes = self.process_scan(scan);
+        self.gauges
+            .set(self.names.name_count(), self.names.bad_count());
+        if self.sink.is_fresh() {
             info!(
                 plugin = PLUGIN,
                 directory = self.config.directory,
-                files = self.follower.loaded_count(),
-                names = self.ledger.name_count(),
+                files = self.monitor.loaded_count(),
+                names = self.names.name_count(),
                 "Traefik's files loaded"
             );
         }
-        self.outlet.publish(changes, self.has_all()).await?;
-        self.follower.watch().await;
+        self.sink.publish(changes, self.has_all()).await?;
+        self.monitor.watch().await;
         self.environment.watch().await;
         Ok(())
     }
 
     /// Whether no row is missing for want of a file, of variables or of an address.
     fn has_all(&self) -> bool {
-        self.follower.has_read_all()
+        self.monitor.has_read_all()
             && self.environment.has_read_all()
             && (!self.host_ips.is_empty()
                 || self.config.host_is_public
-                || self.ledger.name_count() == 0)
+                || self.names.name_count() == 0)
     }
 
     /// The changes that follow from a look.
-    fn take(&mut self, look: Look<Result<Parsed, FileError>>) -> Vec<Change> {
-        self.metrics.parse_errors.inc_by(look.failures);
+    fn process_scan(
+        &mut self,
+        scan: ScanResult<Result<ParsedRouters, TraefikFileError>>,
+    ) -> Vec<SourceChange> {
+        self.metrics.parse_errors.inc_by(scan.failures);
         let mut changes = Vec::new();
-        let mut is_reload = self.outlet.is_fresh();
-        for load in look.loads {
+        let mut is_reload = self.sink.is_fresh();
+        for load in scan.loads {
             if let Some(parsed) = &load.parsed {
-                self.outlet.set_broken(&load.path, parsed.is_err());
+                self.sink.set_broken(&load.path, parsed.is_err());
             }
             match load.parsed {
                 Some(Ok(parsed)) => {
                     is_reload = true;
-                    changes.extend(self.file(load.path, parsed));
+                    changes.extend(self.update_file(load.path, parsed));
                 }
                 Some(Err(error)) => {
                     self.metrics.parse_errors.inc();
                     let has_names = self
-                        .ledger
+                        .names
                         .files()
                         .any(|(path, names)| *path == load.path && !names.is_empty());
                     self.report.broken(&load.path, &error, has_names);
@@ -193,11 +197,11 @@ impl TraefikTask {
                 None => {}
             }
         }
-        for path in look.withdrawn {
+        for path in scan.withdrawn {
             is_reload = true;
             self.report.removed(&path);
-            self.outlet.set_broken(&path, false);
-            if self.ledger.remove(&path) {
+            self.sink.set_broken(&path, false);
+            if self.names.remove(&path) {
                 info!(plugin = PLUGIN, file = %path, "Traefik file is gone, names withdrawn");
                 changes.push(self.change(path, &[]));
             }
@@ -207,10 +211,10 @@ impl TraefikTask {
     }
 
     /// Takes what a file says; the change that follows, if any.
-    fn file(&mut self, path: Arc<str>, parsed: Parsed) -> Option<Change> {
+    fn update_file(&mut self, path: Arc<str>, parsed: ParsedRouters) -> Option<SourceChange> {
         self.report.parsed(&path, &parsed);
         let update = self
-            .ledger
+            .names
             .set(Arc::clone(&path), parsed.names, parsed.bad_count);
         self.report.excess_names(&path, update.left_out);
         let names = update.names?;
@@ -219,67 +223,67 @@ impl TraefikTask {
     }
 
     /// A change to a file's names.
-    fn change(&self, path: Arc<str>, names: &[Name]) -> Change {
+    fn change(&self, path: Arc<str>, names: &[Name]) -> SourceChange {
         let host_ips = &self.host_ips;
         let mut rows = Vec::with_capacity(names.len() * host_ips.len());
         if host_ips.is_empty() && self.config.host_is_public {
-            rows.extend(names.iter().cloned().map(Row::placeholder));
+            rows.extend(names.iter().cloned().map(RecordRow::placeholder));
         }
         for name in names {
-            rows.extend(host_ips.iter().map(|&address| Row {
+            rows.extend(host_ips.iter().map(|&address| RecordRow {
                 owner: name.clone(),
                 rdata: address.into(),
                 ttl: self.config.ttl,
             }));
         }
-        Change {
+        SourceChange {
             layer: self.config.layer,
-            source: Source::TraefikFile(path),
+            source: RecordSource::TraefikFile(path),
             rows,
         }
     }
 }
 
 /// Waits until names point elsewhere; for ever if they never will.
-async fn moved(host_ips: &mut watch::Receiver<Vec<IpAddr>>) {
+async fn wait_for_address_change(host_ips: &mut watch::Receiver<Vec<IpAddr>>) {
     if host_ips.changed().await.is_err() {
         std::future::pending::<()>().await;
     }
 }
 
 /// The directory of a directive.
-fn directory(config: &Config) -> Target {
-    Target {
+fn directory(config: &TraefikConfig) -> MonitorConfig {
+    MonitorConfig {
         plugin: PLUGIN,
         kind: "Traefik file",
         missing: "directory does not exist yet",
         paths: vec![config.directory.clone()],
         optional: &["/etc/traefik/external-enabled"],
-        selection: Selection {
+        selection: FileSelection {
             extensions: &EXTENSIONS,
             excluded: &EXCLUDED,
             max_files: MAX_FILES,
-            directories: Directories::Tree,
+            directories: DirectoryMode::Tree,
         },
         max_size: MAX_FILE_SIZE,
         size_remedy: "Split it into smaller files.",
         reload: Some(config.reload),
         notify: true,
-        takes_parts: true,
+        accepts_partial: true,
     }
 }
 
 /// The files of variables of a directive.
-fn env_files(config: &Config) -> Target {
-    Target {
+fn env_files(config: &TraefikConfig) -> MonitorConfig {
+    MonitorConfig {
         kind: "environment file",
         missing: "environment file does not exist yet",
         paths: config.env_files.clone(),
-        selection: Selection {
+        selection: FileSelection {
             extensions: &[],
             excluded: &[],
             max_files: MAX_FILES,
-            directories: Directories::Refused,
+            directories: DirectoryMode::Refused,
         },
         ..directory(config)
     }

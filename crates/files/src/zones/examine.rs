@@ -3,45 +3,48 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use portolan_zone::Mistake;
-use portolan_zone::Warning;
+use portolan_zone::ParseError;
+use portolan_zone::ZoneWarning;
 
 use crate::paths;
-use crate::paths::Listing;
-use crate::zones::Config;
+use crate::paths::PathListing;
+use crate::zones::ZoneFileConfig;
 use crate::zones::read::read;
 
 /// What is to be said about zone files.
 #[derive(Debug)]
-pub enum Finding {
+pub enum ZoneFileFinding {
     /// A file that is not taken.
-    Mistake(Mistake),
+    Error(ParseError),
     /// Something that is left out or changed.
-    Warning(Warning),
+    Warning(ZoneWarning),
     /// A file or a directory that cannot be read.
     Unreadable(String),
 }
 
 /// Reads all zone files of a directive.
-pub fn examine(config: &Config) -> Vec<Finding> {
+pub fn examine(config: &ZoneFileConfig) -> Vec<ZoneFileFinding> {
     let target = config.target();
     let found = match paths::list(&config.path, &target.selection) {
-        Listing::Files { found, .. } => found,
-        Listing::Missing => {
+        PathListing::Files { found, .. } => found,
+        PathListing::Missing => {
             let directory = std::env::current_dir()
                 .ok()
                 .filter(|_| !config.path.starts_with('/'));
-            let place = directory.map(|it| format!(" (looked for in {})", it.display()));
+            let location = directory.map(|it| format!(" (looked for in {})", it.display()));
             let message = format!(
                 "{}: {}{}",
                 target.missing,
                 config.path,
-                place.unwrap_or_default()
+                location.unwrap_or_default()
             );
-            return vec![Finding::Unreadable(message)];
+            return vec![ZoneFileFinding::Unreadable(message)];
         }
-        Listing::Unreadable(error) => {
-            return vec![Finding::Unreadable(format!("{}: {error}", config.path))];
+        PathListing::Unreadable(error) => {
+            return vec![ZoneFileFinding::Unreadable(format!(
+                "{}: {error}",
+                config.path
+            ))];
         }
     };
     let mut findings = Vec::new();
@@ -49,14 +52,14 @@ pub fn examine(config: &Config) -> Vec<Finding> {
         for apex in config.zones_of(&file.path) {
             let Some(reading) = read(&apex, &file.path, &BTreeMap::new()) else {
                 let message = format!("{}: it cannot be read", file.path);
-                findings.push(Finding::Unreadable(message));
+                findings.push(ZoneFileFinding::Unreadable(message));
                 continue;
             };
             match reading.result {
                 Ok((loaded, _)) => {
-                    findings.extend(loaded.warnings.into_iter().map(Finding::Warning));
+                    findings.extend(loaded.warnings.into_iter().map(ZoneFileFinding::Warning));
                 }
-                Err(mistake) => findings.push(Finding::Mistake(mistake)),
+                Err(error) => findings.push(ZoneFileFinding::Error(error)),
             }
         }
     }
@@ -65,10 +68,10 @@ pub fn examine(config: &Config) -> Vec<Finding> {
 
 // === impl Finding ===
 
-impl fmt::Display for Finding {
+impl fmt::Display for ZoneFileFinding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Mistake(mistake) => mistake.fmt(f),
+            Self::Error(error) => error.fmt(f),
             Self::Warning(warning) => warning.fmt(f),
             Self::Unreadable(message) => f.write_str(message),
         }

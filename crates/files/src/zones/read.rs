@@ -5,17 +5,17 @@ use std::path::Path;
 use std::sync::Arc;
 
 use portolan_proto::Name;
-use portolan_zone::Loaded;
-use portolan_zone::Mistake;
-use portolan_zone::Source;
+use portolan_zone::InputFile;
+use portolan_zone::LoadedZone;
+use portolan_zone::ParseError;
 use portolan_zone::Zone;
 use portolan_zone::disk;
 
 /// What the files of a zone gave.
 #[derive(Debug)]
-pub(super) struct Reading {
+pub(super) struct ZoneReadResult {
     /// The zone and a digest of its content, or why there is none.
-    pub(super) result: Result<(Loaded, u64), Mistake>,
+    pub(super) result: Result<(LoadedZone, u64), ParseError>,
     /// The files that it is made of, or would be if they were there.
     pub(super) files: Vec<Arc<str>>,
 }
@@ -26,9 +26,9 @@ pub(super) fn read(
     apex: &Name,
     file: &Arc<str>,
     texts: &BTreeMap<Arc<str>, Vec<u8>>,
-) -> Option<Reading> {
+) -> Option<ZoneReadResult> {
     let source = |name: &str| match texts.get(name) {
-        Some(text) => Ok(Source {
+        Some(text) => Ok(InputFile {
             name: name.into(),
             octets: text.clone(),
         }),
@@ -36,7 +36,9 @@ pub(super) fn read(
     };
     let mut files = vec![Arc::clone(file)];
     let mut include = |from: &str, path: &str| {
-        let path = disk::beside(from, path).to_string_lossy().into_owned();
+        let path = disk::include_path(from, path)
+            .to_string_lossy()
+            .into_owned();
         files.push(path.as_str().into());
         source(&path).map_err(|error| format!("{path}: {error}"))
     };
@@ -45,5 +47,5 @@ pub(super) fn read(
         let digest = loaded.zone.digest();
         (loaded, digest)
     });
-    Some(Reading { result, files })
+    Some(ZoneReadResult { result, files })
 }

@@ -2,28 +2,28 @@
 
 use std::sync::Arc;
 
-use portolan_problems::{MAX_PER_KIND, Problem, Reporter};
+use portolan_problems::{MAX_PER_KIND, Problem, ProblemReporter};
 use portolan_proto::Name;
-use portolan_zone::{Doubt, Mistake, Warning};
+use portolan_zone::{ParseError, WarningKind, ZoneWarning};
 use tracing::warn;
 
 use crate::problems::{
     self, BAD_ZONE_FILE, BAD_ZONE_RECORDS, DOUBTFUL_FILE, DUPLICATE_ZONE_FILE, FILE_MISSING,
     ZONE_MISSING,
 };
-use crate::state::PathFault;
-use crate::target::Target;
+use crate::state::PathError;
+use crate::target::MonitorConfig;
 
 /// The problems of the zones of one directive.
 #[derive(Debug)]
-pub(super) struct Report {
-    reporter: Reporter,
-    target: Arc<Target>,
+pub(super) struct ZoneFileReporter {
+    reporter: ProblemReporter,
+    target: Arc<MonitorConfig>,
 }
 
 /// A file that is ignored because an earlier one has the same zone.
 #[derive(Debug)]
-pub(super) struct Duplicate {
+pub(super) struct DuplicateZoneFile {
     pub(super) apex: Name,
     pub(super) ignored: Arc<str>,
     pub(super) served: Arc<str>,
@@ -31,27 +31,27 @@ pub(super) struct Duplicate {
 
 // === impl Report ===
 
-impl Report {
-    pub(super) fn new(target: Arc<Target>) -> Self {
+impl ZoneFileReporter {
+    pub(super) fn new(target: Arc<MonitorConfig>) -> Self {
         Self {
-            reporter: Reporter::new(),
+            reporter: ProblemReporter::new(),
             target,
         }
     }
 
     /// Reports a zone that is not served because its file has never been read.
-    pub(super) fn unread(&self, apex: &Name, fault: &PathFault) {
-        let cause = problems::cause(&self.target, fault);
+    pub(super) fn unread(&self, apex: &Name, path_error: &PathError) {
+        let cause = problems::cause(&self.target, path_error);
         let problem = self
             .missing(apex)
             .with_detail(format!("{cause} Queries for the zone get SERVFAIL."))
-            .with_remedy(problems::remedy(&self.target, fault));
-        let log = |problem: &Problem| problems::log_path(&self.target, fault, problem);
+            .with_remedy(problems::remedy(&self.target, path_error));
+        let log = |problem: &Problem| problems::log_path(&self.target, path_error, problem);
         self.reporter.raise_with(problem, log);
     }
 
     /// Reports a zone whose files have an error.
-    pub(super) fn broken(&self, apex: &Name, mistake: &Mistake, is_served: bool) {
+    pub(super) fn broken(&self, apex: &Name, error: &ParseError, is_served: bool) {
         let (problem, message) = if is_served {
             let zone = subject(apex);
             let title = format!("The last change of the zone {zone} is not in effect.");
@@ -68,19 +68,19 @@ impl Report {
                 "zone not loaded, its names are answered SERVFAIL",
             )
         };
-        let remedy = problems::with_restart(&self.target, format!("Correct {mistake}."));
+        let remedy = problems::with_restart(&self.target, format!("Correct {error}."));
         self.reporter.raise_with(problem.with_remedy(remedy), |problem| {
             let (problem, hint) = (problem.kind.code, &*problem.remedy);
-            warn!(plugin = self.target.plugin, zone = %apex, error = %mistake, problem, hint, "{message}");
+            warn!(plugin = self.target.plugin, zone = %apex, error = %error, problem, hint, "{message}");
         });
     }
 
     /// Reports that a zone has been loaded, with these warnings.
-    pub(super) fn loaded(&self, apex: &Name, warnings: &[Warning]) {
+    pub(super) fn loaded(&self, apex: &Name, warnings: &[ZoneWarning]) {
         let zone = subject(apex);
         self.reporter.clear(ZONE_MISSING, &zone);
         self.reporter.clear(BAD_ZONE_FILE, &zone);
-        let (doubts, losses): (Vec<_>, Vec<_>) =
+        let (harmless, losses): (Vec<_>, Vec<_>) =
             warnings.iter().partition(|it| is_served_anyway(it));
         for (kind, warnings, title) in [
             (
@@ -90,7 +90,7 @@ impl Report {
             ),
             (
                 DOUBTFUL_FILE,
-                doubts,
+                harmless,
                 format!("The file of the zone {zone} has questionable records."),
             ),
         ] {
@@ -118,11 +118,11 @@ impl Report {
     }
 
     /// Makes these the only files that are reported as duplicates.
-    pub(super) fn duplicates(&self, duplicates: &[Duplicate]) {
+    pub(super) fn duplicates(&self, duplicates: &[DuplicateZoneFile]) {
         let duplicates = duplicates.get(..MAX_PER_KIND).unwrap_or(duplicates);
         let is_duplicate = |file: &str| duplicates.iter().any(|it| *it.ignored == *file);
         self.reporter.retain(DUPLICATE_ZONE_FILE, is_duplicate);
-        for Duplicate {
+        for DuplicateZoneFile {
             apex,
             ignored,
             served,
@@ -186,16 +186,16 @@ impl Report {
 }
 
 /// Returns whether clients of this server get all records in spite of a warning.
-fn is_served_anyway(warning: &Warning) -> bool {
+fn is_served_anyway(warning: &ZoneWarning) -> bool {
     matches!(
-        warning.doubt,
-        Doubt::NoNs
-            | Doubt::AliasAtApex(_)
-            | Doubt::OtherTtl(..)
-            | Doubt::LongTtl
-            | Doubt::MovedSoa(_)
-            | Doubt::DoubledQuotes
-            | Doubt::UnusableDigest(..)
+        warning.kind,
+        WarningKind::NoNs
+            | WarningKind::AliasAtApex(_)
+            | WarningKind::TtlMismatch(..)
+            | WarningKind::LongTtl
+            | WarningKind::MovedSoa(_)
+            | WarningKind::DoubledQuotes
+            | WarningKind::UnusableDigest(..)
     )
 }
 

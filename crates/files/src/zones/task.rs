@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use portolan_proto::Name;
-use portolan_zone::Absence;
-use portolan_zone::Loaded;
-use portolan_zone::Mistake;
+use portolan_zone::LoadedZone;
+use portolan_zone::ParseError;
+use portolan_zone::Unavailable;
 use portolan_zone::Zone;
-use portolan_zone::Zones;
+use portolan_zone::ZoneMap;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -17,64 +17,64 @@ use tracing::info;
 use tracing::warn;
 
 use crate::blocking::blocking;
-use crate::follow::Follower;
+use crate::follow::FileMonitor;
 use crate::follow::spawn;
 use crate::problems;
-use crate::state::PathFault;
-use crate::stopped::Stopped;
-use crate::zones::Config;
-use crate::zones::Naming;
-use crate::zones::read::Reading;
+use crate::state::PathError;
+use crate::stopped::FileTaskError;
+use crate::zones::ZoneFileConfig;
+use crate::zones::ZoneNaming;
+use crate::zones::read::ZoneReadResult;
 use crate::zones::read::read;
-use crate::zones::report::Duplicate;
-use crate::zones::report::Report;
-use crate::zones::version::Change;
-use crate::zones::version::Version;
+use crate::zones::report::DuplicateZoneFile;
+use crate::zones::report::ZoneFileReporter;
+use crate::zones::version::ZoneFileVersion;
+use crate::zones::version::ZoneReload;
 
 /// Keeps the zones of one directive true to their files.
 #[derive(Debug)]
-pub struct ZoneTask {
+pub struct ZoneFileTask {
     /// What the directive asks for.
-    config: Config,
+    config: ZoneFileConfig,
     /// Looks at the files.
-    follower: Follower,
+    monitor: FileMonitor,
     /// What is known of each zone, by its apex.
-    zones: BTreeMap<Name, Followed>,
+    zones: BTreeMap<Name, MonitoredZone>,
     /// The zones that have changed, and wait for the writer of one of their other files.
     deferred: BTreeSet<Name>,
     /// The problems of the zones.
-    report: Report,
+    report: ZoneFileReporter,
     /// Where the zones go.
-    outlet: watch::Sender<Zones>,
+    zones_tx: watch::Sender<ZoneMap>,
 }
 
 /// A zone whose files are followed.
 #[derive(Debug)]
-struct Followed {
+struct MonitoredZone {
     /// Its own file.
     file: Arc<str>,
     /// All files that it depends on.
     files: BTreeSet<Arc<str>>,
     /// What is served, if its file could ever be read.
-    served: Option<Served>,
+    served: Option<ServedZone>,
     /// The error that its files have now.
-    told: Option<Mistake>,
+    error: Option<ParseError>,
 }
 
 /// A zone that is served.
 #[derive(Debug)]
-struct Served {
+struct ServedZone {
     /// The zone.
     zone: Arc<Zone>,
     /// Its version.
-    version: Version,
+    version: ZoneFileVersion,
     /// The serial in its file.
     file_serial: u32,
 }
 
 // === impl ZoneTask ===
 
-impl ZoneTask {
+impl ZoneFileTask {
     /// Reads the files and follows them from then on. Files that are not there do not
     /// hold it up; their zones are absent until they are.
     ///
@@ -85,30 +85,31 @@ impl ZoneTask {
     /// There is a mistake in the file that the directive names. One in a directory costs
     /// its own zone only.
     pub async fn start(
-        config: Config,
+        config: ZoneFileConfig,
         tracker: &TaskTracker,
         cancel: CancellationToken,
-    ) -> Result<watch::Receiver<Zones>, Mistake> {
-        let follower = Follower::new(config.target());
-        let target = follower.target();
+    ) -> Result<watch::Receiver<ZoneMap>, ParseError> {
+        let monitor = FileMonitor::new(config.target());
+        let target = monitor.target();
         let mut task = Self {
-            follower,
+            monitor,
             zones: BTreeMap::new(),
             deferred: BTreeSet::new(),
-            report: Report::new(Arc::clone(&target)),
-            outlet: watch::Sender::default(),
+            report: ZoneFileReporter::new(Arc::clone(&target)),
+            zones_tx: watch::Sender::default(),
             config,
         };
-        let zones = task.outlet.subscribe();
-        let round = problems::while_loading(&target, problems::SLOW_FIRST_LOAD, task.round());
+        let zones = task.zones_tx.subscribe();
+        let round =
+            problems::while_loading(&target, problems::SLOW_FIRST_LOAD, task.scan_and_publish());
         if let Err(error) = round.await {
             spawn(problems::report_stopped(target, error), tracker, cancel);
             return Ok(zones);
         }
-        if let Naming::Fixed(_) = task.config.naming
-            && let Some(mistake) = task.zones.values().find_map(|zone| zone.told.clone())
+        if let ZoneNaming::Fixed(_) = task.config.naming
+            && let Some(error) = task.zones.values().find_map(|zone| zone.error.clone())
         {
-            return Err(mistake);
+            return Err(error);
         }
         task.publish();
         spawn(task.run(), tracker, cancel);
@@ -117,11 +118,12 @@ impl ZoneTask {
 
     /// Runs until something stops it.
     async fn run(mut self) {
-        let target = self.follower.target();
+        let target = self.monitor.target();
         loop {
-            self.follower.watch().await;
-            self.follower.rest().await;
-            let round = problems::while_loading(&target, problems::SLOW_RELOAD, self.round());
+            self.monitor.watch().await;
+            self.monitor.wait_for_change().await;
+            let round =
+                problems::while_loading(&target, problems::SLOW_RELOAD, self.scan_and_publish());
             if let Err(error) = round.await {
                 return problems::report_stopped(target, error).await;
             }
@@ -129,9 +131,9 @@ impl ZoneTask {
     }
 
     /// Looks at the files, and publishes what has changed.
-    async fn round(&mut self) -> Result<(), Stopped> {
-        let look = self.follower.look(|_, text| text.to_vec()).await?;
-        let changed = look.loads.into_iter();
+    async fn scan_and_publish(&mut self) -> Result<(), FileTaskError> {
+        let scan = self.monitor.scan(|_, text| text.to_vec()).await?;
+        let changed = scan.loads.into_iter();
         let changed = changed.filter_map(|load| Some((load.path, load.parsed?)));
         let texts: BTreeMap<Arc<str>, Vec<u8>> = changed.collect();
         let files = self.files();
@@ -150,16 +152,16 @@ impl ZoneTask {
         };
         let is_being_written = |apex: &Name| {
             let mut files = self.zones.get(apex).into_iter().flat_map(|it| &it.files);
-            files.any(|file| self.follower.is_being_written(file))
+            files.any(|file| self.monitor.is_being_written(file))
         };
-        let (deferred, orders): (Vec<_>, Vec<_>) = files
+        let (deferred, to_read): (Vec<_>, Vec<_>) = files
             .into_iter()
             .filter(|(apex, file)| is_new(apex, file) || self.deferred.contains(apex))
             .partition(|(apex, _)| is_being_written(apex));
         self.deferred = deferred.into_iter().map(|(apex, _)| apex).collect();
-        let has_changed = before != self.zones.len() || !orders.is_empty();
+        let has_changed = before != self.zones.len() || !to_read.is_empty();
         let readings = blocking(move || {
-            let readings = orders.into_iter().map(|(apex, file)| {
+            let readings = to_read.into_iter().map(|(apex, file)| {
                 let reading = read(&apex, &file, &texts);
                 (apex, file, reading)
             });
@@ -167,7 +169,7 @@ impl ZoneTask {
         });
         for (apex, file, reading) in readings.await? {
             if let Some(reading) = reading {
-                self.take(apex, file, reading);
+                self.apply_reading(apex, file, reading);
             }
         }
         self.report_paths();
@@ -180,52 +182,52 @@ impl ZoneTask {
     /// Reports the faults of the paths that zones depend on. A directory may contain other
     /// files, and a file that is no longer included is still followed.
     fn report_paths(&self) {
-        let faults = self.follower.faults();
+        let path_errors = self.monitor.errors();
         let path = &*self.config.path;
         let mut is_reported = false;
         match &self.config.naming {
-            Naming::Fixed(apexes) => {
-                if let Some(fault) = faults.iter().find(|it| *it.path == *path) {
+            ZoneNaming::Fixed(apexes) => {
+                if let Some(path_error) = path_errors.iter().find(|it| *it.path == *path) {
                     for apex in apexes.iter().filter(|it| !self.zones.contains_key(*it)) {
-                        self.report.unread(apex, fault);
+                        self.report.unread(apex, path_error);
                         is_reported = true;
                     }
                 }
             }
-            Naming::ByFile(_) => {
+            ZoneNaming::ByFile(_) => {
                 let has_no_zones =
-                    self.zones.is_empty() && !faults.iter().any(|it| self.depends_on(it));
-                let files = has_no_zones.then(|| self.follower.in_order());
+                    self.zones.is_empty() && !path_errors.iter().any(|it| self.depends_on(it));
+                let files = has_no_zones.then(|| self.monitor.in_order());
                 let example = files.as_ref().and_then(|files| files.first());
                 self.report.no_zones(path, example.map(|file| &**file));
             }
         }
-        self.follower
-            .report(|fault| !is_reported && self.depends_on(fault));
+        self.monitor
+            .report(|path_error| !is_reported && self.depends_on(path_error));
     }
 
-    fn depends_on(&self, fault: &PathFault) -> bool {
-        let path = &fault.path;
+    fn depends_on(&self, path_error: &PathError) -> bool {
+        let path = &path_error.path;
         // The error of a broken zone already names an included file that cannot be read.
-        let includes = |zone: &Followed| zone.told.is_none() && zone.files.contains(path);
+        let includes = |zone: &MonitoredZone| zone.error.is_none() && zone.files.contains(path);
         **path == *self.config.path
             || !self.config.zones_of(path).is_empty()
             || self.zones.values().any(includes)
             // A subdirectory may contain zone files, but that of fsck never does.
-            || self.follower.is_directory(path) && !path.ends_with("/lost+found")
+            || self.monitor.is_directory(path) && !path.ends_with("/lost+found")
     }
 
     /// The file of each zone: of several the first by name.
     fn files(&self) -> BTreeMap<Name, Arc<str>> {
         let (mut files, mut duplicates) = (BTreeMap::new(), Vec::new());
-        for file in self.follower.in_order() {
+        for file in self.monitor.in_order() {
             for apex in self.config.zones_of(&file) {
                 let first = files
                     .entry(apex.clone())
                     .or_insert_with(|| Arc::clone(&file));
                 if *first != file {
                     let (ignored, served) = (Arc::clone(&file), Arc::clone(first));
-                    duplicates.push(Duplicate {
+                    duplicates.push(DuplicateZoneFile {
                         apex,
                         ignored,
                         served,
@@ -238,63 +240,66 @@ impl ZoneTask {
     }
 
     /// Takes what was read.
-    fn take(&mut self, apex: Name, file: Arc<str>, reading: Reading) {
-        let Reading { result, files } = reading;
+    fn apply_reading(&mut self, apex: Name, file: Arc<str>, reading: ZoneReadResult) {
+        let ZoneReadResult { result, files } = reading;
         for file in files.iter().skip(1) {
-            self.follower.add(file);
+            self.monitor.add(file);
         }
-        let zone = self.zones.entry(apex.clone()).or_insert_with(|| Followed {
-            file: Arc::clone(&file),
-            files: BTreeSet::new(),
-            served: None,
-            told: None,
-        });
+        let zone = self
+            .zones
+            .entry(apex.clone())
+            .or_insert_with(|| MonitoredZone {
+                file: Arc::clone(&file),
+                files: BTreeSet::new(),
+                served: None,
+                error: None,
+            });
         zone.file = file;
         let plugin = self.config.plugin;
         match result {
             Ok((loaded, digest)) => {
                 zone.files = files.into_iter().collect();
-                zone.told = None;
+                zone.error = None;
                 self.report.loaded(&apex, &loaded.warnings);
                 zone.serve(plugin, &apex, loaded, digest);
             }
-            Err(mistake) => {
+            Err(error) => {
                 // What it was made of may change back.
                 zone.files.extend(files);
-                self.report.broken(&apex, &mistake, zone.served.is_some());
-                zone.told = Some(mistake);
+                self.report.broken(&apex, &error, zone.served.is_some());
+                zone.error = Some(error);
             }
         }
     }
 
     /// Hands the zones on.
     fn publish(&self) {
-        let mut zones = Zones::default();
-        if let Naming::Fixed(apexes) = &self.config.naming {
+        let mut zones = ZoneMap::default();
+        if let ZoneNaming::Fixed(apexes) = &self.config.naming {
             for apex in apexes {
-                zones.insert(apex.clone(), Err(Absence::NotReady));
+                zones.insert(apex.clone(), Err(Unavailable::NotReady));
             }
         }
         for (apex, zone) in &self.zones {
-            if let Some(mistake) = &zone.told {
-                zones.note_mistake(apex.clone(), mistake.to_string());
+            if let Some(error) = &zone.error {
+                zones.set_load_error(apex.clone(), error.to_string());
             }
             let served = zone.served.as_ref();
             if let Some(served) = served {
                 zones.set_file_serial(apex.clone(), served.file_serial);
             }
             let served = served.map(|served| Arc::clone(&served.zone));
-            zones.insert(apex.clone(), served.ok_or(Absence::NotReady));
+            zones.insert(apex.clone(), served.ok_or(Unavailable::NotReady));
         }
-        self.outlet.send_replace(zones);
+        self.zones_tx.send_replace(zones);
     }
 }
 
 // === impl Followed ===
 
-impl Followed {
+impl MonitoredZone {
     /// Serves what its files say now.
-    fn serve(&mut self, plugin: &'static str, apex: &Name, loaded: Loaded, digest: u64) {
+    fn serve(&mut self, plugin: &'static str, apex: &Name, loaded: LoadedZone, digest: u64) {
         let file_serial = loaded.zone.soa().serial;
         if let Some(served) = &mut self.served {
             served.file_serial = file_serial;
@@ -302,9 +307,9 @@ impl Followed {
         let zone = match &mut self.served {
             None => loaded.zone,
             Some(served) => match served.version.change(loaded.zone, digest) {
-                Change::None => return,
-                Change::Taken(zone) => zone,
-                Change::Raised(zone) => {
+                ZoneReload::Unchanged => return,
+                ZoneReload::Accepted(zone) => zone,
+                ZoneReload::Raised(zone) => {
                     let serial = zone.soa().serial;
                     warn!(plugin, zone = %apex, serial, "serial did not rise, a higher one is served");
                     zone
@@ -316,8 +321,8 @@ impl Followed {
         }
         let (serial, records) = (zone.soa().serial, zone.record_count());
         info!(plugin, zone = %apex, file = %self.file, serial, records, "zone loaded");
-        let served = self.served.get_or_insert_with(|| Served {
-            version: Version::first(&zone, digest),
+        let served = self.served.get_or_insert_with(|| ServedZone {
+            version: ZoneFileVersion::first(&zone, digest),
             zone: Arc::new(zone.clone()),
             file_serial,
         });

@@ -1,26 +1,26 @@
 //! Which version of a zone is served after its files have changed. Knows no disk.
 
 use portolan_proto::Rtype;
-use portolan_zone::Serials;
+use portolan_zone::SerialState;
 use portolan_zone::Zone;
 use portolan_zone::is_newer;
 
 /// The version of a zone that is served.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Version {
+pub(super) struct ZoneFileVersion {
     /// Digest of its content.
     digest: u64,
     /// Its serial.
-    serials: Serials,
+    serials: SerialState,
 }
 
 /// What another content of the files leads to.
 #[derive(Debug)]
-pub(super) enum Change {
+pub(super) enum ZoneReload {
     /// Nothing: the zone is the same.
-    None,
+    Unchanged,
     /// The zone is served with the serial of its file.
-    Taken(Zone),
+    Accepted(Zone),
     /// The zone is served with a serial above the last one, which that of its file is
     /// not.
     Raised(Zone),
@@ -28,40 +28,40 @@ pub(super) enum Change {
 
 // === impl Version ===
 
-impl Version {
+impl ZoneFileVersion {
     /// The first version of a zone, which has a digest.
     pub(super) fn first(zone: &Zone, digest: u64) -> Self {
         Self {
             digest,
-            serials: Serials::new(zone.soa().serial, digest),
+            serials: SerialState::new(zone.soa().serial, digest),
         }
     }
 
     /// Takes what the files say now.
-    pub(super) fn change(&mut self, zone: Zone, digest: u64) -> Change {
+    pub(super) fn change(&mut self, zone: Zone, digest: u64) -> ZoneReload {
         let (served, written) = (self.serials.serial(), zone.soa().serial);
         let is_same = std::mem::replace(&mut self.digest, digest) == digest;
         // Another serial would not be covered by the signature of the SOA.
         let is_signed = zone.rrset(zone.apex(), Rtype::RRSIG).is_some();
         if is_same && (served == written || !is_signed && !is_newer(written, served)) {
-            return Change::None;
+            return ZoneReload::Unchanged;
         }
         if is_same || is_signed {
             *self = Self::first(&zone, digest);
-            return Change::Taken(zone);
+            return ZoneReload::Accepted(zone);
         }
         let serial = self.serials.change(digest, written);
         if serial == written {
-            Change::Taken(zone)
+            ZoneReload::Accepted(zone)
         } else {
-            Change::Raised(zone.with_serial(serial))
+            ZoneReload::Raised(zone.with_serial(serial))
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use portolan_zone::Source;
+    use portolan_zone::InputFile;
 
     use super::*;
 
@@ -69,7 +69,7 @@ mod tests {
     fn zone(serial: u32, address: u8, more: &str) -> (Zone, u64) {
         let text =
             format!("$TTL 9\n@ SOA a b {serial} 2 3 4 5\n@ NS a\na A 192.0.2.{address}\n{more}");
-        let source = Source {
+        let source = InputFile {
             name: "db".into(),
             octets: text.into_bytes(),
         };
@@ -82,20 +82,20 @@ mod tests {
     /// What each change leads to, as the serial that is served and how it came about.
     fn changes(first: (u32, u8), then: &[(u32, u8)], more: &str) -> Vec<(u32, &'static str)> {
         let (first, digest) = zone(first.0, first.1, more);
-        let mut version = Version::first(&first, digest);
+        let mut version = ZoneFileVersion::first(&first, digest);
         let changes = then.iter().map(|(serial, address)| {
             let (zone, digest) = zone(*serial, *address, more);
             match version.change(zone, digest) {
-                Change::None => (0, "none"),
-                Change::Taken(zone) => (zone.soa().serial, "taken"),
-                Change::Raised(zone) => (zone.soa().serial, "raised"),
+                ZoneReload::Unchanged => (0, "none"),
+                ZoneReload::Accepted(zone) => (zone.soa().serial, "taken"),
+                ZoneReload::Raised(zone) => (zone.soa().serial, "raised"),
             }
         });
         changes.collect()
     }
 
     #[test]
-    fn the_content_decides_and_the_serial_never_falls() {
+    fn changes_are_detected_by_content_and_the_serial_never_decreases() {
         let then = [(7, 1), (7, 2), (7, 2), (8, 2), (9, 2), (10, 3), (3, 1)];
         let expected = [
             (0, "none"),

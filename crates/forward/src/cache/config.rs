@@ -11,18 +11,18 @@ pub struct CacheConfig {
     pub zones: Vec<Name>,
     /// Of the positive answers. Default: 9,984 entries, 3600 s at most, 5 s at
     /// least.
-    pub success: StoreConfig,
+    pub success: CacheStoreConfig,
     /// Of the negative answers. Default: 9,984 entries, 1800 s at most, 5 s
     /// at least.
-    pub denial: StoreConfig,
+    pub denial: CacheStoreConfig,
     /// Most octets that all entries take together. Default: 840 for each
     /// entry of the capacities, 16 MiB for those by default. Each half has
     /// the share that its capacity has.
     pub max_size: Option<u64>,
     /// Refresh of popular entries before they expire. Default: none.
-    pub prefetch: Option<Prefetch>,
+    pub prefetch: Option<PrefetchConfig>,
     /// Use of expired entries. Default: none.
-    pub serve_stale: Option<ServeStale>,
+    pub serve_stale: Option<ServeStaleConfig>,
     /// How long SERVFAIL is kept, up to 5 min; 0 is not at all. Default: 5 s.
     pub servfail: Duration,
     /// Names at or below these have no positive entries.
@@ -35,7 +35,7 @@ pub struct CacheConfig {
 
 /// Bounds of one half of a cache.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct StoreConfig {
+pub struct CacheStoreConfig {
     /// Most entries.
     pub capacity: usize,
     /// Longest time that an entry is kept, in seconds.
@@ -46,7 +46,7 @@ pub struct StoreConfig {
 
 /// Bounds of the store of one half.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Bounds {
+pub(super) struct StoreLimits {
     /// Entries.
     pub(super) entries: u64,
     /// Octets that they take.
@@ -55,7 +55,7 @@ pub(super) struct Bounds {
 
 /// Which entries are refreshed before they expire.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Prefetch {
+pub struct PrefetchConfig {
     /// Those asked for this often,
     pub amount: u32,
     /// never this long apart; default 1 min,
@@ -66,7 +66,7 @@ pub struct Prefetch {
 
 /// How expired entries are used (RFC 8767).
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ServeStale {
+pub struct ServeStaleConfig {
     /// For how long after they expired. Default: 1 h.
     pub duration: Duration,
     /// At once, or if upstreams fail. Default: at once.
@@ -114,9 +114,9 @@ const OCTETS_PER_ENTRY: u64 = 840;
 
 impl CacheConfig {
     /// The bounds of both halves, positive and negative answers.
-    pub(super) fn bounds(&self) -> (Bounds, Bounds) {
+    pub(super) fn bounds(&self) -> (StoreLimits, StoreLimits) {
         let capacity =
-            |store: &StoreConfig| u64::try_from(store.capacity.max(1)).unwrap_or(u64::MAX);
+            |store: &CacheStoreConfig| u64::try_from(store.capacity.max(1)).unwrap_or(u64::MAX);
         let (success, denial) = (capacity(&self.success), capacity(&self.denial));
         let both = success.saturating_add(denial);
         let size = self
@@ -125,7 +125,7 @@ impl CacheConfig {
         // In 128 bits nothing of this is out of range.
         let share = u128::from(size) * u128::from(success) / u128::from(both);
         let of_success = u64::try_from(share).unwrap_or(size);
-        let bounds = |entries, octets| Bounds { entries, octets };
+        let bounds = |entries, octets| StoreLimits { entries, octets };
         (
             bounds(success, of_success),
             bounds(denial, size - of_success),
@@ -137,12 +137,12 @@ impl Default for CacheConfig {
     fn default() -> Self {
         Self {
             zones: vec![Name::root()],
-            success: StoreConfig {
+            success: CacheStoreConfig {
                 capacity: 9984,
                 max_ttl: 3600,
                 min_ttl: 5,
             },
-            denial: StoreConfig {
+            denial: CacheStoreConfig {
                 capacity: 9984,
                 max_ttl: 1800,
                 min_ttl: 5,
@@ -160,7 +160,7 @@ impl Default for CacheConfig {
 
 // === impl StoreConfig ===
 
-impl StoreConfig {
+impl CacheStoreConfig {
     /// A TTL that is within bounds.
     pub(super) fn bound(&self, ttl: u32) -> u32 {
         ttl.max(self.min_ttl).min(self.max_ttl.max(self.min_ttl))
@@ -169,7 +169,7 @@ impl StoreConfig {
 
 // === impl Prefetch ===
 
-impl Prefetch {
+impl PrefetchConfig {
     /// Entries asked for `amount` times, with the other defaults.
     pub fn new(amount: u32) -> Self {
         Self {
@@ -182,7 +182,7 @@ impl Prefetch {
 
 // === impl ServeStale ===
 
-impl Default for ServeStale {
+impl Default for ServeStaleConfig {
     fn default() -> Self {
         Self {
             duration: Duration::from_secs(3600),

@@ -8,32 +8,32 @@ use std::time::Instant;
 
 use portolan_proto::Message;
 
-use super::Kind;
-use super::Prefetch;
-use super::key::Key;
-use super::memory::MemoryUse;
+use super::PrefetchConfig;
+use super::ResponseKind;
+use super::key::CacheKey;
+use super::memory::EntryMemoryGuard;
 use crate::metrics::StoreMetrics;
 
 /// A response and what is known about it.
 #[derive(Debug)]
-pub(crate) struct Entry {
+pub(crate) struct CacheEntry {
     /// The response, without OPT.
     message: Message,
     /// Whether it is positive, negative or a failure.
-    kind: Kind,
+    kind: ResponseKind,
     /// When the response came.
     stored: Instant,
     /// For how long the response may be served, from then on.
     lifetime: Duration,
     /// How the entry is used.
-    usage: Mutex<Usage>,
+    usage: Mutex<EntryUsage>,
     /// The memory that the entry takes, once it is in the cache.
-    memory: Option<MemoryUse>,
+    memory: Option<EntryMemoryGuard>,
 }
 
 /// How an entry is used.
 #[derive(Debug, Default)]
-struct Usage {
+struct EntryUsage {
     /// Hits without a long gap between them.
     hits: u32,
     /// The last hit.
@@ -50,11 +50,11 @@ struct Usage {
 
 // === impl Entry ===
 
-impl Entry {
+impl CacheEntry {
     /// Keeps a response.
     pub(crate) fn new(
         mut message: Message,
-        kind: Kind,
+        kind: ResponseKind,
         lifetime: Duration,
         stored: Instant,
     ) -> Self {
@@ -80,7 +80,7 @@ impl Entry {
     }
 
     /// Whether it is positive, negative or a failure.
-    pub(crate) fn kind(&self) -> Kind {
+    pub(crate) fn kind(&self) -> ResponseKind {
         self.kind
     }
 
@@ -96,23 +96,33 @@ impl Entry {
     }
 
     /// How long ago the entry has expired.
-    pub(crate) fn age(&self, now: Instant) -> Duration {
+    pub(crate) fn time_since_expiry(&self, now: Instant) -> Duration {
         self.since_stored(now).saturating_sub(self.lifetime)
     }
 
     /// Counts the memory that it takes under a key, from now on.
-    pub(super) fn count_memory(&mut self, key: &Key, metrics: &StoreMetrics) {
+    pub(super) fn count_memory(&mut self, key: &CacheKey, metrics: &StoreMetrics) {
         let (key, message) = (key.as_octets().len(), self.message.heap_sizes());
-        self.memory = Some(MemoryUse::new(size_of::<Self>(), key, message, metrics));
+        self.memory = Some(EntryMemoryGuard::new(
+            size_of::<Self>(),
+            key,
+            message,
+            metrics,
+        ));
     }
 
     /// Octets that the entry takes, once they are counted.
     pub(super) fn octets(&self) -> u64 {
-        self.memory.as_ref().map_or(0, MemoryUse::octets)
+        self.memory.as_ref().map_or(0, EntryMemoryGuard::octets)
     }
 
     /// Counts a hit. Says whether the entry is popular and near its end.
-    pub(crate) fn wants_prefetch(&self, prefetch: &Prefetch, remaining: u32, now: Instant) -> bool {
+    pub(crate) fn wants_prefetch(
+        &self,
+        prefetch: &PrefetchConfig,
+        remaining: u32,
+        now: Instant,
+    ) -> bool {
         let mut usage = self.usage();
         let gap = usage
             .last_hit
@@ -165,7 +175,7 @@ impl Entry {
     }
 
     /// Has no other refresh begin for `recheck`, while one takes long.
-    pub(crate) fn put_off_refresh(&self, now: Instant, recheck: Duration) {
+    pub(crate) fn postpone_refresh(&self, now: Instant, recheck: Duration) {
         self.usage().not_before = Some(now + recheck);
     }
 
@@ -185,14 +195,14 @@ impl Entry {
     }
 
     /// The usage.
-    fn usage(&self) -> MutexGuard<'_, Usage> {
+    fn usage(&self) -> MutexGuard<'_, EntryUsage> {
         self.usage.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 // === impl Usage ===
 
-impl Usage {
+impl EntryUsage {
     /// Whether the last failure is long enough ago.
     fn may_refresh(&self, now: Instant) -> bool {
         self.not_before.is_none_or(|earliest| now >= earliest)

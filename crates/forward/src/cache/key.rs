@@ -14,7 +14,7 @@ const MAX_KEY: usize = MAX_NAME + 5;
 /// DO and CD are part of the key because upstreams answer differently: with
 /// signatures, and without validation (RFC 6840 §5.9). Answers to one are
 /// not to be had by asking the other.
-pub(crate) struct Key {
+pub(crate) struct CacheKey {
     /// The octets.
     octets: [u8; MAX_KEY],
     /// How many there are.
@@ -28,7 +28,7 @@ const HAS_OPTIONS: u8 = 4;
 
 // === impl Key ===
 
-impl Key {
+impl CacheKey {
     /// The key of a question.
     pub(crate) fn new(question: &Question) -> Self {
         let name = question.qname.as_wire();
@@ -86,9 +86,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_that_upstreams_tell_apart_is_in_the_key() {
+    fn everything_that_affects_the_answer_is_in_the_key() {
         let base = Question::new(&"a.example".parse().unwrap(), Rtype::A, Class::IN);
-        let mut keys = vec![Key::new(&base).as_octets().to_vec()];
+        let mut keys = vec![CacheKey::new(&base).as_octets().to_vec()];
         for change in [
             |q: &mut Question| q.qtype = Rtype::AAAA,
             |q: &mut Question| q.qclass = Class::CH,
@@ -100,8 +100,8 @@ mod tests {
         ] {
             let mut question = base.clone();
             change(&mut question);
-            let key = Key::new(&question).as_octets().to_vec();
-            let parts = Key::parts_of(&key);
+            let key = CacheKey::new(&question).as_octets().to_vec();
+            let parts = CacheKey::parts_of(&key);
             assert_eq!(parts, Some((question.qname.as_wire(), question.qtype)));
             keys.push(key);
         }
@@ -115,6 +115,6 @@ mod tests {
     fn the_longest_name_has_a_key() {
         let text = format!("{0}.{0}.{0}.{1}", "a".repeat(63), "b".repeat(61));
         let question = Question::new(&text.parse().unwrap(), Rtype::A, Class::IN);
-        assert_eq!(Key::new(&question).as_octets().len(), MAX_KEY);
+        assert_eq!(CacheKey::new(&question).as_octets().len(), MAX_KEY);
     }
 }

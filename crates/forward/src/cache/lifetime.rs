@@ -12,7 +12,7 @@ use crate::Question;
 
 /// The kinds of responses that are kept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum ResponseKind {
     /// There are records.
     Success,
     /// There is no such name, or no record of the type.
@@ -31,20 +31,20 @@ pub(crate) fn is_answer_to(message: &Message, question: &Question) -> bool {
 
 /// The kind of a response to a question; `None` if it is not to be kept.
 /// `epoch` is the time in seconds since 1970.
-pub(crate) fn kind(message: &Message, question: &Question, epoch: u32) -> Option<Kind> {
+pub(crate) fn kind(message: &Message, question: &Question, epoch: u32) -> Option<ResponseKind> {
     // RFC 2181 §9: what is truncated is not to be kept.
     if message.flags().has(Flags::TRUNCATED) || is_transfer(question.qtype) {
         return None;
     }
     match message.rcode() {
-        Rcode::SERVFAIL | Rcode::NOTIMP => Some(Kind::Failure),
+        Rcode::SERVFAIL | Rcode::NOTIMP => Some(ResponseKind::Failure),
         // RFC 2308 §5: a negative answer without SOA is not kept.
-        Rcode::NXDOMAIN => has_soa(message).then_some(Kind::Denial),
+        Rcode::NXDOMAIN => has_soa(message).then_some(ResponseKind::Denial),
         Rcode::NOERROR if answers(message, question) => {
             let expired = question.dnssec_ok && has_expired_signature(message, epoch);
-            (!expired).then_some(Kind::Success)
+            (!expired).then_some(ResponseKind::Success)
         }
-        Rcode::NOERROR => has_soa(message).then_some(Kind::Denial),
+        Rcode::NOERROR => has_soa(message).then_some(ResponseKind::Denial),
         _ => None,
     }
 }
@@ -57,15 +57,15 @@ pub(super) fn is_refresh(message: &Message) -> bool {
 
 /// The TTL of a response: the least of its records. Of a negative one, not
 /// more than the last field of its SOA (RFC 2308 §5).
-pub(crate) fn ttl(kind: Kind, message: &Message) -> u32 {
+pub(crate) fn ttl(kind: ResponseKind, message: &Message) -> u32 {
     let least = message
         .records()
         .map(|record| record.ttl)
         .min()
         .unwrap_or(0);
     match kind {
-        Kind::Success | Kind::Failure => least,
-        Kind::Denial => negative_ttl(message).map_or(least, |minimum| least.min(minimum)),
+        ResponseKind::Success | ResponseKind::Failure => least,
+        ResponseKind::Denial => negative_ttl(message).map_or(least, |minimum| least.min(minimum)),
     }
 }
 

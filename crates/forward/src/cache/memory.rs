@@ -7,7 +7,7 @@ use crate::metrics::StoreMetrics;
 /// The memory of one entry. Counts in the metrics of its half until dropped: when
 /// the cache and all who were given the entry have let go of it.
 #[derive(Debug)]
-pub(super) struct MemoryUse {
+pub(super) struct EntryMemoryGuard {
     /// Octets that the entry takes.
     octets: u64,
     /// Octets that all entries take.
@@ -18,7 +18,7 @@ pub(super) struct MemoryUse {
 
 // === impl MemoryUse ===
 
-impl MemoryUse {
+impl EntryMemoryGuard {
     /// Counts what an entry of so many octets takes, with its key and the parts
     /// of its message.
     pub(super) fn new(
@@ -27,14 +27,14 @@ impl MemoryUse {
         message: impl IntoIterator<Item = usize>,
         metrics: &StoreMetrics,
     ) -> Self {
-        let pieces = [entry + COUNTS, key].into_iter().chain(message);
-        let octets = pieces.map(allocated).sum::<usize>() + SLOT;
+        let pieces = [entry + ARC_OVERHEAD, key].into_iter().chain(message);
+        let octets = pieces.map(allocated).sum::<usize>() + SLOT_OVERHEAD;
         let memory = Self {
             octets: u64::try_from(octets).unwrap_or(u64::MAX),
             size: metrics.size.clone(),
             entries: metrics.entries.clone(),
         };
-        memory.size.add(memory.figure());
+        memory.size.add(memory.gauge_value());
         memory.entries.inc();
         memory
     }
@@ -45,14 +45,14 @@ impl MemoryUse {
     }
 
     /// The octets, as metrics count them.
-    fn figure(&self) -> i64 {
+    fn gauge_value(&self) -> i64 {
         i64::try_from(self.octets).unwrap_or(i64::MAX)
     }
 }
 
-impl Drop for MemoryUse {
+impl Drop for EntryMemoryGuard {
     fn drop(&mut self) {
-        self.size.sub(self.figure());
+        self.size.sub(self.gauge_value());
         self.entries.dec();
     }
 }
@@ -67,8 +67,8 @@ fn allocated(octets: usize) -> usize {
 }
 
 /// Octets of the two counts of an [`Arc`](std::sync::Arc).
-const COUNTS: usize = 2 * size_of::<usize>();
+const ARC_OVERHEAD: usize = 2 * size_of::<usize>();
 
 /// Octets in the lists and tables of the store: for the entry itself, for the key
 /// that is remembered after it had to go, and for slots that are still free.
-const SLOT: usize = 128;
+const SLOT_OVERHEAD: usize = 128;

@@ -5,7 +5,7 @@ use portolan_proto::Rtype;
 
 /// The names that a cache is to forget.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Names {
+pub struct FlushSelector {
     /// The name.
     pub name: Name,
     /// Only this type of it; `None` for all.
@@ -16,9 +16,9 @@ pub struct Names {
 
 // === impl Names ===
 
-impl Names {
+impl FlushSelector {
     /// Whether the entry of a name, in wire form, and a type is one of them.
-    pub(super) fn include(&self, name: &[u8], qtype: Rtype) -> bool {
+    pub(super) fn matches(&self, name: &[u8], qtype: Rtype) -> bool {
         let Ok(owner) = Name::from_wire(name) else {
             return false;
         };

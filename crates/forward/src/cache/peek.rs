@@ -4,19 +4,19 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use super::Cache;
-use super::Kept;
-use super::entry::Entry;
-use super::lifetime::Kind;
-use super::store::Store;
-use crate::Answer;
+use super::CacheHit;
+use super::ResponseCache;
+use super::entry::CacheEntry;
+use super::lifetime::ResponseKind;
+use super::store::CacheStore;
+use crate::ForwardAnswer;
 use crate::Question;
 
 /// An answer that the cache would give.
 #[derive(Debug)]
-pub struct Peeked {
+pub struct PeekedAnswer {
     /// The answer.
-    pub answer: Answer,
+    pub answer: ForwardAnswer,
     /// For how many seconds it is kept; `None` if its time is up, and it is given all
     /// the same.
     pub remaining: Option<u32>,
@@ -26,25 +26,28 @@ pub struct Peeked {
 
 // === impl Cache ===
 
-impl Cache {
+impl ResponseCache {
     /// What [`Cache::lookup`] would answer from, if it would.
-    pub(crate) fn peek(&self, question: &Question, now: Instant) -> Option<Peeked> {
+    pub(crate) fn peek(&self, question: &Question, now: Instant) -> Option<PeekedAnswer> {
         if !self.covers(&question.qname) {
             return None;
         }
-        let found = self.find_by(Store::peek, question, now)?;
-        let of = |entry: &Entry, kept: Kept| Peeked {
-            answer: kept.to_answer(),
+        let found = self.find_by(CacheStore::peek, question, now)?;
+        let peeked = |entry: &CacheEntry, hit: CacheHit| PeekedAnswer {
+            answer: hit.to_answer(),
             remaining: entry.remaining(now),
-            is_failure: entry.kind() == Kind::Failure,
+            is_failure: entry.kind() == ResponseKind::Failure,
         };
         match (found.remaining, &self.config.serve_stale) {
             (Some(remaining), _) => {
                 let entry = found.entry;
-                Some(of(&entry, self.fresh_kept(Arc::clone(&entry), remaining)))
+                Some(peeked(
+                    &entry,
+                    self.fresh_hit(Arc::clone(&entry), remaining),
+                ))
             }
-            (None, Some(stale)) if !found.is_verified_first(stale, now) => {
-                Some(of(&found.entry, self.expired_kept(&found.entry)))
+            (None, Some(stale)) if !found.must_verify_now(stale, now) => {
+                Some(peeked(&found.entry, self.expired_hit(&found.entry)))
             }
             (None, _) => None,
         }

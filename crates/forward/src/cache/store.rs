@@ -15,18 +15,19 @@ use quick_cache::OptionsBuilder;
 use quick_cache::Weighter;
 use quick_cache::sync;
 
-use super::Entry;
-use super::Names;
-use super::config::Bounds;
-use super::key::Key;
+use super::CacheEntry;
+use super::FlushSelector;
+use super::config::StoreLimits;
+use super::key::CacheKey;
 use crate::metrics::StoreMetrics;
 
 /// Entries by key. The number of entries and the octets they take are both
 /// bounded.
 #[derive(Debug)]
-pub(crate) struct Store {
+pub(crate) struct CacheStore {
     /// The entries.
-    entries: sync::Cache<Box<[u8]>, Arc<Entry>, ByWeight, DefaultHashBuilder, CountEvictions>,
+    entries:
+        sync::Cache<Box<[u8]>, Arc<CacheEntry>, EntryWeighter, DefaultHashBuilder, EvictionCounter>,
     /// Metrics.
     metrics: StoreMetrics,
 }
@@ -34,13 +35,13 @@ pub(crate) struct Store {
 /// Weighs an entry by the octets it takes. Each weighs at least what it would
 /// if as many as may be shared all octets, so that one bound is for both.
 #[derive(Clone, Debug)]
-struct ByWeight {
+struct EntryWeighter {
     /// The least weight.
-    least: u64,
+    min_weight: u64,
 }
 
 /// Octets that a shard has room for: several of the largest answers.
-const SHARD: u64 = 256 << 10;
+const MIN_SHARD_SIZE: u64 = 256 << 10;
 
 /// Most shards, each with a lock of its own.
 const MAX_SHARDS: u64 = 16;
@@ -50,21 +51,21 @@ const SMALLEST_ENTRY: u64 = 256;
 
 /// Counts the entries that have to make room.
 #[derive(Clone, Debug)]
-struct CountEvictions(StoreMetrics);
+struct EvictionCounter(StoreMetrics);
 
 // === impl Store ===
 
-impl Store {
+impl CacheStore {
     /// An empty store.
-    pub(super) fn new(bounds: Bounds, metrics: StoreMetrics) -> Self {
-        let least = bounds.octets / bounds.entries.max(1);
-        let weight = match least {
+    pub(super) fn new(bounds: StoreLimits, metrics: StoreMetrics) -> Self {
+        let min_weight = bounds.octets / bounds.entries.max(1);
+        let weight = match min_weight {
             0 => bounds.octets,
             least => least.saturating_mul(bounds.entries),
         };
         // This bounds how many evicted keys are remembered, too.
         let expected = bounds.entries.min(bounds.octets / SMALLEST_ENTRY);
-        let shards = 1 << (weight / SHARD).clamp(1, MAX_SHARDS).ilog2();
+        let shards = 1 << (weight / MIN_SHARD_SIZE).clamp(1, MAX_SHARDS).ilog2();
         let options = OptionsBuilder::new()
             .estimated_items_capacity(usize::try_from(expected).unwrap_or(usize::MAX))
             .weight_capacity(weight)
@@ -74,26 +75,26 @@ impl Store {
         Self {
             entries: sync::Cache::with_options(
                 options,
-                ByWeight { least },
+                EntryWeighter { min_weight },
                 DefaultHashBuilder::default(),
-                CountEvictions(metrics.clone()),
+                EvictionCounter(metrics.clone()),
             ),
             metrics,
         }
     }
 
     /// The entry under a key.
-    pub(crate) fn get(&self, key: &Key) -> Option<Arc<Entry>> {
+    pub(crate) fn get(&self, key: &CacheKey) -> Option<Arc<CacheEntry>> {
         self.entries.get(key.as_octets())
     }
 
     /// The same, which does not count as a use of the entry.
-    pub(crate) fn peek(&self, key: &Key) -> Option<Arc<Entry>> {
+    pub(crate) fn peek(&self, key: &CacheKey) -> Option<Arc<CacheEntry>> {
         self.entries.peek(key.as_octets())
     }
 
     /// Puts an entry under a key.
-    pub(crate) fn insert(&self, key: &Key, mut entry: Entry) {
+    pub(crate) fn insert(&self, key: &CacheKey, mut entry: CacheEntry) {
         entry.count_memory(key, &self.metrics);
         if let Some(before) = self.entries.peek(key.as_octets()) {
             entry.inherit(&before);
@@ -102,17 +103,18 @@ impl Store {
     }
 
     /// Drops the entry under a key.
-    pub(crate) fn remove(&self, key: &Key) {
+    pub(crate) fn remove(&self, key: &CacheKey) {
         self.entries.remove(key.as_octets());
     }
 
     /// Drops the entries of some names. Says how many those were.
-    pub(super) fn forget(&self, names: &Names) -> usize {
+    pub(super) fn flush(&self, names: &FlushSelector) -> usize {
         let dropped = AtomicUsize::new(0);
         self.entries.retain(|key, _| {
-            let goes = Key::parts_of(key).is_some_and(|(name, qtype)| names.include(name, qtype));
-            dropped.fetch_add(usize::from(goes), Ordering::Relaxed);
-            !goes
+            let is_match =
+                CacheKey::parts_of(key).is_some_and(|(name, qtype)| names.matches(name, qtype));
+            dropped.fetch_add(usize::from(is_match), Ordering::Relaxed);
+            !is_match
         });
         dropped.into_inner()
     }
@@ -131,18 +133,18 @@ impl Store {
 
 // === impl ByWeight ===
 
-impl Weighter<Box<[u8]>, Arc<Entry>> for ByWeight {
-    fn weight(&self, _key: &Box<[u8]>, entry: &Arc<Entry>) -> u64 {
-        entry.octets().max(self.least)
+impl Weighter<Box<[u8]>, Arc<CacheEntry>> for EntryWeighter {
+    fn weight(&self, _key: &Box<[u8]>, entry: &Arc<CacheEntry>) -> u64 {
+        entry.octets().max(self.min_weight)
     }
 }
 
 // === impl CountEvictions ===
 
-impl Lifecycle<Box<[u8]>, Arc<Entry>> for CountEvictions {
+impl Lifecycle<Box<[u8]>, Arc<CacheEntry>> for EvictionCounter {
     type RequestState = ();
 
-    fn on_evict(&self, (): &mut (), _key: Box<[u8]>, entry: Arc<Entry>) {
+    fn on_evict(&self, (): &mut (), _key: Box<[u8]>, entry: Arc<CacheEntry>) {
         // Nor does one that a newer one of its own key takes the place of
         // make room.
         if !entry.is_replaced() {

@@ -8,7 +8,7 @@ use prometheus::Opts;
 use prometheus::Registry;
 
 use super::counters;
-use super::keep;
+use super::register_family;
 
 /// The families of the cache.
 pub(super) struct CacheFamilies {
@@ -75,7 +75,7 @@ impl CacheFamilies {
         let of_cache = |name, help| counters(registry, name, help, &whole);
         let gauges = |name, help| {
             let gauges = IntGaugeVec::new(Opts::new(name, help), &stores)?;
-            keep(registry, gauges)
+            register_family(registry, gauges)
         };
         Ok(Self {
             entries: gauges("coredns_cache_entries", "Entries in the cache.")?,

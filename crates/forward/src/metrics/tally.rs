@@ -13,18 +13,18 @@ use super::UpstreamMetrics;
 /// The counts of a lane for an upstream. This spares each query a dozen writes
 /// that other threads might wait for.
 #[derive(Debug)]
-pub(crate) struct UpstreamTally {
+pub(crate) struct LocalUpstreamMetrics {
     /// Queries sent.
     requests: LocalIntCounter,
     /// Answers on a socket that was used before, and on a new one.
     datagrams: [LocalIntCounter; 2],
     /// Answers, by response code.
-    answers: Vec<(Rcode, AnswerTally)>,
+    answers: Vec<(Rcode, LocalAnswerMetrics)>,
 }
 
 /// The counts of a lane for an upstream and a response code.
 #[derive(Debug)]
-struct AnswerTally {
+struct LocalAnswerMetrics {
     /// Answers.
     responses: LocalIntCounter,
     /// Time to an answer, under both names.
@@ -33,7 +33,7 @@ struct AnswerTally {
 
 // === impl UpstreamTally ===
 
-impl UpstreamTally {
+impl LocalUpstreamMetrics {
     /// Nothing yet.
     pub(crate) fn new(metrics: &UpstreamMetrics) -> Self {
         Self {
@@ -67,13 +67,17 @@ impl UpstreamTally {
     }
 
     /// The tally of a code.
-    fn answers_with(&mut self, metrics: &UpstreamMetrics, rcode: Rcode) -> Option<&AnswerTally> {
+    fn answers_with(
+        &mut self,
+        metrics: &UpstreamMetrics,
+        rcode: Rcode,
+    ) -> Option<&LocalAnswerMetrics> {
         let known = self.answers.iter().position(|(code, _)| *code == rcode);
         let index = match known {
             Some(index) => index,
             None => {
                 let metrics = metrics.answers_with(rcode)?;
-                let tally = AnswerTally {
+                let tally = LocalAnswerMetrics {
                     responses: metrics.responses.local(),
                     durations: metrics.durations.each_ref().map(Histogram::local),
                 };
@@ -106,10 +110,10 @@ mod tests {
     use prometheus::TextEncoder;
 
     use super::*;
-    use crate::Families;
+    use crate::ForwardFamilies;
 
     #[test]
-    fn counts_are_those_of_each_query_for_itself() {
+    fn batched_counts_equal_direct_counts() {
         let answers = [
             (Rcode::NOERROR, true, 3),
             (Rcode::NXDOMAIN, false, 40),
@@ -119,9 +123,9 @@ mod tests {
         let mut texts = Vec::new();
         for is_tallied in [false, true] {
             let registry = Registry::new();
-            let families = Families::register(&registry).unwrap();
+            let families = ForwardFamilies::register(&registry).unwrap();
             let metrics = families.upstream(([192, 0, 2, 1], 53).into(), "tcp", false);
-            let mut tally = UpstreamTally::new(&metrics);
+            let mut tally = LocalUpstreamMetrics::new(&metrics);
             for _ in 0..2 {
                 for (rcode, reused, milliseconds) in answers {
                     let after = Duration::from_millis(milliseconds);

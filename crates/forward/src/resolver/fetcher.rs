@@ -10,26 +10,26 @@ use portolan_proto::Message;
 use portolan_proto::Qname;
 use tokio::sync::SemaphorePermit;
 
-use super::in_flight::InFlight;
-use super::in_flight::Outcome;
-use super::loop_timer::LoopTimer;
-use super::loops::Asker;
-use super::loops::Loops;
-use super::loops::SUSPICIOUS;
-use super::loops::UNSUSPICIOUS;
-use crate::Answer;
-use crate::Cache;
-use crate::Context;
-use crate::Failure;
-use crate::Forward;
+use super::in_flight::FetchResult;
+use super::in_flight::InFlightQueries;
+use super::loop_timer::LoopCheckTimer;
+use super::loops::CLIENT_CHECK_DELAY;
+use super::loops::LoopDetector;
+use super::loops::QueryOrigin;
+use super::loops::UPSTREAM_CHECK_DELAY;
+use crate::ForwardAnswer;
+use crate::ForwardContext;
+use crate::ForwardError;
+use crate::ForwardStanza;
 use crate::Question;
+use crate::ResponseCache;
 use crate::StaleMode;
 use crate::TOTAL_BUDGET;
 use crate::Transport;
-use crate::cache::Entry;
-use crate::cache::Kind;
+use crate::cache::CacheEntry;
+use crate::cache::ResponseKind;
 use crate::special_use;
-use crate::stanza::race::KeepLate;
+use crate::stanza::race::LateAnswerHandler;
 
 /// How long upstreams may take when there is an expired answer to fall back
 /// on (RFC 8767 §5: the client response timer).
@@ -37,24 +37,24 @@ const VERIFY_TIMEOUT: Duration = Duration::from_millis(1800);
 
 /// Asks upstreams about what the cache does not know.
 #[derive(Debug)]
-pub(super) struct Fetcher {
+pub(super) struct UpstreamFetcher {
     /// The cache in front of the stanzas.
-    pub(super) cache: Option<Arc<Cache>>,
+    pub(super) cache: Option<Arc<ResponseCache>>,
     /// Whom to ask, in order.
-    pub(super) stanzas: Vec<Arc<Forward>>,
+    pub(super) stanzas: Vec<Arc<ForwardStanza>>,
     /// Where refreshes run, and how many queries may wait.
-    pub(super) context: Context,
+    pub(super) context: ForwardContext,
     /// The questions that are being asked.
-    pub(super) in_flight: Arc<InFlight>,
+    pub(super) in_flight: Arc<InFlightQueries>,
     /// Detects forwarding loops.
-    pub(super) loops: Loops,
+    pub(super) loops: LoopDetector,
 }
 
 /// Keeps the answer to a question for the next client, once it comes.
 #[derive(Clone, Debug)]
-pub(super) struct Late {
+pub(super) struct LateAnswerSink {
     /// Who keeps the answer.
-    fetcher: Arc<Fetcher>,
+    fetcher: Arc<UpstreamFetcher>,
     /// The question.
     question: Arc<Question>,
     /// Generation of the cache when the question was asked.
@@ -63,9 +63,13 @@ pub(super) struct Late {
 
 // === impl Fetcher ===
 
-impl Fetcher {
+impl UpstreamFetcher {
     /// The first stanza for a name, from one on, and its position.
-    pub(super) fn claimant(&self, qname: &Qname, from: usize) -> Option<(usize, &Arc<Forward>)> {
+    pub(super) fn matching_stanza(
+        &self,
+        qname: &Qname,
+        from: usize,
+    ) -> Option<(usize, &Arc<ForwardStanza>)> {
         self.stanzas
             .iter()
             .enumerate()
@@ -75,10 +79,10 @@ impl Fetcher {
 
     /// The answer to a question about a special-use name, unless that is for the
     /// upstreams.
-    pub(super) fn special(&self, question: &Question) -> Option<Answer> {
+    pub(super) fn special_use_answer(&self, question: &Question) -> Option<ForwardAnswer> {
         let zone = special_use::zone(&question.qname)?;
-        let (_, stanza) = self.claimant(&question.qname, 0)?;
-        if stanza.takes_special(&question.qname, zone.kind) {
+        let (_, stanza) = self.matching_stanza(&question.qname, 0)?;
+        if stanza.forwards_special(&question.qname, zone.kind) {
             return None;
         }
         special_use::answer(question, zone)
@@ -86,7 +90,7 @@ impl Fetcher {
 
     /// Asks upstreams anew what an entry answers. Says whether their answer takes
     /// its place.
-    pub(super) async fn refresh(self: &Arc<Self>, question: Question, entry: &Entry) -> bool {
+    pub(super) async fn refresh(self: &Arc<Self>, question: Question, entry: &CacheEntry) -> bool {
         let mut question = Arc::new(question);
         let mut result = self.fetch(&question, None).await;
         let truncated = result
@@ -104,7 +108,12 @@ impl Fetcher {
     }
 
     /// Whether the result of asking upstreams takes the place of an entry.
-    pub(super) fn refreshes(&self, entry: &Entry, question: &Question, result: &Outcome) -> bool {
+    pub(super) fn refreshes(
+        &self,
+        entry: &CacheEntry,
+        question: &Question,
+        result: &FetchResult,
+    ) -> bool {
         let cache = self.cache.as_ref();
         let answer = result.as_ref().ok();
         cache
@@ -137,36 +146,36 @@ impl Fetcher {
     pub(super) async fn fetch(
         self: &Arc<Self>,
         question: &Arc<Question>,
-        asker: Option<Asker>,
-    ) -> Outcome {
-        let (fetcher, asked) = (Arc::clone(self), Arc::clone(question));
-        let ask = |timer: Arc<LoopTimer>| async move {
+        origin: Option<QueryOrigin>,
+    ) -> FetchResult {
+        let (fetcher, shared_question) = (Arc::clone(self), Arc::clone(question));
+        let start = |timer: Arc<LoopCheckTimer>| async move {
             let generation = fetcher.generation();
-            let answered = fetcher.ask(&asked, generation);
+            let answered = fetcher.query_stanzas(&shared_question, generation);
             fetcher
-                .keep_outcome(&asked, &timer, generation, answered)
+                .await_and_cache(&shared_question, &timer, generation, answered)
                 .await
         };
-        let suspicion = || self.suspicion(question, asker);
-        self.in_flight.join(question, suspicion, ask).await
+        let loop_check_delay = || self.loop_check_delay(question, origin);
+        self.in_flight.join(question, loop_check_delay, start).await
     }
 
     /// How long after its beginning a question is suspicious that this client asks
     /// too.
-    fn suspicion(&self, question: &Question, asker: Option<Asker>) -> Duration {
-        let Some(asker) = asker else {
-            return UNSUSPICIOUS;
+    fn loop_check_delay(&self, question: &Question, origin: Option<QueryOrigin>) -> Duration {
+        let Some(origin) = origin else {
+            return CLIENT_CHECK_DELAY;
         };
-        if self.context.sockets.contains(asker.client) {
+        if self.context.sockets.contains(origin.client) {
             return Duration::ZERO;
         }
         let is_upstream = |address| {
-            let stanza = self.claimant(&question.qname, 0);
-            stanza.is_some_and(|(_, stanza)| stanza.asks(address))
+            let stanza = self.matching_stanza(&question.qname, 0);
+            stanza.is_some_and(|(_, stanza)| stanza.has_upstream_at(address))
         };
-        match asker.elsewhere() {
-            Some(address) if is_upstream(address) => SUSPICIOUS,
-            _ => UNSUSPICIOUS,
+        match origin.remote_address() {
+            Some(address) if is_upstream(address) => UPSTREAM_CHECK_DELAY,
+            _ => CLIENT_CHECK_DELAY,
         }
     }
 
@@ -185,23 +194,23 @@ impl Fetcher {
     /// Keeps what comes of `asking`, which began in a `generation` of the cache.
     /// Once `timer` tells that the question is suspicious, looks for a forwarding
     /// loop.
-    pub(super) async fn keep_outcome(
+    pub(super) async fn await_and_cache(
         &self,
         question: &Question,
-        timer: &LoopTimer,
+        timer: &LoopCheckTimer,
         generation: Option<u64>,
-        asking: impl Future<Output = Outcome>,
-    ) -> Outcome {
+        query: impl Future<Output = FetchResult>,
+    ) -> FetchResult {
         let mut outcome = tokio::select! {
             biased;
-            outcome = asking => outcome,
-            () = self.detect_loop(question, timer) => Err(Failure::looped()),
+            outcome = query => outcome,
+            () = self.detect_loop(question, timer) => Err(ForwardError::looped()),
         };
         match &mut outcome {
-            Ok(answer) => self.keep_message(question, generation, &mut answer.message),
-            Err(failure) if failure.is_upstreams() => {
-                self.keep(question, generation, |cache| {
-                    cache.keep_failure(question, clock());
+            Ok(answer) => self.cache_response(question, generation, &mut answer.message),
+            Err(failure) if failure.is_upstream_error() => {
+                self.update_cache(question, generation, |cache| {
+                    cache.store_failure(question, clock());
                 });
             }
             Err(_) => {}
@@ -210,15 +219,15 @@ impl Fetcher {
     }
 
     /// Keeps what an upstream has answered.
-    pub(super) fn keep_message(
+    pub(super) fn cache_response(
         &self,
         question: &Question,
         generation: Option<u64>,
         message: &mut Message,
     ) {
-        self.keep(question, generation, |cache| {
-            let kind = cache.keep(question, message, clock(), epoch());
-            if kind == Some(Kind::Failure) {
+        self.update_cache(question, generation, |cache| {
+            let kind = cache.store_response(question, message, clock(), epoch());
+            if kind == Some(ResponseKind::Failure) {
                 tracing::debug!(plugin = "cache", "failure cached");
             }
         });
@@ -226,7 +235,12 @@ impl Fetcher {
 
     /// Changes the cache for a question that began in a `generation` of the
     /// cache.
-    fn keep(&self, question: &Question, generation: Option<u64>, keep: impl FnOnce(&Cache)) {
+    fn update_cache(
+        &self,
+        question: &Question,
+        generation: Option<u64>,
+        keep: impl FnOnce(&ResponseCache),
+    ) {
         let Some(cache) = &self.cache else {
             return;
         };
@@ -243,21 +257,21 @@ impl Fetcher {
     }
 
     /// A permit for one more query to wait for upstreams.
-    pub(super) fn permit(&self) -> Result<SemaphorePermit<'_>, Failure> {
+    pub(super) fn permit(&self) -> Result<SemaphorePermit<'_>, ForwardError> {
         self.context.in_flight.try_acquire().map_err(|_| {
             self.context.families.rejected();
-            Failure::overload(self.context.max_in_flight)
+            ForwardError::overload(self.context.max_in_flight)
         })
     }
 
     /// Waits until a question has proved to go through a forwarding loop; for ever
     /// if it does not.
-    async fn detect_loop(&self, question: &Question, timer: &LoopTimer) {
+    async fn detect_loop(&self, question: &Question, timer: &LoopCheckTimer) {
         timer.wait().await;
         // Boxed: the search is large, and few questions come so far.
         if let Ok(_permit) = self.context.loop_checks.try_acquire()
-            && let Some((_, stanza)) = self.claimant(&question.qname, 0)
-            && let upstreams = stanza.upstreams_about(&question.qname)
+            && let Some((_, stanza)) = self.matching_stanza(&question.qname, 0)
+            && let upstreams = stanza.upstreams_for(&question.qname)
             && Box::pin(self.loops.detect(&upstreams, question)).await
         {
             return;
@@ -267,33 +281,37 @@ impl Fetcher {
 
     /// Asks the stanza that claims the name, and those that it leaves the
     /// question to, in a `generation` of the cache.
-    async fn ask(self: &Arc<Self>, question: &Arc<Question>, generation: Option<u64>) -> Outcome {
+    async fn query_stanzas(
+        self: &Arc<Self>,
+        question: &Arc<Question>,
+        generation: Option<u64>,
+    ) -> FetchResult {
         let _permit = self.permit()?;
         // For all stanzas together: clients wait no longer.
         let deadline = tokio::time::Instant::now() + TOTAL_BUDGET;
         let mut from = 0;
-        let mut left: Option<Answer> = None;
-        while let Some((position, stanza)) = self.claimant(&question.qname, from) {
-            let late = Late::new(self, question, generation);
+        let mut last_answer: Option<ForwardAnswer> = None;
+        while let Some((position, stanza)) = self.matching_stanza(&question.qname, from) {
+            let late = LateAnswerSink::new(self, question, generation);
             let exchange = stanza.exchange(question, deadline, late).await?;
             if !exchange.next {
                 return Ok(exchange.answer);
             }
-            left = Some(exchange.answer);
+            last_answer = Some(exchange.answer);
             from = position + 1;
         }
         // The last stanza has no other to leave the question to.
-        left.ok_or_else(Failure::unclaimed)
+        last_answer.ok_or_else(ForwardError::no_stanza)
     }
 }
 
 // === impl Late ===
 
-impl Late {
+impl LateAnswerSink {
     /// Keeps the answer to a question that is asked in a `generation` of the
     /// cache. Without a cache there is nowhere to keep the answer.
     pub(super) fn new(
-        fetcher: &Arc<Fetcher>,
+        fetcher: &Arc<UpstreamFetcher>,
         question: &Arc<Question>,
         generation: Option<u64>,
     ) -> Option<Self> {
@@ -305,10 +323,10 @@ impl Late {
     }
 }
 
-impl KeepLate for Late {
-    fn keep(self, mut message: Message) {
+impl LateAnswerHandler for LateAnswerSink {
+    fn store(self, mut message: Message) {
         self.fetcher
-            .keep_message(&self.question, Some(self.generation), &mut message);
+            .cache_response(&self.question, Some(self.generation), &mut message);
     }
 }
 

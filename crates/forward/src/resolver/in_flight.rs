@@ -28,32 +28,32 @@ use smallvec::SmallVec;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use crate::Answer;
-use crate::Failure;
+use crate::ForwardAnswer;
+use crate::ForwardError;
 use crate::Question;
 use crate::Transport;
-use crate::resolver::loop_timer::LoopTimer;
+use crate::resolver::loop_timer::LoopCheckTimer;
 
 /// What comes of a question.
-pub(crate) type Outcome = Result<Answer, Failure>;
+pub(crate) type FetchResult = Result<ForwardAnswer, ForwardError>;
 
 /// All that shapes the query to an upstream, as octets.
-type Key = SmallVec<[u8; 64]>;
+type InFlightKey = SmallVec<[u8; 64]>;
 
 /// Asks one question, polled by those who wait for the answer.
-type Asking = BoxFuture<'static, Outcome>;
+type FetchFuture = BoxFuture<'static, FetchResult>;
 
 /// The questions in flight: no more than there are callers.
 #[derive(Default)]
-pub(crate) struct InFlight {
+pub(crate) struct InFlightQueries {
     /// The questions, by key.
-    table: Mutex<Table>,
+    table: Mutex<InFlightTable>,
 }
 
 /// The part of [`InFlight`] under the lock. Nobody drops an [`Asking`] while
 /// holding the lock: with the last clone, the question is removed.
 #[derive(Default)]
-struct Table {
+struct InFlightTable {
     /// Number of the latest entry.
     latest: u64,
     /// Seeded by chance: names come from the network, and nobody is to provoke
@@ -61,62 +61,62 @@ struct Table {
     hasher: RandomState,
     /// The questions. The index of one that has ended is used for the next one,
     /// so that few cache lines are written to, again and again.
-    entries: Slab<Entry>,
+    entries: Slab<InFlightEntry>,
     /// Indexes of the entries, by the hash of their key.
     indexes: HashTable<usize>,
 }
 
 /// A question in flight.
-struct Entry {
+struct InFlightEntry {
     /// The question.
-    key: Key,
+    key: InFlightKey,
     /// Hash of the key.
     hash: u64,
     /// Tells the entry from a later one for the same question.
     number: u64,
     /// Who asks.
-    asked_by: AskedBy,
+    driver: QueryDriver,
 }
 
 /// Who asks a question.
-enum AskedBy {
+enum QueryDriver {
     /// All who wait for the answer, together.
     Shared {
         /// The future that they poll.
-        asking: WeakShared<Asking>,
+        future: WeakShared<FetchFuture>,
         /// Tells when the question is suspicious.
-        timer: Arc<LoopTimer>,
+        timer: Arc<LoopCheckTimer>,
     },
     /// A lane.
-    Lane {
+    Inline {
         /// When the lane asked.
         since: Instant,
         /// Those who have asked the same since, if there are any.
-        followers: Option<Box<Followers>>,
+        followers: Option<Box<InlineFollowers>>,
     },
 }
 
 /// Those who wait for the answer to a question that a lane asks.
-struct Followers {
+struct InlineFollowers {
     /// Where they receive it.
-    senders: Vec<oneshot::Sender<Outcome>>,
+    senders: Vec<oneshot::Sender<FetchResult>>,
     /// Tells when the question is suspicious.
-    timer: LoopTimer,
+    timer: LoopCheckTimer,
 }
 
 /// What a client waits for whose question is in flight already.
-enum Wait {
+enum JoinedQuery {
     /// What all who ask the same poll together.
-    Shared(Shared<Asking>),
+    Shared(Shared<FetchFuture>),
     /// What a lane sends.
-    Lane(oneshot::Receiver<Outcome>),
+    Inline(oneshot::Receiver<FetchResult>),
 }
 
 /// Removes a question when it has its answer, or is given up.
 #[derive(Debug)]
 pub(crate) struct InFlightGuard {
     /// Where the question is.
-    in_flight: Arc<InFlight>,
+    in_flight: Arc<InFlightQueries>,
     /// Hash of the question.
     hash: u64,
     /// Number of the entry; 0 once it is removed.
@@ -125,78 +125,81 @@ pub(crate) struct InFlightGuard {
 
 // === impl InFlight ===
 
-impl InFlight {
+impl InFlightQueries {
     /// Waits for the answer to a question that is in flight, or asks it. `ask`
     /// gets the timer that tells when the question is suspicious; `suspicion` is
     /// how long after the beginning that is for this client.
     pub(crate) async fn join<A>(
         self: &Arc<Self>,
         question: &Question,
-        suspicion: impl Fn() -> Duration,
-        ask: impl FnOnce(Arc<LoopTimer>) -> A,
-    ) -> Outcome
+        loop_check_delay: impl Fn() -> Duration,
+        start: impl FnOnce(Arc<LoopCheckTimer>) -> A,
+    ) -> FetchResult
     where
-        A: Future<Output = Outcome> + Send + 'static,
+        A: Future<Output = FetchResult> + Send + 'static,
     {
         let key = key(question);
         let mut has_followed = false;
-        let asking = loop {
-            let told = {
+        let future = loop {
+            let receiver = {
                 let mut table = self.lock();
                 let hash = table.hash(&key);
-                match table.find(hash, &key).and_then(|it| it.join(&suspicion)) {
-                    Some(Wait::Shared(asking)) => break asking,
-                    Some(Wait::Lane(told)) if !has_followed => told,
-                    _ => break table.begin(self, hash, key, LoopTimer::default(), ask),
+                match table
+                    .find(hash, &key)
+                    .and_then(|it| it.join(&loop_check_delay))
+                {
+                    Some(JoinedQuery::Shared(future)) => break future,
+                    Some(JoinedQuery::Inline(receiver)) if !has_followed => receiver,
+                    _ => break table.begin(self, hash, key, LoopCheckTimer::default(), start),
                 }
             };
-            if let Ok(outcome) = told.await {
+            if let Ok(outcome) = receiver.await {
                 return outcome;
             }
             // The lane has handed the question over, or given it up. Whoever was
             // let down once does not rely on a lane again.
             has_followed = true;
         };
-        asking.await
+        future.await
     }
 
     /// Adds a question that a lane asks, unless it is in flight already.
-    pub(crate) fn begin_in_lane(
+    pub(crate) fn begin_inline(
         self: &Arc<Self>,
         question: &Question,
         now: Instant,
     ) -> Option<InFlightGuard> {
         let key = key(question);
         let mut table = self.lock();
-        let (hash, number) = (table.hash(&key), table.number());
-        let asked_by = AskedBy::Lane {
+        let (hash, number) = (table.hash(&key), table.next_number());
+        let driver = QueryDriver::Inline {
             since: now,
             followers: None,
         };
-        let asking = match table.find(hash, &key) {
+        let future = match table.find(hash, &key) {
             None => {
-                table.insert(Entry {
+                table.insert(InFlightEntry {
                     key,
                     hash,
                     number,
-                    asked_by,
+                    driver,
                 });
                 None
             }
             Some(entry) => {
-                let asking = match &entry.asked_by {
-                    AskedBy::Lane { .. } => return None,
-                    AskedBy::Shared { asking, .. } => asking.upgrade(),
+                let future = match &entry.driver {
+                    QueryDriver::Inline { .. } => return None,
+                    QueryDriver::Shared { future, .. } => future.upgrade(),
                 };
-                if asking.is_none() {
-                    (entry.number, entry.asked_by) = (number, asked_by);
+                if future.is_none() {
+                    (entry.number, entry.driver) = (number, driver);
                 }
-                asking
+                future
             }
         };
         drop(table);
         // This may be the last clone, which is dropped without the lock.
-        if asking.is_some() {
+        if future.is_some() {
             return None;
         }
         Some(InFlightGuard {
@@ -207,12 +210,12 @@ impl InFlight {
     }
 
     /// The table.
-    fn lock(&self) -> MutexGuard<'_, Table> {
+    fn lock(&self) -> MutexGuard<'_, InFlightTable> {
         self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl fmt::Debug for InFlight {
+impl fmt::Debug for InFlightQueries {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("InFlight")
             .field("entries", &self.lock().entries.len())
@@ -222,20 +225,20 @@ impl fmt::Debug for InFlight {
 
 // === impl Table ===
 
-impl Table {
+impl InFlightTable {
     /// Adds a question that is asked by those who wait for the answer.
     fn begin<A>(
         &mut self,
-        in_flight: &Arc<InFlight>,
+        in_flight: &Arc<InFlightQueries>,
         hash: u64,
-        key: Key,
-        timer: LoopTimer,
-        ask: impl FnOnce(Arc<LoopTimer>) -> A,
-    ) -> Shared<Asking>
+        key: InFlightKey,
+        timer: LoopCheckTimer,
+        start: impl FnOnce(Arc<LoopCheckTimer>) -> A,
+    ) -> Shared<FetchFuture>
     where
-        A: Future<Output = Outcome> + Send + 'static,
+        A: Future<Output = FetchResult> + Send + 'static,
     {
-        let number = self.number();
+        let number = self.next_number();
         let guard = InFlightGuard {
             in_flight: Arc::clone(in_flight),
             hash,
@@ -243,14 +246,14 @@ impl Table {
         };
         let timer = Arc::new(timer);
         // Not in a block that awaits it: that would have room for it twice.
-        let asking = ask(Arc::clone(&timer)).inspect(move |_| drop(guard));
-        let shared = asking.boxed().shared();
-        if let Some(asking) = shared.downgrade() {
-            let entry = Entry {
+        let future = start(Arc::clone(&timer)).inspect(move |_| drop(guard));
+        let shared = future.boxed().shared();
+        if let Some(future) = shared.downgrade() {
+            let entry = InFlightEntry {
                 key,
                 hash,
                 number,
-                asked_by: AskedBy::Shared { asking, timer },
+                driver: QueryDriver::Shared { future, timer },
             };
             match self.find(hash, &entry.key) {
                 None => self.insert(entry),
@@ -266,14 +269,14 @@ impl Table {
     }
 
     /// The entry with a key, if there is one.
-    fn find(&mut self, hash: u64, key: &Key) -> Option<&mut Entry> {
+    fn find(&mut self, hash: u64, key: &InFlightKey) -> Option<&mut InFlightEntry> {
         let is_it = |&index: &usize| self.entries.get(index).is_some_and(|it| it.key == *key);
         let index = self.indexes.find(hash, is_it).copied()?;
         self.entries.get_mut(index)
     }
 
     /// Adds an entry whose key is new.
-    fn insert(&mut self, entry: Entry) {
+    fn insert(&mut self, entry: InFlightEntry) {
         let hash = entry.hash;
         let index = self.entries.insert(entry);
         let hash_of = |&index: &usize| self.entries.get(index).map_or(0, |it| it.hash);
@@ -281,13 +284,13 @@ impl Table {
     }
 
     /// A number that no other entry has.
-    fn number(&mut self) -> u64 {
+    fn next_number(&mut self) -> u64 {
         self.latest += 1;
         self.latest
     }
 
     /// Removes the entry with a number, if it is there.
-    fn remove(&mut self, hash: u64, number: u64) -> Option<Entry> {
+    fn remove(&mut self, hash: u64, number: u64) -> Option<InFlightEntry> {
         let is_it = |&index: &usize| {
             let entry = self.entries.get(index);
             entry.is_some_and(|it| it.number == number)
@@ -299,32 +302,34 @@ impl Table {
 
 // === impl Entry ===
 
-impl Entry {
+impl InFlightEntry {
     /// What a client who asks the same waits for, if anybody is still asking.
     /// `suspicion` is how long after the beginning the question is suspicious.
-    fn join(&mut self, suspicion: impl Fn() -> Duration) -> Option<Wait> {
-        let (wait, timer) = match &mut self.asked_by {
-            AskedBy::Shared { asking, timer } => (Wait::Shared(asking.upgrade()?), &**timer),
-            AskedBy::Lane { since, followers } => {
-                let followers = followers.get_or_insert_with(|| Followers::since(*since));
-                let (sender, told) = oneshot::channel();
+    fn join(&mut self, loop_check_delay: impl Fn() -> Duration) -> Option<JoinedQuery> {
+        let (wait, timer) = match &mut self.driver {
+            QueryDriver::Shared { future, timer } => {
+                (JoinedQuery::Shared(future.upgrade()?), &**timer)
+            }
+            QueryDriver::Inline { since, followers } => {
+                let followers = followers.get_or_insert_with(|| InlineFollowers::since(*since));
+                let (sender, receiver) = oneshot::channel();
                 followers.senders.push(sender);
-                (Wait::Lane(told), &followers.timer)
+                (JoinedQuery::Inline(receiver), &followers.timer)
             }
         };
-        timer.shorten(suspicion());
+        timer.shorten(loop_check_delay());
         Some(wait)
     }
 }
 
 // === impl Followers ===
 
-impl Followers {
+impl InlineFollowers {
     /// No followers yet, of a question that is asked since then.
     fn since(since: Instant) -> Box<Self> {
         Box::new(Self {
             senders: Vec::new(),
-            timer: LoopTimer::since(since),
+            timer: LoopCheckTimer::since(since),
         })
     }
 }
@@ -333,9 +338,9 @@ impl Followers {
 
 impl InFlightGuard {
     /// Sends what came of the question to those who asked the same.
-    pub(crate) fn tell(mut self, outcome: impl Fn() -> Outcome) {
-        if let Some(Entry { asked_by, .. }) = self.remove()
-            && let AskedBy::Lane { followers, .. } = asked_by
+    pub(crate) fn complete(mut self, outcome: impl Fn() -> FetchResult) {
+        if let Some(InFlightEntry { driver, .. }) = self.remove()
+            && let QueryDriver::Inline { followers, .. } = driver
             && let Some(followers) = followers
         {
             for sender in followers.senders {
@@ -348,40 +353,46 @@ impl InFlightGuard {
     /// Hands the question over to those who wait for the answer: from now on `ask`
     /// asks it. Where somebody else has begun to ask the same, `ask` goes on by
     /// itself.
-    pub(crate) async fn hand_over<A>(mut self, ask: impl FnOnce(Arc<LoopTimer>) -> A) -> Outcome
+    pub(crate) async fn hand_over<A>(
+        mut self,
+        start: impl FnOnce(Arc<LoopCheckTimer>) -> A,
+    ) -> FetchResult
     where
-        A: Future<Output = Outcome> + Send + 'static,
+        A: Future<Output = FetchResult> + Send + 'static,
     {
         let in_flight = Arc::clone(&self.in_flight);
-        let asking = {
+        let future = {
             let mut table = in_flight.lock();
             match table.remove(self.hash, std::mem::take(&mut self.number)) {
-                Some(Entry {
+                Some(InFlightEntry {
                     key,
-                    asked_by: AskedBy::Lane { since, followers },
+                    driver: QueryDriver::Inline { since, followers },
                     ..
                 }) => {
-                    let followers = followers.unwrap_or_else(|| Followers::since(since));
-                    let Followers { senders, timer } = *followers;
-                    Ok((table.begin(&in_flight, self.hash, key, timer, ask), senders))
+                    let followers = followers.unwrap_or_else(|| InlineFollowers::since(since));
+                    let InlineFollowers { senders, timer } = *followers;
+                    Ok((
+                        table.begin(&in_flight, self.hash, key, timer, start),
+                        senders,
+                    ))
                 }
-                _ => Err(ask),
+                _ => Err(start),
             }
         };
-        match asking {
-            Ok((asking, senders)) => {
+        match future {
+            Ok((future, senders)) => {
                 // Without their senders, the followers come back and share it.
                 drop(senders);
-                asking.await
+                future.await
             }
             // Boxed, as the other is: few come here, and the future of every query
             // has room for it.
-            Err(ask) => ask(Arc::default()).boxed().await,
+            Err(start) => start(Arc::default()).boxed().await,
         }
     }
 
     /// Removes the question.
-    fn remove(&mut self) -> Option<Entry> {
+    fn remove(&mut self) -> Option<InFlightEntry> {
         let number = std::mem::take(&mut self.number);
         self.in_flight.lock().remove(self.hash, number)
     }
@@ -397,7 +408,7 @@ impl Drop for InFlightGuard {
 }
 
 /// All that shapes the query to an upstream.
-fn key(question: &Question) -> Key {
+fn key(question: &Question) -> InFlightKey {
     let flags = [
         question.dnssec_ok,
         question.checking_disabled,
@@ -409,7 +420,7 @@ fn key(question: &Question) -> Key {
         .fold(0, |octet, &is_set| octet << 1 | u8::from(is_set));
     let [t0, t1] = question.qtype.0.to_be_bytes();
     let [c0, c1] = question.qclass.0.to_be_bytes();
-    let mut key = Key::from_slice(question.qname.as_wire());
+    let mut key = InFlightKey::from_slice(question.qname.as_wire());
     key.extend_from_slice(&[t0, t1, c0, c1, flags]);
     key.extend_from_slice(question.options.as_deref().unwrap_or_default());
     key
@@ -424,8 +435,8 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn equal_questions_are_asked_once() {
-        let in_flight = Arc::new(InFlight::default());
+    async fn identical_queries_are_sent_once() {
+        let in_flight = Arc::new(InFlightQueries::default());
         let (done, waiting) = oneshot::channel();
         let question = question("a.example");
         let first = in_flight.join(&question, unused, |_| async { waiting.await.unwrap() });
@@ -438,32 +449,32 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_least_that_somebody_calls_for_is_told() {
-        let in_flight = Arc::new(InFlight::default());
+    async fn the_shortest_loop_check_delay_wins() {
+        let in_flight = Arc::new(InFlightQueries::default());
         let (done, waiting) = oneshot::channel();
         let question = question("a.example");
-        let (tell, mut told) = oneshot::channel();
+        let (timer_tx, mut shared_timer) = oneshot::channel();
         let first = in_flight.join(&question, unused, |timer| {
-            tell.send(timer).unwrap();
+            timer_tx.send(timer).unwrap();
             async { waiting.await.unwrap() }
         });
         let mut first = Box::pin(first);
         assert!((&mut first).now_or_never().is_none());
-        let told = told.try_recv().unwrap();
-        assert_eq!(told.due(), None);
+        let shared_timer = shared_timer.try_recv().unwrap();
+        assert_eq!(shared_timer.due(), None);
         for (seconds, least) in [(3, 3), (1, 1), (2, 1)] {
-            let suspicion = || Duration::from_secs(seconds);
-            let timer = in_flight.join(&question, suspicion, |_| std::future::pending());
+            let loop_check_delay = || Duration::from_secs(seconds);
+            let timer = in_flight.join(&question, loop_check_delay, |_| std::future::pending());
             assert!(timer.now_or_never().is_none());
-            assert_eq!(told.due(), Some(Duration::from_secs(least)));
+            assert_eq!(shared_timer.due(), Some(Duration::from_secs(least)));
         }
         done.send(failure("heard")).unwrap();
         first.await.unwrap_err();
     }
 
     #[tokio::test]
-    async fn the_first_to_wait_may_leave() {
-        let in_flight = Arc::new(InFlight::default());
+    async fn the_first_caller_may_cancel() {
+        let in_flight = Arc::new(InFlightQueries::default());
         let (done, waiting) = oneshot::channel();
         let question = question("a.example");
         let mut first =
@@ -479,8 +490,8 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_everybody_has_left_is_asked_anew() {
-        let in_flight = Arc::new(InFlight::default());
+    async fn a_query_that_all_callers_cancelled_is_sent_again() {
+        let in_flight = Arc::new(InFlightQueries::default());
         let question = question("a.example");
         let first = in_flight.join(&question, unused, |_| std::future::pending());
         assert!(first.now_or_never().is_none());
@@ -492,7 +503,7 @@ mod tests {
     }
 
     #[test]
-    fn all_that_upstreams_are_told_is_in_the_key() {
+    fn everything_sent_upstream_is_in_the_key() {
         let base = question("a.example");
         let mut keys = vec![key(&base)];
         for change in [
@@ -525,7 +536,7 @@ mod tests {
     }
 
     /// An outcome that is told by its text.
-    fn failure(text: &str) -> Outcome {
-        Err(Failure::unreachable(text.to_owned()))
+    fn failure(text: &str) -> FetchResult {
+        Err(ForwardError::unreachable(text.to_owned()))
     }
 }

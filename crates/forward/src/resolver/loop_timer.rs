@@ -11,7 +11,7 @@ use tokio::time::Instant;
 /// it may have gone through a forwarding loop and wait for itself
 /// ([`super::loops`]).
 #[derive(Debug)]
-pub(crate) struct LoopTimer {
+pub(crate) struct LoopCheckTimer {
     /// When the question was first asked.
     since: Instant,
     /// Microseconds from then until the question is suspicious: the least that
@@ -23,7 +23,7 @@ pub(crate) struct LoopTimer {
 
 // === impl LoopTimer ===
 
-impl LoopTimer {
+impl LoopCheckTimer {
     /// A timer for a question that one client asks since then.
     pub(super) fn since(since: Instant) -> Self {
         Self {
@@ -52,8 +52,8 @@ impl LoopTimer {
     }
 
     /// Makes the question suspicious so long after its beginning, if not before.
-    pub(super) fn shorten(&self, suspicion: Duration) {
-        let micros = u64::try_from(suspicion.as_micros()).unwrap_or(u64::MAX - 1);
+    pub(super) fn shorten(&self, delay: Duration) {
+        let micros = u64::try_from(delay.as_micros()).unwrap_or(u64::MAX - 1);
         if self.micros.fetch_min(micros, Ordering::Relaxed) > micros {
             self.shortened.notify_one();
         }
@@ -66,7 +66,7 @@ impl LoopTimer {
     }
 }
 
-impl Default for LoopTimer {
+impl Default for LoopCheckTimer {
     fn default() -> Self {
         Self::since(Instant::now())
     }

@@ -45,22 +45,22 @@ use crate::upstream::Upstream;
 
 /// How long after its beginning a question is suspicious that an upstream asks
 /// too.
-pub(crate) const SUSPICIOUS: Duration = Duration::from_millis(250);
+pub(crate) const UPSTREAM_CHECK_DELAY: Duration = Duration::from_millis(250);
 
 /// How long after its beginning a question is suspicious that anybody else asks
 /// too, as it happens in a loop through a server with many addresses. Few answers
 /// take as long, and there is enough time left for a marker to come back.
-pub(crate) const UNSUSPICIOUS: Duration = Duration::from_millis(1500);
+pub(crate) const CLIENT_CHECK_DELAY: Duration = Duration::from_millis(1500);
 
 /// How long a marker is waited for: about as long as the question itself still
 /// has.
-const RETURN: Duration = Duration::from_millis(2500);
+const MARKER_TIMEOUT: Duration = Duration::from_millis(2500);
 
 /// How long the other upstreams are waited for once a marker has come back.
-const OTHERS: Duration = Duration::from_millis(1000);
+const OTHER_UPSTREAMS_TIMEOUT: Duration = Duration::from_millis(1000);
 
 /// How long a question that has looped is not forwarded. This outlasts the attempts in flight.
-const HOLD: Duration = Duration::from_secs(5);
+const HOLD_TIME: Duration = Duration::from_secs(5);
 
 /// The most questions that are held. Beyond it, a question is checked again each time.
 const MAX_HELD: usize = 1024;
@@ -70,27 +70,27 @@ const LABEL_LENGTH: usize = 32;
 
 /// The markers that are out. Cloning shares them.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Loops {
+pub(crate) struct LoopDetector {
     /// The markers.
-    inner: Arc<Inner>,
+    inner: Arc<LoopDetectorState>,
 }
 
 /// What clones share.
 #[derive(Debug, Default)]
-struct Inner {
+struct LoopDetectorState {
     /// The key of the hash in the labels of markers.
     key: RandomState,
     /// Whether `held` has entries. As a rule it has none, and then its lock is not taken.
     is_holding: AtomicBool,
     /// The questions that have looped, and when each may be forwarded again.
-    held: Mutex<Held>,
+    held: Mutex<HeldQueries>,
     /// The markers.
-    sent: Mutex<Sent>,
+    sent: Mutex<PendingMarkers>,
 }
 
 /// Who asks a question, as far as that hints at a forwarding loop.
 #[derive(Clone, Copy, Debug)]
-pub struct Asker {
+pub struct QueryOrigin {
     /// Where the query came from.
     pub client: SocketAddr,
     /// The address it was sent to.
@@ -98,14 +98,14 @@ pub struct Asker {
 }
 
 /// Who waits for a marker, by its name in wire form.
-type Sent = HashMap<Box<[u8]>, Arc<Notify>>;
+type PendingMarkers = HashMap<Box<[u8]>, Arc<Notify>>;
 
-type Held = HashMap<(Box<[u8]>, Rtype), Instant>;
+type HeldQueries = HashMap<(Box<[u8]>, Rtype), Instant>;
 
 /// A name that comes back if there is a loop.
-struct Marker {
+struct LoopMarker {
     /// All markers that are out.
-    loops: Loops,
+    loops: LoopDetector,
     /// The name.
     name: Name,
     /// Notified when the marker comes back.
@@ -114,15 +114,15 @@ struct Marker {
 
 // === impl Loops ===
 
-impl Loops {
+impl LoopDetector {
     /// Makes a marker just below a name, or beside it where that would be too
     /// long.
-    fn mark(&self, qname: &Qname, nonce: u64) -> Option<Marker> {
-        let name = below(qname.as_wire(), &self.label(nonce))?;
+    fn new_marker(&self, qname: &Qname, nonce: u64) -> Option<LoopMarker> {
+        let name = prepend_label(qname.as_wire(), &self.label(nonce))?;
         let returned = Arc::new(Notify::new());
         self.lock()
             .insert(name.as_wire().into(), Arc::clone(&returned));
-        Some(Marker {
+        Some(LoopMarker {
             loops: self.clone(),
             name,
             returned,
@@ -132,10 +132,10 @@ impl Loops {
     /// Asks some upstreams for markers. There is a loop if one comes back, and no
     /// upstream answers for its own.
     pub(super) async fn detect(&self, upstreams: &[Arc<Upstream>], question: &Question) -> bool {
-        let begun = Instant::now();
-        let deadline = begun + RETURN;
+        let started = Instant::now();
+        let deadline = started + MARKER_TIMEOUT;
         let check = async |upstream: &Arc<Upstream>| {
-            let marker = self.mark(&question.qname, rand::random())?;
+            let marker = self.new_marker(&question.qname, rand::random())?;
             let marked = question.with_name(&marker.name);
             tokio::select! {
                 biased;
@@ -155,7 +155,7 @@ impl Loops {
             match seen {
                 Some(true) => {
                     found = true;
-                    until = deadline.min(begun + OTHERS);
+                    until = deadline.min(started + OTHER_UPSTREAMS_TIMEOUT);
                 }
                 Some(false) => return false,
                 None => {}
@@ -201,7 +201,7 @@ impl Loops {
         self.with_held(|held| {
             held.retain(|_, until| now < *until);
             if held.len() < MAX_HELD {
-                held.insert(held_key(question), now + HOLD);
+                held.insert(held_key(question), now + HOLD_TIME);
             }
         });
     }
@@ -217,7 +217,7 @@ impl Loops {
             })
     }
 
-    fn with_held<R>(&self, change: impl FnOnce(&mut Held) -> R) -> R {
+    fn with_held<R>(&self, change: impl FnOnce(&mut HeldQueries) -> R) -> R {
         let mut held = self
             .inner
             .held
@@ -231,7 +231,7 @@ impl Loops {
     }
 
     /// The names.
-    fn lock(&self) -> MutexGuard<'_, Sent> {
+    fn lock(&self) -> MutexGuard<'_, PendingMarkers> {
         self.inner
             .sent
             .lock()
@@ -241,10 +241,10 @@ impl Loops {
 
 // === impl Asker ===
 
-impl Asker {
+impl QueryOrigin {
     /// Where it asks from, if that is not where it asks: what runs on this
     /// host has one address with this server, and is mostly a client.
-    pub(crate) fn elsewhere(&self) -> Option<IpAddr> {
+    pub(crate) fn remote_address(&self) -> Option<IpAddr> {
         let client = self.client.ip().to_canonical();
         (client != self.local.to_canonical()).then_some(client)
     }
@@ -252,7 +252,7 @@ impl Asker {
 
 // === impl Marker ===
 
-impl Drop for Marker {
+impl Drop for LoopMarker {
     fn drop(&mut self) {
         self.loops.lock().remove(self.name.as_wire());
     }
@@ -264,7 +264,7 @@ fn held_key(question: &Question) -> (Box<[u8]>, Rtype) {
 }
 
 /// Returns the label, followed by as much of a name as there is room for.
-fn below(mut wire: &[u8], label: &str) -> Option<Name> {
+fn prepend_label(mut wire: &[u8], label: &str) -> Option<Name> {
     while wire.len() + label.len() + 1 > MAX_NAME {
         let (length, rest) = wire.split_first()?;
         wire = rest.get(usize::from(*length)..)?;
@@ -283,33 +283,33 @@ mod tests {
 
     #[test]
     fn a_marker_is_recognized_after_its_check_and_only_by_its_resolver() {
-        let (loops, now) = (Loops::default(), Instant::now());
-        let marker = loops.mark(&qname("app.example.org"), 7).unwrap();
+        let (loops, now) = (LoopDetector::default(), Instant::now());
+        let marker = loops.new_marker(&qname("app.example.org"), 7).unwrap();
         let marked = Question::new(&marker.name, Rtype::A, Class::IN);
         assert!(marker.name.to_string().ends_with(".app.example.org."));
         assert!(loops.intercepts(&marked, now));
         drop(marker);
         assert!(loops.intercepts(&marked, now));
-        assert!(!Loops::default().intercepts(&marked, now));
+        assert!(!LoopDetector::default().intercepts(&marked, now));
         assert!(!loops.is_marker(&qname("app.example.org")));
         assert!(!loops.is_marker(&qname(&"7".repeat(LABEL_LENGTH))));
     }
 
     #[test]
-    fn a_question_that_has_looped_is_held_for_a_while() {
-        let (loops, now) = (Loops::default(), Instant::now());
+    fn a_query_that_has_looped_is_held_for_a_while() {
+        let (loops, now) = (LoopDetector::default(), Instant::now());
         let name = "x.lan".parse().unwrap();
         let [looped, other] = [Rtype::AAAA, Rtype::A].map(|it| Question::new(&name, it, Class::IN));
         loops.hold(&looped, now);
         assert!(loops.intercepts(&looped, now));
         assert!(!loops.intercepts(&other, now));
-        assert!(!loops.intercepts(&looped, now + HOLD));
+        assert!(!loops.intercepts(&looped, now + HOLD_TIME));
     }
 
     #[test]
-    fn a_long_name_makes_room() {
+    fn a_long_name_is_shortened_to_fit_the_marker() {
         let long = format!("{}.example", vec!["a".repeat(60); 4].join("."));
-        let name = below(qname(&long).as_wire(), &"f".repeat(LABEL_LENGTH)).unwrap();
+        let name = prepend_label(qname(&long).as_wire(), &"f".repeat(LABEL_LENGTH)).unwrap();
         assert!(name.as_wire().len() <= MAX_NAME);
         assert!(name.to_string().ends_with(".example."));
     }

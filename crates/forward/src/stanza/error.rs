@@ -7,7 +7,7 @@ use crate::MAX_UPSTREAMS;
 /// Why a stanza cannot be built.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
-pub enum BuildError {
+pub enum StanzaBuildError {
     /// There is no upstream.
     #[error("no valid upstream addresses found")]
     NoUpstreams,
@@ -31,7 +31,7 @@ pub enum BuildError {
 // === impl BuildError ===
 
 // Not by `#[from]`: the error would be told twice, in the text and as its cause.
-impl From<CertificateError> for BuildError {
+impl From<CertificateError> for StanzaBuildError {
     fn from(error: CertificateError) -> Self {
         Self::Tls(error)
     }

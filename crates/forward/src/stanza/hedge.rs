@@ -22,7 +22,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::sync::Semaphore;
 
 /// Queries that earn one second query: 5 %.
-const SHARE: i32 = 20;
+const QUERIES_PER_HEDGE: i32 = 20;
 
 /// Most second queries that can be saved up.
 const MAX_SAVED: i32 = 10;
@@ -31,14 +31,14 @@ const MAX_SAVED: i32 = 10;
 const MAX_OWED: i32 = 100;
 
 /// How long after its query was answered an attempt is held to be lost.
-pub(crate) const GRACE: Duration = Duration::from_millis(250);
+pub(crate) const LOSS_GRACE: Duration = Duration::from_millis(250);
 
 /// Most queries whose slow attempts go on in the background.
 const MAX_BACKGROUND: usize = 256;
 
 /// The second queries that one stanza has saved or owes.
 #[derive(Debug)]
-pub(crate) struct Hedging {
+pub(crate) struct HedgeBudget {
     /// What is saved, in queries; what is owed is negative.
     saved: AtomicI32,
     /// A permit for each query whose slow attempts go on.
@@ -47,7 +47,7 @@ pub(crate) struct Hedging {
 
 // === impl Hedging ===
 
-impl Hedging {
+impl HedgeBudget {
     /// Nothing is saved yet.
     pub(crate) fn new() -> Self {
         Self {
@@ -57,24 +57,24 @@ impl Hedging {
     }
 
     /// Counts a query, which earns its share.
-    pub(crate) fn query(&self) {
+    pub(crate) fn count_query(&self) {
         self.change(1);
     }
 
     /// Whether enough is saved for a second query.
     pub(crate) fn can_spend(&self) -> bool {
-        self.saved.load(Ordering::Relaxed) >= SHARE
+        self.saved.load(Ordering::Relaxed) >= QUERIES_PER_HEDGE
     }
 
     /// Charges a second query.
     pub(crate) fn spend(&self) {
-        self.change(-SHARE);
+        self.change(-QUERIES_PER_HEDGE);
     }
 
     /// Gives back what so many second queries cost, as they were needed.
-    pub(crate) fn give_back(&self, count: usize) {
+    pub(crate) fn refund(&self, count: usize) {
         let count = i32::try_from(count).unwrap_or(MAX_OWED);
-        self.change(count.saturating_mul(SHARE));
+        self.change(count.saturating_mul(QUERIES_PER_HEDGE));
     }
 
     /// A permit for slow attempts to go on in the background, if there is one
@@ -86,7 +86,7 @@ impl Hedging {
     /// Changes what is saved, within bounds.
     fn change(&self, by: i32) {
         let changed = |saved: i32| {
-            let bounds = (-SHARE * MAX_OWED, SHARE * MAX_SAVED);
+            let bounds = (-QUERIES_PER_HEDGE * MAX_OWED, QUERIES_PER_HEDGE * MAX_SAVED);
             let changed = saved.saturating_add(by).clamp(bounds.0, bounds.1);
             // Mostly all that may be is saved up.
             (changed != saved).then_some(changed)
@@ -102,11 +102,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_in_twenty_queries_may_be_asked_twice_from_the_first_on() {
-        let hedging = Hedging::new();
+    fn one_in_twenty_queries_may_be_hedged_from_the_start() {
+        let hedging = HedgeBudget::new();
         let mut second = 0;
         for queries in 1..=2000 {
-            hedging.query();
+            hedging.count_query();
             if hedging.can_spend() {
                 hedging.spend();
                 second += 1;
@@ -116,8 +116,8 @@ mod tests {
     }
 
     #[test]
-    fn what_is_saved_up_and_what_is_owed_have_bounds() {
-        let hedging = Hedging::new();
+    fn the_balance_is_bounded_in_both_directions() {
+        let hedging = HedgeBudget::new();
         let affordable = || {
             let mut count = 0;
             while hedging.can_spend() {
@@ -126,26 +126,26 @@ mod tests {
             }
             count
         };
-        hedging.give_back(1000);
+        hedging.refund(1000);
         assert_eq!(affordable(), MAX_SAVED);
         for _ in 0..1000 {
             hedging.spend();
         }
-        for _ in 0..SHARE * (MAX_OWED + 1) {
+        for _ in 0..QUERIES_PER_HEDGE * (MAX_OWED + 1) {
             assert!(!hedging.can_spend());
-            hedging.query();
+            hedging.count_query();
         }
         assert_eq!(affordable(), 1);
     }
 
     #[test]
-    fn what_was_needed_costs_nothing() {
-        let hedging = Hedging::new();
-        hedging.give_back(1);
+    fn necessary_hedges_are_free() {
+        let hedging = HedgeBudget::new();
+        hedging.refund(1);
         for _ in 0..1000 {
             assert!(hedging.can_spend());
             hedging.spend();
-            hedging.give_back(1);
+            hedging.refund(1);
         }
     }
 }

@@ -17,20 +17,20 @@ use portolan_proto::Section;
 use tokio::time::Instant;
 
 use crate::Question;
-use crate::sockets::Sockets;
+use crate::sockets::SocketRegistry;
 use crate::upstream::Upstream;
 use crate::upstream::error::ExchangeError;
-use crate::upstream::exchange::Link;
+use crate::upstream::exchange::UpstreamEndpoints;
 use crate::upstream::udp;
 use crate::upstream::udp::UdpOptions;
-use crate::upstream::udp::pool::SocketPool;
+use crate::upstream::udp::pool::UdpSocketPool;
 
 /// How long one server may take.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The servers that can be queried for a host name, besides the system's resolver.
 #[derive(Default)]
-pub(crate) struct Servers {
+pub(crate) struct BootstrapServers {
     /// The servers of the `resolver` property, which are queried in order.
     pub(crate) resolver: Vec<SocketAddr>,
     /// The upstreams of each stanza that forwards the name. Those of one stanza are queried together.
@@ -42,16 +42,16 @@ pub(crate) struct Servers {
 /// containers, and then the upstreams. The error has the reason of each source.
 pub(crate) async fn addresses(
     host: &str,
-    servers: impl FnOnce(&Name) -> Servers,
+    servers: impl FnOnce(&Name) -> BootstrapServers,
 ) -> Result<Vec<IpAddr>, String> {
     let name: Name = host.parse().map_err(|error| format!("{error}"))?;
-    let Servers {
+    let BootstrapServers {
         resolver,
         upstreams,
     } = servers(&name);
     let mut reasons = Vec::new();
     for &server in &resolver {
-        match ask(server, &name).await {
+        match query_server(server, &name).await {
             Ok(found) => return Ok(found),
             Err(reason) => reasons.push(reason),
         }
@@ -66,7 +66,7 @@ pub(crate) async fn addresses(
     }
     for stanza in &upstreams {
         let mut results: FuturesUnordered<_> =
-            stanza.iter().map(|it| ask_upstream(it, &name)).collect();
+            stanza.iter().map(|it| query_upstream(it, &name)).collect();
         while let Some(result) = results.next().await {
             match result {
                 Ok(found) => return Ok(found),
@@ -77,7 +77,7 @@ pub(crate) async fn addresses(
     Err(reasons.join("; "))
 }
 
-async fn ask_upstream(upstream: &Upstream, name: &Name) -> Result<Vec<IpAddr>, String> {
+async fn query_upstream(upstream: &Upstream, name: &Name) -> Result<Vec<IpAddr>, String> {
     let deadline = Instant::now() + TIMEOUT;
     let [v4, v6] = [Rtype::A, Rtype::AAAA].map(|qtype| Question::new(name, qtype, Class::IN));
     let (v4, v6) = tokio::join!(upstream.query(&v4, deadline), upstream.query(&v6, deadline));
@@ -85,9 +85,9 @@ async fn ask_upstream(upstream: &Upstream, name: &Name) -> Result<Vec<IpAddr>, S
 }
 
 /// Asks one server for the addresses of both families. One family is enough.
-async fn ask(server: SocketAddr, name: &Name) -> Result<Vec<IpAddr>, String> {
+async fn query_server(server: SocketAddr, name: &Name) -> Result<Vec<IpAddr>, String> {
     let deadline = Instant::now() + TIMEOUT;
-    let link = Link {
+    let link = UpstreamEndpoints {
         peer: server,
         source: None,
     };
@@ -100,7 +100,7 @@ async fn ask(server: SocketAddr, name: &Name) -> Result<Vec<IpAddr>, String> {
         exact_case: false,
         new_socket: true,
     };
-    let pool = SocketPool::new(link, Sockets::default());
+    let pool = UdpSocketPool::new(link, SocketRegistry::default());
     let (v4, v6) = tokio::join!(
         udp::exchange(&pool, &v4, options, None, deadline),
         udp::exchange(&pool, &v6, options, None, deadline),
@@ -114,7 +114,7 @@ fn combine(
     v4: Result<Message, ExchangeError>,
     v6: Result<Message, ExchangeError>,
 ) -> Result<Vec<IpAddr>, String> {
-    let found: Vec<IpAddr> = v4.iter().chain(&v6).flat_map(read).collect();
+    let found: Vec<IpAddr> = v4.iter().chain(&v6).flat_map(answer_addresses).collect();
     match v4 {
         _ if !found.is_empty() => Ok(found),
         Ok(message) => Err(format!("{server}: no address ({})", message.rcode())),
@@ -123,7 +123,7 @@ fn combine(
 }
 
 /// The addresses in an answer.
-fn read(message: &Message) -> Vec<IpAddr> {
+fn answer_addresses(message: &Message) -> Vec<IpAddr> {
     message
         .records()
         .filter(|record| record.section == Section::Answer)

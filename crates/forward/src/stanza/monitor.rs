@@ -8,14 +8,14 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use portolan_problems::{Problem, Reporter};
+use portolan_problems::{Problem, ProblemReporter};
 use portolan_proto::Name;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::Forward;
-use super::resolv_conf::CHECK_EVERY;
-use crate::problems::{self, Outage};
+use super::ForwardStanza;
+use super::resolv_conf::CHECK_INTERVAL;
+use crate::problems::{self, UpstreamOutage};
 use crate::upstream::Upstream;
 
 /// The time between two inspections while something fails.
@@ -24,8 +24,8 @@ const INTERVAL: Duration = Duration::from_millis(400);
 /// The most zones of one stanza for which `no_upstream` is raised.
 const MAX_ZONES: usize = 16;
 
-struct Monitor {
-    reporter: Reporter,
+struct ProblemMonitor {
+    reporter: ProblemReporter,
     zones: Vec<Name>,
     /// The upstreams that failed at the last inspection. One lost packet is not reported.
     suspects: BTreeSet<String>,
@@ -36,9 +36,9 @@ struct Monitor {
 }
 
 /// Reports the problems of a stanza until it is dropped.
-pub(super) async fn run(forward: Weak<Forward>, zones: Vec<Name>, trouble: Arc<Notify>) {
-    let mut monitor = Monitor {
-        reporter: Reporter::new(),
+pub(super) async fn run(forward: Weak<ForwardStanza>, zones: Vec<Name>, wakeup: Arc<Notify>) {
+    let mut monitor = ProblemMonitor {
+        reporter: ProblemReporter::new(),
         zones,
         suspects: BTreeSet::new(),
         down: BTreeSet::new(),
@@ -52,16 +52,21 @@ pub(super) async fn run(forward: Weak<Forward>, zones: Vec<Name>, trouble: Arc<N
         let is_unsettled = monitor.inspect(&stanza, &upstreams, Instant::now());
         drop(stanza);
         if !is_unsettled {
-            drop(timeout(CHECK_EVERY, trouble.notified()).await);
+            drop(timeout(CHECK_INTERVAL, wakeup.notified()).await);
         }
         sleep(INTERVAL).await;
         join_all(upstreams.iter().map(|upstream| upstream.control())).await;
     }
 }
 
-impl Monitor {
+impl ProblemMonitor {
     /// Updates the problems, and returns whether they can change without a new failure.
-    fn inspect(&mut self, stanza: &Forward, upstreams: &[Arc<Upstream>], now: Instant) -> bool {
+    fn inspect(
+        &mut self,
+        stanza: &ForwardStanza,
+        upstreams: &[Arc<Upstream>],
+        now: Instant,
+    ) -> bool {
         self.report_outages(stanza, upstreams, now);
         self.report_loops(upstreams, now);
         self.report_tcp(upstreams, now);
@@ -70,8 +75,14 @@ impl Monitor {
         are_all_refused || upstreams.iter().any(|upstream| upstream.is_unsettled(now))
     }
 
-    fn report_outages(&mut self, stanza: &Forward, upstreams: &[Arc<Upstream>], now: Instant) {
-        let mut outages: Vec<Outage> = upstreams.iter().filter_map(|it| it.outage(now)).collect();
+    fn report_outages(
+        &mut self,
+        stanza: &ForwardStanza,
+        upstreams: &[Arc<Upstream>],
+        now: Instant,
+    ) {
+        let mut outages: Vec<UpstreamOutage> =
+            upstreams.iter().filter_map(|it| it.outage(now)).collect();
         let suspects = std::mem::replace(&mut self.suspects, names(&outages));
         outages.retain(|outage| suspects.contains(&outage.upstream));
         let is_total = outages.len() == upstreams.len();
@@ -83,7 +94,7 @@ impl Monitor {
         };
         let before = std::mem::replace(&mut self.down, names(&outages));
         for outage in outages.iter().filter(|it| !before.contains(&it.upstream)) {
-            let Outage {
+            let UpstreamOutage {
                 upstream,
                 cause,
                 remedy,
@@ -161,7 +172,7 @@ impl Monitor {
     }
 
     /// Returns whether all clients are refused.
-    fn report_refusals(&mut self, stanza: &Forward, now: Instant) -> bool {
+    fn report_refusals(&mut self, stanza: &ForwardStanza, now: Instant) -> bool {
         let forwarded = stanza.turn.load(Ordering::Relaxed);
         let verdict = {
             let mut refusals = stanza.refusals();
@@ -200,6 +211,6 @@ impl Monitor {
     }
 }
 
-fn names(outages: &[Outage]) -> BTreeSet<String> {
+fn names(outages: &[UpstreamOutage]) -> BTreeSet<String> {
     outages.iter().map(|it| it.upstream.clone()).collect()
 }

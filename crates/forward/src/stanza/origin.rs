@@ -5,44 +5,44 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use portolan_problems::Reporter;
+use portolan_problems::ProblemReporter;
 use portolan_proto::Name;
 use portolan_transport::Backoff;
 use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::ServerName;
 
-use crate::BuildError;
-use crate::Config;
 use crate::EncryptedTransport;
+use crate::ForwardConfig;
+use crate::StanzaBuildError;
 use crate::UpstreamConfig;
 use crate::problems;
-use crate::problems::Outage;
+use crate::problems::UpstreamOutage;
 use crate::stanza::lookup;
-use crate::stanza::lookup::Servers;
-use crate::stanza::resolv_conf::Followed;
-use crate::upstream::target::Proof;
-use crate::upstream::target::Protection;
-use crate::upstream::target::Target;
-use crate::upstream::tls::Connectors;
+use crate::stanza::lookup::BootstrapServers;
+use crate::stanza::resolv_conf::ResolvConfFile;
+use crate::upstream::target::TlsPeer;
+use crate::upstream::target::UpstreamEncryption;
+use crate::upstream::target::UpstreamTarget;
+use crate::upstream::tls::TlsConnectors;
 
 /// Where upstreams come from, in the order of the settings.
 #[derive(Debug)]
-pub(crate) enum Origin {
+pub(crate) enum UpstreamSource {
     /// A known address.
-    Fixed(Target),
+    Fixed(UpstreamTarget),
     /// A host name that is looked up now and then.
-    Host(Host),
+    Host(UpstreamHost),
     /// A file that is followed.
-    File(Followed),
+    File(ResolvConfFile),
 }
 
 /// An upstream that is given by name.
 #[derive(Debug)]
-pub(crate) struct Host {
+pub(crate) struct UpstreamHost {
     name: String,
     port: u16,
-    protection: Protection,
+    protection: UpstreamEncryption,
     /// The addresses that the name had when it last had any.
     addrs: Vec<SocketAddr>,
     /// Why the last look-up failed.
@@ -54,7 +54,7 @@ pub(crate) struct Host {
 
 /// The addresses that a host name or a file has yielded.
 #[derive(Debug)]
-pub(crate) enum Snapshot {
+pub(crate) enum SourceAddresses {
     /// A host name and the addresses that it resolved to.
     Host(String, Vec<SocketAddr>),
     /// The path of a resolv.conf file and the addresses in its `nameserver` lines.
@@ -62,32 +62,32 @@ pub(crate) enum Snapshot {
 }
 
 /// How often host names of upstreams are looked up.
-const LOOK_UP_EVERY: Duration = Duration::from_secs(60);
+const LOOKUP_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The first delay before an origin without an address is tried again.
-const FIRST_RETRY: Duration = Duration::from_millis(250);
+const MIN_RETRY_DELAY: Duration = Duration::from_millis(250);
 
 /// The longest such delay.
-const LAST_RETRY: Duration = Duration::from_secs(3);
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(3);
 
 // === impl Origin ===
 
-impl Origin {
+impl UpstreamSource {
     /// A host name that has not been looked up yet.
-    fn host(name: &str, port: u16, protection: Protection) -> Self {
-        Self::Host(Host {
+    fn host(name: &str, port: u16, protection: UpstreamEncryption) -> Self {
+        Self::Host(UpstreamHost {
             name: name.to_owned(),
             port,
             protection,
             addrs: Vec::new(),
             error: None,
             due: Instant::now(),
-            backoff: Backoff::new(FIRST_RETRY, LAST_RETRY),
+            backoff: Backoff::new(MIN_RETRY_DELAY, MAX_RETRY_DELAY),
         })
     }
 
     /// Reads the file again, or looks up the name if that is due.
-    pub(crate) async fn check(&mut self, servers: impl FnOnce(&Name) -> Servers) {
+    pub(crate) async fn check(&mut self, servers: impl FnOnce(&Name) -> BootstrapServers) {
         match self {
             Self::File(followed) => followed.check().await,
             Self::Host(host) if host.due <= Instant::now() => host.look_up(servers).await,
@@ -100,7 +100,7 @@ impl Origin {
         match self {
             Self::Host(host) => Some(host.due),
             Self::File(followed) if followed.addrs.is_empty() => {
-                Some(Instant::now() + 4 * FIRST_RETRY)
+                Some(Instant::now() + 4 * MIN_RETRY_DELAY)
             }
             Self::File(_) | Self::Fixed(_) => None,
         }
@@ -112,11 +112,11 @@ impl Origin {
     }
 
     /// Returns why the origin yields no address, if it has been tried.
-    pub(crate) fn outage(&self) -> Option<Outage> {
+    pub(crate) fn outage(&self) -> Option<UpstreamOutage> {
         match self {
             Self::Host(host) if host.addrs.is_empty() => {
                 let (via, reason) = (host.protection.via(), host.error.as_ref()?);
-                Some(Outage::of_host(&host.name, host.port, via, reason))
+                Some(UpstreamOutage::for_host(&host.name, host.port, via, reason))
             }
             Self::File(followed) if followed.addrs.is_empty() => followed.outage.clone(),
             _ => None,
@@ -124,19 +124,19 @@ impl Origin {
     }
 
     /// Returns the addresses of a host name or a file.
-    pub(crate) fn snapshot(&self) -> Option<Snapshot> {
+    pub(crate) fn snapshot(&self) -> Option<SourceAddresses> {
         match self {
             Self::Fixed(_) => None,
-            Self::Host(host) => Some(Snapshot::Host(host.name.clone(), host.addrs.clone())),
-            Self::File(file) => Some(Snapshot::File(file.path.clone(), file.addrs.clone())),
+            Self::Host(host) => Some(SourceAddresses::Host(host.name.clone(), host.addrs.clone())),
+            Self::File(file) => Some(SourceAddresses::File(file.path.clone(), file.addrs.clone())),
         }
     }
 
     /// Takes the addresses that the same host name or file had before a reload, if it has none.
-    pub(crate) fn inherit(&mut self, snapshots: &[Snapshot]) {
+    pub(crate) fn inherit(&mut self, snapshots: &[SourceAddresses]) {
         for snapshot in snapshots {
             match (&mut *self, snapshot) {
-                (Self::Host(host), Snapshot::Host(name, addrs))
+                (Self::Host(host), SourceAddresses::Host(name, addrs))
                     if host.name == *name && host.addrs.is_empty() =>
                 {
                     host.addrs = addrs
@@ -144,7 +144,7 @@ impl Origin {
                         .map(|it| SocketAddr::new(it.ip(), host.port))
                         .collect();
                 }
-                (Self::File(file), Snapshot::File(path, addrs))
+                (Self::File(file), SourceAddresses::File(path, addrs))
                     if file.path == *path && file.addrs.is_empty() =>
                 {
                     file.addrs.clone_from(addrs);
@@ -157,9 +157,9 @@ impl Origin {
 
 // === impl Host ===
 
-impl Host {
+impl UpstreamHost {
     /// Looks up the name. A name that has no address any more keeps those it had.
-    async fn look_up(&mut self, servers: impl FnOnce(&Name) -> Servers) {
+    async fn look_up(&mut self, servers: impl FnOnce(&Name) -> BootstrapServers) {
         let result = lookup::addresses(&self.name, servers).await;
         let found = result.iter().flatten();
         let found: Vec<_> = found.map(|ip| SocketAddr::new(*ip, self.port)).collect();
@@ -175,7 +175,7 @@ impl Host {
         self.error = result.err();
         let delay = match self.addrs.is_empty() {
             true => self.backoff.next(rand::random()),
-            false => LOOK_UP_EVERY,
+            false => LOOKUP_INTERVAL,
         };
         self.due = Instant::now() + delay;
     }
@@ -183,24 +183,24 @@ impl Host {
 
 // === impl Snapshot ===
 
-impl Snapshot {
+impl SourceAddresses {
     /// Returns whether this is a host name that has the address.
-    pub(crate) fn names(&self, addr: SocketAddr) -> bool {
+    pub(crate) fn is_host_of(&self, addr: SocketAddr) -> bool {
         matches!(self, Self::Host(_, addrs) if addrs.contains(&addr))
     }
 }
 
 /// Raises and clears the problems of the origins of a stanza that forwards `zones`.
-pub(crate) fn report(origins: &[Origin], zones: &[Name], reporter: &Reporter) {
+pub(crate) fn report(origins: &[UpstreamSource], zones: &[Name], reporter: &ProblemReporter) {
     let scoped = |problem| problems::within(problem, zones);
     let hosts = origins.iter().filter(|it| it.awaits_look_up());
-    let unresolved = hosts.filter_map(Origin::outage);
+    let unresolved = hosts.filter_map(UpstreamSource::outage);
     let unresolved = unresolved.map(|outage| scoped(problems::upstream_unresolved(&outage)));
     reporter.replace(problems::UPSTREAM_UNRESOLVED, unresolved);
 
     let mut lines = Vec::new();
     for origin in origins {
-        let Origin::File(file) = origin else {
+        let UpstreamSource::File(file) = origin else {
             continue;
         };
         let skipped = file.skipped.iter();
@@ -230,14 +230,20 @@ pub(crate) fn report(origins: &[Origin], zones: &[Name], reporter: &Reporter) {
 }
 
 /// Finds out where the upstreams come from.
-pub(crate) async fn origins(config: &Config) -> Result<Vec<Origin>, BuildError> {
+pub(crate) async fn origins(
+    config: &ForwardConfig,
+) -> Result<Vec<UpstreamSource>, StanzaBuildError> {
     let mut origins = Vec::new();
     let mut connectors = None;
     for upstream in &config.upstreams {
         origins.push(match upstream {
-            UpstreamConfig::Addr(addr) => Origin::Fixed(Target::plain(*addr)),
-            UpstreamConfig::File(path) => Origin::File(Followed::open(path.clone()).await),
-            UpstreamConfig::Hostname { host, port } => Origin::host(host, *port, Protection::None),
+            UpstreamConfig::Addr(addr) => UpstreamSource::Fixed(UpstreamTarget::plain(*addr)),
+            UpstreamConfig::File(path) => {
+                UpstreamSource::File(ResolvConfFile::open(path.clone()).await)
+            }
+            UpstreamConfig::Hostname { host, port } => {
+                UpstreamSource::host(host, *port, UpstreamEncryption::None)
+            }
             UpstreamConfig::Encrypted {
                 transport,
                 host,
@@ -246,27 +252,29 @@ pub(crate) async fn origins(config: &Config) -> Result<Vec<Origin>, BuildError> 
             } => {
                 let connectors = match &connectors {
                     Some(connectors) => connectors,
-                    None => connectors.insert(Connectors::read(&config.tls)?),
+                    None => connectors.insert(TlsConnectors::read(&config.tls)?),
                 };
                 let own = server_name.as_ref().or(config.tls.server_name.as_ref());
                 let name = own.unwrap_or(host);
-                let proof = |connector: &TlsConnector| -> Result<Proof, BuildError> {
-                    Ok(Proof {
+                let proof = |connector: &TlsConnector| -> Result<TlsPeer, StanzaBuildError> {
+                    Ok(TlsPeer {
                         server_name: ServerName::try_from(name.clone())
-                            .map_err(|_| BuildError::ServerName(name.clone()))?,
+                            .map_err(|_| StanzaBuildError::ServerName(name.clone()))?,
                         connector: connector.clone(),
                     })
                 };
-                let protection = match transport {
-                    EncryptedTransport::Tls => Protection::Tls(proof(&connectors.dns)?),
-                    EncryptedTransport::Https => Protection::Https(proof(&connectors.https)?),
+                let encryption = match transport {
+                    EncryptedTransport::Tls => UpstreamEncryption::Tls(proof(&connectors.dns)?),
+                    EncryptedTransport::Https => {
+                        UpstreamEncryption::Https(proof(&connectors.https)?)
+                    }
                 };
                 match host.parse::<IpAddr>() {
-                    Ok(address) => Origin::Fixed(Target {
+                    Ok(address) => UpstreamSource::Fixed(UpstreamTarget {
                         addr: SocketAddr::new(address, *port),
-                        protection,
+                        encryption,
                     }),
-                    Err(_) => Origin::host(host, *port, protection),
+                    Err(_) => UpstreamSource::host(host, *port, encryption),
                 }
             }
         });
@@ -275,21 +283,26 @@ pub(crate) async fn origins(config: &Config) -> Result<Vec<Origin>, BuildError> 
 }
 
 /// The targets of all origins, in order.
-pub(crate) fn targets(origins: &[Origin]) -> Vec<Target> {
+pub(crate) fn targets(origins: &[UpstreamSource]) -> Vec<UpstreamTarget> {
     origins
         .iter()
         .flat_map(|origin| match origin {
-            Origin::Fixed(target) => vec![target.clone()],
-            Origin::Host(Host {
+            UpstreamSource::Fixed(target) => vec![target.clone()],
+            UpstreamSource::Host(UpstreamHost {
                 addrs, protection, ..
             }) => addrs
                 .iter()
-                .map(|&addr| Target {
+                .map(|&addr| UpstreamTarget {
                     addr,
-                    protection: protection.clone(),
+                    encryption: protection.clone(),
                 })
                 .collect(),
-            Origin::File(followed) => followed.addrs.iter().copied().map(Target::plain).collect(),
+            UpstreamSource::File(followed) => followed
+                .addrs
+                .iter()
+                .copied()
+                .map(UpstreamTarget::plain)
+                .collect(),
         })
         .collect()
 }
@@ -302,34 +315,34 @@ mod tests {
 
     use portolan_proto::Rtype;
     use portolan_testkit::upstream::FakeUpstream;
-    use portolan_testkit::upstream::Reply;
+    use portolan_testkit::upstream::ReplyBuilder;
 
     use super::*;
 
     #[tokio::test]
-    async fn a_host_name_is_looked_up_again_in_time() {
+    async fn a_host_name_is_resolved_again_when_due() {
         let last = Arc::new(AtomicU8::new(1));
         let octet = Arc::clone(&last);
         let resolver =
             FakeUpstream::start(
                 move |query| match (query.qtype, octet.load(Ordering::Relaxed)) {
                     (Rtype::A, octet) if octet > 0 => {
-                        Reply::to(query).a([127, 0, 0, octet], 60).send()
+                        ReplyBuilder::to(query).a([127, 0, 0, octet], 60).send()
                     }
-                    _ => Reply::to(query).soa(60, 60).send(),
+                    _ => ReplyBuilder::to(query).soa(60, 60).send(),
                 },
             )
             .await
             .unwrap();
-        let servers = |_: &Name| Servers {
+        let servers = |_: &Name| BootstrapServers {
             resolver: vec![resolver.addr()],
-            ..Servers::default()
+            ..BootstrapServers::default()
         };
-        let mut origin = Origin::host("dns.invalid", 53, Protection::None);
+        let mut origin = UpstreamSource::host("dns.invalid", 53, UpstreamEncryption::None);
         origin.check(servers).await;
         last.store(2, Ordering::Relaxed);
         origin.check(servers).await;
-        let first = Target::plain("127.0.0.1:53".parse().unwrap());
+        let first = UpstreamTarget::plain("127.0.0.1:53".parse().unwrap());
         assert_eq!(targets(std::slice::from_ref(&origin)), [first], "not yet");
         for (octet, expected) in [
             (2, "127.0.0.2:53"),
@@ -338,13 +351,13 @@ mod tests {
             (0, "127.0.0.2:53"),
         ] {
             last.store(octet, Ordering::Relaxed);
-            if let Origin::Host(Host { due, .. }) = &mut origin {
+            if let UpstreamSource::Host(UpstreamHost { due, .. }) = &mut origin {
                 *due = Instant::now();
             }
             origin.check(servers).await;
             assert!(origin.outage().is_none());
             let targets = targets(std::slice::from_ref(&origin));
-            assert_eq!(targets, [Target::plain(expected.parse().unwrap())]);
+            assert_eq!(targets, [UpstreamTarget::plain(expected.parse().unwrap())]);
         }
     }
 }

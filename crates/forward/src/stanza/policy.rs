@@ -12,8 +12,8 @@ use rand::seq::SliceRandom as _;
 use smallvec::SmallVec;
 
 use crate::MAX_UPSTREAMS;
-use crate::Policy;
-use crate::upstream::health::Standing;
+use crate::SelectionPolicy;
+use crate::upstream::health::HealthState;
 
 /// Most times one query is sent to one upstream on one transport
 /// (RFC 9520 §3.1: three).
@@ -26,18 +26,18 @@ const ROUNDS: usize = MAX_SENDS + 1;
 
 /// What a plan knows of an upstream.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Candidate {
+pub(crate) struct UpstreamCandidate {
     /// Whether it has failed lately.
-    pub(crate) standing: Standing,
+    pub(crate) health_state: HealthState,
     /// How long it takes to answer; `None` before its first answer.
     pub(crate) round_trip: Option<Duration>,
 }
 
 /// The attempts of one query.
 #[derive(Clone, Debug)]
-pub(crate) struct Plan {
+pub(crate) struct AttemptPlan {
     /// Upstreams by their index, in order.
-    order: Order,
+    order: UpstreamOrder,
     /// Upstreams that are not asked again: a bit for each index.
     settled: u32,
     /// Attempts taken from the plan, the skipped ones included.
@@ -53,11 +53,11 @@ pub(crate) struct Plan {
 }
 
 /// Indexes of upstreams, mostly of few.
-type Order = SmallVec<[usize; 4]>;
+type UpstreamOrder = SmallVec<[usize; 4]>;
 
 /// One attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Attempt {
+pub(crate) struct PlannedAttempt {
     /// Index of the upstream.
     pub(crate) upstream: usize,
     /// How often the query went through all upstreams before.
@@ -66,14 +66,19 @@ pub(crate) struct Attempt {
 
 // === impl Policy ===
 
-impl Policy {
+impl SelectionPolicy {
     /// The order for one query. `turn` grows by one with each.
-    fn order(self, candidates: &[Candidate], turn: usize, rng: &mut impl Rng) -> Order {
+    fn order(
+        self,
+        candidates: &[UpstreamCandidate],
+        turn: usize,
+        rng: &mut impl Rng,
+    ) -> UpstreamOrder {
         let count = candidates.len();
-        let mut order: Order = (0..count).collect();
+        let mut order: UpstreamOrder = (0..count).collect();
         match self {
             Self::Random => order.shuffle(rng),
-            Self::Fastest if turn % EXPLORE == EXPLORE - 1 => order.shuffle(rng),
+            Self::Fastest if turn % EXPLORE_EVERY == EXPLORE_EVERY - 1 => order.shuffle(rng),
             // An upstream that was never asked comes first.
             Self::Fastest => order.sort_by_key(|&index| {
                 candidates
@@ -89,37 +94,45 @@ impl Policy {
     /// The place of a standing in the order. A fixed order is kept until a
     /// probe says that it cannot be: those further back may not know the same
     /// names.
-    fn rank(self, standing: Option<Standing>) -> Option<Standing> {
-        match (self, standing) {
-            (Self::Sequential, Some(Standing::Suspect)) => Some(Standing::Good),
-            _ => standing,
+    fn rank(self, health_state: Option<HealthState>) -> Option<HealthState> {
+        match (self, health_state) {
+            (Self::Sequential, Some(HealthState::Suspect)) => Some(HealthState::Good),
+            _ => health_state,
         }
     }
 }
 
 // === impl Plan ===
 
-impl Plan {
+impl AttemptPlan {
     /// Plans a query. `max_failures` is the setting: 0 is no bound but
     /// [`ROUNDS`]; `None` is twice the number of upstreams, where slow
     /// attempts do not count: under loss, the next datagram may be the one
     /// that arrives. If all upstreams are down, each is tried once: one of
     /// them may be back.
     pub(crate) fn new(
-        policy: Policy,
-        candidates: &[Candidate],
+        policy: SelectionPolicy,
+        candidates: &[UpstreamCandidate],
         turn: usize,
         max_failures: Option<usize>,
         rng: &mut impl Rng,
     ) -> Self {
         let count = candidates.len();
-        let standing = |index: usize| candidates.get(index).map(|candidate| candidate.standing);
+        let health_state = |index: usize| {
+            candidates
+                .get(index)
+                .map(|candidate| candidate.health_state)
+        };
         let all_down = candidates
             .iter()
-            .all(|candidate| candidate.standing == Standing::Down);
-        let policy = if all_down { Policy::Random } else { policy };
+            .all(|candidate| candidate.health_state == HealthState::Down);
+        let policy = if all_down {
+            SelectionPolicy::Random
+        } else {
+            policy
+        };
         let mut order = policy.order(candidates, turn, rng);
-        order.sort_by_key(|&index| policy.rank(standing(index)));
+        order.sort_by_key(|&index| policy.rank(health_state(index)));
         let counts_slow = all_down || max_failures.is_some();
         let max_failures = match max_failures {
             None => 2 * count,
@@ -147,7 +160,7 @@ impl Plan {
     }
 
     /// The next attempt, if there is one.
-    pub(crate) fn next(&mut self) -> Option<Attempt> {
+    pub(crate) fn next(&mut self) -> Option<PlannedAttempt> {
         if self.failures >= self.max_failures {
             return None;
         }
@@ -157,7 +170,7 @@ impl Plan {
             let upstream = *self.order.get(self.cursor % count)?;
             self.cursor += 1;
             if self.settled & bit(upstream) == 0 {
-                return Some(Attempt {
+                return Some(PlannedAttempt {
                     upstream,
                     round: u32::try_from(round).unwrap_or(u32::MAX),
                 });
@@ -195,7 +208,7 @@ fn bit(upstream: usize) -> u32 {
 }
 
 /// Of so many queries, one draws the order instead of asking the fastest first.
-pub(crate) const EXPLORE: usize = 32;
+pub(crate) const EXPLORE_EVERY: usize = 32;
 
 #[cfg(test)]
 mod tests {
@@ -203,17 +216,17 @@ mod tests {
     use rand::SeedableRng as _;
     use rand::rngs::StdRng;
 
-    use super::Standing::Down;
-    use super::Standing::Failing;
-    use super::Standing::Good;
-    use super::Standing::Suspect;
+    use super::HealthState::Down;
+    use super::HealthState::Failing;
+    use super::HealthState::Good;
+    use super::HealthState::Suspect;
     use super::*;
-    use crate::upstream::patience::Patience;
-    use crate::upstream::round_trip::RoundTrip;
+    use crate::upstream::hedge_delay::HedgeDelay;
+    use crate::upstream::round_trip::RttEstimate;
 
     #[test]
     fn sequential_keeps_the_order_and_starts_over() {
-        let mut plan = plan(Policy::Sequential, &[Good, Good, Good], 0, None);
+        let mut plan = plan(SelectionPolicy::Sequential, &[Good, Good, Good], 0, None);
         assert_eq!(all_failing(&mut plan), [0, 1, 2, 0, 1, 2]);
     }
 
@@ -221,7 +234,7 @@ mod tests {
     fn round_robin_begins_one_further_each_time() {
         let firsts: Vec<usize> = (0..5)
             .map(|turn| {
-                let mut plan = plan(Policy::RoundRobin, &[Good, Good, Good], turn, None);
+                let mut plan = plan(SelectionPolicy::RoundRobin, &[Good, Good, Good], turn, None);
                 plan.next().unwrap().upstream
             })
             .collect();
@@ -233,7 +246,13 @@ mod tests {
         let mut rng = StdRng::seed_from_u64(1);
         let mut counts = [0; 3];
         for _ in 0..3000 {
-            let mut plan = Plan::new(Policy::Random, &candidates(&[Good; 3]), 0, None, &mut rng);
+            let mut plan = AttemptPlan::new(
+                SelectionPolicy::Random,
+                &candidates(&[Good; 3]),
+                0,
+                None,
+                &mut rng,
+            );
             counts[plan.next().unwrap().upstream] += 1;
         }
         assert!(
@@ -243,8 +262,12 @@ mod tests {
     }
 
     #[test]
-    fn suspects_come_after_the_good_and_the_down_last() {
-        for policy in [Policy::Random, Policy::RoundRobin, Policy::Sequential] {
+    fn upstreams_are_ordered_by_health() {
+        for policy in [
+            SelectionPolicy::Random,
+            SelectionPolicy::RoundRobin,
+            SelectionPolicy::Sequential,
+        ] {
             let mut plan = plan(policy, &[Down, Failing, Good], 0, None);
             let order = all_failing(&mut plan);
             assert_eq!(order[..3], [2, 1, 0], "{policy:?}");
@@ -253,13 +276,13 @@ mod tests {
 
     #[test]
     fn a_fixed_order_is_kept_until_a_probe_has_failed() {
-        for (policy, standing, first) in [
-            (Policy::Sequential, Suspect, 0),
-            (Policy::Sequential, Failing, 1),
-            (Policy::RoundRobin, Suspect, 1),
-            (Policy::Random, Suspect, 1),
+        for (policy, health_state, first) in [
+            (SelectionPolicy::Sequential, Suspect, 0),
+            (SelectionPolicy::Sequential, Failing, 1),
+            (SelectionPolicy::RoundRobin, Suspect, 1),
+            (SelectionPolicy::Random, Suspect, 1),
         ] {
-            let mut plan = plan(policy, &[standing, Good], 0, None);
+            let mut plan = plan(policy, &[health_state, Good], 0, None);
             assert_eq!(plan.next().unwrap().upstream, first, "{policy:?}");
         }
     }
@@ -273,7 +296,7 @@ mod tests {
             (Some(0), 8),
             (Some(99), 8),
         ] {
-            let mut plan = plan(Policy::Sequential, &[Good, Good], 0, setting);
+            let mut plan = plan(SelectionPolicy::Sequential, &[Good, Good], 0, setting);
             assert_eq!(all_failing(&mut plan).len(), expected, "{setting:?}");
         }
     }
@@ -281,7 +304,7 @@ mod tests {
     #[test]
     fn slow_attempts_count_where_a_number_is_set() {
         for (setting, expected) in [(None, 8), (Some(1), 1), (Some(3), 3), (Some(0), 8)] {
-            let mut plan = plan(Policy::Sequential, &[Good, Good], 0, setting);
+            let mut plan = plan(SelectionPolicy::Sequential, &[Good, Good], 0, setting);
             let mut sent = 0;
             while plan.next().is_some() {
                 sent += 1;
@@ -292,9 +315,9 @@ mod tests {
     }
 
     #[test]
-    fn a_slow_attempt_that_fails_has_failed_once() {
+    fn a_slow_attempt_that_fails_counts_once() {
         for (setting, expected) in [(None, 4), (Some(3), 3)] {
-            let mut plan = plan(Policy::Sequential, &[Good, Good], 0, setting);
+            let mut plan = plan(SelectionPolicy::Sequential, &[Good, Good], 0, setting);
             let mut sent = 0;
             while plan.next().is_some() {
                 sent += 1;
@@ -306,12 +329,12 @@ mod tests {
     }
 
     #[test]
-    fn loss_of_a_quarter_and_more_costs_no_query_and_little_time() {
+    fn heavy_packet_loss_fails_no_query_and_adds_little_latency() {
         let mut rng = StdRng::seed_from_u64(3);
         let mut latencies = Vec::new();
         for turn in 0..650 {
-            let mut plan = Plan::new(
-                Policy::RoundRobin,
+            let mut plan = AttemptPlan::new(
+                SelectionPolicy::RoundRobin,
                 &candidates(&[Good; 2]),
                 turn,
                 None,
@@ -324,7 +347,7 @@ mod tests {
                     latencies.push(now + Duration::from_millis(1));
                     break;
                 }
-                now += Patience::new(Some(KNOWN), attempt.round, true).longest;
+                now += HedgeDelay::new(Some(KNOWN), attempt.round, true).longest;
                 plan.slow();
             }
         }
@@ -335,31 +358,31 @@ mod tests {
 
     #[test]
     fn all_down_tries_each_once() {
-        let mut plan = plan(Policy::Sequential, &[Down, Down, Down], 0, None);
+        let mut plan = plan(SelectionPolicy::Sequential, &[Down, Down, Down], 0, None);
         assert!(plan.all_down());
         let mut order = all_failing(&mut plan);
         order.sort_unstable();
         assert_eq!(order, [0, 1, 2]);
-        let mut plan = self::plan(Policy::Sequential, &[Down, Down], 0, None);
+        let mut plan = self::plan(SelectionPolicy::Sequential, &[Down, Down], 0, None);
         plan.next();
         plan.slow();
         plan.next();
         plan.slow();
         assert_eq!(plan.next(), None, "slow or not");
-        assert!(!self::plan(Policy::Sequential, &[Down, Suspect], 0, None).all_down());
+        assert!(!self::plan(SelectionPolicy::Sequential, &[Down, Suspect], 0, None).all_down());
     }
 
     #[test]
-    fn an_upstream_that_answered_is_not_asked_again() {
-        let mut plan = plan(Policy::Sequential, &[Good, Good], 0, None);
+    fn an_upstream_that_answered_is_not_tried_again() {
+        let mut plan = plan(SelectionPolicy::Sequential, &[Good, Good], 0, None);
         let first = plan.next().unwrap();
         plan.settle(first.upstream);
         assert_eq!(all_failing(&mut plan), [1, 1, 1, 1]);
     }
 
     #[test]
-    fn answers_kept_back_do_not_use_up_attempts() {
-        let mut plan = plan(Policy::Sequential, &[Good; 4], 0, Some(1));
+    fn failover_responses_do_not_use_up_attempts() {
+        let mut plan = plan(SelectionPolicy::Sequential, &[Good; 4], 0, Some(1));
         for expected in 0..4 {
             let attempt = plan.next().unwrap();
             assert_eq!(attempt.upstream, expected);
@@ -369,37 +392,38 @@ mod tests {
     }
 
     #[test]
-    fn no_upstreams_are_no_plan() {
-        assert_eq!(plan(Policy::RoundRobin, &[], 7, None).next(), None);
+    fn a_plan_without_upstreams_is_empty() {
+        assert_eq!(plan(SelectionPolicy::RoundRobin, &[], 7, None).next(), None);
     }
 
     #[test]
-    fn the_fastest_is_asked_first_and_who_is_not_known_before() {
-        let with = |millis: Option<u64>| Candidate {
-            standing: Good,
+    fn fastest_tries_unmeasured_upstreams_first_and_then_by_round_trip() {
+        let with = |millis: Option<u64>| UpstreamCandidate {
+            health_state: Good,
             round_trip: millis.map(Duration::from_millis),
         };
         let candidates = [with(Some(30)), with(Some(10)), with(None), with(Some(20))];
         let mut rng = StdRng::seed_from_u64(1);
-        let mut plan = Plan::new(Policy::Fastest, &candidates, 0, None, &mut rng);
+        let mut plan = AttemptPlan::new(SelectionPolicy::Fastest, &candidates, 0, None, &mut rng);
         assert_eq!(all_failing(&mut plan)[..4], [2, 1, 3, 0]);
         let mut candidates = candidates;
-        candidates[2].standing = Suspect;
-        let mut plan = Plan::new(Policy::Fastest, &candidates, 0, None, &mut rng);
+        candidates[2].health_state = Suspect;
+        let mut plan = AttemptPlan::new(SelectionPolicy::Fastest, &candidates, 0, None, &mut rng);
         assert_eq!(all_failing(&mut plan)[..4], [1, 3, 0, 2]);
     }
 
     #[test]
-    fn the_fastest_is_not_asked_always() {
-        let with = |millis| Candidate {
-            standing: Good,
+    fn fastest_occasionally_tries_other_upstreams() {
+        let with = |millis| UpstreamCandidate {
+            health_state: Good,
             round_trip: Some(Duration::from_millis(millis)),
         };
         let mut rng = StdRng::seed_from_u64(1);
         let others = (0..3200)
             .filter(|&turn| {
                 let candidates = [with(10), with(20)];
-                let mut plan = Plan::new(Policy::Fastest, &candidates, turn, None, &mut rng);
+                let mut plan =
+                    AttemptPlan::new(SelectionPolicy::Fastest, &candidates, turn, None, &mut rng);
                 plan.next().unwrap().upstream == 1
             })
             .count();
@@ -407,38 +431,44 @@ mod tests {
     }
 
     /// The round trip of a near upstream.
-    const KNOWN: RoundTrip = RoundTrip {
+    const KNOWN: RttEstimate = RttEstimate {
         smoothed: Duration::from_millis(1),
         variation: Duration::ZERO,
     };
 
     /// Upstreams of which only the standing is known.
-    fn candidates(standings: &[Standing]) -> Vec<Candidate> {
-        let candidate = |&standing| Candidate {
-            standing,
+    fn candidates(health_states: &[HealthState]) -> Vec<UpstreamCandidate> {
+        let candidate = |&health_state| UpstreamCandidate {
+            health_state,
             round_trip: None,
         };
-        standings.iter().map(candidate).collect()
+        health_states.iter().map(candidate).collect()
     }
 
     /// A plan with a fixed seed.
     fn plan(
-        policy: Policy,
-        standings: &[Standing],
+        policy: SelectionPolicy,
+        health_states: &[HealthState],
         turn: usize,
         max_failures: Option<usize>,
-    ) -> Plan {
+    ) -> AttemptPlan {
         let mut rng = StdRng::seed_from_u64(7);
-        Plan::new(policy, &candidates(standings), turn, max_failures, &mut rng)
+        AttemptPlan::new(
+            policy,
+            &candidates(health_states),
+            turn,
+            max_failures,
+            &mut rng,
+        )
     }
 
     /// The upstreams asked when every attempt fails.
-    fn all_failing(plan: &mut Plan) -> Vec<usize> {
-        let mut asked = Vec::new();
+    fn all_failing(plan: &mut AttemptPlan) -> Vec<usize> {
+        let mut tried = Vec::new();
         while let Some(attempt) = plan.next() {
-            asked.push(attempt.upstream);
+            tried.push(attempt.upstream);
             plan.failed(false);
         }
-        asked
+        tried
     }
 }

@@ -26,49 +26,49 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 use tokio::time::timeout_at;
 
-use crate::Answer;
-use crate::Context;
-use crate::Failure;
+use crate::ForwardAnswer;
+use crate::ForwardContext;
+use crate::ForwardError;
 use crate::Question;
 use crate::Transport;
-use crate::stanza::hedge::GRACE;
-use crate::stanza::hedge::Hedging;
-use crate::stanza::policy::Attempt;
+use crate::stanza::hedge::HedgeBudget;
+use crate::stanza::hedge::LOSS_GRACE;
+use crate::stanza::policy::AttemptPlan;
 use crate::stanza::policy::MAX_SENDS;
-use crate::stanza::policy::Plan;
+use crate::stanza::policy::PlannedAttempt;
 use crate::upstream::Upstream;
-use crate::upstream::error::Cause;
 use crate::upstream::error::ExchangeError;
-use crate::upstream::error::Step;
-use crate::upstream::exchange::is_of_use;
-use crate::upstream::patience::Patience;
-use crate::upstream::patience::overdue;
+use crate::upstream::error::ExchangeErrorKind;
+use crate::upstream::error::ExchangeStep;
+use crate::upstream::exchange::is_usable_rcode;
+use crate::upstream::hedge_delay::HedgeDelay;
+use crate::upstream::hedge_delay::overdue;
 use crate::upstream::transports::SendOptions;
-use crate::upstream::udp::Begun;
+use crate::upstream::udp::StartedExchange;
 
 /// Longest that a query waits for upstreams, all attempts together: the client
 /// hears within 3 s, well below the 5 s after which a stub resolver gives up.
 pub const TOTAL_BUDGET: Duration = Duration::from_millis(2900);
 
 /// How long attempts go on after that.
-const LATE: Duration = Duration::from_secs(3);
+const LATE_ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Keeps an answer that comes after the client was told that there is none.
-pub(crate) trait KeepLate: Clone + Send + 'static {
+pub(crate) trait LateAnswerHandler: Clone + Send + 'static {
     /// Keeps the answer.
-    fn keep(self, message: Message);
+    fn store(self, message: Message);
 }
 
 /// Asks several upstreams one question.
-pub(crate) struct Race<'a, L> {
+pub(crate) struct UpstreamRace<'a, L> {
     /// The upstreams, in the order that a plan refers to.
     pub(crate) upstreams: &'a [Arc<Upstream>],
     /// The question.
     pub(crate) question: &'a Arc<Question>,
     /// Limits how many queries are hedged.
-    pub(crate) hedging: &'a Arc<Hedging>,
+    pub(crate) hedging: &'a Arc<HedgeBudget>,
     /// Where attempts go on in the background.
-    pub(crate) context: &'a Context,
+    pub(crate) context: &'a ForwardContext,
     /// Longest wait for one answer.
     pub(crate) read_timeout: Duration,
     /// Response codes that are kept back as if they were of no use.
@@ -81,17 +81,22 @@ pub(crate) struct Race<'a, L> {
 
 /// The attempts that wait for an answer, oldest first: one as a rule, and never many.
 #[derive(Default)]
-struct Running(Vec<BoxFuture<'static, Ended>>);
+struct RunningAttempts(Vec<BoxFuture<'static, FinishedAttempt>>);
 
 /// An attempt that has ended: its number, the upstream, and what came of it.
-type Ended = (u32, usize, Result<Message, ExchangeError>);
+type FinishedAttempt = (u32, usize, Result<Message, ExchangeError>);
 
 /// The next attempt, its upstream, how the query is sent, and the exchange if a
 /// lane has begun it.
-type Next<'a> = (Attempt, &'a Arc<Upstream>, SendOptions, Option<Box<Begun>>);
+type NextAttempt<'a> = (
+    PlannedAttempt,
+    &'a Arc<Upstream>,
+    SendOptions,
+    Option<Box<StartedExchange>>,
+);
 
 /// The attempt that was begun last, until it is slow.
-struct Newest<'a> {
+struct NewestAttempt<'a> {
     /// Number of the attempt.
     number: u32,
     /// The upstream that was asked.
@@ -113,43 +118,43 @@ pub(crate) struct HedgeTimer {
 
 /// What has come of the attempts so far.
 #[derive(Default)]
-struct Outcome {
+struct RaceFallback {
     /// The last answer that was kept back.
-    kept: Option<Answer>,
+    response: Option<ForwardAnswer>,
     /// The last error.
     error: Option<ExchangeError>,
 }
 
 // === impl Race ===
 
-impl<L: KeepLate> Race<'_, L> {
+impl<L: LateAnswerHandler> UpstreamRace<'_, L> {
     /// Runs the plan until the deadline. Its first attempt may have `begun`
     /// already.
     pub(crate) async fn run(
         &self,
-        mut plan: Plan,
-        mut begun: Option<(Attempt, Box<Begun>)>,
-    ) -> Result<Answer, Failure> {
+        mut plan: AttemptPlan,
+        mut resumed: Option<(PlannedAttempt, Box<StartedExchange>)>,
+    ) -> Result<ForwardAnswer, ForwardError> {
         let deadline = self.deadline;
-        self.hedging.query();
-        let mut outcome = Outcome::default();
-        let mut running = Running::default();
+        self.hedging.count_query();
+        let mut outcome = RaceFallback::default();
+        let mut running = RunningAttempts::default();
         let mut hedges = 0;
-        let mut newest: Option<Newest<'_>> = None;
+        let mut newest: Option<NewestAttempt<'_>> = None;
         let mut number = 0;
         loop {
             let mut is_refused = false;
             if newest.is_none()
-                && let Some((attempt, upstream, options, begun)) =
-                    self.next(&mut plan, &mut begun, number > 0)
+                && let Some((attempt, upstream, options, resumed)) =
+                    self.next(&mut plan, &mut resumed, number > 0)
             {
                 number += 1;
-                let at = begun.as_ref().map_or_else(Instant::now, |it| it.started);
-                is_refused = begun
+                let at = resumed.as_ref().map_or_else(Instant::now, |it| it.started);
+                is_refused = resumed
                     .as_ref()
                     .is_some_and(|it| it.is_refused(upstream.refusals()));
                 let is_repeat = is_repeat(number, self.upstreams.len());
-                newest = Some(Newest {
+                newest = Some(NewestAttempt {
                     number,
                     upstream,
                     timer: HedgeTimer::new(
@@ -161,24 +166,24 @@ impl<L: KeepLate> Race<'_, L> {
                     ),
                 });
                 let until = self.until(at);
-                let (asked, question) = (Arc::clone(upstream), Arc::clone(self.question));
+                let (queried, question) = (Arc::clone(upstream), Arc::clone(self.question));
                 if running.0.len() > 1 && self.context.sockets.are_scarce() {
                     running.0.truncate(1);
                 }
                 running.0.push(Box::pin(async move {
-                    let exchange = asked.ask(&question, options, begun, until);
+                    let exchange = queried.attempt(&question, options, resumed, until);
                     (number, attempt.upstream, exchange.await)
                 }));
             }
             if running.0.is_empty() {
-                self.hedging.give_back(hedges);
+                self.hedging.refund(hedges);
                 return outcome.end();
             }
             let wake = newest
                 .as_ref()
                 .map_or(deadline, |newest| newest.timer.due())
                 .min(deadline);
-            let asked = newest.as_ref().map(|newest| newest.upstream);
+            let queried = newest.as_ref().map(|newest| newest.upstream);
             let is_slow = tokio::select! {
                 biased;
                 Some((number, index, result)) = running.next() => {
@@ -186,12 +191,12 @@ impl<L: KeepLate> Race<'_, L> {
                     match result {
                         Ok(message) => {
                             let answer = self.answer(index, message);
-                            if !is_kept_back(self.failover, answer.message.rcode()) {
+                            if !triggers_failover(self.failover, answer.message.rcode()) {
                                 self.continue_in_background(running, hedges);
                                 return Ok(answer);
                             }
                             plan.settle(index);
-                            outcome.kept = Some(answer);
+                            outcome.response = Some(answer);
                         }
                         Err(error) => {
                             outcome.error = Some(error);
@@ -200,10 +205,10 @@ impl<L: KeepLate> Race<'_, L> {
                     }
                     false
                 }
-                () = refusal(asked, is_refused) => true,
+                () = refusal(queried, is_refused) => true,
                 () = tokio::time::sleep_until(wake) => {
                     if wake >= deadline {
-                        self.hedging.give_back(hedges);
+                        self.hedging.refund(hedges);
                         outcome.error = outcome.error.or_else(|| self.timeout());
                         self.continue_late(running);
                         return outcome.end();
@@ -212,7 +217,7 @@ impl<L: KeepLate> Race<'_, L> {
                     newest.as_mut().is_some_and(|newest| newest.handle_timeout(can_spend))
                 }
             };
-            if is_slow && let Some(Newest { upstream, .. }) = newest.take() {
+            if is_slow && let Some(NewestAttempt { upstream, .. }) = newest.take() {
                 upstream.failed();
                 plan.slow();
                 if plan.has_next() {
@@ -229,18 +234,18 @@ impl<L: KeepLate> Race<'_, L> {
     /// what is left to try.
     fn next(
         &self,
-        plan: &mut Plan,
-        begun: &mut Option<(Attempt, Box<Begun>)>,
+        plan: &mut AttemptPlan,
+        resumed: &mut Option<(PlannedAttempt, Box<StartedExchange>)>,
         new_socket: bool,
-    ) -> Option<Next<'_>> {
-        if let Some((attempt, begun)) = begun.take() {
+    ) -> Option<NextAttempt<'_>> {
+        if let Some((attempt, resumed)) = resumed.take() {
             let upstream = self.upstreams.get(attempt.upstream)?;
             let options = SendOptions {
                 transport: Transport::Udp,
                 new_socket,
-                edns: begun.edns,
+                edns: resumed.edns,
             };
-            return Some((attempt, upstream, options, Some(begun)));
+            return Some((attempt, upstream, options, Some(resumed)));
         }
         loop {
             let attempt = plan.next()?;
@@ -269,28 +274,28 @@ impl<L: KeepLate> Race<'_, L> {
     fn until(&self, at: Instant) -> Instant {
         let until = at + self.read_timeout;
         if self.late.is_some() && until >= self.deadline {
-            self.deadline + LATE
+            self.deadline + LATE_ANSWER_TIMEOUT
         } else {
             until.min(self.deadline)
         }
     }
 
     /// Lets attempts go on after the deadline, for an answer to keep.
-    fn continue_late(&self, mut running: Running) {
+    fn continue_late(&self, mut running: RunningAttempts) {
         let Some(late) = self.late.clone() else {
             return;
         };
-        let Some(place) = self.background() else {
+        let Some(permit) = self.background() else {
             return;
         };
         let failover = self.failover.to_vec();
         self.context.spawn(async move {
-            let _place = place;
+            let _permit = permit;
             while let Some((_, _, result)) = running.next().await {
                 if let Ok(message) = result
-                    && !is_kept_back(&failover, message.rcode())
+                    && !triggers_failover(&failover, message.rcode())
                 {
-                    late.keep(message);
+                    late.store(message);
                     return;
                 }
             }
@@ -308,11 +313,11 @@ impl<L: KeepLate> Race<'_, L> {
         let upstream = self.upstreams.first()?;
         let target = upstream.target();
         Some(ExchangeError {
-            step: Step::Read,
+            step: ExchangeStep::Read,
             network: target.network(upstream.transports.transport(self.question)),
             local: None,
             peer: target.addr,
-            cause: Cause::Timeout,
+            cause: ExchangeErrorKind::Timeout,
         })
     }
 
@@ -320,32 +325,32 @@ impl<L: KeepLate> Race<'_, L> {
     /// that gets none, or one that would have been kept back, has justified a
     /// second query. Where an upstream was silent, finds out whether EDNS is the
     /// reason.
-    fn continue_in_background(&self, mut running: Running, hedges: usize) {
+    fn continue_in_background(&self, mut running: RunningAttempts, hedges: usize) {
         if running.0.is_empty() {
             // All upstreams that were asked have answered.
             return;
         }
         let hedging = Arc::clone(self.hedging);
-        let Some(place) = self.background() else {
+        let Some(permit) = self.background() else {
             return;
         };
         let failover = self.failover.to_vec();
         let (upstreams, question) = (self.upstreams.to_vec(), Arc::clone(self.question));
         self.context.spawn(async move {
-            let _place = place;
-            let until = Instant::now() + GRACE;
+            let _permit = permit;
+            let until = Instant::now() + LOSS_GRACE;
             let mut lost = running.0.len();
             let is_answer = |result: &Result<Message, _>| {
                 let rcode = result.as_ref().map(Message::rcode);
-                rcode.is_ok_and(|rcode| !is_kept_back(&failover, rcode))
+                rcode.is_ok_and(|rcode| !triggers_failover(&failover, rcode))
             };
-            let is_silence = |error: ExchangeError| error.is_silence();
+            let is_silence = |error: ExchangeError| error.is_timeout();
             let mut silent = BTreeSet::new();
             while let Ok(Some((_, index, result))) = timeout_at(until, running.next()).await {
                 lost -= usize::from(is_answer(&result));
                 silent.extend(result.is_err_and(is_silence).then_some(index));
             }
-            hedging.give_back(lost.min(hedges));
+            hedging.refund(lost.min(hedges));
             while let Some((_, index, result)) = running.next().await {
                 if is_answer(&result) {
                     if lost <= hedges {
@@ -356,24 +361,24 @@ impl<L: KeepLate> Race<'_, L> {
                 silent.extend(result.is_err_and(is_silence).then_some(index));
             }
             for upstream in silent.into_iter().filter_map(|index| upstreams.get(index)) {
-                upstream.transports.look_at_edns(&question).await;
+                upstream.transports.probe_edns(&question).await;
             }
         });
     }
 
     /// The answer of the upstream at an index.
-    fn answer(&self, index: usize, message: Message) -> Answer {
+    fn answer(&self, index: usize, message: Message) -> ForwardAnswer {
         let upstream = self.upstreams.get(index);
         let label = upstream.map_or_else(Default::default, |it| Arc::clone(it.label()));
-        Answer::from_upstream(message, label)
+        ForwardAnswer::from_upstream(message, label)
     }
 }
 
 // === impl Running ===
 
-impl Running {
+impl RunningAttempts {
     /// The next attempt that ends; `None` if there is none. Cancel safe.
-    async fn next(&mut self) -> Option<Ended> {
+    async fn next(&mut self) -> Option<FinishedAttempt> {
         poll_fn(|cx| {
             let mut attempts = self.0.iter_mut().enumerate();
             let found = attempts.find_map(|(index, attempt)| match attempt.poll_unpin(cx) {
@@ -395,7 +400,7 @@ impl Running {
 
 // === impl Newest ===
 
-impl Newest<'_> {
+impl NewestAttempt<'_> {
     /// Says whether the next upstream is to be asked now; `can_spend` says
     /// whether that can be afforded. If not, a probe has to do.
     fn handle_timeout(&mut self, can_spend: bool) -> bool {
@@ -403,7 +408,7 @@ impl Newest<'_> {
         let is_overdue = timer.probe_at.take().is_some();
         let is_slow = !is_overdue && (can_spend || timer.hedge_at >= timer.hedge_by);
         if !is_slow {
-            self.upstream.doubted();
+            self.upstream.on_overdue();
         }
         if !is_overdue {
             timer.hedge_at = timer.hedge_by;
@@ -425,18 +430,18 @@ impl HedgeTimer {
         at: Instant,
     ) -> Self {
         let round_trip = upstream.transports.round_trip(transport);
-        let mut patience = Patience::new(round_trip, round, is_repeat);
+        let mut delay = HedgeDelay::new(round_trip, round, is_repeat);
         if is_repeat && transport == Transport::Tcp {
-            patience = patience.at_least(REPEAT);
+            delay = delay.at_least(MIN_TCP_REPEAT_DELAY);
         }
         Self {
             probe_at: round_trip
                 .filter(|_| transport == Transport::Udp)
                 .map(overdue)
-                .filter(|&overdue| overdue < patience.usual)
+                .filter(|&overdue| overdue < delay.usual)
                 .map(|overdue| at + overdue),
-            hedge_at: at + patience.usual,
-            hedge_by: at + patience.longest,
+            hedge_at: at + delay.usual,
+            hedge_by: at + delay.longest,
         }
     }
 
@@ -448,24 +453,24 @@ impl HedgeTimer {
 
 // === impl Outcome ===
 
-impl Outcome {
+impl RaceFallback {
     /// The result when no attempt is left.
-    fn end(self) -> Result<Answer, Failure> {
-        if let Some(answer) = self.kept {
+    fn end(self) -> Result<ForwardAnswer, ForwardError> {
+        if let Some(answer) = self.response {
             return Ok(answer);
         }
         Err(match self.error {
-            None => Failure::unreachable(NO_HEALTHY.to_owned()),
-            Some(error) if error.is_reached() => Failure::network(error.to_string()),
-            Some(error) => Failure::unreachable(error.to_string()),
+            None => ForwardError::unreachable(NO_HEALTHY.to_owned()),
+            Some(error) if error.is_reached() => ForwardError::network(error.to_string()),
+            Some(error) => ForwardError::unreachable(error.to_string()),
         })
     }
 }
 
 /// Whether an answer with a code is kept back while another upstream may do
 /// better: it says nothing about the name, or is one of those configured.
-pub(crate) fn is_kept_back(failover: &[Rcode], rcode: Rcode) -> bool {
-    !is_of_use(rcode) || failover.contains(&rcode)
+pub(crate) fn triggers_failover(failover: &[Rcode], rcode: Rcode) -> bool {
+    !is_usable_rcode(rcode) || failover.contains(&rcode)
 }
 
 /// Whether the attempt with a number is a repetition: all upstreams have been
@@ -486,7 +491,7 @@ async fn refusal(upstream: Option<&Arc<Upstream>>, is_refused: bool) {
 
 /// Least patience before a query is repeated on a connection. TCP repeats what
 /// is lost; only a connection that is gone for good is worth another one.
-const REPEAT: Duration = crate::upstream::stream::connection::SILENCE;
+const MIN_TCP_REPEAT_DELAY: Duration = crate::upstream::stream::connection::SILENCE_TIMEOUT;
 
 /// Error text when no upstream is worth asking.
 pub(crate) const NO_HEALTHY: &str = "no healthy proxies";

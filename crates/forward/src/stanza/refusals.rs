@@ -6,28 +6,28 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// How long a refusal is reported.
-const MEMORY: Duration = Duration::from_secs(600);
+const REPORT_DURATION: Duration = Duration::from_secs(600);
 
 /// How long a stanza that has been in use must forward nothing before all clients count as refused.
-const IDLE: Duration = Duration::from_secs(300);
+const LOCKOUT_IDLE_TIME: Duration = Duration::from_secs(300);
 
 /// The number of refusals in that time from which a single client is not a stray one.
-const MANY: u64 = 100;
+const LOCKOUT_REFUSALS: u64 = 100;
 
 /// The number of refusals from which all clients count as refused by a stanza that has not
 /// forwarded yet. A real client reaches it within a few look-ups.
-const FEW: u64 = 3;
+const INITIAL_LOCKOUT_REFUSALS: u64 = 3;
 
 /// The clients that a stanza has refused since it last forwarded a query.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Refusals {
+pub(super) struct RefusedClients {
     last: Option<(IpAddr, Instant)>,
     count: u64,
     are_several: bool,
     last_forwarded: Option<Instant>,
 }
 
-impl Refusals {
+impl RefusedClients {
     pub(super) fn refused(&mut self, client: IpAddr, now: Instant) {
         self.are_several |= self.count > 0 && self.last.is_some_and(|(last, _)| last != client);
         self.count += 1;
@@ -41,12 +41,15 @@ impl Refusals {
 
     /// Returns the client that was refused last, and whether all clients are refused.
     pub(super) fn verdict(&self, now: Instant) -> Option<(IpAddr, bool)> {
-        let (client, at) = self.last.filter(|(_, at)| now < *at + MEMORY)?;
-        let is_locked_out =
-            |forwarded| at >= forwarded + IDLE && (self.are_several || self.count >= MANY);
+        let (client, at) = self.last.filter(|(_, at)| now < *at + REPORT_DURATION)?;
+        let is_locked_out = |forwarded| {
+            at >= forwarded + LOCKOUT_IDLE_TIME
+                && (self.are_several || self.count >= LOCKOUT_REFUSALS)
+        };
         Some((
             client,
-            self.last_forwarded.map_or(self.count >= FEW, is_locked_out),
+            self.last_forwarded
+                .map_or(self.count >= INITIAL_LOCKOUT_REFUSALS, is_locked_out),
         ))
     }
 }
@@ -58,7 +61,7 @@ mod tests {
     #[test]
     fn a_stanza_that_has_not_forwarded_needs_a_few_refusals() {
         let client = IpAddr::from([192, 0, 2, 1]);
-        let (mut refusals, now) = (Refusals::default(), Instant::now());
+        let (mut refusals, now) = (RefusedClients::default(), Instant::now());
         for are_all in [false, false, true] {
             refusals.refused(client, now);
             assert_eq!(refusals.verdict(now), Some((client, are_all)));
@@ -68,13 +71,13 @@ mod tests {
     #[test]
     fn a_stanza_that_has_been_in_use_needs_more_than_one_stray_client() {
         let [first, second] = [1, 2].map(|host| IpAddr::from([192, 0, 2, host]));
-        let (mut refusals, start) = (Refusals::default(), Instant::now());
+        let (mut refusals, start) = (RefusedClients::default(), Instant::now());
         refusals.forwarded(start);
-        let now = start + IDLE;
+        let now = start + LOCKOUT_IDLE_TIME;
         refusals.refused(first, now);
         assert_eq!(refusals.verdict(now), Some((first, false)));
         refusals.refused(second, now);
         assert_eq!(refusals.verdict(now), Some((second, true)));
-        assert_eq!(refusals.verdict(now + MEMORY), None);
+        assert_eq!(refusals.verdict(now + REPORT_DURATION), None);
     }
 }

@@ -12,10 +12,10 @@ use std::time::Duration;
 
 use rustix::net::netdevice::name_to_index;
 
-use crate::problems::Outage;
+use crate::problems::UpstreamOutage;
 
 /// How often files of upstreams are looked at.
-pub(crate) const CHECK_EVERY: Duration = Duration::from_secs(5);
+pub(crate) const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Most octets of a file that are read.
 const MAX_FILE: u64 = 64 * 1024;
@@ -25,20 +25,20 @@ const MAX_SKIPPED: usize = 16;
 
 /// A file of upstreams, as it was read last.
 #[derive(Debug)]
-pub(crate) struct Followed {
+pub(crate) struct ResolvConfFile {
     /// Path of the file.
     pub(crate) path: PathBuf,
     /// The upstreams that the file had when it last had any.
     pub(crate) addrs: Vec<SocketAddr>,
     /// Why it has none now.
-    pub(crate) outage: Option<Outage>,
+    pub(crate) outage: Option<UpstreamOutage>,
     /// The number and the address of each `nameserver` line that is ignored.
     pub(crate) skipped: Vec<(usize, String)>,
 }
 
 // === impl Followed ===
 
-impl Followed {
+impl ResolvConfFile {
     /// Reads a file for the first time. It may be missing or empty until the network is up.
     pub(crate) async fn open(path: PathBuf) -> Self {
         let mut followed = Self {
@@ -73,7 +73,7 @@ impl Followed {
                 self.skipped.push((line, server.to_owned()));
             }
         });
-        let outage = || Outage::of_file(&self.path, text.as_ref().err());
+        let outage = || UpstreamOutage::for_file(&self.path, text.as_ref().err());
         self.outage = addrs.is_empty().then(outage);
         addrs
     }
@@ -129,7 +129,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nameserver_lines_are_upstreams_and_the_rest_is_not() {
+    fn only_nameserver_lines_yield_upstreams() {
         let text = "# nameserver 192.0.2.9\nsearch example.org\nnameserver 192.0.2.1\n\
                     \tnameserver\t2001:db8::1 trailing\nnameserver fe80::1%2\nnameserver x\n\
                     nameserver\n; nameserver 192.0.2.8\noptions edns0\nnameserver 192.0.2.1:53\n";

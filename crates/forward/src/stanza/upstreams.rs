@@ -6,12 +6,12 @@ use std::sync::Arc;
 use portolan_proto::Qname;
 
 use crate::special_use;
-use crate::special_use::Kind;
+use crate::special_use::SpecialUseKind;
 use crate::upstream::Upstream;
 
 /// The upstreams of a stanza.
 #[derive(Debug)]
-pub(crate) struct Upstreams {
+pub(crate) struct UpstreamSet {
     /// All upstreams.
     all: Arc<Vec<Arc<Upstream>>>,
     /// The upstreams at private addresses.
@@ -20,7 +20,7 @@ pub(crate) struct Upstreams {
 
 // === impl Upstreams ===
 
-impl Upstreams {
+impl UpstreamSet {
     /// These upstreams, in order.
     pub(crate) fn new(all: Vec<Arc<Upstream>>) -> Self {
         let is_private = |upstream: &&Arc<Upstream>| special_use::is_private(address(upstream));
@@ -38,8 +38,9 @@ impl Upstreams {
     /// The upstreams that are asked about a name, unless the configuration names
     /// its zone: a router may know the names of a private network, and other
     /// resolvers only learn of them.
-    pub(crate) fn about(&self, qname: &Qname) -> &Arc<Vec<Arc<Upstream>>> {
-        let is_private = || special_use::zone(qname).is_some_and(|zone| zone.kind == Kind::Private);
+    pub(crate) fn for_name(&self, qname: &Qname) -> &Arc<Vec<Arc<Upstream>>> {
+        let is_private =
+            || special_use::zone(qname).is_some_and(|zone| zone.kind == SpecialUseKind::Private);
         let is_mixed = self.has_private() && self.private.len() < self.all.len();
         if is_mixed && is_private() {
             &self.private
@@ -54,7 +55,7 @@ impl Upstreams {
     }
 
     /// Whether one of the upstreams has an address.
-    pub(crate) fn is_at(&self, sought: IpAddr) -> bool {
+    pub(crate) fn contains_address(&self, sought: IpAddr) -> bool {
         let is_it = |upstream: &Arc<Upstream>| address(upstream).to_canonical() == sought;
         self.all.iter().any(is_it)
     }
@@ -73,17 +74,17 @@ mod tests {
     use tokio_util::task::TaskTracker;
 
     use super::*;
-    use crate::Config;
-    use crate::Context;
-    use crate::Families;
-    use crate::upstream::settings::Settings;
-    use crate::upstream::target::Target;
+    use crate::ForwardConfig;
+    use crate::ForwardContext;
+    use crate::ForwardFamilies;
+    use crate::upstream::settings::UpstreamSettings;
+    use crate::upstream::target::UpstreamTarget;
 
     #[test]
-    fn a_router_alone_is_asked_for_private_names() {
+    fn private_names_go_only_to_private_upstreams() {
         let (router, public) = ("192.168.1.1:53", "203.0.113.53:53");
         let both: &[&str] = &[router, public];
-        for (upstreams, name, asked) in [
+        for (upstreams, name, expected) in [
             (both, "nas.home.arpa", &[router][..]),
             (both, "printer.local", &[router]),
             (both, "1.1.168.192.in-addr.arpa", &[router]),
@@ -100,26 +101,31 @@ mod tests {
             let found = upstreams_at(upstreams);
             assert!(found.has_private());
             let name: Name = name.parse().unwrap();
-            let found = found.about(&Qname::from(&name));
+            let found = found.for_name(&Qname::from(&name));
             let found: Vec<_> = found
                 .iter()
                 .map(|it| it.target().addr.to_string())
                 .collect();
-            assert_eq!(found, asked, "{name}");
+            assert_eq!(found, expected, "{name}");
         }
         assert!(!upstreams_at(&[public]).has_private());
     }
 
     /// Upstreams that nobody asks.
-    fn upstreams_at(addresses: &[&str]) -> Upstreams {
-        let families = Families::register(&Registry::new()).unwrap();
+    fn upstreams_at(addresses: &[&str]) -> UpstreamSet {
+        let families = ForwardFamilies::register(&Registry::new()).unwrap();
         let token = CancellationToken::new();
-        let context = Context::new(TaskTracker::new(), token.clone(), families);
-        let settings = Arc::new(Settings::new(&Config::default(), &[], &context, token));
+        let context = ForwardContext::new(TaskTracker::new(), token.clone(), families);
+        let settings = Arc::new(UpstreamSettings::new(
+            &ForwardConfig::default(),
+            &[],
+            &context,
+            token,
+        ));
         let upstream = |address: &&str| {
-            let target = Target::plain(address.parse().unwrap());
+            let target = UpstreamTarget::plain(address.parse().unwrap());
             Arc::new(Upstream::new(target, Arc::clone(&settings), &context))
         };
-        Upstreams::new(addresses.iter().map(upstream).collect())
+        UpstreamSet::new(addresses.iter().map(upstream).collect())
     }
 }

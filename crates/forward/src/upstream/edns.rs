@@ -22,14 +22,14 @@ use crate::upstream::expiring_flag::ExpiringFlag;
 
 /// Queries with an OPT that may be in vain since the upstream sent one, before
 /// it is treated as if it never had: another server may have taken its place.
-const MAX_IN_VAIN: u32 = 8;
+const MAX_UNANSWERED: u32 = 8;
 
 /// What is known of an upstream and queries with an OPT.
 #[derive(Debug)]
-pub(crate) struct Edns {
+pub(crate) struct EdnsSupport {
     /// Queries with an OPT that were in vain since the upstream last sent one;
     /// [`MAX_IN_VAIN`] before it ever did.
-    in_vain: AtomicU32,
+    unanswered: AtomicU32,
     /// Set while the upstream is known to refuse queries with an OPT.
     refuses: ExpiringFlag,
     /// Set while it is known to ignore queries with an OPT, and to answer others.
@@ -38,22 +38,22 @@ pub(crate) struct Edns {
 
 // === impl Edns ===
 
-impl Edns {
+impl EdnsSupport {
     /// Whether a query is to have an OPT, after so many to the same upstream for
     /// the same question.
     pub(crate) fn is_offered(&self, dnssec_ok: bool, sent: u32, now: Instant) -> bool {
         // Without an OPT there are no signatures: the last resort.
-        let (is_ignored, most) = if dnssec_ok {
+        let (is_ignored, max_sent) = if dnssec_ok {
             (false, 2)
         } else {
             (self.ignores.is_set(now), 1)
         };
-        !self.refuses.is_set(now) && !is_ignored && (sent < most || !self.is_doubtful())
+        !self.refuses.is_set(now) && !is_ignored && (sent < max_sent || !self.is_unconfirmed())
     }
 
     /// Whether the upstream has not sent an OPT, though it was asked with one.
-    pub(crate) fn is_doubtful(&self) -> bool {
-        self.in_vain.load(Ordering::Relaxed) >= MAX_IN_VAIN
+    pub(crate) fn is_unconfirmed(&self) -> bool {
+        self.unanswered.load(Ordering::Relaxed) >= MAX_UNANSWERED
     }
 
     /// Whether the upstream is known to refuse an OPT.
@@ -63,22 +63,22 @@ impl Edns {
 
     /// Notes an answer. Whoever sends an OPT reads queries with one (RFC 6891
     /// §6.1.1).
-    pub(crate) fn heard(&self, message: &Message) {
-        if message.has_edns() && self.in_vain.load(Ordering::Relaxed) > 0 {
-            self.in_vain.store(0, Ordering::Relaxed);
+    pub(crate) fn on_response(&self, message: &Message) {
+        if message.has_edns() && self.unanswered.load(Ordering::Relaxed) > 0 {
+            self.unanswered.store(0, Ordering::Relaxed);
             self.ignores.clear();
         }
     }
 
     /// Notes that a query with an OPT was in vain.
     pub(crate) fn missed(&self) {
-        self.in_vain.fetch_add(1, Ordering::Relaxed);
+        self.unanswered.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Notes that a query was answered without an OPT, after it was refused with
     /// one.
     pub(crate) fn refused(&self, now: Instant) {
-        if self.is_doubtful() {
+        if self.is_unconfirmed() {
             self.refuses.set(now);
         } else {
             self.missed();
@@ -89,17 +89,17 @@ impl Edns {
     pub(crate) fn answered_without(&self, now: Instant) {
         // A flag that is set is left to expire, so that it is tested again.
         let is_known = self.refuses.is_set(now) || self.ignores.is_set(now);
-        if !is_known && self.is_doubtful() {
+        if !is_known && self.is_unconfirmed() {
             self.ignores.set(now);
         }
     }
 }
 
-impl Default for Edns {
+impl Default for EdnsSupport {
     /// For an upstream that was not asked yet.
     fn default() -> Self {
         Self {
-            in_vain: AtomicU32::new(MAX_IN_VAIN),
+            unanswered: AtomicU32::new(MAX_UNANSWERED),
             refuses: ExpiringFlag::default(),
             ignores: ExpiringFlag::default(),
         }
@@ -121,13 +121,13 @@ mod tests {
 
     #[test]
     #[expect(clippy::disallowed_methods, reason = "a test needs some instant")]
-    fn who_sent_an_opt_is_trusted_until_many_queries_are_in_vain() {
-        let (edns, now) = (Edns::default(), Instant::now());
-        let repeated = |edns: &Edns| edns.is_offered(false, 1, now);
+    fn edns_support_is_assumed_until_many_queries_go_unanswered() {
+        let (edns, now) = (EdnsSupport::default(), Instant::now());
+        let repeated = |edns: &EdnsSupport| edns.is_offered(false, 1, now);
         assert!(edns.is_offered(false, 0, now) && !repeated(&edns));
         let with_opt = b"\0\0\x81\x80\0\0\0\0\0\0\0\x01\0\0\x29\x04\xd0\0\0\0\0\0\0";
-        edns.heard(&Message::parse(with_opt.to_vec()).unwrap());
-        for _ in 0..MAX_IN_VAIN {
+        edns.on_response(&Message::parse(with_opt.to_vec()).unwrap());
+        for _ in 0..MAX_UNANSWERED {
             assert!(repeated(&edns));
             edns.answered_without(now);
             edns.missed();

@@ -14,7 +14,7 @@ use tokio_rustls::rustls::CertificateError;
 #[derive(Debug)]
 pub(crate) struct ExchangeError {
     /// At which step.
-    pub(crate) step: Step,
+    pub(crate) step: ExchangeStep,
     /// `udp`, `tcp`, `tcp-tls` or `https`.
     pub(crate) network: &'static str,
     /// Our end, once there is one.
@@ -22,12 +22,12 @@ pub(crate) struct ExchangeError {
     /// The upstream.
     pub(crate) peer: SocketAddr,
     /// What happened.
-    pub(crate) cause: Cause,
+    pub(crate) cause: ExchangeErrorKind,
 }
 
 /// Step of an exchange.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Step {
+pub(crate) enum ExchangeStep {
     /// Getting a socket or a connection.
     Dial,
     /// Sending the query.
@@ -38,16 +38,16 @@ pub(crate) enum Step {
 
 /// A step that failed.
 #[derive(Clone, Debug)]
-pub(crate) struct Fault {
+pub(crate) struct StepError {
     /// At which step.
-    pub(crate) step: Step,
+    pub(crate) step: ExchangeStep,
     /// What happened.
-    pub(crate) cause: Cause,
+    pub(crate) cause: ExchangeErrorKind,
 }
 
 /// What made an exchange fail.
 #[derive(Clone, Debug)]
-pub(crate) enum Cause {
+pub(crate) enum ExchangeErrorKind {
     /// Nothing came in time.
     Timeout,
     /// The system or the network says no.
@@ -64,13 +64,13 @@ pub(crate) enum Cause {
     Mismatch,
     /// The name came back in another spelling: a forger's, or that of an
     /// upstream which does not keep it.
-    Spelling,
+    CaseMismatch,
     /// The upstream does not read queries with EDNS.
     NoEdns,
     /// The response code concerns this hop alone (RFC 6895 §2.3).
     HopRcode(Rcode),
     /// The response code says that the upstream cannot do its work.
-    Unwell(Rcode),
+    ServerFailure(Rcode),
 }
 
 // === impl ExchangeError ===
@@ -79,7 +79,7 @@ impl ExchangeError {
     /// Whether the fault is this host's, so that it says nothing about the
     /// upstream: no descriptors, no buffers, no such source address.
     pub(crate) fn is_local(&self) -> bool {
-        let Cause::Io(error) = &self.cause else {
+        let ExchangeErrorKind::Io(error) = &self.cause else {
             return false;
         };
         // EMFILE, ENFILE, ENOMEM, ENOBUFS by number: std has no names for
@@ -91,22 +91,22 @@ impl ExchangeError {
     /// Whether the upstream was reached, and what it said is of no use.
     pub(crate) fn is_reached(&self) -> bool {
         match self.cause {
-            Cause::Timeout | Cause::Io(_) => false,
-            Cause::Tls(_)
-            | Cause::Http(_)
-            | Cause::Closed
-            | Cause::Declined
-            | Cause::Mismatch
-            | Cause::Spelling
-            | Cause::NoEdns
-            | Cause::HopRcode(_)
-            | Cause::Unwell(_) => true,
+            ExchangeErrorKind::Timeout | ExchangeErrorKind::Io(_) => false,
+            ExchangeErrorKind::Tls(_)
+            | ExchangeErrorKind::Http(_)
+            | ExchangeErrorKind::Closed
+            | ExchangeErrorKind::Declined
+            | ExchangeErrorKind::Mismatch
+            | ExchangeErrorKind::CaseMismatch
+            | ExchangeErrorKind::NoEdns
+            | ExchangeErrorKind::HopRcode(_)
+            | ExchangeErrorKind::ServerFailure(_) => true,
         }
     }
 
     /// Whether nothing came in time.
-    pub(crate) fn is_silence(&self) -> bool {
-        matches!(self.cause, Cause::Timeout)
+    pub(crate) fn is_timeout(&self) -> bool {
+        matches!(self.cause, ExchangeErrorKind::Timeout)
     }
 
     /// Whether nobody takes what is sent to the upstream over UDP, as ICMP says.
@@ -117,22 +117,26 @@ impl ExchangeError {
                 io::ErrorKind::ConnectionRefused | io::ErrorKind::HostUnreachable
             )
         };
-        self.network == "udp" && matches!(&self.cause, Cause::Io(error) if is_refusal(error.kind()))
+        self.network == "udp"
+            && matches!(&self.cause, ExchangeErrorKind::Io(error) if is_refusal(error.kind()))
     }
 
     /// Whether the upstream is reachable all the same: it answered, though
     /// not what is of use.
     pub(crate) fn is_answer(&self) -> bool {
-        matches!(self.cause, Cause::NoEdns | Cause::HopRcode(_))
+        matches!(
+            self.cause,
+            ExchangeErrorKind::NoEdns | ExchangeErrorKind::HopRcode(_)
+        )
     }
 }
 
 impl fmt::Display for ExchangeError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let step = match self.step {
-            Step::Dial => "dial",
-            Step::Write => "write",
-            Step::Read => "read",
+            ExchangeStep::Dial => "dial",
+            ExchangeStep::Write => "write",
+            ExchangeStep::Read => "read",
         };
         write!(f, "{step} {} ", self.network)?;
         if let Some(local) = self.local {
@@ -142,8 +146,8 @@ impl fmt::Display for ExchangeError {
         match &self.cause {
             // Go names the system call that failed, and so does what operators
             // match.
-            Cause::Io(error) if error.kind() != io::ErrorKind::TimedOut => {
-                let call = if self.step == Step::Dial {
+            ExchangeErrorKind::Io(error) if error.kind() != io::ErrorKind::TimedOut => {
+                let call = if self.step == ExchangeStep::Dial {
                     "connect"
                 } else {
                     step
@@ -159,23 +163,26 @@ impl std::error::Error for ExchangeError {}
 
 // === impl Fault ===
 
-impl Fault {
+impl StepError {
     /// A step that failed.
-    pub(crate) fn new(step: Step, cause: Cause) -> Self {
+    pub(crate) fn new(step: ExchangeStep, cause: ExchangeErrorKind) -> Self {
         Self { step, cause }
     }
 
     /// Whether a connection that was there has been lost, so that another one
     /// may do.
     pub(crate) fn is_connection_lost(&self) -> bool {
-        self.step != Step::Dial
-            && matches!(self.cause, Cause::Closed | Cause::Declined | Cause::Io(_))
+        self.step != ExchangeStep::Dial
+            && matches!(
+                self.cause,
+                ExchangeErrorKind::Closed | ExchangeErrorKind::Declined | ExchangeErrorKind::Io(_)
+            )
     }
 }
 
 // === impl Cause ===
 
-impl Cause {
+impl ExchangeErrorKind {
     /// Returns the TLS error. With TLS 1.3, a server rejects a client only after the handshake.
     pub(crate) fn tls(&self) -> Option<&rustls::Error> {
         match self {
@@ -187,7 +194,10 @@ impl Cause {
 
     /// Returns whether a working upstream can fail like this for a broken domain.
     pub(crate) fn can_depend_on_name(&self) -> bool {
-        matches!(self, Self::Timeout | Self::Unwell(_) | Self::HopRcode(_))
+        matches!(
+            self,
+            Self::Timeout | Self::ServerFailure(_) | Self::HopRcode(_)
+        )
     }
 
     /// Returns what the upstream does instead of answering, as a predicate.
@@ -207,26 +217,26 @@ impl Cause {
             Self::Io(_) if self.tls().is_none() => "cannot be reached",
             Self::Io(_) | Self::Tls(_) => "fails the TLS handshake",
             Self::Closed => "closes connections",
-            Self::Unwell(Rcode::REFUSED) => "answers REFUSED",
-            Self::Unwell(Rcode::SERVFAIL) => "answers SERVFAIL",
+            Self::ServerFailure(Rcode::REFUSED) => "answers REFUSED",
+            Self::ServerFailure(Rcode::SERVFAIL) => "answers SERVFAIL",
             Self::Http(_)
             | Self::Declined
             | Self::Mismatch
-            | Self::Spelling
+            | Self::CaseMismatch
             | Self::NoEdns
             | Self::HopRcode(_)
-            | Self::Unwell(_) => "sends invalid or unexpected responses",
+            | Self::ServerFailure(_) => "sends invalid or unexpected responses",
         }
     }
 }
 
-impl From<io::Error> for Cause {
+impl From<io::Error> for ExchangeErrorKind {
     fn from(error: io::Error) -> Self {
         Self::Io(Arc::new(error))
     }
 }
 
-impl fmt::Display for Cause {
+impl fmt::Display for ExchangeErrorKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Timeout => f.write_str("i/o timeout"),
@@ -239,9 +249,13 @@ impl fmt::Display for Cause {
             Self::Http(reason) => write!(f, "http: {reason}"),
             Self::Closed | Self::Declined => f.write_str("connection closed by the upstream"),
             Self::Mismatch => f.write_str("response does not match the query"),
-            Self::Spelling => f.write_str("response does not preserve the case of the query name"),
+            Self::CaseMismatch => {
+                f.write_str("response does not preserve the case of the query name")
+            }
             Self::NoEdns => f.write_str("upstream does not support EDNS"),
-            Self::HopRcode(rcode) | Self::Unwell(rcode) => write!(f, "upstream answered {rcode}"),
+            Self::HopRcode(rcode) | Self::ServerFailure(rcode) => {
+                write!(f, "upstream answered {rcode}")
+            }
         }
     }
 }
@@ -251,13 +265,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn errors_keep_the_words_operators_match() {
+    fn error_texts_match_those_of_coredns() {
         let mut error = ExchangeError {
-            step: Step::Read,
+            step: ExchangeStep::Read,
             network: "udp",
             local: Some("127.0.0.1:48495".parse().unwrap()),
             peer: "127.0.0.1:5351".parse().unwrap(),
-            cause: Cause::Timeout,
+            cause: ExchangeErrorKind::Timeout,
         };
         assert_eq!(
             error.to_string(),
@@ -269,7 +283,7 @@ mod tests {
             error.to_string(),
             "read udp 127.0.0.1:5351: read: connection refused"
         );
-        error.step = Step::Dial;
+        error.step = ExchangeStep::Dial;
         error.network = "tcp";
         assert_eq!(
             error.to_string(),
@@ -280,7 +294,7 @@ mod tests {
     #[test]
     fn a_lack_of_descriptors_is_not_held_against_the_upstream() {
         let error = |cause| ExchangeError {
-            step: Step::Dial,
+            step: ExchangeStep::Dial,
             network: "udp",
             local: None,
             peer: "127.0.0.1:53".parse().unwrap(),
@@ -288,6 +302,6 @@ mod tests {
         };
         assert!(error(io::Error::from_raw_os_error(24).into()).is_local());
         assert!(!error(io::Error::from_raw_os_error(111).into()).is_local());
-        assert!(!error(Cause::Timeout).is_local());
+        assert!(!error(ExchangeErrorKind::Timeout).is_local());
     }
 }

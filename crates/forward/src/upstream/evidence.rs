@@ -17,13 +17,13 @@ use portolan_proto::{Message, Name};
 use tokio::time::Instant;
 
 use crate::Question;
-use crate::upstream::error::Cause;
+use crate::upstream::error::ExchangeErrorKind;
 
 /// The number of domains that have to fail in a row for the upstream to be at fault.
 const MANY_DOMAINS: usize = 5;
 
 /// How long a failure counts if nothing confirms or refutes it.
-const MEMORY: Duration = Duration::from_secs(60);
+const FAILURE_LIFETIME: Duration = Duration::from_secs(60);
 
 /// The shortest time between two rounds of control queries.
 const CONTROL_INTERVAL: Duration = Duration::from_secs(2);
@@ -45,15 +45,15 @@ const OUTAGE_AFTERMATH: Duration = Duration::from_secs(10);
 
 /// What the queries to one upstream have shown.
 #[derive(Debug, Default)]
-pub(crate) struct Evidence {
-    streak: Option<Streak>,
+pub(crate) struct FailureEvidence {
+    streak: Option<FailureStreak>,
     /// When the last streak ended. Queries that were sent before do not start a new one.
     recovered: Option<Instant>,
     known_good: Option<Question>,
     last_control: Option<Instant>,
     has_probe_failed: bool,
     last_loop: Option<Instant>,
-    last_socket_error: Option<(Instant, Cause)>,
+    last_socket_error: Option<(Instant, ExchangeErrorKind)>,
     last_failed_probe: Option<Instant>,
     tcp_failures: Option<TcpFailures>,
 }
@@ -63,21 +63,21 @@ pub(crate) struct Evidence {
 struct TcpFailures {
     first: Instant,
     last: Instant,
-    cause: Cause,
+    cause: ExchangeErrorKind,
 }
 
 /// [`Evidence`] that a usable answer updates without a lock, unless something has failed.
 #[derive(Debug, Default)]
-pub(crate) struct SharedEvidence {
+pub(crate) struct SharedFailureEvidence {
     is_clean: AtomicBool,
     has_tcp_failed: AtomicBool,
-    evidence: Mutex<Evidence>,
+    evidence: Mutex<FailureEvidence>,
 }
 
 /// The failures since the last usable answer.
 #[derive(Debug)]
-struct Streak {
-    cause: Cause,
+struct FailureStreak {
+    cause: ExchangeErrorKind,
     last: Instant,
     count: u64,
     /// At most [`MANY_DOMAINS`].
@@ -90,12 +90,12 @@ struct Streak {
 
 // === impl Evidence ===
 
-impl Evidence {
+impl FailureEvidence {
     /// Records a failed query. `name` is `None` if another upstream has failed it before, because
     /// a fallback upstream gets nothing but the queries for broken domains.
     pub(crate) fn failed(
         &mut self,
-        cause: &Cause,
+        cause: &ExchangeErrorKind,
         name: Option<Name>,
         sent: Instant,
         now: Instant,
@@ -105,7 +105,7 @@ impl Evidence {
             return;
         }
         self.streak.take_if(|streak| !streak.is_live(now));
-        let streak = self.streak.get_or_insert_with(|| Streak {
+        let streak = self.streak.get_or_insert_with(|| FailureStreak {
             cause: cause.clone(),
             last: now,
             count: 0,
@@ -116,7 +116,10 @@ impl Evidence {
         });
         (streak.cause, streak.last) = (cause.clone(), now);
         streak.count += 1;
-        streak.is_unchecked |= matches!(cause, Cause::Unwell(_) | Cause::HopRcode(_));
+        streak.is_unchecked |= matches!(
+            cause,
+            ExchangeErrorKind::ServerFailure(_) | ExchangeErrorKind::HopRcode(_)
+        );
         if !cause.can_depend_on_name() {
             streak.transport_errors = streak.transport_errors.saturating_add(1);
         } else if streak.domains.len() < MANY_DOMAINS {
@@ -141,7 +144,7 @@ impl Evidence {
     }
 
     /// Records a failed TCP connection to an upstream whose health checks use UDP.
-    pub(crate) fn tcp_failed(&mut self, cause: &Cause, now: Instant) {
+    pub(crate) fn tcp_failed(&mut self, cause: &ExchangeErrorKind, now: Instant) {
         if self
             .last_failed_probe
             .is_some_and(|at| now < at + OUTAGE_AFTERMATH)
@@ -160,13 +163,13 @@ impl Evidence {
     }
 
     /// Returns why TCP connections fail, if they keep failing while UDP works.
-    pub(crate) fn tcp_error(&self, now: Instant) -> Option<Cause> {
+    pub(crate) fn tcp_error(&self, now: Instant) -> Option<ExchangeErrorKind> {
         let TcpFailures { first, last, cause } = self.tcp_failures.as_ref()?;
         (*last >= *first + TCP_PERSISTENCE && now < *last + TCP_LIFETIME).then(|| cause.clone())
     }
 
     /// Records that this host could not open a socket to the upstream.
-    pub(crate) fn lacked_socket(&mut self, cause: &Cause, now: Instant) {
+    pub(crate) fn lacked_socket(&mut self, cause: &ExchangeErrorKind, now: Instant) {
         self.last_socket_error = Some((now, cause.clone()));
     }
 
@@ -203,7 +206,7 @@ impl Evidence {
     }
 
     /// Returns the last cause and the number of failures, if the upstream fails every query.
-    pub(crate) fn verdict(&self, now: Instant) -> Option<(Cause, u64)> {
+    pub(crate) fn verdict(&self, now: Instant) -> Option<(ExchangeErrorKind, u64)> {
         let streak = self.streak.as_ref().filter(|streak| streak.is_live(now))?;
         let is_broad = streak.domains.len() + streak.transport_errors >= MANY_DOMAINS;
         (streak.is_confirmed || is_broad).then(|| (streak.cause.clone(), streak.count))
@@ -216,9 +219,9 @@ impl Evidence {
     }
 
     /// Returns why there is no socket to the upstream, if that is so.
-    pub(crate) fn socket_error(&self, now: Instant) -> Option<Cause> {
+    pub(crate) fn socket_error(&self, now: Instant) -> Option<ExchangeErrorKind> {
         let (at, cause) = self.last_socket_error.as_ref()?;
-        (now < *at + MEMORY).then(|| cause.clone())
+        (now < *at + FAILURE_LIFETIME).then(|| cause.clone())
     }
 
     /// Returns whether the findings can change without another failure.
@@ -227,13 +230,13 @@ impl Evidence {
     }
 
     fn has_just_looped(&self, now: Instant) -> bool {
-        self.last_loop.is_some_and(|at| now < at + MEMORY)
+        self.last_loop.is_some_and(|at| now < at + FAILURE_LIFETIME)
     }
 
     fn answered(&mut self, question: Option<Question>, now: Instant) {
         self.recover(now);
         self.known_good = question.or_else(|| self.known_good.take());
-        self.last_loop.take_if(|at| now >= *at + MEMORY);
+        self.last_loop.take_if(|at| now >= *at + FAILURE_LIFETIME);
         self.last_socket_error
             .take_if(|(at, _)| now >= *at + SOCKET_RECOVERY);
     }
@@ -254,7 +257,7 @@ impl Evidence {
 
 // === impl SharedEvidence ===
 
-impl SharedEvidence {
+impl SharedFailureEvidence {
     /// Records a usable answer.
     #[inline]
     pub(crate) fn answered(&self, message: &Message) {
@@ -271,7 +274,7 @@ impl SharedEvidence {
     }
 
     /// Reads or changes the evidence.
-    pub(crate) fn with<R>(&self, change: impl FnOnce(&mut Evidence) -> R) -> R {
+    pub(crate) fn with<R>(&self, change: impl FnOnce(&mut FailureEvidence) -> R) -> R {
         let mut evidence = self.evidence.lock().unwrap_or_else(PoisonError::into_inner);
         let result = change(&mut evidence);
         self.is_clean.store(evidence.is_clean(), Ordering::Release);
@@ -292,9 +295,9 @@ impl SharedEvidence {
 
 // === impl Streak ===
 
-impl Streak {
+impl FailureStreak {
     fn is_live(&self, now: Instant) -> bool {
-        self.is_confirmed || now < self.last + MEMORY
+        self.is_confirmed || now < self.last + FAILURE_LIFETIME
     }
 }
 
@@ -312,9 +315,9 @@ mod tests {
 
     use super::*;
 
-    const SERVFAIL: Cause = Cause::Unwell(Rcode::SERVFAIL);
+    const SERVFAIL: ExchangeErrorKind = ExchangeErrorKind::ServerFailure(Rcode::SERVFAIL);
 
-    fn fail(evidence: &mut Evidence, pattern: &str, now: Instant) {
+    fn fail(evidence: &mut FailureEvidence, pattern: &str, now: Instant) {
         for number in 0..2 * MANY_DOMAINS {
             let name = pattern.replace('#', &number.to_string()).parse().unwrap();
             evidence.failed(&SERVFAIL, Some(name), now, now);
@@ -323,7 +326,7 @@ mod tests {
 
     #[test]
     fn one_domain_counts_only_while_control_queries_fail_too() {
-        let (mut evidence, mut now) = (Evidence::default(), Instant::now());
+        let (mut evidence, mut now) = (FailureEvidence::default(), Instant::now());
         for have_failed in [false, true, false] {
             fail(&mut evidence, "n#.broken.example.", now);
             assert!(evidence.begin_control(now));
@@ -336,60 +339,60 @@ mod tests {
 
     #[test]
     fn many_domains_count_until_an_answer_comes_or_time_passes() {
-        let (mut evidence, now) = (Evidence::default(), Instant::now());
+        let (mut evidence, now) = (FailureEvidence::default(), Instant::now());
         fail(&mut evidence, "www.d#.example.", now);
         evidence.end_control(false, now);
         assert!(evidence.verdict(now).is_some());
-        assert!(evidence.verdict(now + MEMORY).is_none());
+        assert!(evidence.verdict(now + FAILURE_LIFETIME).is_none());
         evidence.answered(None, now);
         assert!(evidence.verdict(now).is_none());
     }
 
     #[test]
     fn a_loop_expires_without_further_queries() {
-        let (mut evidence, now) = (Evidence::default(), Instant::now());
+        let (mut evidence, now) = (FailureEvidence::default(), Instant::now());
         evidence.looped(now);
-        assert!(evidence.is_looping(now + MEMORY));
+        assert!(evidence.is_looping(now + FAILURE_LIFETIME));
         assert!(!evidence.is_unsettled(now));
         assert!(!evidence.is_looping(now + LOOP_LIFETIME));
     }
 
     #[test]
     fn failures_around_a_loop_do_not_count() {
-        let (mut evidence, now) = (Evidence::default(), Instant::now());
+        let (mut evidence, now) = (FailureEvidence::default(), Instant::now());
         fail(&mut evidence, "d#.lan.", now);
         evidence.looped(now);
         fail(&mut evidence, "d#.lan.", now);
         assert!(evidence.verdict(now).is_none());
-        fail(&mut evidence, "d#.lan.", now + MEMORY);
-        assert!(evidence.verdict(now + MEMORY).is_some());
+        fail(&mut evidence, "d#.lan.", now + FAILURE_LIFETIME);
+        assert!(evidence.verdict(now + FAILURE_LIFETIME).is_some());
     }
 
     #[test]
     fn tcp_failures_count_if_they_persist_outside_an_outage() {
-        let (mut evidence, start) = (Evidence::default(), Instant::now());
+        let (mut evidence, start) = (FailureEvidence::default(), Instant::now());
         let now = start + TCP_PERSISTENCE;
-        evidence.tcp_failed(&Cause::Timeout, start);
+        evidence.tcp_failed(&ExchangeErrorKind::Timeout, start);
         assert!(evidence.tcp_error(now).is_none());
-        evidence.tcp_failed(&Cause::Timeout, now);
+        evidence.tcp_failed(&ExchangeErrorKind::Timeout, now);
         assert!(evidence.tcp_error(now).is_some());
         assert!(evidence.tcp_error(now + TCP_LIFETIME).is_none());
         evidence.probed(false, now);
-        evidence.tcp_failed(&Cause::Timeout, now);
-        evidence.tcp_failed(&Cause::Timeout, now + TCP_PERSISTENCE);
+        evidence.tcp_failed(&ExchangeErrorKind::Timeout, now);
+        evidence.tcp_failed(&ExchangeErrorKind::Timeout, now + TCP_PERSISTENCE);
         assert!(evidence.tcp_error(now + TCP_PERSISTENCE).is_none());
     }
 
     #[test]
     fn fallback_queries_and_timeouts_of_a_past_outage_do_not_count() {
-        let (mut evidence, start) = (Evidence::default(), Instant::now());
+        let (mut evidence, start) = (FailureEvidence::default(), Instant::now());
         let now = start + CONTROL_INTERVAL;
         evidence.probed(false, start);
         fail(&mut evidence, "d#.example.", start);
         evidence.probed(true, now);
         for number in 0..2 * MANY_DOMAINS {
             let name = format!("d{number}.example.").parse().unwrap();
-            evidence.failed(&Cause::Timeout, Some(name), start, now);
+            evidence.failed(&ExchangeErrorKind::Timeout, Some(name), start, now);
             evidence.failed(&SERVFAIL, None, now, now);
         }
         assert!(evidence.verdict(now).is_none());

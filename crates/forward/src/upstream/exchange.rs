@@ -14,7 +14,7 @@ pub(crate) const UDP_PAYLOAD: u16 = 1232;
 
 /// The two ends of an exchange.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Link {
+pub(crate) struct UpstreamEndpoints {
     /// The upstream.
     pub(crate) peer: SocketAddr,
     /// Address to send from; `None` leaves it to the system.
@@ -22,7 +22,7 @@ pub(crate) struct Link {
 }
 
 /// The response to a query.
-pub(crate) struct Exchanged {
+pub(crate) struct ExchangeResponse {
     /// The response.
     pub(crate) message: Message,
     /// Whether the socket or connection had been used before.
@@ -31,7 +31,7 @@ pub(crate) struct Exchanged {
 
 // === impl Link ===
 
-impl Link {
+impl UpstreamEndpoints {
     /// The local address to bind: any port.
     pub(crate) fn local(&self) -> SocketAddr {
         let unspecified = || match self.peer {
@@ -45,6 +45,6 @@ impl Link {
 /// Whether an answer with this code says something about the name, or about the
 /// upstream alone: RFC 6895 §2.3 has codes for queries, and others. YXDOMAIN is
 /// that of a name which DNAME makes too long (RFC 6672 §2.2).
-pub(crate) fn is_of_use(rcode: Rcode) -> bool {
+pub(crate) fn is_usable_rcode(rcode: Rcode) -> bool {
     matches!(rcode, Rcode::NOERROR | Rcode::NXDOMAIN | Rcode::YXDOMAIN)
 }

@@ -44,11 +44,11 @@ const SUSPECT_HOLD: Duration = Duration::from_secs(1);
 const MAX_DOUBLINGS: u32 = 8;
 
 /// Failures of queries in a row that count as much as a failed probe.
-const FAILING: u32 = 3;
+const FAILING_THRESHOLD: u32 = 3;
 
 /// How an upstream stands, best first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Standing {
+pub(crate) enum HealthState {
     /// It has not failed lately.
     Good,
     /// It has failed, or been slow, in a query.
@@ -61,7 +61,7 @@ pub(crate) enum Standing {
 
 /// Health of one upstream.
 #[derive(Debug)]
-pub(crate) struct Health {
+pub(crate) struct HealthTracker {
     /// More failed probes in a row than this and the upstream is down; 0
     /// means never, and no probes.
     max_fails: u32,
@@ -72,7 +72,7 @@ pub(crate) struct Health {
     /// Failures of queries since the last response.
     misses: u32,
     /// Until when the upstream is a suspect, if nothing else clears it.
-    suspect: Suspicion,
+    suspect: SuspectStatus,
     /// When the next probe is due; `None` without probing.
     next_probe: Option<Instant>,
     /// When the last probe was sent.
@@ -86,14 +86,14 @@ pub(crate) struct Health {
 pub(crate) struct SharedHealth {
     /// Whether there is nothing to be told: mostly so, and then nobody takes
     /// the lock.
-    is_well: AtomicBool,
+    is_healthy: AtomicBool,
     /// The health.
-    health: Mutex<Health>,
+    health: Mutex<HealthTracker>,
 }
 
 /// Whether an upstream has failed lately.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Suspicion {
+enum SuspectStatus {
     /// It has not.
     None,
     /// Until then.
@@ -104,7 +104,7 @@ enum Suspicion {
 
 // === impl Health ===
 
-impl Health {
+impl HealthTracker {
     /// An upstream that is good until proven otherwise.
     pub(crate) fn new(max_fails: u32, interval: Duration) -> Self {
         Self {
@@ -112,7 +112,7 @@ impl Health {
             interval: interval.max(MIN_INTERVAL),
             fails: 0,
             misses: 0,
-            suspect: Suspicion::None,
+            suspect: SuspectStatus::None,
             next_probe: None,
             last_probe: None,
             watched: false,
@@ -120,15 +120,17 @@ impl Health {
     }
 
     /// How the upstream stands.
-    pub(crate) fn standing(&self, now: Instant) -> Standing {
+    pub(crate) fn health_state(&self, now: Instant) -> HealthState {
         if self.is_down() {
-            return Standing::Down;
+            return HealthState::Down;
         }
         match self.suspect {
-            Suspicion::None => Standing::Good,
-            Suspicion::Until(until) if now >= until => Standing::Good,
-            Suspicion::Probed if self.fails > 0 || self.misses >= FAILING => Standing::Failing,
-            Suspicion::Until(_) | Suspicion::Probed => Standing::Suspect,
+            SuspectStatus::None => HealthState::Good,
+            SuspectStatus::Until(until) if now >= until => HealthState::Good,
+            SuspectStatus::Probed if self.fails > 0 || self.misses >= FAILING_THRESHOLD => {
+                HealthState::Failing
+            }
+            SuspectStatus::Until(_) | SuspectStatus::Probed => HealthState::Suspect,
         }
     }
 
@@ -137,22 +139,22 @@ impl Health {
     pub(crate) fn failed(&mut self, now: Instant) -> bool {
         self.misses = self.misses.saturating_add(1);
         if self.max_fails == 0 {
-            self.suspect = Suspicion::Until(now + SUSPECT_HOLD);
+            self.suspect = SuspectStatus::Until(now + SUSPECT_HOLD);
             return false;
         }
-        self.hurry(now);
-        self.suspect = Suspicion::Probed;
+        self.expedite_probe(now);
+        self.suspect = SuspectStatus::Probed;
         !std::mem::replace(&mut self.watched, true)
     }
 
     /// Notes that the answer to a query is overdue, which may be the name's
     /// fault: that is worth a probe, and no suspicion. Says whether somebody has
     /// to begin to wait for [`Self::poll_timeout`].
-    pub(crate) fn doubted(&mut self, now: Instant) -> bool {
+    pub(crate) fn on_overdue(&mut self, now: Instant) -> bool {
         if self.max_fails == 0 {
             return false;
         }
-        self.hurry(now);
+        self.expedite_probe(now);
         !std::mem::replace(&mut self.watched, true)
     }
 
@@ -160,14 +162,14 @@ impl Health {
     /// here. Says whether a probe is due sooner for that.
     pub(crate) fn missed(&mut self, now: Instant) -> bool {
         let before = self.next_probe;
-        before.is_some_and(|before| self.hurry(now) < before)
+        before.is_some_and(|before| self.expedite_probe(now) < before)
     }
 
     /// Notes a response to a query.
     pub(crate) fn answered(&mut self) {
         self.fails = 0;
         self.misses = 0;
-        self.suspect = Suspicion::None;
+        self.suspect = SuspectStatus::None;
         self.next_probe = None;
     }
 
@@ -184,7 +186,11 @@ impl Health {
         }
         self.last_probe = Some(now);
         // Up to a fifth more, lest many probe in step.
-        self.next_probe = Some(now + self.pause().mul_f64(1.0 + 0.2 * jitter.clamp(0.0, 1.0)));
+        self.next_probe = Some(
+            now + self
+                .probe_delay()
+                .mul_f64(1.0 + 0.2 * jitter.clamp(0.0, 1.0)),
+        );
         true
     }
 
@@ -202,10 +208,10 @@ impl Health {
     }
 
     /// Whether a response would change nothing.
-    fn is_well(&self) -> bool {
+    fn is_healthy(&self) -> bool {
         self.fails == 0
             && self.misses == 0
-            && self.suspect == Suspicion::None
+            && self.suspect == SuspectStatus::None
             && self.next_probe.is_none()
     }
 
@@ -215,7 +221,7 @@ impl Health {
     }
 
     /// Has a probe sent as soon as the interval allows, and says when.
-    fn hurry(&mut self, now: Instant) -> Instant {
+    fn expedite_probe(&mut self, now: Instant) -> Instant {
         let gap = if self.fails > 0 {
             self.interval
         } else {
@@ -235,10 +241,10 @@ impl Health {
 
     /// Time to the next probe, if this one fails: the interval until the
     /// upstream is down, then twice as long each time.
-    fn pause(&self) -> Duration {
+    fn probe_delay(&self) -> Duration {
         let doublings = self.fails.saturating_sub(self.max_fails).min(MAX_DOUBLINGS);
-        let most = MAX_BACKOFF.max(self.interval);
-        self.interval.saturating_mul(1 << doublings).min(most)
+        let limit = MAX_BACKOFF.max(self.interval);
+        self.interval.saturating_mul(1 << doublings).min(limit)
     }
 }
 
@@ -246,33 +252,34 @@ impl Health {
 
 impl SharedHealth {
     /// Shares it.
-    pub(crate) fn new(health: Health) -> Self {
+    pub(crate) fn new(health: HealthTracker) -> Self {
         Self {
-            is_well: AtomicBool::new(health.is_well()),
+            is_healthy: AtomicBool::new(health.is_healthy()),
             health: Mutex::new(health),
         }
     }
 
     /// How the upstream stands.
-    pub(crate) fn standing(&self, now: Instant) -> Standing {
-        if self.is_well.load(Ordering::Acquire) {
-            return Standing::Good;
+    pub(crate) fn health_state(&self, now: Instant) -> HealthState {
+        if self.is_healthy.load(Ordering::Acquire) {
+            return HealthState::Good;
         }
-        self.change(|health| health.standing(now))
+        self.change(|health| health.health_state(now))
     }
 
     /// Notes a response to a query.
     pub(crate) fn answered(&self) {
-        if !self.is_well.load(Ordering::Acquire) {
-            self.change(Health::answered);
+        if !self.is_healthy.load(Ordering::Acquire) {
+            self.change(HealthTracker::answered);
         }
     }
 
     /// Takes in anything else.
-    pub(crate) fn change<R>(&self, change: impl FnOnce(&mut Health) -> R) -> R {
+    pub(crate) fn change<R>(&self, change: impl FnOnce(&mut HealthTracker) -> R) -> R {
         let mut health = self.health.lock().unwrap_or_else(PoisonError::into_inner);
         let result = change(&mut health);
-        self.is_well.store(health.is_well(), Ordering::Release);
+        self.is_healthy
+            .store(health.is_healthy(), Ordering::Release);
         result
     }
 }
@@ -282,52 +289,52 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_shared_is_what_is_kept() {
+    fn shared_health_follows_the_tracker() {
         let (health, now) = health(1);
         let shared = SharedHealth::new(health);
-        assert_eq!(shared.standing(now), Standing::Good);
+        assert_eq!(shared.health_state(now), HealthState::Good);
         assert!(shared.change(|health| health.failed(now)));
-        assert_eq!(shared.standing(now), Standing::Suspect);
+        assert_eq!(shared.health_state(now), HealthState::Suspect);
         shared.answered();
-        assert_eq!(shared.standing(now), Standing::Good);
-        for (standing, at) in [(Standing::Failing, 2), (Standing::Down, 4)] {
+        assert_eq!(shared.health_state(now), HealthState::Good);
+        for (health_state, at) in [(HealthState::Failing, 2), (HealthState::Down, 4)] {
             let at = now + at * MAX_BACKOFF;
             shared.change(|health| health.failed(at - MAX_BACKOFF));
             assert!(shared.change(|health| health.handle_timeout(at, 0.0)));
             shared.change(|health| health.probed(false));
-            assert_eq!(shared.standing(now), standing);
+            assert_eq!(shared.health_state(now), health_state);
         }
-        assert_eq!(shared.standing(now), Standing::Down);
+        assert_eq!(shared.health_state(now), HealthState::Down);
         shared.answered();
-        assert_eq!(shared.standing(now), Standing::Good);
+        assert_eq!(shared.health_state(now), HealthState::Good);
     }
 
     #[test]
-    fn a_failure_makes_a_suspect_and_one_probe_at_once() {
+    fn a_failure_makes_the_upstream_suspect_and_triggers_a_probe() {
         let (mut health, now) = health(2);
-        assert_eq!(health.standing(now), Standing::Good);
+        assert_eq!(health.health_state(now), HealthState::Good);
         assert!(health.failed(now));
-        assert_eq!(health.standing(now), Standing::Suspect);
+        assert_eq!(health.health_state(now), HealthState::Suspect);
         assert_eq!(health.poll_timeout(), Some(now));
         assert!(health.handle_timeout(now, 0.5));
         health.probed(true);
-        assert_eq!(health.standing(now), Standing::Good);
+        assert_eq!(health.health_state(now), HealthState::Good);
         assert_eq!(health.poll_timeout(), None);
     }
 
     #[test]
-    fn a_doubt_is_a_probe_and_no_suspicion() {
+    fn an_overdue_response_triggers_a_probe_but_no_suspicion() {
         let (mut health, start) = health(2);
-        assert!(health.doubted(start));
-        assert_eq!(health.standing(start), Standing::Good);
+        assert!(health.on_overdue(start));
+        assert_eq!(health.health_state(start), HealthState::Good);
         assert!(health.handle_timeout(start, 0.5));
         health.probed(true);
         // The next one is no sooner due than after a failure.
-        assert!(!health.doubted(start + Duration::from_millis(1)));
+        assert!(!health.on_overdue(start + Duration::from_millis(1)));
         let due = health.poll_timeout().unwrap();
         assert_eq!(due, start + Duration::from_millis(500));
         let (mut unprobed, now) = self::health(0);
-        assert!(!unprobed.doubted(now));
+        assert!(!unprobed.on_overdue(now));
         assert_eq!(unprobed.poll_timeout(), None);
     }
 
@@ -335,37 +342,41 @@ mod tests {
     fn more_than_max_fails_probes_make_it_down_and_one_response_up() {
         let (mut health, mut now) = health(2);
         health.failed(now);
-        let mut standings = Vec::new();
+        let mut states = Vec::new();
         for _ in 0..4 {
             now = health.poll_timeout().unwrap();
             assert!(health.handle_timeout(now, 0.5));
             health.probed(false);
-            standings.push(health.standing(now));
+            states.push(health.health_state(now));
         }
         assert_eq!(
-            standings,
+            states,
             [
-                Standing::Failing,
-                Standing::Failing,
-                Standing::Down,
-                Standing::Down
+                HealthState::Failing,
+                HealthState::Failing,
+                HealthState::Down,
+                HealthState::Down
             ]
         );
-        assert_eq!(health.standing(now), Standing::Down);
+        assert_eq!(health.health_state(now), HealthState::Down);
         health.probed(true);
-        assert_eq!(health.standing(now), Standing::Good);
+        assert_eq!(health.health_state(now), HealthState::Good);
     }
 
     #[test]
     fn failures_in_a_row_count_as_a_failed_probe() {
         let (mut health, now) = health(2);
-        for expected in [Standing::Suspect, Standing::Suspect, Standing::Failing] {
+        for expected in [
+            HealthState::Suspect,
+            HealthState::Suspect,
+            HealthState::Failing,
+        ] {
             health.failed(now);
-            assert_eq!(health.standing(now), expected);
+            assert_eq!(health.health_state(now), expected);
         }
         health.answered();
         health.failed(now);
-        assert_eq!(health.standing(now), Standing::Suspect);
+        assert_eq!(health.health_state(now), HealthState::Suspect);
     }
 
     #[test]
@@ -379,7 +390,7 @@ mod tests {
     }
 
     #[test]
-    fn probes_keep_their_interval_and_up_to_a_fifth_more() {
+    fn probes_follow_the_interval_with_up_to_20_percent_jitter() {
         for (jitter, millis) in [(0.0, 500), (0.5, 550), (1.0, 600)] {
             let (mut health, now) = health(2);
             health.failed(now);
@@ -407,7 +418,7 @@ mod tests {
     }
 
     #[test]
-    fn an_upstream_that_stays_down_is_probed_less_and_less() {
+    fn probes_of_an_upstream_that_stays_down_back_off() {
         let (mut health, mut now) = health(2);
         health.failed(now);
         let mut pauses = Vec::new();
@@ -433,7 +444,7 @@ mod tests {
     }
 
     #[test]
-    fn however_many_queries_fail_there_is_one_probe_an_interval() {
+    fn failing_queries_trigger_at_most_one_probe_per_interval() {
         for alive in [true, false] {
             let (mut health, start) = health(2);
             let mut probed = Vec::new();
@@ -460,7 +471,7 @@ mod tests {
         let interval = Duration::from_secs(30);
         let (_, start) = health(2);
         for (alive, expected) in [(true, MAX_GAP), (false, interval)] {
-            let mut health = Health::new(2, interval);
+            let mut health = HealthTracker::new(2, interval);
             health.failed(start);
             assert!(health.handle_timeout(start, 0.0));
             let meanwhile = start + Duration::from_millis(100);
@@ -472,7 +483,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_first_failure_asks_for_a_watcher() {
+    fn only_the_first_failure_starts_a_probe_task() {
         let (mut health, now) = health(2);
         assert!(health.failed(now));
         assert!(!health.failed(now));
@@ -484,20 +495,20 @@ mod tests {
     }
 
     #[test]
-    fn max_fails_0_never_probes_and_never_takes_down() {
+    fn max_fails_0_never_probes_or_marks_down() {
         let (mut health, now) = health(0);
         for _ in 0..100 {
             assert!(!health.failed(now));
             health.probed(false);
         }
         assert_eq!(health.poll_timeout(), None);
-        assert_eq!(health.standing(now), Standing::Suspect);
-        assert_eq!(health.standing(now + SUSPECT_HOLD), Standing::Good);
+        assert_eq!(health.health_state(now), HealthState::Suspect);
+        assert_eq!(health.health_state(now + SUSPECT_HOLD), HealthState::Good);
     }
 
     #[test]
-    fn an_interval_of_nothing_is_no_busy_loop() {
-        let mut health = Health::new(2, Duration::ZERO);
+    fn a_zero_interval_causes_no_busy_loop() {
+        let mut health = HealthTracker::new(2, Duration::ZERO);
         let (_, now) = self::health(2);
         health.failed(now);
         health.handle_timeout(now, 0.0);
@@ -506,9 +517,9 @@ mod tests {
 
     /// Health with probes every 500 ms, and a time.
     #[expect(clippy::disallowed_methods, reason = "a test needs some instant")]
-    fn health(max_fails: u32) -> (Health, Instant) {
+    fn health(max_fails: u32) -> (HealthTracker, Instant) {
         (
-            Health::new(max_fails, Duration::from_millis(500)),
+            HealthTracker::new(max_fails, Duration::from_millis(500)),
             Instant::now(),
         )
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 /// How long an upstream takes to answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct RoundTrip {
+pub(crate) struct RttEstimate {
     /// As a rule.
     pub(crate) smoothed: Duration,
     /// How far from that, as a rule.
@@ -21,7 +21,7 @@ pub(crate) struct RoundTrip {
 /// An answer that comes after another upstream's is measured too. Otherwise
 /// only fast ones would be, and ever more would seem slow.
 #[derive(Debug, Default)]
-pub(crate) struct SmoothedRoundTrip {
+pub(crate) struct RttEstimator {
     /// Round trip and variation in microseconds, 32 bits each; 0 before the
     /// first.
     micros: AtomicU64,
@@ -29,32 +29,32 @@ pub(crate) struct SmoothedRoundTrip {
 
 // === impl SmoothedRoundTrip ===
 
-impl SmoothedRoundTrip {
+impl RttEstimator {
     /// The smoothed round trip, once there is one.
-    pub(crate) fn get(&self) -> Option<RoundTrip> {
+    pub(crate) fn get(&self) -> Option<RttEstimate> {
         let micros = self.micros.load(Ordering::Relaxed);
-        (micros != 0).then(|| RoundTrip {
+        (micros != 0).then(|| RttEstimate {
             smoothed: Duration::from_micros(micros >> 32),
             variation: Duration::from_micros(micros & MASK),
         })
     }
 
     /// Notes a round trip. Of two at the same time, one may be lost.
-    pub(crate) fn add(&self, taken: Duration) {
-        let taken = u64::try_from(taken.as_micros())
+    pub(crate) fn add(&self, sample: Duration) {
+        let sample = u64::try_from(sample.as_micros())
             .unwrap_or(MASK)
             .clamp(1, MASK);
         let (smoothed, variation) = match self.micros.load(Ordering::Relaxed) {
-            0 => (taken, taken / 2),
+            0 => (sample, sample / 2),
             before => {
                 let (smoothed, variation) = (before >> 32, before & MASK);
-                let distance = smoothed.abs_diff(taken);
+                let distance = smoothed.abs_diff(sample);
                 let variation = if distance > variation {
                     variation + (distance - variation) / 4
                 } else {
                     variation - (variation - distance) / 32
                 };
-                (smoothed - smoothed / 8 + taken / 8, variation)
+                (smoothed - smoothed / 8 + sample / 8, variation)
             }
         };
         let micros = smoothed.clamp(1, MASK) << 32 | variation.min(MASK);
@@ -71,7 +71,7 @@ mod tests {
 
     #[test]
     fn a_round_trip_is_smoothed_by_an_eighth() {
-        let measured = SmoothedRoundTrip::default();
+        let measured = RttEstimator::default();
         assert_eq!(measured.get(), None);
         measured.add(Duration::from_millis(8));
         let known = measured.get().unwrap();

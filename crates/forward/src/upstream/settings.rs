@@ -11,16 +11,16 @@ use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::Config;
-use crate::Context;
 use crate::DohMethod;
+use crate::ForwardConfig;
+use crate::ForwardContext;
 use crate::Question;
-use crate::sockets::Sockets;
-use crate::upstream::stream::connections::Limits;
+use crate::sockets::SocketRegistry;
+use crate::upstream::stream::connections::ConnectionLimits;
 
 /// What the upstreams of one stanza share.
 #[derive(Debug)]
-pub(crate) struct Settings {
+pub(crate) struct UpstreamSettings {
     /// Always TCP.
     pub(super) force_tcp: bool,
     /// UDP first.
@@ -30,7 +30,7 @@ pub(crate) struct Settings {
     /// Address to send from.
     pub(super) source: Option<IpAddr>,
     /// Bounds of the connections.
-    pub(super) limits: Limits,
+    pub(super) limits: ConnectionLimits,
     /// How DNS over HTTPS asks.
     pub(super) doh_method: DohMethod,
     /// Probes that may fail.
@@ -44,9 +44,9 @@ pub(crate) struct Settings {
     /// A question that a working upstream can answer, even if it serves only the forwarded zone.
     pub(super) control: Question,
     /// Wakes the task that reports problems.
-    pub(crate) trouble: Arc<Notify>,
+    pub(crate) monitor_wakeup: Arc<Notify>,
     /// The UDP sockets that are open.
-    pub(super) sockets: Sockets,
+    pub(super) sockets: SocketRegistry,
     /// Where probing runs.
     pub(super) tracker: TaskTracker,
     /// Ends probing.
@@ -55,12 +55,12 @@ pub(crate) struct Settings {
 
 // === impl Settings ===
 
-impl Settings {
+impl UpstreamSettings {
     /// The part of the settings of a stanza that concerns its upstreams.
     pub(crate) fn new(
-        config: &Config,
+        config: &ForwardConfig,
         scope: &[Name],
-        context: &Context,
+        context: &ForwardContext,
         token: CancellationToken,
     ) -> Self {
         let mut probe = Question::new(&config.health_check.domain, Rtype::NS, Class::IN);
@@ -74,7 +74,7 @@ impl Settings {
             prefer_udp: config.prefer_udp,
             case_randomization: config.case_randomization,
             source: config.source_address,
-            limits: Limits {
+            limits: ConnectionLimits {
                 expire: config.expire,
                 max_age: config.max_age,
                 max_idle: config.max_idle_conns,
@@ -85,7 +85,7 @@ impl Settings {
             is_strict: config.health_check.strict,
             probe,
             control,
-            trouble: Arc::default(),
+            monitor_wakeup: Arc::default(),
             sockets: context.sockets.clone(),
             tracker: context.tracker.clone(),
             token,

@@ -7,15 +7,15 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::Upstream;
-use super::error::Cause;
 use super::error::ExchangeError;
-use super::health::Standing;
+use super::error::ExchangeErrorKind;
+use super::health::HealthState;
 use crate::Transport;
-use crate::problems::Outage;
+use crate::problems::UpstreamOutage;
 
 /// How an upstream stands.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct UpstreamState {
+pub struct UpstreamStatus {
     /// Address and port.
     pub address: String,
     /// How it is asked: `udp`, `tls` or `https`.
@@ -33,18 +33,18 @@ pub struct UpstreamState {
 
 /// What went wrong last, and how often something has.
 #[derive(Debug, Default)]
-pub(super) struct LastFailure(Mutex<(Option<Cause>, u64)>);
+pub(super) struct LastFailure(Mutex<(Option<ExchangeErrorKind>, u64)>);
 
 // === impl UpstreamState ===
 
-impl UpstreamState {
+impl UpstreamStatus {
     /// Whether a query to it is likely to fail.
     pub fn fails(&self) -> bool {
         matches!(self.state, "failing" | "down")
     }
 
     /// Returns the state of a host name or a file that yields no address.
-    pub(crate) fn unavailable(outage: &Outage) -> Self {
+    pub(crate) fn unavailable(outage: &UpstreamOutage) -> Self {
         Self {
             address: outage.upstream.clone(),
             via: outage.via,
@@ -66,7 +66,7 @@ impl LastFailure {
     }
 
     /// What was noted last, and how often something was.
-    fn get(&self) -> (Option<Cause>, u64) {
+    fn get(&self) -> (Option<ExchangeErrorKind>, u64) {
         self.0
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
@@ -78,36 +78,36 @@ impl LastFailure {
 
 impl Upstream {
     /// How it stands.
-    pub(crate) fn state(&self, now: Instant) -> UpstreamState {
+    pub(crate) fn state(&self, now: Instant) -> UpstreamStatus {
         let transport = match self.target().is_encrypted() {
             true => Transport::Tcp,
             false => Transport::Udp,
         };
-        let (standing, cause, failures) = self.condition(now);
-        UpstreamState {
+        let (health_state, cause, failures) = self.condition(now);
+        UpstreamStatus {
             address: self.label().to_string(),
-            via: self.target().protection.via(),
-            state: match standing {
-                Standing::Good => "good",
-                Standing::Suspect => "suspect",
-                Standing::Failing => "failing",
-                Standing::Down => "down",
+            via: self.target().encryption.via(),
+            state: match health_state {
+                HealthState::Good => "good",
+                HealthState::Suspect => "suspect",
+                HealthState::Failing => "failing",
+                HealthState::Down => "down",
             },
             round_trip: self.transports.round_trip(transport).map(|it| it.smoothed),
-            last_failure: cause.as_ref().map(Cause::symptom),
+            last_failure: cause.as_ref().map(ExchangeErrorKind::symptom),
             failures,
         }
     }
 
     /// Returns why the upstream cannot be used, exactly if its state [fails](UpstreamState::fails).
-    pub(crate) fn outage(&self, now: Instant) -> Option<Outage> {
-        let (standing, cause, _) = self.condition(now);
-        (standing >= Standing::Failing).then(|| {
+    pub(crate) fn outage(&self, now: Instant) -> Option<UpstreamOutage> {
+        let (health_state, cause, _) = self.condition(now);
+        (health_state >= HealthState::Failing).then(|| {
             let is_looping = self.evidence.with(|it| it.is_looping(now));
-            let cause = cause.unwrap_or(Cause::Timeout);
-            Outage::of_address(
+            let cause = cause.unwrap_or(ExchangeErrorKind::Timeout);
+            UpstreamOutage::for_address(
                 self.label(),
-                self.target().protection.via(),
+                self.target().encryption.via(),
                 &cause,
                 is_looping,
             )
@@ -116,18 +116,18 @@ impl Upstream {
 
     /// Returns whether the state can change without another failure.
     pub(crate) fn is_unsettled(&self, now: Instant) -> bool {
-        self.standing(now) != Standing::Good || self.evidence.with(|it| it.is_unsettled(now))
+        self.health_state(now) != HealthState::Good || self.evidence.with(|it| it.is_unsettled(now))
     }
 
     /// Combines health and evidence into a standing, the last cause and the number of failures.
-    fn condition(&self, now: Instant) -> (Standing, Option<Cause>, u64) {
-        let standing = self.standing(now);
+    fn condition(&self, now: Instant) -> (HealthState, Option<ExchangeErrorKind>, u64) {
+        let health_state = self.health_state(now);
         let (cause, failures) = self.last_failure.get();
         match self.evidence.with(|it| it.verdict(now)) {
-            Some((cause, count)) if standing < Standing::Failing => {
-                (Standing::Failing, Some(cause), failures.max(count))
+            Some((cause, count)) if health_state < HealthState::Failing => {
+                (HealthState::Failing, Some(cause), failures.max(count))
             }
-            _ => (standing, cause, failures),
+            _ => (health_state, cause, failures),
         }
     }
 }

@@ -15,17 +15,17 @@ use tokio::time::Instant;
 use crate::Question;
 use crate::metrics::UpstreamMetrics;
 use crate::upstream::error::ExchangeError;
-use crate::upstream::exchange::Exchanged;
-use crate::upstream::exchange::Link;
-use crate::upstream::settings::Settings;
-use crate::upstream::stream::connections::Connections;
-use crate::upstream::stream::dial::Dialer;
-use crate::upstream::stream::dial::Handshake;
+use crate::upstream::exchange::ExchangeResponse;
+use crate::upstream::exchange::UpstreamEndpoints;
+use crate::upstream::settings::UpstreamSettings;
+use crate::upstream::stream::connections::ConnectionPool;
+use crate::upstream::stream::dial::TlsHandshaker;
+use crate::upstream::stream::dial::UpstreamDialer;
 use crate::upstream::stream::https::HttpsTransport;
 use crate::upstream::stream::tcp::TcpTransport;
-use crate::upstream::target::Proof;
-use crate::upstream::target::Protection;
-use crate::upstream::target::Target;
+use crate::upstream::target::TlsPeer;
+use crate::upstream::target::UpstreamEncryption;
+use crate::upstream::target::UpstreamTarget;
 
 /// The connections to an upstream, of the kind that it is asked over.
 #[derive(Debug)]
@@ -40,23 +40,27 @@ pub(super) enum StreamTransport {
 
 impl StreamTransport {
     /// A transport without a connection.
-    pub(super) fn new(target: &Target, settings: &Settings, metrics: &UpstreamMetrics) -> Self {
-        let link = Link {
+    pub(super) fn new(
+        target: &UpstreamTarget,
+        settings: &UpstreamSettings,
+        metrics: &UpstreamMetrics,
+    ) -> Self {
+        let link = UpstreamEndpoints {
             peer: target.addr,
             source: settings.source,
         };
         let (tracker, token) = (settings.tracker.clone(), settings.token.clone());
-        let dialer = |proof: Option<&Proof>| Dialer {
+        let dialer = |proof: Option<&TlsPeer>| UpstreamDialer {
             link,
-            handshake: proof.map(|proof| Handshake {
+            handshake: proof.map(|proof| TlsHandshaker {
                 proof: proof.clone(),
                 metrics: metrics.handshakes().clone(),
             }),
         };
-        let proof = match &target.protection {
-            Protection::None => None,
-            Protection::Tls(proof) => Some(proof),
-            Protection::Https(proof) => {
+        let proof = match &target.encryption {
+            UpstreamEncryption::None => None,
+            UpstreamEncryption::Tls(proof) => Some(proof),
+            UpstreamEncryption::Https(proof) => {
                 return Self::Https(HttpsTransport::new(
                     dialer(Some(proof)),
                     &proof.server_name,
@@ -67,7 +71,7 @@ impl StreamTransport {
                 ));
             }
         };
-        let connections = Connections::new(settings.limits);
+        let connections = ConnectionPool::new(settings.limits);
         Self::Tcp(TcpTransport::new(
             dialer(proof),
             connections,
@@ -82,11 +86,15 @@ impl StreamTransport {
         &self,
         question: &Question,
         edns: bool,
-        patience: Duration,
+        stall_timeout: Duration,
         deadline: Instant,
-    ) -> Result<Exchanged, ExchangeError> {
+    ) -> Result<ExchangeResponse, ExchangeError> {
         match self {
-            Self::Tcp(stream) => stream.exchange(question, edns, patience, deadline).await,
+            Self::Tcp(stream) => {
+                stream
+                    .exchange(question, edns, stall_timeout, deadline)
+                    .await
+            }
             Self::Https(https) => https.exchange(question, edns, deadline).await,
         }
     }

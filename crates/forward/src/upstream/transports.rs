@@ -12,29 +12,29 @@ use portolan_proto::Message;
 use portolan_proto::Rcode;
 use tokio::time::Instant;
 
-use crate::Context;
+use crate::ForwardContext;
 use crate::Question;
 use crate::Transport;
 use crate::metrics::UpstreamMetrics;
-use crate::upstream::edns::Edns;
-use crate::upstream::error::Cause;
+use crate::upstream::edns::EdnsSupport;
 use crate::upstream::error::ExchangeError;
-use crate::upstream::error::Step;
-use crate::upstream::exchange::Exchanged;
-use crate::upstream::exchange::Link;
-use crate::upstream::exchange::is_of_use;
+use crate::upstream::error::ExchangeErrorKind;
+use crate::upstream::error::ExchangeStep;
+use crate::upstream::exchange::ExchangeResponse;
+use crate::upstream::exchange::UpstreamEndpoints;
+use crate::upstream::exchange::is_usable_rcode;
 use crate::upstream::expiring_flag::ExpiringFlag;
-use crate::upstream::patience::Patience;
-use crate::upstream::round_trip::RoundTrip;
-use crate::upstream::round_trip::SmoothedRoundTrip;
-use crate::upstream::settings::Settings;
+use crate::upstream::hedge_delay::HedgeDelay;
+use crate::upstream::round_trip::RttEstimate;
+use crate::upstream::round_trip::RttEstimator;
+use crate::upstream::settings::UpstreamSettings;
 use crate::upstream::stream::StreamTransport;
-use crate::upstream::target::Target;
+use crate::upstream::target::UpstreamTarget;
 use crate::upstream::udp;
-use crate::upstream::udp::Begun;
+use crate::upstream::udp::StartedExchange;
 use crate::upstream::udp::UdpOptions;
 use crate::upstream::udp::pool::ConnectedSocket;
-use crate::upstream::udp::pool::SocketPool;
+use crate::upstream::udp::pool::UdpSocketPool;
 
 /// Longest TTL of what has no signatures, though they were asked for, and may
 /// have some.
@@ -45,21 +45,21 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The transports to an upstream, and what is known of how it takes queries.
 #[derive(Debug)]
-pub(crate) struct Transports {
+pub(crate) struct UpstreamTransports {
     /// Address and protection.
-    target: Target,
+    target: UpstreamTarget,
     /// What all upstreams of the stanza share.
-    settings: Arc<Settings>,
+    settings: Arc<UpstreamSettings>,
     /// Smoothed round trip over UDP and over TCP.
-    round_trips: [SmoothedRoundTrip; 2],
+    round_trips: [RttEstimator; 2],
     /// UDP sockets of the query runtime.
-    pool: SocketPool,
+    pool: UdpSocketPool,
     /// Connections: TCP, TLS or HTTPS.
     connections: StreamTransport,
     /// Whether the upstream reads queries with an OPT.
-    edns: Edns,
+    edns: EdnsSupport,
     /// Set while the upstream is known to change the spelling of names.
-    changes_spelling: ExpiringFlag,
+    changes_case: ExpiringFlag,
     /// Metrics of the upstream.
     metrics: UpstreamMetrics,
 }
@@ -77,24 +77,28 @@ pub(crate) struct SendOptions {
 
 // === impl Transports ===
 
-impl Transports {
+impl UpstreamTransports {
     /// Transports to an upstream that has not been asked yet.
-    pub(super) fn new(target: Target, settings: Arc<Settings>, context: &Context) -> Self {
+    pub(super) fn new(
+        target: UpstreamTarget,
+        settings: Arc<UpstreamSettings>,
+        context: &ForwardContext,
+    ) -> Self {
         let metrics = context.families.upstream(
             target.addr,
             target.network(Transport::Tcp),
             target.is_encrypted(),
         );
-        let link = Link {
+        let link = UpstreamEndpoints {
             peer: target.addr,
             source: settings.source,
         };
         Self {
-            pool: SocketPool::new(link, settings.sockets.clone()),
+            pool: UdpSocketPool::new(link, settings.sockets.clone()),
             connections: StreamTransport::new(&target, &settings, &metrics),
             round_trips: Default::default(),
-            edns: Edns::default(),
-            changes_spelling: ExpiringFlag::default(),
+            edns: EdnsSupport::default(),
+            changes_case: ExpiringFlag::default(),
             metrics,
             settings,
             target,
@@ -102,7 +106,7 @@ impl Transports {
     }
 
     /// Address and protection.
-    pub(super) fn target(&self) -> &Target {
+    pub(super) fn target(&self) -> &UpstreamTarget {
         &self.target
     }
 
@@ -125,7 +129,7 @@ impl Transports {
 
     /// Whether this upstream is asked a question in the ordinary way: over UDP, as
     /// the client spelled it.
-    pub(crate) fn is_ordinary_for(&self, question: &Question) -> bool {
+    pub(crate) fn supports_inline(&self, question: &Question) -> bool {
         question.transport == Transport::Udp
             && self.transport(question) == Transport::Udp
             && !self.settings.prefer_udp
@@ -142,13 +146,13 @@ impl Transports {
     }
 
     /// The smoothed round trip on a transport.
-    pub(crate) fn round_trip(&self, transport: Transport) -> Option<RoundTrip> {
+    pub(crate) fn round_trip(&self, transport: Transport) -> Option<RttEstimate> {
         self.round_trips[transport as usize].get()
     }
 
     /// Notes how long an answer has taken.
-    pub(super) fn measured(&self, transport: Transport, taken: Duration) {
-        self.round_trips[transport as usize].add(taken);
+    pub(super) fn record_round_trip(&self, transport: Transport, elapsed: Duration) {
+        self.round_trips[transport as usize].add(elapsed);
     }
 
     /// Exchanges on a transport, once more without an OPT if that is refused.
@@ -156,7 +160,7 @@ impl Transports {
         &self,
         question: &Question,
         options: SendOptions,
-        mut begun: Option<Box<Begun>>,
+        mut resumed: Option<Box<StartedExchange>>,
         deadline: Instant,
     ) -> Result<Message, ExchangeError> {
         let mut edns = options.edns;
@@ -164,7 +168,7 @@ impl Transports {
             let (exchanged, network) = match options.transport {
                 Transport::Udp => {
                     let exchange =
-                        self.over_udp(question, edns, options.new_socket, begun.take(), deadline);
+                        self.over_udp(question, edns, options.new_socket, resumed.take(), deadline);
                     (exchange.await, "udp")
                 }
                 Transport::Tcp => {
@@ -174,9 +178,11 @@ impl Transports {
             };
             match exchanged {
                 Ok(message) => break (message, network),
-                Err(error) if edns && matches!(error.cause, Cause::NoEdns) => edns = false,
+                Err(error) if edns && matches!(error.cause, ExchangeErrorKind::NoEdns) => {
+                    edns = false
+                }
                 Err(error) => {
-                    if edns && error.is_silence() {
+                    if edns && error.is_timeout() {
                         self.edns.missed();
                     }
                     return Err(error);
@@ -187,15 +193,15 @@ impl Transports {
         // RFC 6895 §2.3: codes above 15 are about EDNS and this hop.
         if message.rcode().0 > 15 {
             return Err(ExchangeError {
-                step: Step::Read,
+                step: ExchangeStep::Read,
                 network,
                 local: None,
                 peer: self.target.addr,
-                cause: Cause::HopRcode(message.rcode()),
+                cause: ExchangeErrorKind::HopRcode(message.rcode()),
             });
         }
         if !edns {
-            self.heard_without_edns(question, options, &mut message);
+            self.on_response_without_edns(question, options, &mut message);
         }
         Ok(message)
     }
@@ -212,13 +218,13 @@ impl Transports {
     /// Asks a question again that the upstream was silent to, with an OPT and
     /// without, if it has never sent one: to learn whether the OPT is the reason,
     /// unless that is known.
-    pub(crate) async fn look_at_edns(&self, question: &Question) {
+    pub(crate) async fn probe_edns(&self, question: &Question) {
         let is_known = !self.is_offered_edns(question, 0, Instant::now());
-        if self.target.is_encrypted() || !self.edns.is_doubtful() || is_known {
+        if self.target.is_encrypted() || !self.edns.is_unconfirmed() || is_known {
             return;
         }
         let deadline = Instant::now() + PROBE_TIMEOUT;
-        let ask = |edns| {
+        let send = |edns| {
             let options = SendOptions {
                 transport: self.transport(question),
                 new_socket: true,
@@ -226,20 +232,25 @@ impl Transports {
             };
             self.exchange(question, options, None, deadline)
         };
-        let _learned = tokio::join!(ask(true), ask(false));
+        let _learned = tokio::join!(send(true), send(false));
     }
 
     /// Notes what a message says of EDNS. A TTL with the most significant bit
     /// set is read as 0 (RFC 2181 §8), and passed on as that.
     pub(super) fn receive(&self, message: &mut Message) {
-        self.edns.heard(message);
+        self.edns.on_response(message);
         message.map_ttls(identity);
     }
 
     /// Notes the answer to a query without an OPT, which was perhaps refused.
-    fn heard_without_edns(&self, question: &Question, options: SendOptions, message: &mut Message) {
+    fn on_response_without_edns(
+        &self,
+        question: &Question,
+        options: SendOptions,
+        message: &mut Message,
+    ) {
         let now = Instant::now().into_std();
-        if is_of_use(message.rcode()) {
+        if is_usable_rcode(message.rcode()) {
             if options.edns {
                 self.edns.refused(now);
             } else {
@@ -258,31 +269,30 @@ impl Transports {
         question: &Question,
         edns: bool,
         new_socket: bool,
-        begun: Option<Box<Begun>>,
+        resumed: Option<Box<StartedExchange>>,
         deadline: Instant,
     ) -> Result<Message, ExchangeError> {
         let now = Instant::now().into_std();
-        let exact_case = self.settings.case_randomization
-            && begun.is_none()
-            && !self.changes_spelling.is_set(now);
-        let respelled = exact_case.then(|| Box::new(question.in_random_case()));
-        let question = respelled.as_deref().unwrap_or(question);
+        let exact_case =
+            self.settings.case_randomization && resumed.is_none() && !self.changes_case.is_set(now);
+        let randomized = exact_case.then(|| Box::new(question.in_random_case()));
+        let question = randomized.as_deref().unwrap_or(question);
         let options = UdpOptions {
             edns,
             exact_case,
             new_socket,
         };
-        let message = match udp::exchange(&self.pool, question, options, begun, deadline).await {
+        let message = match udp::exchange(&self.pool, question, options, resumed, deadline).await {
             // A forger may have sent that spelling, but cannot answer over TCP.
-            Err(error) if matches!(error.cause, Cause::Spelling) => {
+            Err(error) if matches!(error.cause, ExchangeErrorKind::CaseMismatch) => {
                 let message = self.over_connection(question, edns, deadline).await?;
-                if !question.is_spelled_by(message.wire()) {
-                    self.changes_spelling.set(now);
+                if !question.is_echoed_exactly(message.wire()) {
+                    self.changes_case.set(now);
                 }
                 message
             }
             exchanged => {
-                let Exchanged { message, reused } = exchanged?;
+                let ExchangeResponse { message, reused } = exchanged?;
                 self.metrics.datagrams(reused);
                 message
             }
@@ -301,12 +311,12 @@ impl Transports {
         edns: bool,
         deadline: Instant,
     ) -> BoxFuture<'a, Result<Message, ExchangeError>> {
-        let patience = Patience::new(self.round_trip(Transport::Tcp), 0, false).usual;
+        let stall_timeout = HedgeDelay::new(self.round_trip(Transport::Tcp), 0, false).usual;
         Box::pin(async move {
             let exchange = self
                 .connections
-                .exchange(question, edns, patience, deadline);
-            let Exchanged { message, reused } = exchange.await?;
+                .exchange(question, edns, stall_timeout, deadline);
+            let ExchangeResponse { message, reused } = exchange.await?;
             self.metrics.connected(reused);
             Ok(message)
         })
@@ -333,7 +343,7 @@ impl Transports {
     }
 
     /// Closes idle sockets that are not to be used again.
-    pub(crate) async fn tidy(&self) {
-        self.pool.tidy().await;
+    pub(crate) async fn sweep_idle(&self) {
+        self.pool.sweep_idle().await;
     }
 }

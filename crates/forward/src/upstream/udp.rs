@@ -16,18 +16,18 @@ use portolan_proto::Rcode;
 use tokio::time::Instant;
 
 use crate::Question;
-use crate::question::Hop;
-use crate::question::Reading;
+use crate::question::DatagramMatch;
+use crate::question::UpstreamHop;
 use crate::question::response_rcode;
 use crate::upstream::edns::is_refusal;
-use crate::upstream::error::Cause;
 use crate::upstream::error::ExchangeError;
-use crate::upstream::error::Step;
-use crate::upstream::exchange::Exchanged;
+use crate::upstream::error::ExchangeErrorKind;
+use crate::upstream::error::ExchangeStep;
+use crate::upstream::exchange::ExchangeResponse;
 use crate::upstream::exchange::UDP_PAYLOAD;
-use crate::upstream::udp::pool::AsyncSocket;
+use crate::upstream::udp::pool::AsyncUpstreamSocket;
 use crate::upstream::udp::pool::ConnectedSocket;
-use crate::upstream::udp::pool::SocketPool;
+use crate::upstream::udp::pool::UdpSocketPool;
 
 /// How a query is sent over UDP.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,7 +42,7 @@ pub(crate) struct UdpOptions {
 
 /// An exchange that a [`crate::Lane`] has begun, without a spelling of its own.
 #[derive(Debug)]
-pub(crate) struct Begun {
+pub(crate) struct StartedExchange {
     /// The socket that the query was sent from.
     pub(crate) socket: ConnectedSocket,
     /// The id of the query.
@@ -60,37 +60,42 @@ pub(crate) struct Begun {
 /// Asks a question, unless that was `begun`, and waits for its response until
 /// `deadline`.
 pub(crate) async fn exchange(
-    pool: &SocketPool,
+    pool: &UdpSocketPool,
     question: &Question,
     options: UdpOptions,
-    begun: Option<Box<Begun>>,
+    resumed: Option<Box<StartedExchange>>,
     deadline: Instant,
-) -> Result<Exchanged, ExchangeError> {
+) -> Result<ExchangeResponse, ExchangeError> {
     let UdpOptions {
         edns,
         exact_case,
         new_socket,
     } = options;
-    let (socket, id, arrived) = match begun {
-        Some(begun) => begun.adopt(pool)?,
+    let (socket, id, arrived) = match resumed {
+        Some(resumed) => resumed.adopt(pool)?,
         None => {
             let id = rand::random();
-            let mut query = Vec::with_capacity(QUERY);
-            question.write_query(&mut query, id, edns.then_some(UDP_PAYLOAD), Hop::Udp);
+            let mut query = Vec::with_capacity(QUERY_BUFFER_SIZE);
+            question.write_query(
+                &mut query,
+                id,
+                edns.then_some(UDP_PAYLOAD),
+                UpstreamHop::Udp,
+            );
             let idle = if new_socket { None } else { pool.reuse(&query) };
             let socket = idle.map_or_else(|| send(pool, &query), Ok)?;
             (socket, id, None)
         }
     };
     let read = |datagram: &[u8]| {
-        let is_respelled = || exact_case && !question.is_spelled_by(datagram);
-        if is_respelled() && question.is_answered_by(datagram, id) {
-            return Some(Err(Cause::Spelling));
+        let has_other_case = || exact_case && !question.is_echoed_exactly(datagram);
+        if has_other_case() && question.is_answered_by(datagram, id) {
+            return Some(Err(ExchangeErrorKind::CaseMismatch));
         }
         match question.read(datagram, id) {
-            Reading::Answer(message) => Some(Ok(message)),
-            Reading::HeaderError if edns => Some(Err(Cause::NoEdns)),
-            Reading::HeaderError | Reading::Stray => None,
+            DatagramMatch::Answer(message) => Some(Ok(message)),
+            DatagramMatch::HeaderError if edns => Some(Err(ExchangeErrorKind::NoEdns)),
+            DatagramMatch::HeaderError | DatagramMatch::Stray => None,
         }
     };
     let received = match arrived {
@@ -103,10 +108,10 @@ pub(crate) async fn exchange(
     };
     let (local, reused) = (socket.local, socket.is_reused());
     let cause = match received {
-        Ok(Ok(message)) if edns && is_refusal(&message) => Cause::NoEdns,
+        Ok(Ok(message)) if edns && is_refusal(&message) => ExchangeErrorKind::NoEdns,
         Ok(Ok(message)) => {
             pool.put_back(socket);
-            return Ok(Exchanged { message, reused });
+            return Ok(ExchangeResponse { message, reused });
         }
         Ok(Err(cause)) => cause,
         Err(cause) => {
@@ -114,30 +119,30 @@ pub(crate) async fn exchange(
             cause
         }
     };
-    Err(failed(pool, Step::Read, Some(local), cause))
+    Err(failed(pool, ExchangeStep::Read, Some(local), cause))
 }
 
 /// Sends a query from a new socket and waits until `deadline` for any
 /// response to it.
 pub(crate) async fn probe(
-    pool: &SocketPool,
+    pool: &UdpSocketPool,
     question: &Question,
     deadline: Instant,
 ) -> Result<Rcode, ExchangeError> {
     let id = rand::random();
     let socket = {
-        let mut query = Vec::with_capacity(QUERY);
-        question.write_query(&mut query, id, None, Hop::Udp);
+        let mut query = Vec::with_capacity(QUERY_BUFFER_SIZE);
+        question.write_query(&mut query, id, None, UpstreamHop::Udp);
         send(pool, &query)?
     };
     let read = |datagram: &[u8]| response_rcode(datagram, id);
     let received = socket.receive(deadline, read).await;
-    received.map_err(|cause| failed(pool, Step::Read, Some(socket.local), cause))
+    received.map_err(|cause| failed(pool, ExchangeStep::Read, Some(socket.local), cause))
 }
 
 // === impl Begun ===
 
-impl Begun {
+impl StartedExchange {
     /// Whether the upstream has refused a query since this one was sent, given how
     /// many it has refused in all.
     pub(crate) fn is_refused(&self, refusals: u64) -> bool {
@@ -146,29 +151,40 @@ impl Begun {
 
     /// The socket for the query runtime, the id of the query, and what has
     /// arrived.
-    fn adopt(self, pool: &SocketPool) -> Result<Adopted, ExchangeError> {
+    fn adopt(self, pool: &UdpSocketPool) -> Result<AdoptedExchange, ExchangeError> {
         let local = self.socket.registration.local();
-        let socket = AsyncSocket::new(self.socket)
-            .map_err(|error| failed(pool, Step::Dial, Some(local), error.into()))?;
+        let socket = AsyncUpstreamSocket::new(self.socket)
+            .map_err(|error| failed(pool, ExchangeStep::Dial, Some(local), error.into()))?;
         Ok((socket, self.id, self.arrived))
     }
 }
 
 /// The socket, the id and what has arrived, of an exchange that a lane has begun.
-type Adopted = (AsyncSocket, u16, Option<io::Result<Vec<u8>>>);
+type AdoptedExchange = (AsyncUpstreamSocket, u16, Option<io::Result<Vec<u8>>>);
 
 /// Sends a query from a new socket.
-fn send(pool: &SocketPool, query: &[u8]) -> Result<AsyncSocket, ExchangeError> {
+fn send(pool: &UdpSocketPool, query: &[u8]) -> Result<AsyncUpstreamSocket, ExchangeError> {
     let opened = pool.open();
-    let mut socket = opened.map_err(|error| failed(pool, Step::Dial, None, error.into()))?;
+    let mut socket =
+        opened.map_err(|error| failed(pool, ExchangeStep::Dial, None, error.into()))?;
     match socket.send(query) {
         Ok(()) => Ok(socket),
-        Err(error) => Err(failed(pool, Step::Write, Some(socket.local), error.into())),
+        Err(error) => Err(failed(
+            pool,
+            ExchangeStep::Write,
+            Some(socket.local),
+            error.into(),
+        )),
     }
 }
 
 /// An exchange that failed.
-fn failed(pool: &SocketPool, step: Step, local: Option<SocketAddr>, cause: Cause) -> ExchangeError {
+fn failed(
+    pool: &UdpSocketPool,
+    step: ExchangeStep,
+    local: Option<SocketAddr>,
+    cause: ExchangeErrorKind,
+) -> ExchangeError {
     ExchangeError {
         step,
         network: "udp",
@@ -179,4 +195,4 @@ fn failed(pool: &SocketPool, step: Step, local: Option<SocketAddr>, cause: Cause
 }
 
 /// Octets that most queries fit.
-const QUERY: usize = 128;
+const QUERY_BUFFER_SIZE: usize = 128;

@@ -6,13 +6,13 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use portolan_forward::Cache;
 use portolan_forward::CacheConfig;
-use portolan_forward::Names;
-use portolan_forward::Prefetch;
+use portolan_forward::FlushSelector;
+use portolan_forward::PrefetchConfig;
 use portolan_forward::Question;
 use portolan_forward::Resolver;
-use portolan_forward::ServeStale;
+use portolan_forward::ResponseCache;
+use portolan_forward::ServeStaleConfig;
 use portolan_forward::StaleMode;
 use portolan_forward::TOTAL_BUDGET;
 use portolan_proto::Ede;
@@ -20,24 +20,24 @@ use portolan_proto::Flags;
 use portolan_proto::Name;
 use portolan_proto::Rcode;
 use portolan_proto::Rtype;
-use portolan_testkit::upstream::Action;
 use portolan_testkit::upstream::FakeUpstream;
-use portolan_testkit::upstream::Reply;
+use portolan_testkit::upstream::ReplyBuilder;
+use portolan_testkit::upstream::UpstreamAction;
 use tokio::time::Instant;
 
 use crate::support::CLIENT;
-use crate::support::Setup;
+use crate::support::ResolverFixture;
 use crate::support::config;
 use crate::support::eventually;
 use crate::support::question;
-use crate::support::question_of;
+use crate::support::question_with_type;
 
 #[tokio::test]
-async fn the_second_question_is_answered_from_the_cache() {
+async fn the_second_query_is_answered_from_the_cache() {
     let upstream = FakeUpstream::answering().await.unwrap();
     let setup = with_cache(&upstream, |_| {}).await;
-    let first = setup.ask(&question("a.example")).await.unwrap();
-    let second = setup.ask(&question("A.Example")).await.unwrap();
+    let first = setup.query(&question("a.example")).await.unwrap();
+    let second = setup.query(&question("A.Example")).await.unwrap();
     assert!(first.upstream.is_some());
     assert_eq!(second.upstream, None);
     assert_eq!(upstream.count(), 1);
@@ -48,25 +48,27 @@ async fn the_second_question_is_answered_from_the_cache() {
 
 #[tokio::test]
 async fn the_first_reply_has_the_ttl_of_the_cache() {
-    let upstream = FakeUpstream::start(|query| Reply::to(query).a([192, 0, 2, 1], 4000).send())
-        .await
-        .unwrap();
+    let upstream =
+        FakeUpstream::start(|query| ReplyBuilder::to(query).a([192, 0, 2, 1], 4000).send())
+            .await
+            .unwrap();
     let setup = with_cache(&upstream, |config| config.success.max_ttl = 30).await;
     assert_eq!(ttl(&setup, &question("a.example")).await, 30);
 }
 
 #[tokio::test]
-async fn servfail_is_kept_and_0_keeps_none() {
+async fn servfail_is_cached_unless_its_ttl_is_0() {
     for (servfail, expected) in [(5, 1), (0, 2)] {
-        let upstream = FakeUpstream::start(|query| Reply::to(query).rcode(Rcode::SERVFAIL).send())
-            .await
-            .unwrap();
+        let upstream =
+            FakeUpstream::start(|query| ReplyBuilder::to(query).rcode(Rcode::SERVFAIL).send())
+                .await
+                .unwrap();
         let setup = with_cache(&upstream, |config| {
             config.servfail = Duration::from_secs(servfail);
         })
         .await;
         for _ in 0..2 {
-            let answer = setup.ask(&question("a.example")).await.unwrap();
+            let answer = setup.query(&question("a.example")).await.unwrap();
             assert_eq!(answer.message.rcode(), Rcode::SERVFAIL);
         }
         assert_eq!(upstream.count(), expected, "servfail {servfail}");
@@ -74,17 +76,17 @@ async fn servfail_is_kept_and_0_keeps_none() {
 }
 
 #[tokio::test]
-async fn an_outage_is_not_asked_about_again_within_a_second() {
+async fn a_failed_query_is_not_repeated_within_a_second() {
     let dead = FakeUpstream::answering().await.unwrap();
     let addr = dead.addr();
     dead.stop().await;
     let config = config(&[], |config| {
         config.upstreams = vec![portolan_forward::UpstreamConfig::Addr(addr)];
     });
-    let setup = Setup::with(Some(CacheConfig::default()), &[config]).await;
-    setup.ask(&question("a.example")).await.unwrap_err();
+    let setup = ResolverFixture::with_stanzas(Some(CacheConfig::default()), &[config]).await;
+    setup.query(&question("a.example")).await.unwrap_err();
     let sent = setup.counter("coredns_forward_requests_total");
-    let answer = setup.ask(&question("a.example")).await.unwrap();
+    let answer = setup.query(&question("a.example")).await.unwrap();
     assert_eq!(answer.message.rcode(), Rcode::SERVFAIL);
     assert_eq!(answer.ede, Some(Ede::CACHED_ERROR));
     assert_eq!(setup.counter("coredns_forward_requests_total"), sent);
@@ -94,17 +96,17 @@ async fn an_outage_is_not_asked_about_again_within_a_second() {
 async fn stale_answers_are_immediate_and_refreshed_once() {
     let upstream = FakeUpstream::start(|query| {
         let octet = u8::try_from(query.index).unwrap();
-        let reply = Reply::to(query).a([192, 0, 2, octet], 60).send();
-        Action::After(Duration::from_millis(30), Box::new(reply))
+        let reply = ReplyBuilder::to(query).a([192, 0, 2, octet], 60).send();
+        UpstreamAction::After(Duration::from_millis(30), Box::new(reply))
     })
     .await
     .unwrap();
     let setup = with_cache(&upstream, |config| {
-        config.serve_stale = Some(ServeStale::default());
+        config.serve_stale = Some(ServeStaleConfig::default());
     })
     .await;
     let question = question("a.example");
-    setup.ask(&question).await.unwrap();
+    setup.query(&question).await.unwrap();
     for _ in 0..10 {
         let stale = setup.resolver.cached(&question, in_seconds(61)).unwrap();
         assert_eq!(stale.ede, Some(Ede::STALE_ANSWER));
@@ -123,10 +125,10 @@ async fn stale_answers_are_immediate_and_refreshed_once() {
 }
 
 #[tokio::test]
-async fn verify_prefers_what_upstreams_say() {
+async fn verify_mode_prefers_a_fresh_upstream_answer() {
     let upstream = FakeUpstream::start(|query| {
         let octet = u8::try_from(query.index).unwrap();
-        Reply::to(query).a([192, 0, 2, octet], 1).send()
+        ReplyBuilder::to(query).a([192, 0, 2, octet], 1).send()
     })
     .await
     .unwrap();
@@ -136,9 +138,9 @@ async fn verify_prefers_what_upstreams_say() {
     })
     .await;
     let question = question("a.example");
-    setup.ask(&question).await.unwrap();
-    crate::support::pass(1100).await;
-    let answer = setup.ask(&question).await.unwrap();
+    setup.query(&question).await.unwrap();
+    crate::support::sleep_ms(1100).await;
+    let answer = setup.query(&question).await.unwrap();
     assert!(answer.upstream.is_some());
     assert_eq!(answer.message.records().next().unwrap().rdata()[3], 1);
 }
@@ -149,17 +151,17 @@ async fn verify_falls_back_when_upstreams_fail_or_are_slow() {
         let broken = Arc::new(AtomicBool::new(false));
         let is_broken = Arc::clone(&broken);
         let upstream = FakeUpstream::start(move |query| {
-            let reply = Reply::to(query);
+            let reply = ReplyBuilder::to(query);
             if !is_broken.load(Ordering::Relaxed) {
                 return reply.a([192, 0, 2, 1], 1).send();
             }
             match what {
                 "servfail" => reply.rcode(Rcode::SERVFAIL).send(),
-                "slow" => Action::After(
+                "slow" => UpstreamAction::After(
                     Duration::from_millis(1200),
                     Box::new(reply.a([192, 0, 2, 2], 60).send()),
                 ),
-                _ => Action::Drop,
+                _ => UpstreamAction::Drop,
             }
         })
         .await
@@ -170,13 +172,13 @@ async fn verify_falls_back_when_upstreams_fail_or_are_slow() {
         })
         .await;
         let question = question("a.example");
-        setup.ask(&question).await.unwrap();
+        setup.query(&question).await.unwrap();
         broken.store(true, Ordering::Relaxed);
-        crate::support::pass(1100).await;
-        let begun = Instant::now();
-        let answer = setup.ask(&question).await.unwrap();
+        crate::support::sleep_ms(1100).await;
+        let started = Instant::now();
+        let answer = setup.query(&question).await.unwrap();
         assert_eq!(answer.ede, Some(Ede::STALE_ANSWER), "{what}");
-        assert!(begun.elapsed() < Duration::from_secs(1), "{what}");
+        assert!(started.elapsed() < Duration::from_secs(1), "{what}");
         if what == "slow" {
             eventually("the late answer is kept", || {
                 setup
@@ -192,9 +194,12 @@ async fn verify_falls_back_when_upstreams_fail_or_are_slow() {
 #[tokio::test]
 async fn popular_entries_are_fetched_again_before_they_expire() {
     let upstream = FakeUpstream::answering().await.unwrap();
-    let setup = with_cache(&upstream, |config| config.prefetch = Some(Prefetch::new(3))).await;
+    let setup = with_cache(&upstream, |config| {
+        config.prefetch = Some(PrefetchConfig::new(3))
+    })
+    .await;
     let question = question("a.example");
-    setup.ask(&question).await.unwrap();
+    setup.query(&question).await.unwrap();
     for second in [10, 20, 55, 56] {
         let answer = setup
             .resolver
@@ -204,14 +209,14 @@ async fn popular_entries_are_fetched_again_before_they_expire() {
     }
     eventually("one background fetch", || upstream.count() == 2).await;
     assert_eq!(setup.counter("coredns_cache_prefetch_total"), 1.0);
-    crate::support::pass(50).await;
+    crate::support::sleep_ms(50).await;
     assert_eq!(upstream.count(), 2);
 }
 
 #[tokio::test]
-async fn a_refresh_gets_over_truncation() {
+async fn a_truncated_refresh_is_retried_over_tcp() {
     let upstream = FakeUpstream::start(|query| {
-        let reply = Reply::to(query).a([192, 0, 2, 1], 60);
+        let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 60);
         // The first answer fits, later ones do not.
         if query.tcp || query.index == 0 {
             reply.send()
@@ -222,11 +227,11 @@ async fn a_refresh_gets_over_truncation() {
     .await
     .unwrap();
     let setup = with_cache(&upstream, |config| {
-        config.serve_stale = Some(ServeStale::default());
+        config.serve_stale = Some(ServeStaleConfig::default());
     })
     .await;
     let question = question("a.example");
-    setup.ask(&question).await.unwrap();
+    setup.query(&question).await.unwrap();
     setup.resolver.cached(&question, in_seconds(61)).unwrap();
     eventually("a refresh over TCP", || upstream.count() == 3).await;
     assert!(upstream.queries()[2].tcp);
@@ -236,7 +241,7 @@ async fn a_refresh_gets_over_truncation() {
 async fn a_cache_outlives_a_reload() {
     let upstream = FakeUpstream::answering().await.unwrap();
     let setup = with_cache(&upstream, |_| {}).await;
-    setup.ask(&question("a.example")).await.unwrap();
+    setup.query(&question("a.example")).await.unwrap();
     let cache = setup.cache.clone();
     let reloaded = Resolver::new(cache, setup.resolver.stanzas().to_vec(), &setup.context);
     let answer = reloaded
@@ -246,23 +251,23 @@ async fn a_cache_outlives_a_reload() {
 }
 
 #[tokio::test]
-async fn a_refresh_that_a_reload_breaks_off_is_begun_again() {
+async fn a_refresh_cancelled_by_a_reload_is_started_again() {
     let silent = Arc::new(AtomicBool::new(false));
     let is_silent = Arc::clone(&silent);
     let upstream = FakeUpstream::start(move |query| {
         if is_silent.load(Ordering::Relaxed) {
-            return Action::Drop;
+            return UpstreamAction::Drop;
         }
-        Reply::to(query).a([192, 0, 2, 1], 60).send()
+        ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send()
     })
     .await
     .unwrap();
     let before = with_cache(&upstream, |config| {
-        config.serve_stale = Some(ServeStale::default());
+        config.serve_stale = Some(ServeStaleConfig::default());
     })
     .await;
     let question = question("a.example");
-    before.ask(&question).await.unwrap();
+    before.query(&question).await.unwrap();
     silent.store(true, Ordering::Relaxed);
     before.resolver.cached(&question, in_seconds(61)).unwrap();
     eventually("a refresh is under way", || upstream.count() == 2).await;
@@ -271,7 +276,7 @@ async fn a_refresh_that_a_reload_breaks_off_is_begun_again() {
     before.context.tracker.wait().await;
 
     silent.store(false, Ordering::Relaxed);
-    let after = Setup::with(None, &[config(&[&upstream], |_| {})]).await;
+    let after = ResolverFixture::with_stanzas(None, &[config(&[&upstream], |_| {})]).await;
     let cache = before.cache.clone();
     let resolver = Resolver::new(cache, after.resolver.stanzas().to_vec(), &after.context);
     resolver.cached(&question, in_seconds(61)).unwrap();
@@ -279,24 +284,24 @@ async fn a_refresh_that_a_reload_breaks_off_is_begun_again() {
 }
 
 #[tokio::test]
-async fn fifty_clients_with_one_question_are_one_query() {
+async fn fifty_identical_queries_cause_one_upstream_query() {
     let upstream = FakeUpstream::start(|query| {
-        let reply = Reply::to(query).a([192, 0, 2, 1], 60);
-        Action::After(Duration::from_millis(100), Box::new(reply.send()))
+        let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 60);
+        UpstreamAction::After(Duration::from_millis(100), Box::new(reply.send()))
     })
     .await
     .unwrap();
     for has_cache in [true, false] {
-        let asked = upstream.count();
+        let before = upstream.count();
         let cache = has_cache.then(CacheConfig::default);
-        let setup = Setup::with(cache, &[config(&[&upstream], |_| {})]).await;
+        let setup = ResolverFixture::with_stanzas(cache, &[config(&[&upstream], |_| {})]).await;
         let plain = question("a.example");
-        let respelled = question("A.Example");
-        let clients = (0..50).map(|n| setup.ask(if n % 2 == 0 { &plain } else { &respelled }));
+        let other_case = question("A.Example");
+        let clients = (0..50).map(|n| setup.query(if n % 2 == 0 { &plain } else { &other_case }));
         for answer in futures_util::future::join_all(clients).await {
             assert_eq!(answer.unwrap().message.records().count(), 1);
         }
-        assert_eq!(upstream.count() - asked, 1, "cache: {has_cache}");
+        assert_eq!(upstream.count() - before, 1, "cache: {has_cache}");
     }
 }
 
@@ -304,10 +309,10 @@ async fn fifty_clients_with_one_question_are_one_query() {
 async fn a_thread_without_a_runtime_may_look_up() {
     let upstream = FakeUpstream::answering().await.unwrap();
     let setup = with_cache(&upstream, |config| {
-        config.serve_stale = Some(ServeStale::default());
+        config.serve_stale = Some(ServeStaleConfig::default());
     })
     .await;
-    setup.ask(&question("a.example")).await.unwrap();
+    setup.query(&question("a.example")).await.unwrap();
     let resolver = setup.resolver.clone();
     let worker = std::thread::spawn(move || {
         resolver
@@ -322,19 +327,19 @@ async fn a_thread_without_a_runtime_may_look_up() {
 async fn shutdown_ends_refreshes() {
     let upstream = FakeUpstream::start(|query| {
         if query.index == 0 {
-            Reply::to(query).a([192, 0, 2, 1], 60).send()
+            ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send()
         } else {
-            Action::Drop
+            UpstreamAction::Drop
         }
     })
     .await
     .unwrap();
     let setup = with_cache(&upstream, |config| {
-        config.serve_stale = Some(ServeStale::default());
+        config.serve_stale = Some(ServeStaleConfig::default());
     })
     .await;
     let question = question("a.example");
-    setup.ask(&question).await.unwrap();
+    setup.query(&question).await.unwrap();
     setup.resolver.cached(&question, in_seconds(61)).unwrap();
     setup.context.token.cancel();
     setup.context.tracker.close();
@@ -344,23 +349,26 @@ async fn shutdown_ends_refreshes() {
 }
 
 /// One upstream and a cache.
-async fn with_cache(upstream: &FakeUpstream, change: impl FnOnce(&mut CacheConfig)) -> Setup {
+async fn with_cache(
+    upstream: &FakeUpstream,
+    change: impl FnOnce(&mut CacheConfig),
+) -> ResolverFixture {
     let mut cache = CacheConfig::default();
     change(&mut cache);
-    Setup::with(Some(cache), &[config(&[upstream], |_| {})]).await
+    ResolverFixture::with_stanzas(Some(cache), &[config(&[upstream], |_| {})]).await
 }
 
 /// Stale answers after upstreams had their chance.
-fn verify(timeout: Duration) -> ServeStale {
-    ServeStale {
+fn verify(timeout: Duration) -> ServeStaleConfig {
+    ServeStaleConfig {
         mode: StaleMode::Verify { timeout },
-        ..ServeStale::default()
+        ..ServeStaleConfig::default()
     }
 }
 
 /// The TTL that an answer has.
-async fn ttl(setup: &Setup, question: &Question) -> u32 {
-    let answer = setup.ask(question).await.unwrap();
+async fn ttl(setup: &ResolverFixture, question: &Question) -> u32 {
+    let answer = setup.query(question).await.unwrap();
     answer.message.records().next().unwrap().ttl
 }
 
@@ -370,10 +378,10 @@ fn in_seconds(seconds: u64) -> std::time::Instant {
 }
 
 #[tokio::test]
-async fn a_denial_says_nothing_of_names_that_were_not_asked_for() {
+async fn a_cached_denial_does_not_apply_to_other_names_or_types() {
     // As a resolver does that has names of its own below those it verifies.
     let upstream = FakeUpstream::start(|query| {
-        let reply = Reply::to(query).flags(0x81a0);
+        let reply = ReplyBuilder::to(query).flags(0x81a0);
         let is_own = query.qname.to_string() == "nas.home.lan.";
         match query.qtype {
             Rtype::A if is_own => reply.a([192, 0, 2, 1], 60).send(),
@@ -386,32 +394,32 @@ async fn a_denial_says_nothing_of_names_that_were_not_asked_for() {
     let own = question("nas.home.lan");
     for denied in [
         question("home.lan"),
-        question_of("nas.home.lan", Rtype::AAAA),
+        question_with_type("nas.home.lan", Rtype::AAAA),
     ] {
-        let answer = setup.ask(&denied).await.unwrap();
+        let answer = setup.query(&denied).await.unwrap();
         assert_eq!(answer.message.rcode(), Rcode::NXDOMAIN);
     }
-    let answer = setup.ask(&own).await.unwrap();
+    let answer = setup.query(&own).await.unwrap();
     assert_eq!(answer.message.rcode(), Rcode::NOERROR);
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_comes_after_a_client_was_told_of_a_failure_is_for_the_next_one() {
+async fn an_answer_after_the_deadline_is_cached_for_the_next_client() {
     // Equal questions join the one under way, as at any resolver.
     let known = Instant::now() + Duration::from_millis(3500);
     let upstream = FakeUpstream::start(move |query| {
-        let reply = Reply::to(query).a([192, 0, 2, 1], 300).send();
+        let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 300).send();
         let left = known.saturating_duration_since(Instant::now());
-        Action::After(left, Box::new(reply))
+        UpstreamAction::After(left, Box::new(reply))
     })
     .await
     .unwrap();
     let setup = with_cache(&upstream, |_| {}).await;
     let question = Arc::new(question("a.example"));
-    let begun = Instant::now();
+    let started = Instant::now();
     let failure = setup.resolver.resolve(&question, CLIENT).await;
     assert_eq!(failure.unwrap_err().rcode, Rcode::SERVFAIL);
-    assert!(begun.elapsed() < TOTAL_BUDGET + Duration::from_millis(50));
+    assert!(started.elapsed() < TOTAL_BUDGET + Duration::from_millis(50));
     eventually("the answer is kept", || {
         let kept = setup.resolver.cached(&question, in_seconds(0));
         kept.is_some_and(|answer| answer.message.rcode() == Rcode::NOERROR)
@@ -420,19 +428,19 @@ async fn what_comes_after_a_client_was_told_of_a_failure_is_for_the_next_one() {
 }
 
 #[tokio::test]
-async fn what_is_on_its_way_when_names_are_forgotten_is_not_kept() {
-    let cache: Arc<OnceLock<Arc<Cache>>> = Arc::default();
+async fn an_answer_in_flight_during_a_flush_is_not_cached() {
+    let cache: Arc<OnceLock<Arc<ResponseCache>>> = Arc::default();
     let flushed = Arc::clone(&cache);
     let upstream = FakeUpstream::start(move |query| {
-        let all = Names {
+        let all = FlushSelector {
             name: Name::root(),
             qtype: None,
             below: true,
         };
         if let Some(cache) = flushed.get() {
-            cache.forget(&all);
+            cache.flush(&all);
         }
-        Reply::to(query).a([192, 0, 2, 1], 60).send()
+        ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send()
     })
     .await
     .unwrap();
@@ -440,14 +448,14 @@ async fn what_is_on_its_way_when_names_are_forgotten_is_not_kept() {
     let kept = setup.cache.as_ref().unwrap();
     cache.set(Arc::clone(kept)).unwrap();
     for count in 1..=2 {
-        setup.ask(&question("a.example")).await.unwrap();
+        setup.query(&question("a.example")).await.unwrap();
         assert_eq!(upstream.count(), count);
         assert_eq!(setup.cached_entries(), 0.0);
     }
 }
 
 #[tokio::test]
-async fn what_is_at_or_below_a_name_can_be_forgotten() {
+async fn a_subtree_can_be_flushed() {
     let upstream = FakeUpstream::answering().await.unwrap();
     let setup = with_cache(&upstream, |_| {}).await;
     let names = [
@@ -457,19 +465,19 @@ async fn what_is_at_or_below_a_name_can_be_forgotten() {
         "a.example",
     ];
     for name in names {
-        setup.ask(&question(name)).await.unwrap();
+        setup.query(&question(name)).await.unwrap();
     }
     let cache = setup.cache.as_ref().unwrap();
-    let below = Names {
+    let below = FlushSelector {
         name: "a.example.org".parse().unwrap(),
         qtype: None,
         below: true,
     };
-    assert_eq!(cache.forget(&below), 2);
+    assert_eq!(cache.flush(&below), 2);
     assert_eq!(setup.cached_entries(), 2.0);
     for name in names {
-        setup.ask(&question(name)).await.unwrap();
+        setup.query(&question(name)).await.unwrap();
     }
     assert_eq!(upstream.count(), 6);
-    assert_eq!(cache.forget(&below), 2);
+    assert_eq!(cache.flush(&below), 2);
 }

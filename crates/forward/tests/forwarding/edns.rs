@@ -2,22 +2,22 @@
 
 use std::time::Duration;
 
-use portolan_forward::Policy;
+use portolan_forward::SelectionPolicy;
 use portolan_proto::Rcode;
-use portolan_testkit::upstream::Action;
 use portolan_testkit::upstream::FakeUpstream;
-use portolan_testkit::upstream::Received;
-use portolan_testkit::upstream::Reply;
+use portolan_testkit::upstream::ReceivedQuery;
+use portolan_testkit::upstream::ReplyBuilder;
+use portolan_testkit::upstream::UpstreamAction;
 use tokio::time::Instant;
 
-use crate::support::Setup;
+use crate::support::ResolverFixture;
 use crate::support::eventually;
-use crate::support::pass;
 use crate::support::question;
+use crate::support::sleep_ms;
 
 #[tokio::test]
 async fn an_opt_that_is_refused_in_any_way_is_left_out() {
-    type Refusal = fn(&Received) -> Action;
+    type Refusal = fn(&ReceivedQuery) -> UpstreamAction;
     let refusals: [(&str, Refusal); 5] = [
         ("NOTIMP", |query| refuse(query, Rcode::NOTIMP).send()),
         ("SERVFAIL", |query| refuse(query, Rcode::SERVFAIL).send()),
@@ -25,10 +25,10 @@ async fn an_opt_that_is_refused_in_any_way_is_left_out() {
             refuse(query, Rcode::SERVFAIL).without_question().send()
         }),
         ("BADVERS", |query| {
-            let mut message = Reply::to(query).build();
+            let mut message = ReplyBuilder::to(query).build();
             let upper_bits = message.len() - 6;
             message[upper_bits] = 1;
-            Action::Send(message)
+            UpstreamAction::Send(message)
         }),
         ("FORMERR", |query| refuse(query, Rcode::FORMERR).send()),
     ];
@@ -39,9 +39,10 @@ async fn an_opt_that_is_refused_in_any_way_is_left_out() {
                 None => plain(query),
             });
             let upstream = upstream.await.unwrap();
-            let setup = Setup::new(&[&upstream], |config| config.force_tcp = force_tcp).await;
+            let setup =
+                ResolverFixture::new(&[&upstream], |config| config.force_tcp = force_tcp).await;
             for name in ["a.example", "b.example", "c.example"] {
-                let answer = setup.ask(&question(name)).await.unwrap();
+                let answer = setup.query(&question(name)).await.unwrap();
                 assert_eq!(answer.message.rcode(), Rcode::NOERROR, "{what} {force_tcp}");
             }
             assert_eq!(upstream.count(), 4, "{what} {force_tcp}: it is remembered");
@@ -52,9 +53,9 @@ async fn an_opt_that_is_refused_in_any_way_is_left_out() {
 #[tokio::test]
 async fn one_refusal_of_an_upstream_that_sends_an_opt_is_not_remembered() {
     let upstream = FakeUpstream::start(refusing_odd).await.unwrap();
-    let setup = Setup::new(&[&upstream], |_| {}).await;
+    let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
     for name in ["a.example", "odd.example", "b.example"] {
-        let answer = setup.ask(&question(name)).await.unwrap();
+        let answer = setup.query(&question(name)).await.unwrap();
         assert_eq!(answer.message.rcode(), Rcode::NOERROR);
     }
     let with_opt = upstream
@@ -65,10 +66,10 @@ async fn one_refusal_of_an_upstream_that_sends_an_opt_is_not_remembered() {
 }
 
 #[tokio::test]
-async fn silence_to_an_opt_costs_one_client_a_moment() {
-    let upstream = FakeUpstream::start(deaf).await.unwrap();
+async fn an_upstream_that_drops_edns_delays_only_the_first_query() {
+    let upstream = FakeUpstream::start(dropping_edns).await.unwrap();
     // Nobody probes: what clients ask is all there is to learn from.
-    let setup = Setup::new(&[&upstream], |config| config.max_fails = 0).await;
+    let setup = ResolverFixture::new(&[&upstream], |config| config.max_fails = 0).await;
     assert!(timed(&setup, "a.example").await < Duration::from_secs(1));
     for name in ["b.example", "c.example", "d.example"] {
         assert!(timed(&setup, name).await < Duration::from_millis(200));
@@ -77,23 +78,23 @@ async fn silence_to_an_opt_costs_one_client_a_moment() {
 }
 
 #[tokio::test]
-async fn one_of_two_that_is_silent_to_an_opt_is_found_out() {
-    let deaf = FakeUpstream::start(deaf).await.unwrap();
+async fn one_of_two_upstreams_that_drops_edns_is_detected() {
+    let dropping = FakeUpstream::start(dropping_edns).await.unwrap();
     let good = FakeUpstream::answering().await.unwrap();
-    let setup = Setup::new(&[&deaf, &good], |config| {
-        config.policy = Policy::RoundRobin;
+    let setup = ResolverFixture::new(&[&dropping, &good], |config| {
+        config.policy = SelectionPolicy::RoundRobin;
         config.read_timeout = Duration::from_millis(300);
         config.max_fails = 0;
     })
     .await;
     timed(&setup, "a.example").await;
     eventually("it was asked without", || {
-        let queries = deaf.queries();
+        let queries = dropping.queries();
         queries.iter().any(|query| query.edns_payload.is_none())
     })
     .await;
     // It is no longer a suspect.
-    pass(1_100).await;
+    sleep_ms(1_100).await;
     let before = good.count();
     for index in 0..10 {
         let took = timed(&setup, &format!("n{index}.example")).await;
@@ -103,17 +104,17 @@ async fn one_of_two_that_is_silent_to_an_opt_is_found_out() {
 }
 
 #[tokio::test]
-async fn an_upstream_that_was_slow_once_is_asked_with_an_opt() {
+async fn an_upstream_that_was_slow_once_still_gets_edns() {
     let upstream = FakeUpstream::start(|query| {
         let millis = if query.index == 0 { 600 } else { 0 };
-        let reply = Reply::to(query).a([192, 0, 2, 1], 60).send();
-        Action::After(Duration::from_millis(millis), Box::new(reply))
+        let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send();
+        UpstreamAction::After(Duration::from_millis(millis), Box::new(reply))
     });
     let upstream = upstream.await.unwrap();
-    let setup = Setup::new(&[&upstream], |config| config.max_fails = 0).await;
+    let setup = ResolverFixture::new(&[&upstream], |config| config.max_fails = 0).await;
     timed(&setup, "a.example").await;
     // Its first answer is there by then.
-    pass(200).await;
+    sleep_ms(200).await;
     timed(&setup, "b.example").await;
     let queries = upstream.queries();
     assert_eq!(queries.len(), 3);
@@ -121,59 +122,59 @@ async fn an_upstream_that_was_slow_once_is_asked_with_an_opt() {
 }
 
 #[tokio::test]
-async fn who_wants_signatures_hears_without_them_at_last_and_not_for_long() {
-    let upstream = FakeUpstream::start(deaf).await.unwrap();
-    let setup = Setup::new(&[&upstream], |_| {}).await;
+async fn a_do_query_falls_back_to_no_edns_with_a_short_ttl() {
+    let upstream = FakeUpstream::start(dropping_edns).await.unwrap();
+    let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
     let mut question = question("a.example");
     question.dnssec_ok = true;
-    let answer = setup.ask(&question).await.unwrap();
+    let answer = setup.query(&question).await.unwrap();
     assert_eq!(answer.message.records().next().unwrap().ttl, 60);
 }
 
 #[tokio::test]
-async fn who_wants_signatures_does_without_for_a_minute_after_one_refusal() {
+async fn a_do_query_gets_a_short_ttl_after_one_edns_refusal() {
     let upstream = FakeUpstream::start(refusing_odd).await.unwrap();
-    let setup = Setup::new(&[&upstream], |_| {}).await;
-    setup.ask(&question("a.example")).await.unwrap();
+    let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
+    setup.query(&question("a.example")).await.unwrap();
     let mut question = question("odd.example");
     question.dnssec_ok = true;
-    let answer = setup.ask(&question).await.unwrap();
+    let answer = setup.query(&question).await.unwrap();
     assert_eq!(answer.message.records().next().unwrap().ttl, 60);
 }
 
 /// An upstream that reads an OPT, and refuses it for one name all the same.
-fn refusing_odd(query: &Received) -> Action {
+fn refusing_odd(query: &ReceivedQuery) -> UpstreamAction {
     let is_odd = query.question.starts_with(b"\x03odd");
     match query.edns_payload {
         Some(_) if is_odd => refuse(query, Rcode::SERVFAIL).send(),
-        Some(_) => Reply::to(query).a([192, 0, 2, 1], 60).send(),
+        Some(_) => ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send(),
         None => plain(query),
     }
 }
 
 /// An upstream that drops queries with an OPT.
-fn deaf(query: &Received) -> Action {
+fn dropping_edns(query: &ReceivedQuery) -> UpstreamAction {
     match query.edns_payload {
-        Some(_) => Action::Drop,
+        Some(_) => UpstreamAction::Drop,
         None => plain(query),
     }
 }
 
 /// An answer of who does not know of EDNS.
-fn plain(query: &Received) -> Action {
-    let reply = Reply::to(query).without_edns();
+fn plain(query: &ReceivedQuery) -> UpstreamAction {
+    let reply = ReplyBuilder::to(query).without_edns();
     reply.a([192, 0, 2, 1], 600).send()
 }
 
 /// A refusal of who does not.
-fn refuse(query: &Received, rcode: Rcode) -> Reply {
-    Reply::to(query).without_edns().rcode(rcode)
+fn refuse(query: &ReceivedQuery, rcode: Rcode) -> ReplyBuilder {
+    ReplyBuilder::to(query).without_edns().rcode(rcode)
 }
 
 /// How long an answer takes.
-async fn timed(setup: &Setup, name: &str) -> Duration {
-    let begun = Instant::now();
-    let answer = setup.ask(&question(name)).await.unwrap();
+async fn timed(setup: &ResolverFixture, name: &str) -> Duration {
+    let started = Instant::now();
+    let answer = setup.query(&question(name)).await.unwrap();
     assert_eq!(answer.message.rcode(), Rcode::NOERROR, "{name}");
-    begun.elapsed()
+    started.elapsed()
 }

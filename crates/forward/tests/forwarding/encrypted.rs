@@ -5,31 +5,31 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use portolan_forward::BuildError;
-use portolan_forward::Config;
 use portolan_forward::EncryptedTransport;
-use portolan_forward::Forward;
-use portolan_forward::Policy;
-use portolan_forward::TlsConfig;
+use portolan_forward::ForwardConfig;
+use portolan_forward::ForwardStanza;
+use portolan_forward::SelectionPolicy;
+use portolan_forward::StanzaBuildError;
 use portolan_forward::UpstreamConfig;
+use portolan_forward::UpstreamTlsConfig;
 use portolan_proto::Ede;
 use portolan_proto::Rcode;
-use portolan_testkit::tls::Authority;
-use portolan_testkit::tls::Identity;
+use portolan_testkit::tls::CertificateValidity;
+use portolan_testkit::tls::PemIdentity;
+use portolan_testkit::tls::TestAuthority;
 use portolan_testkit::tls::TlsFront;
-use portolan_testkit::tls::Validity;
-use portolan_testkit::upstream::Action;
 use portolan_testkit::upstream::FakeUpstream;
-use portolan_testkit::upstream::Reply;
+use portolan_testkit::upstream::ReplyBuilder;
+use portolan_testkit::upstream::UpstreamAction;
 use tempfile::TempDir;
 use tokio::net::TcpListener;
 use tokio::time::Instant;
 
-use crate::support::Setup;
+use crate::support::ResolverFixture;
 use crate::support::context;
 use crate::support::eventually;
-use crate::support::pass;
 use crate::support::question;
+use crate::support::sleep_ms;
 
 /// The name of the upstreams.
 const NAME: &str = "dns.example";
@@ -39,91 +39,100 @@ const FAILOVER: Duration = Duration::from_millis(1500);
 
 #[tokio::test]
 async fn queries_share_one_handshake() {
-    let trust = Trust::new();
-    let behind = FakeUpstream::answering().await.unwrap();
-    let front = trust.front(&behind).await;
+    let trust = TlsFixture::new();
+    let backend = FakeUpstream::answering().await.unwrap();
+    let front = trust.front(&backend).await;
     let setup = trust.setup(&[front.addr()], |_| {}).await;
     for index in 0..20 {
-        let answer = setup.ask(&question(&format!("n{index}.example"))).await;
+        let answer = setup.query(&question(&format!("n{index}.example"))).await;
         let answer = answer.unwrap();
         assert_eq!(answer.message.rcode(), Rcode::NOERROR);
         assert_eq!(answer.upstream.as_deref(), Some(&*front.addr().to_string()));
     }
     let questions: Vec<_> = (0..8).map(|n| question(&format!("m{n}.example"))).collect();
-    let asked = questions.iter().map(|question| setup.ask(question));
-    let answers = futures_util::future::join_all(asked).await;
+    let queries = questions.iter().map(|question| setup.query(question));
+    let answers = futures_util::future::join_all(queries).await;
     assert!(answers.iter().all(Result::is_ok));
     let seen = front.seen();
     assert_eq!((seen.full, seen.resumed, seen.datagrams), (1, 0, 0));
-    assert_eq!(behind.count(), 28);
+    assert_eq!(backend.count(), 28);
     assert_eq!(setup.counter("portolan_forward_tls_handshakes_total"), 1.0);
 }
 
 #[tokio::test]
 async fn the_next_connection_resumes_the_session() {
-    let trust = Trust::new();
-    let behind = FakeUpstream::answering().await.unwrap();
-    let front = trust.front(&behind).await;
+    let trust = TlsFixture::new();
+    let backend = FakeUpstream::answering().await.unwrap();
+    let front = trust.front(&backend).await;
     let setup = trust
         .setup(&[front.addr()], |config| {
             config.expire = Duration::from_millis(100);
         })
         .await;
     for _ in 0..3 {
-        setup.ask(&question("a.example")).await.unwrap();
-        pass(200).await;
+        setup.query(&question("a.example")).await.unwrap();
+        sleep_ms(200).await;
     }
     let seen = front.seen();
     assert_eq!((seen.full, seen.resumed), (1, 2));
 }
 
 #[tokio::test]
-async fn who_does_not_prove_the_name_is_told_nothing() {
-    let trust = Trust::new();
-    let stranger = Authority::new().unwrap();
+async fn no_query_is_sent_to_an_upstream_with_an_invalid_certificate() {
+    let trust = TlsFixture::new();
+    let unknown_authority = TestAuthority::new().unwrap();
     let issue = |names: &[&str], validity| trust.authority.issue(names, validity).unwrap();
     for (what, identity) in [
-        ("another name", issue(&["other.example"], Validity::Current)),
-        ("expired", issue(&[NAME], Validity::Expired)),
-        ("not yet valid", issue(&[NAME], Validity::Future)),
-        ("self-signed", Identity::self_signed(&[NAME]).unwrap()),
+        (
+            "another name",
+            issue(&["other.example"], CertificateValidity::Current),
+        ),
+        ("expired", issue(&[NAME], CertificateValidity::Expired)),
+        ("not yet valid", issue(&[NAME], CertificateValidity::Future)),
+        ("self-signed", PemIdentity::self_signed(&[NAME]).unwrap()),
         (
             "an authority unknown",
-            stranger.issue(&[NAME], Validity::Current).unwrap(),
+            unknown_authority
+                .issue(&[NAME], CertificateValidity::Current)
+                .unwrap(),
         ),
     ] {
-        let behind = FakeUpstream::answering().await.unwrap();
-        let front = TlsFront::start(&identity, behind.addr()).await.unwrap();
+        let backend = FakeUpstream::answering().await.unwrap();
+        let front = TlsFront::start(&identity, backend.addr()).await.unwrap();
         let setup = trust.setup(&[front.addr()], |_| {}).await;
-        let begun = Instant::now();
-        let failure = setup.ask(&question("secret.example")).await.unwrap_err();
+        let started = Instant::now();
+        let failure = setup.query(&question("secret.example")).await.unwrap_err();
         assert_eq!(failure.rcode, Rcode::SERVFAIL, "{what}");
         assert_eq!(failure.ede, Some(Ede::NETWORK_ERROR), "{what}");
         assert!(failure.message.contains("tls: "), "{what}: {failure}");
-        assert!(begun.elapsed() < FAILOVER, "{what}: {:?}", begun.elapsed());
+        assert!(
+            started.elapsed() < FAILOVER,
+            "{what}: {:?}",
+            started.elapsed()
+        );
         let seen = front.seen();
         assert!(!seen.first_octets.is_empty(), "{what}");
         assert!(seen.first_octets.iter().all(|&octet| octet == 22), "{what}");
         assert_eq!((seen.full, seen.resumed, seen.datagrams), (0, 0, 0));
-        assert_eq!(behind.count(), 0, "{what}");
+        assert_eq!(backend.count(), 0, "{what}");
     }
 }
 
 #[tokio::test]
-async fn a_server_in_the_clear_is_told_nothing() {
-    let trust = Trust::new();
+async fn no_query_is_sent_to_a_server_without_tls() {
+    let trust = TlsFixture::new();
     let clear = FakeUpstream::answering().await.unwrap();
     let setup = trust.setup(&[clear.addr()], |_| {}).await;
-    let failure = setup.ask(&question("secret.example")).await.unwrap_err();
+    let failure = setup.query(&question("secret.example")).await.unwrap_err();
     assert_eq!(failure.rcode, Rcode::SERVFAIL);
     assert_eq!(clear.count(), 0);
     assert!(clear.connections() > 0);
 }
 
 #[tokio::test]
-async fn the_name_is_that_of_the_upstream_or_of_the_stanza_or_the_address() {
-    let trust = Trust::new();
-    let behind = FakeUpstream::answering().await.unwrap();
+async fn the_server_name_comes_from_the_upstream_the_stanza_or_the_address() {
+    let trust = TlsFixture::new();
+    let backend = FakeUpstream::answering().await.unwrap();
     for (certified, own, common, good) in [
         ("a.example", Some("a.example"), None, true),
         ("a.example", Some("b.example"), None, false),
@@ -135,9 +144,9 @@ async fn the_name_is_that_of_the_upstream_or_of_the_stanza_or_the_address() {
     ] {
         let identity = trust
             .authority
-            .issue(&[certified], Validity::Current)
+            .issue(&[certified], CertificateValidity::Current)
             .unwrap();
-        let front = TlsFront::start(&identity, behind.addr()).await.unwrap();
+        let front = TlsFront::start(&identity, backend.addr()).await.unwrap();
         let mut config = trust.config(&[]);
         config.tls.server_name = common.map(str::to_owned);
         config.upstreams = vec![UpstreamConfig::Encrypted {
@@ -146,22 +155,25 @@ async fn the_name_is_that_of_the_upstream_or_of_the_stanza_or_the_address() {
             port: front.addr().port(),
             server_name: own.map(str::to_owned),
         }];
-        let setup = Setup::with(None, &[config]).await;
-        let answer = setup.ask(&question("a.example")).await;
+        let setup = ResolverFixture::with_stanzas(None, &[config]).await;
+        let answer = setup.query(&question("a.example")).await;
         assert_eq!(answer.is_ok(), good, "{certified} {own:?} {common:?}");
     }
 }
 
 #[tokio::test]
-async fn one_of_two_that_fails_costs_little() {
-    let trust = Trust::new();
-    let behind = FakeUpstream::answering().await.unwrap();
-    let good = trust.front(&behind).await;
+async fn failover_from_a_broken_upstream_is_quick() {
+    let trust = TlsFixture::new();
+    let backend = FakeUpstream::answering().await.unwrap();
+    let good = trust.front(&backend).await;
     // Takes connections and never says a word.
     let mute = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let expired = trust.authority.issue(&[NAME], Validity::Expired).unwrap();
-    let expired = TlsFront::start(&expired, behind.addr()).await.unwrap();
-    let refusing = TlsFront::start(&trust.identity, behind.addr())
+    let expired = trust
+        .authority
+        .issue(&[NAME], CertificateValidity::Expired)
+        .unwrap();
+    let expired = TlsFront::start(&expired, backend.addr()).await.unwrap();
+    let refusing = TlsFront::start(&trust.identity, backend.addr())
         .await
         .unwrap();
     let refused = refusing.addr();
@@ -169,56 +181,60 @@ async fn one_of_two_that_fails_costs_little() {
     for bad in [mute.local_addr().unwrap(), expired.addr(), refused] {
         let setup = trust.setup(&[bad, good.addr()], |_| {}).await;
         for index in 0..5 {
-            let begun = Instant::now();
-            let answer = setup.ask(&question(&format!("n{index}.example"))).await;
+            let started = Instant::now();
+            let answer = setup.query(&question(&format!("n{index}.example"))).await;
             assert!(answer.is_ok(), "{bad}: {answer:?}");
-            assert!(begun.elapsed() < FAILOVER, "{bad}: {:?}", begun.elapsed());
+            assert!(
+                started.elapsed() < FAILOVER,
+                "{bad}: {:?}",
+                started.elapsed()
+            );
         }
     }
 }
 
 #[tokio::test]
-async fn an_upstream_that_restarts_costs_no_query() {
-    let trust = Trust::new();
-    let behind = FakeUpstream::answering().await.unwrap();
-    let front = trust.front(&behind).await;
+async fn an_upstream_restart_fails_no_query() {
+    let trust = TlsFixture::new();
+    let backend = FakeUpstream::answering().await.unwrap();
+    let front = trust.front(&backend).await;
     let addr = front.addr();
     let setup = trust.setup(&[addr], |_| {}).await;
-    setup.ask(&question("a.example")).await.unwrap();
+    setup.query(&question("a.example")).await.unwrap();
     front.stop().await;
-    let again = TlsFront::start_at(addr, &trust.identity, behind.addr())
+    let again = TlsFront::start_at(addr, &trust.identity, backend.addr())
         .await
         .unwrap();
-    let begun = Instant::now();
-    setup.ask(&question("b.example")).await.unwrap();
-    assert!(begun.elapsed() < FAILOVER, "{:?}", begun.elapsed());
+    let started = Instant::now();
+    setup.query(&question("b.example")).await.unwrap();
+    assert!(started.elapsed() < FAILOVER, "{:?}", started.elapsed());
     assert_eq!(again.seen().datagrams, 0);
 }
 
 #[tokio::test]
 async fn an_upstream_that_comes_back_is_used_within_a_second() {
-    let trust = Trust::new();
-    let behind = FakeUpstream::answering().await.unwrap();
-    let front = trust.front(&behind).await;
+    let trust = TlsFixture::new();
+    let backend = FakeUpstream::answering().await.unwrap();
+    let front = trust.front(&backend).await;
     let addr = front.addr();
     front.stop().await;
     let setup = trust.setup(&[addr], |_| {}).await;
-    setup.ask(&question("a.example")).await.unwrap_err();
-    pass(2500).await;
-    let back = TlsFront::start_at(addr, &trust.identity, behind.addr())
+    setup.query(&question("a.example")).await.unwrap_err();
+    sleep_ms(2500).await;
+    let back = TlsFront::start_at(addr, &trust.identity, backend.addr())
         .await
         .unwrap();
-    let begun = Instant::now();
+    let started = Instant::now();
     eventually("a handshake", || back.seen().full > 0).await;
-    setup.ask(&question("b.example")).await.unwrap();
-    assert!(begun.elapsed() < Duration::from_secs(1));
+    setup.query(&question("b.example")).await.unwrap();
+    assert!(started.elapsed() < Duration::from_secs(1));
 }
 
 #[tokio::test]
 async fn the_longest_answer_passes() {
-    let trust = Trust::new();
-    let behind = FakeUpstream::start(|query| {
-        let mut reply = Reply::to(query);
+    let trust = TlsFixture::new();
+    let backend = FakeUpstream::start(|query| {
+        let mut reply = ReplyBuilder::to(query);
         for index in 0..4000_u16 {
             let [high, low] = index.to_be_bytes();
             reply = reply.a([10, 0, high, low], 60);
@@ -227,52 +243,54 @@ async fn the_longest_answer_passes() {
     })
     .await
     .unwrap();
-    let front = trust.front(&behind).await;
+    let front = trust.front(&backend).await;
     let setup = trust.setup(&[front.addr()], |_| {}).await;
-    let answer = setup.ask(&question("a.example")).await.unwrap();
+    let answer = setup.query(&question("a.example")).await.unwrap();
     assert_eq!(answer.message.records().count(), 4000);
 }
 
 #[tokio::test]
 async fn a_slow_query_does_not_hold_up_the_others() {
-    let trust = Trust::new();
-    let behind = FakeUpstream::start(|query| {
-        let reply = Reply::to(query).a([192, 0, 2, 1], 60).send();
+    let trust = TlsFixture::new();
+    let backend = FakeUpstream::start(|query| {
+        let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send();
         if query.question.starts_with(b"\x04slow") {
-            return Action::Drop;
+            return UpstreamAction::Drop;
         }
         reply
     })
     .await
     .unwrap();
-    let front = trust.front(&behind).await;
+    let front = trust.front(&backend).await;
     let setup = trust
-        .setup(&[front.addr()], |config| config.policy = Policy::Random)
+        .setup(&[front.addr()], |config| {
+            config.policy = SelectionPolicy::Random
+        })
         .await;
     let slow = question("slow.example");
     let others = async {
-        pass(20).await;
+        sleep_ms(20).await;
         for index in 0..10 {
-            let begun = Instant::now();
+            let started = Instant::now();
             setup
-                .ask(&question(&format!("n{index}.example")))
+                .query(&question(&format!("n{index}.example")))
                 .await
                 .unwrap();
-            assert!(begun.elapsed() < Duration::from_millis(200));
+            assert!(started.elapsed() < Duration::from_millis(200));
         }
     };
-    let (slow, ()) = tokio::join!(setup.ask(&slow), others);
+    let (slow, ()) = tokio::join!(setup.query(&slow), others);
     slow.unwrap_err();
 }
 
 #[tokio::test]
-async fn what_tls_lacks_is_told_at_the_start() {
-    let trust = Trust::new();
+async fn tls_configuration_errors_are_reported_at_startup() {
+    let trust = TlsFixture::new();
     let addr: SocketAddr = "127.0.0.1:853".parse().unwrap();
     let (context, _) = context();
     let mut config = trust.config(&[addr]);
     config.tls.authority = Some(PathBuf::from("/nowhere/ca.pem"));
-    let error: BuildError = Forward::build(config, &context).await.unwrap_err();
+    let error: StanzaBuildError = ForwardStanza::build(config, &context).await.unwrap_err();
     assert!(error.to_string().contains("/nowhere/ca.pem"), "{error}");
     assert!(error.source().is_none(), "told twice with its causes");
     let mut config = trust.config(&[addr]);
@@ -281,7 +299,7 @@ async fn what_tls_lacks_is_told_at_the_start() {
             *server_name = Some("not a name".into());
         }
     }
-    let error = Forward::build(config, &context).await.unwrap_err();
+    let error = ForwardStanza::build(config, &context).await.unwrap_err();
     assert!(
         error.to_string().contains("not a valid TLS server name"),
         "{error}"
@@ -289,54 +307,56 @@ async fn what_tls_lacks_is_told_at_the_start() {
 }
 
 /// An authority, what it vouches for, and its certificate in a file.
-pub(crate) struct Trust {
+pub(crate) struct TlsFixture {
     /// The authority.
-    authority: Authority,
+    authority: TestAuthority,
     /// Who is [`NAME`].
-    identity: Identity,
+    identity: PemIdentity,
     /// Where the certificate is.
     directory: TempDir,
 }
 
-impl Trust {
+impl TlsFixture {
     /// A new one.
     pub(crate) fn new() -> Self {
-        let authority = Authority::new().unwrap();
+        let authority = TestAuthority::new().unwrap();
         let directory = TempDir::new().unwrap();
         std::fs::write(directory.path().join("ca.pem"), authority.pem()).unwrap();
         Self {
-            identity: authority.issue(&[NAME], Validity::Current).unwrap(),
+            identity: authority
+                .issue(&[NAME], CertificateValidity::Current)
+                .unwrap(),
             authority,
             directory,
         }
     }
 
     /// A good server.
-    async fn front(&self, behind: &FakeUpstream) -> TlsFront {
-        self.front_of(behind.addr()).await
+    async fn front(&self, backend: &FakeUpstream) -> TlsFront {
+        self.front_of(backend.addr()).await
     }
 
     /// TLS before whoever listens at an address.
-    pub(crate) async fn front_of(&self, behind: SocketAddr) -> TlsFront {
-        TlsFront::start(&self.identity, behind).await.unwrap()
+    pub(crate) async fn front_of(&self, backend: SocketAddr) -> TlsFront {
+        TlsFront::start(&self.identity, backend).await.unwrap()
     }
 
     /// Settings for upstreams that have to be [`NAME`], in order.
-    fn config(&self, addrs: &[SocketAddr]) -> Config {
+    fn config(&self, addrs: &[SocketAddr]) -> ForwardConfig {
         let upstream = |addr: &SocketAddr| UpstreamConfig::Encrypted {
             transport: EncryptedTransport::Tls,
             host: addr.ip().to_string(),
             port: addr.port(),
             server_name: Some(NAME.into()),
         };
-        Config {
+        ForwardConfig {
             upstreams: addrs.iter().map(upstream).collect(),
-            policy: Policy::Sequential,
-            tls: TlsConfig {
+            policy: SelectionPolicy::Sequential,
+            tls: UpstreamTlsConfig {
                 authority: Some(self.directory.path().join("ca.pem")),
-                ..TlsConfig::default()
+                ..UpstreamTlsConfig::default()
             },
-            ..Config::default()
+            ..ForwardConfig::default()
         }
     }
 
@@ -344,10 +364,10 @@ impl Trust {
     pub(crate) async fn setup(
         &self,
         addrs: &[SocketAddr],
-        change: impl FnOnce(&mut Config),
-    ) -> Setup {
+        change: impl FnOnce(&mut ForwardConfig),
+    ) -> ResolverFixture {
         let mut config = self.config(addrs);
         change(&mut config);
-        Setup::with(None, &[config]).await
+        ResolverFixture::with_stanzas(None, &[config]).await
     }
 }

@@ -9,29 +9,29 @@ use portolan_proto::Flags;
 use portolan_proto::Query;
 use portolan_proto::Rcode;
 use portolan_proto::Rtype;
-use portolan_testkit::upstream::Action;
 use portolan_testkit::upstream::FakeUpstream;
-use portolan_testkit::upstream::Reply;
+use portolan_testkit::upstream::ReplyBuilder;
+use portolan_testkit::upstream::UpstreamAction;
 use tokio::time::Instant;
 
-use crate::support::Setup;
+use crate::support::ResolverFixture;
 use crate::support::eventually;
-use crate::support::pass;
 use crate::support::question;
-use crate::support::question_of;
+use crate::support::question_with_type;
+use crate::support::sleep_ms;
 
 #[tokio::test]
 async fn an_answer_passes_through_with_its_flags() {
     let upstream = FakeUpstream::start(|query| {
-        Reply::to(query)
+        ReplyBuilder::to(query)
             .a([192, 0, 2, 7], 60)
             .flags(Flags::AUTHORITATIVE | Flags::AUTHENTIC_DATA)
             .send()
     })
     .await
     .unwrap();
-    let setup = Setup::new(&[&upstream], |_| {}).await;
-    let answer = setup.ask(&question("a.example")).await.unwrap();
+    let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
+    let answer = setup.query(&question("a.example")).await.unwrap();
     assert_eq!(
         answer.message.records().next().unwrap().rdata(),
         [192, 0, 2, 7]
@@ -45,14 +45,14 @@ async fn an_answer_passes_through_with_its_flags() {
 }
 
 #[tokio::test]
-async fn do_cd_rd_and_spelling_are_the_clients_and_1232_is_offered() {
+async fn do_cd_rd_and_letter_case_are_copied_and_1232_is_advertised() {
     let upstream = FakeUpstream::answering().await.unwrap();
-    let setup = Setup::new(&[&upstream], |_| {}).await;
+    let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
     let wire = b"\0\x07\x01\x10\0\x01\0\0\0\0\0\x01\x03WwW\x07eXample\0\0\x01\0\x01\
                  \0\0\x29\x10\0\0\0\x80\0\0\0";
     let query = Query::read(wire).unwrap();
     setup
-        .ask(&Question::from_query(&query, Transport::Udp))
+        .query(&Question::from_query(&query, Transport::Udp))
         .await
         .unwrap();
     let seen = &upstream.queries()[0];
@@ -63,17 +63,17 @@ async fn do_cd_rd_and_spelling_are_the_clients_and_1232_is_offered() {
     assert_eq!(seen.flags.0, expected);
     let mut question = question("b.example");
     question.recursion_desired = false;
-    setup.ask(&question).await.unwrap();
+    setup.query(&question).await.unwrap();
     assert!(!upstream.queries()[1].flags.has(Flags::RECURSION_DESIRED));
 }
 
 #[tokio::test]
 async fn source_ports_and_ids_are_fresh_for_each_query() {
     let upstream = FakeUpstream::answering().await.unwrap();
-    let setup = Setup::new(&[&upstream], |_| {}).await;
+    let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
     for index in 0..400 {
         setup
-            .ask(&question(&format!("n{index}.example")))
+            .query(&question(&format!("n{index}.example")))
             .await
             .unwrap();
     }
@@ -89,46 +89,46 @@ async fn source_ports_and_ids_are_fresh_for_each_query() {
 #[tokio::test]
 async fn twenty_wrong_answers_do_not_hide_the_right_one() {
     let upstream = FakeUpstream::start(|query| {
-        let right = Reply::to(query).a([192, 0, 2, 1], 60);
+        let right = ReplyBuilder::to(query).a([192, 0, 2, 1], 60);
         let wrong = [
             right.clone().id(query.id ^ 1).send(),
             right.clone().about(&"b.example".parse().unwrap()).send(),
-            Action::Send(right.build()[..17].to_vec()),
-            Action::Send({
+            UpstreamAction::Send(right.build()[..17].to_vec()),
+            UpstreamAction::Send({
                 // The record says that it is longer than the message.
                 let mut malformed = right.clone().without_edns().build();
                 malformed.truncate(malformed.len() - 2);
                 malformed
             }),
-            Action::Send(vec![0xff; 3]),
+            UpstreamAction::Send(vec![0xff; 3]),
         ];
-        let mut all: Vec<Action> = wrong.iter().cycle().take(20).cloned().collect();
-        all.push(Action::After(
+        let mut all: Vec<UpstreamAction> = wrong.iter().cycle().take(20).cloned().collect();
+        all.push(UpstreamAction::After(
             Duration::from_millis(20),
             Box::new(right.send()),
         ));
-        Action::Each(all)
+        UpstreamAction::Each(all)
     })
     .await
     .unwrap();
-    let setup = Setup::new(&[&upstream], |_| {}).await;
-    let begun = Instant::now();
-    let answer = setup.ask(&question("a.example")).await.unwrap();
+    let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
+    let started = Instant::now();
+    let answer = setup.query(&question("a.example")).await.unwrap();
     assert_eq!(answer.message.rcode(), Rcode::NOERROR);
     assert_eq!(answer.message.records().count(), 1);
     assert!(
-        begun.elapsed() < Duration::from_millis(350),
+        started.elapsed() < Duration::from_millis(350),
         "{:?}",
-        begun.elapsed()
+        started.elapsed()
     );
     assert_eq!(upstream.count(), 1);
 }
 
 #[tokio::test]
-async fn an_upstream_without_edns_is_asked_without() {
+async fn an_upstream_without_edns_is_queried_without_it() {
     for bare in [false, true] {
         let upstream = FakeUpstream::start(move |query| {
-            let reply = Reply::to(query).without_edns();
+            let reply = ReplyBuilder::to(query).without_edns();
             match query.edns_payload {
                 Some(_) if bare => reply.rcode(Rcode::FORMERR).without_question().send(),
                 Some(_) => reply.rcode(Rcode::FORMERR).send(),
@@ -137,11 +137,11 @@ async fn an_upstream_without_edns_is_asked_without() {
         })
         .await
         .unwrap();
-        let setup = Setup::new(&[&upstream], |_| {}).await;
+        let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
         for transport in [Transport::Udp, Transport::Tcp] {
             let mut question = question("a.example");
             question.transport = transport;
-            let answer = setup.ask(&question).await.unwrap();
+            let answer = setup.query(&question).await.unwrap();
             assert_eq!(
                 answer.message.rcode(),
                 Rcode::NOERROR,
@@ -152,12 +152,12 @@ async fn an_upstream_without_edns_is_asked_without() {
 }
 
 #[tokio::test]
-async fn truncation_is_the_clients_to_see() {
-    let upstream = FakeUpstream::start(|query| Reply::to(query).truncated().send())
+async fn a_truncated_response_is_passed_to_the_client() {
+    let upstream = FakeUpstream::start(|query| ReplyBuilder::to(query).truncated().send())
         .await
         .unwrap();
-    let setup = Setup::new(&[&upstream], |_| {}).await;
-    let answer = setup.ask(&question("a.example")).await.unwrap();
+    let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
+    let answer = setup.query(&question("a.example")).await.unwrap();
     assert!(answer.message.flags().has(Flags::TRUNCATED));
     assert_eq!(upstream.connections(), 0);
 }
@@ -174,19 +174,19 @@ async fn transports_follow_client_and_settings() {
     ];
     for (setting, transport, expected) in cases {
         let upstream = FakeUpstream::start(|query| {
-            let reply = Reply::to(query).a([192, 0, 2, 1], 60);
+            let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 60);
             if query.tcp { reply } else { reply.truncated() }.send()
         })
         .await
         .unwrap();
-        let setup = Setup::new(&[&upstream], |config| {
+        let setup = ResolverFixture::new(&[&upstream], |config| {
             config.force_tcp = setting == "force_tcp";
             config.prefer_udp = setting == "prefer_udp";
         })
         .await;
         let mut question = question("a.example");
         question.transport = transport;
-        setup.ask(&question).await.unwrap();
+        setup.query(&question).await.unwrap();
         let seen: Vec<bool> = upstream.queries().iter().map(|query| query.tcp).collect();
         assert_eq!(seen, expected, "{setting} {transport:?}");
     }
@@ -195,17 +195,17 @@ async fn transports_follow_client_and_settings() {
 #[tokio::test]
 async fn connections_are_reused_and_expire() {
     let upstream = FakeUpstream::answering().await.unwrap();
-    let setup = Setup::new(&[&upstream], |config| {
+    let setup = ResolverFixture::new(&[&upstream], |config| {
         config.force_tcp = true;
         config.expire = Duration::from_millis(200);
     })
     .await;
     for _ in 0..5 {
-        setup.ask(&question("a.example")).await.unwrap();
+        setup.query(&question("a.example")).await.unwrap();
     }
     assert_eq!(upstream.connections(), 1);
-    pass(250).await;
-    setup.ask(&question("a.example")).await.unwrap();
+    sleep_ms(250).await;
+    setup.query(&question("a.example")).await.unwrap();
     assert_eq!(upstream.connections(), 2);
     let (hits, misses) = (
         setup.counter("coredns_proxy_conn_cache_hits_total"),
@@ -217,33 +217,33 @@ async fn connections_are_reused_and_expire() {
 #[tokio::test]
 async fn max_age_ends_a_connection_in_use() {
     let upstream = FakeUpstream::answering().await.unwrap();
-    let setup = Setup::new(&[&upstream], |config| {
+    let setup = ResolverFixture::new(&[&upstream], |config| {
         config.force_tcp = true;
         config.max_age = Some(Duration::from_millis(150));
     })
     .await;
     for _ in 0..4 {
-        setup.ask(&question("a.example")).await.unwrap();
-        pass(60).await;
+        setup.query(&question("a.example")).await.unwrap();
+        sleep_ms(60).await;
     }
     assert_eq!(upstream.connections(), 2);
 }
 
 #[tokio::test]
-async fn queries_at_once_share_a_connection() {
+async fn concurrent_queries_share_connections() {
     let upstream = FakeUpstream::start(|query| {
-        let reply = Reply::to(query).a([192, 0, 2, 1], 60).send();
-        Action::After(Duration::from_millis(20), Box::new(reply))
+        let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send();
+        UpstreamAction::After(Duration::from_millis(20), Box::new(reply))
     })
     .await
     .unwrap();
-    let setup = Setup::new(&[&upstream], |config| config.force_tcp = true).await;
+    let setup = ResolverFixture::new(&[&upstream], |config| config.force_tcp = true).await;
     for _ in 0..2 {
         let questions: Vec<_> = (0..24)
             .map(|n| question(&format!("n{n}.example")))
             .collect();
-        let asked = questions.iter().map(|question| setup.ask(question));
-        let answers = futures_util::future::join_all(asked).await;
+        let queries = questions.iter().map(|question| setup.query(question));
+        let answers = futures_util::future::join_all(queries).await;
         assert!(answers.iter().all(Result::is_ok));
         // Eight on each.
         assert_eq!(upstream.connections(), 3);
@@ -252,34 +252,34 @@ async fn queries_at_once_share_a_connection() {
 }
 
 #[tokio::test]
-async fn a_slow_question_holds_up_no_other_on_its_connection() {
+async fn a_slow_query_does_not_block_others_on_its_connection() {
     // It answers the questions of a connection one after the other.
     let upstream = FakeUpstream::start(|query| {
         let is_slow = query.question.starts_with(b"\x04slow");
         let millis = if is_slow { 1_000 } else { 0 };
-        let reply = Reply::to(query).a([192, 0, 2, 1], 60).send();
-        Action::After(Duration::from_millis(millis), Box::new(reply))
+        let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send();
+        UpstreamAction::After(Duration::from_millis(millis), Box::new(reply))
     })
     .await
     .unwrap();
-    let setup = Setup::new(&[&upstream], |config| config.force_tcp = true).await;
-    setup.ask(&question("warm.example")).await.unwrap();
+    let setup = ResolverFixture::new(&[&upstream], |config| config.force_tcp = true).await;
+    setup.query(&question("warm.example")).await.unwrap();
     let slow = question("slow.example");
     let quick = async {
-        pass(20).await;
+        sleep_ms(20).await;
         for round in 0..3 {
-            let begun = Instant::now();
+            let started = Instant::now();
             let questions: Vec<_> = (0..4)
                 .map(|n| question(&format!("n{n}-{round}.example")))
                 .collect();
-            let asked = questions.iter().map(|question| setup.ask(question));
-            let answers = futures_util::future::join_all(asked).await;
+            let queries = questions.iter().map(|question| setup.query(question));
+            let answers = futures_util::future::join_all(queries).await;
             assert!(answers.iter().all(Result::is_ok));
-            let took = begun.elapsed();
+            let took = started.elapsed();
             assert!(took < Duration::from_millis(300), "{took:?}");
         }
     };
-    let (slow, ()) = tokio::join!(setup.ask(&slow), quick);
+    let (slow, ()) = tokio::join!(setup.query(&slow), quick);
     slow.unwrap();
     // Far fewer than one for each of the fourteen questions.
     let connections = upstream.connections();
@@ -287,40 +287,40 @@ async fn a_slow_question_holds_up_no_other_on_its_connection() {
 }
 
 #[tokio::test]
-async fn an_upstream_that_takes_one_query_a_connection_answers_all_the_same() {
+async fn an_upstream_that_serves_one_query_per_connection_still_answers_all() {
     let upstream = FakeUpstream::start(|query| {
-        Action::Each(vec![
-            Reply::to(query).a([192, 0, 2, 1], 60).send(),
-            Action::Close,
+        UpstreamAction::Each(vec![
+            ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send(),
+            UpstreamAction::Close,
         ])
     })
     .await
     .unwrap();
-    let setup = Setup::new(&[&upstream], |config| config.force_tcp = true).await;
+    let setup = ResolverFixture::new(&[&upstream], |config| config.force_tcp = true).await;
     for round in 0..3 {
         let questions: Vec<_> = (0..6).map(|n| question(&format!("n{n}.example"))).collect();
-        let asked = questions.iter().map(|question| setup.ask(question));
-        let answers = futures_util::future::join_all(asked).await;
+        let queries = questions.iter().map(|question| setup.query(question));
+        let answers = futures_util::future::join_all(queries).await;
         assert!(answers.iter().all(Result::is_ok), "{round}: {answers:?}");
     }
 }
 
 #[tokio::test]
-async fn a_connection_closed_meanwhile_costs_no_query() {
+async fn a_query_on_a_closed_connection_is_retried() {
     // Every connection takes one query more than it answers.
     let upstream = FakeUpstream::start(|query| {
-        let reply = Reply::to(query).a([192, 0, 2, 1], 60).send();
+        let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send();
         if query.index == 1 {
-            Action::Close
+            UpstreamAction::Close
         } else {
             reply
         }
     })
     .await
     .unwrap();
-    let setup = Setup::new(&[&upstream], |config| config.force_tcp = true).await;
-    setup.ask(&question("a.example")).await.unwrap();
-    setup.ask(&question("b.example")).await.unwrap();
+    let setup = ResolverFixture::new(&[&upstream], |config| config.force_tcp = true).await;
+    setup.query(&question("a.example")).await.unwrap();
+    setup.query(&question("b.example")).await.unwrap();
     assert_eq!(upstream.connections(), 2);
     assert_eq!(upstream.count_without_probes(), 3);
 }
@@ -328,7 +328,7 @@ async fn a_connection_closed_meanwhile_costs_no_query() {
 #[tokio::test]
 async fn a_wrong_answer_on_a_connection_is_a_failure() {
     let upstream = FakeUpstream::start(|query| {
-        let reply = Reply::to(query).a([192, 0, 2, 1], 60);
+        let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 60);
         if query.is_probe() {
             reply.send()
         } else {
@@ -337,8 +337,8 @@ async fn a_wrong_answer_on_a_connection_is_a_failure() {
     })
     .await
     .unwrap();
-    let setup = Setup::new(&[&upstream], |config| config.force_tcp = true).await;
-    let failure = setup.ask(&question("a.example")).await.unwrap_err();
+    let setup = ResolverFixture::new(&[&upstream], |config| config.force_tcp = true).await;
+    let failure = setup.query(&question("a.example")).await.unwrap_err();
     assert_eq!(failure.rcode, Rcode::SERVFAIL);
     assert!(failure.message.contains("does not match"), "{failure}");
 }
@@ -346,39 +346,39 @@ async fn a_wrong_answer_on_a_connection_is_a_failure() {
 #[tokio::test]
 async fn an_upstream_that_refuses_tcp_is_not_flooded() {
     let upstream =
-        FakeUpstream::start_udp_only(|query| Reply::to(query).a([192, 0, 2, 1], 60).send())
+        FakeUpstream::start_udp_only(|query| ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send())
             .await
             .unwrap();
-    let setup = Setup::new(&[&upstream], |_| {}).await;
-    let begun = Instant::now();
-    let mut asked = 0;
-    while begun.elapsed() < Duration::from_millis(1200) {
+    let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
+    let started = Instant::now();
+    let mut sent = 0;
+    while started.elapsed() < Duration::from_millis(1200) {
         let mut question = question("a.example");
         question.transport = Transport::Tcp;
-        let failure = setup.ask(&question).await.unwrap_err();
+        let failure = setup.query(&question).await.unwrap_err();
         assert!(failure.message.ends_with("connection refused"), "{failure}");
-        asked += 1;
-        pass(5).await;
+        sent += 1;
+        sleep_ms(5).await;
     }
-    assert!(asked > 50, "{asked}");
+    assert!(sent > 50, "{sent}");
     let probes = upstream.queries().iter().filter(|q| q.is_probe()).count();
     assert!(
         (1..=3).contains(&probes),
-        "{probes} probes for {asked} failures"
+        "{probes} probes for {sent} failures"
     );
 }
 
 #[tokio::test]
 async fn queries_leave_from_the_source_address() {
     let upstream = FakeUpstream::answering().await.unwrap();
-    let setup = Setup::new(&[&upstream], |config| {
+    let setup = ResolverFixture::new(&[&upstream], |config| {
         config.source_address = Some("127.0.0.9".parse().unwrap());
     })
     .await;
     for transport in [Transport::Udp, Transport::Tcp] {
         let mut question = question("a.example");
         question.transport = transport;
-        setup.ask(&question).await.unwrap();
+        setup.query(&question).await.unwrap();
     }
     for query in upstream.queries() {
         assert_eq!(query.source.ip().to_string(), "127.0.0.9");
@@ -386,18 +386,18 @@ async fn queries_leave_from_the_source_address() {
 }
 
 #[tokio::test]
-async fn codes_of_this_hop_do_not_reach_the_client() {
+async fn hop_by_hop_rcodes_do_not_reach_the_client() {
     let upstream = FakeUpstream::start(|query| {
         // BADCOOKIE: the upper bits stand in the OPT.
-        let mut message = Reply::to(query).rcode(Rcode(7)).build();
+        let mut message = ReplyBuilder::to(query).rcode(Rcode(7)).build();
         let ttl = message.len() - 6;
         message[ttl] = 1;
-        Action::Send(message)
+        UpstreamAction::Send(message)
     })
     .await
     .unwrap();
-    let setup = Setup::new(&[&upstream], |_| {}).await;
-    let failure = setup.ask(&question("a.example")).await.unwrap_err();
+    let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
+    let failure = setup.query(&question("a.example")).await.unwrap_err();
     assert!(
         failure.message.ends_with("upstream answered BADCOOKIE"),
         "{failure}"
@@ -407,8 +407,8 @@ async fn codes_of_this_hop_do_not_reach_the_client() {
 #[tokio::test]
 async fn answers_are_counted_under_both_names() {
     let upstream = FakeUpstream::answering().await.unwrap();
-    let setup = Setup::new(&[&upstream], |_| {}).await;
-    setup.ask(&question("a.example")).await.unwrap();
+    let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
+    setup.query(&question("a.example")).await.unwrap();
     assert_eq!(setup.counter("coredns_forward_requests_total"), 1.0);
     assert_eq!(setup.counter("coredns_forward_responses_total"), 1.0);
     for name in [
@@ -436,15 +436,15 @@ async fn answers_are_counted_under_both_names() {
 #[tokio::test]
 async fn unknown_types_pass_through() {
     let upstream = FakeUpstream::start(|query| {
-        Reply::to(query)
+        ReplyBuilder::to(query)
             .answer(query.qtype, 60, &[0xde, 0xad, 0xbe, 0xef])
             .send()
     })
     .await
     .unwrap();
-    let setup = Setup::new(&[&upstream], |_| {}).await;
-    let question = question_of("weird.example", Rtype(65280));
-    let answer = setup.ask(&question).await.unwrap();
+    let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
+    let question = question_with_type("weird.example", Rtype(65280));
+    let answer = setup.query(&question).await.unwrap();
     let record = answer.message.records().next().unwrap();
     assert_eq!(record.rtype, Rtype(65280));
     assert_eq!(record.rdata(), [0xde, 0xad, 0xbe, 0xef]);
@@ -454,7 +454,7 @@ async fn unknown_types_pass_through() {
 #[tokio::test]
 async fn an_upstream_without_edns_is_remembered() {
     let upstream = FakeUpstream::start(|query| {
-        let reply = Reply::to(query).without_edns();
+        let reply = ReplyBuilder::to(query).without_edns();
         if query.edns_payload.is_some() {
             reply.rcode(Rcode::FORMERR).send()
         } else {
@@ -463,11 +463,11 @@ async fn an_upstream_without_edns_is_remembered() {
     })
     .await
     .unwrap();
-    let setup = Setup::new(&[&upstream], |_| {}).await;
+    let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
     for transport in [Transport::Udp, Transport::Udp, Transport::Tcp] {
         let mut question = question("a.example");
         question.transport = transport;
-        let answer = setup.ask(&question).await.unwrap();
+        let answer = setup.query(&question).await.unwrap();
         assert_eq!(answer.message.rcode(), Rcode::NOERROR);
     }
     // Once with EDNS, and three times without.
@@ -475,12 +475,12 @@ async fn an_upstream_without_edns_is_remembered() {
 }
 
 #[tokio::test]
-async fn names_go_out_in_random_case_and_have_to_come_back_so() {
+async fn names_are_sent_in_random_case_and_must_be_echoed() {
     let name = "a-long-name-with-many-letters.example";
     let upstream = FakeUpstream::answering().await.unwrap();
-    let setup = Setup::new(&[&upstream], |config| config.case_randomization = true).await;
+    let setup = ResolverFixture::new(&[&upstream], |config| config.case_randomization = true).await;
     for _ in 0..5 {
-        setup.ask(&question(name)).await.unwrap();
+        setup.query(&question(name)).await.unwrap();
     }
     let mut spellings: Vec<_> = upstream
         .queries()
@@ -496,13 +496,13 @@ async fn names_go_out_in_random_case_and_have_to_come_back_so() {
     let lowering = FakeUpstream::start(|query| {
         let mut query = query.clone();
         query.question.make_ascii_lowercase();
-        Reply::to(&query).a([192, 0, 2, 1], 60).send()
+        ReplyBuilder::to(&query).a([192, 0, 2, 1], 60).send()
     })
     .await
     .unwrap();
-    let setup = Setup::new(&[&lowering], |config| config.case_randomization = true).await;
+    let setup = ResolverFixture::new(&[&lowering], |config| config.case_randomization = true).await;
     for _ in 0..3 {
-        setup.ask(&question(name)).await.unwrap();
+        setup.query(&question(name)).await.unwrap();
     }
     let tcp: Vec<bool> = lowering.queries().iter().map(|query| query.tcp).collect();
     assert_eq!(tcp, [false, true, false, false]);

@@ -5,11 +5,11 @@ use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use portolan_forward::BuildError;
-use portolan_forward::Config;
-use portolan_forward::Forward;
+use portolan_forward::ForwardConfig;
+use portolan_forward::ForwardStanza;
 use portolan_forward::MAX_UPSTREAMS;
-use portolan_forward::Policy;
+use portolan_forward::SelectionPolicy;
+use portolan_forward::StanzaBuildError;
 use portolan_forward::TOTAL_BUDGET;
 use portolan_forward::Transport;
 use portolan_forward::UpstreamConfig;
@@ -18,38 +18,41 @@ use portolan_proto::Flags;
 use portolan_proto::Qname;
 use portolan_proto::Rcode;
 use portolan_proto::Rtype;
-use portolan_testkit::upstream::Action;
 use portolan_testkit::upstream::FakeUpstream;
-use portolan_testkit::upstream::Reply;
+use portolan_testkit::upstream::ReplyBuilder;
+use portolan_testkit::upstream::UpstreamAction;
 use tokio::time::Instant;
 
 use crate::support::CLIENT;
-use crate::support::Setup;
+use crate::support::ResolverFixture;
 use crate::support::config;
 use crate::support::context;
 use crate::support::eventually;
-use crate::support::pass;
 use crate::support::question;
-use crate::support::question_of;
+use crate::support::question_with_type;
+use crate::support::sleep_ms;
 
 #[tokio::test]
-async fn a_black_hole_costs_its_patience_and_is_left_alone() {
+async fn a_black_hole_costs_one_hedge_delay_and_is_then_avoided() {
     let dead = FakeUpstream::black_hole().await.unwrap();
     let good = FakeUpstream::answering().await.unwrap();
-    let setup = Setup::new(&[&dead, &good], |config| config.policy = Policy::RoundRobin).await;
-    let begun = Instant::now();
-    let answer = setup.ask(&question("a.example")).await.unwrap();
+    let setup = ResolverFixture::new(&[&dead, &good], |config| {
+        config.policy = SelectionPolicy::RoundRobin
+    })
+    .await;
+    let started = Instant::now();
+    let answer = setup.query(&question("a.example")).await.unwrap();
     assert_eq!(answer.upstream.as_deref(), Some(&*good.addr().to_string()));
     assert!(
-        begun.elapsed() < Duration::from_secs(1),
+        started.elapsed() < Duration::from_secs(1),
         "{:?}",
-        begun.elapsed()
+        started.elapsed()
     );
     // The next ones know: half of them would begin there. A few may be asked
     // there too, where the good one has to wait for the processor.
     for index in 0..50 {
         let answer = setup
-            .ask(&question(&format!("n{index}.example")))
+            .query(&question(&format!("n{index}.example")))
             .await
             .unwrap();
         assert_eq!(answer.upstream.as_deref(), Some(&*good.addr().to_string()));
@@ -59,12 +62,12 @@ async fn a_black_hole_costs_its_patience_and_is_left_alone() {
 }
 
 #[tokio::test]
-async fn a_refused_port_costs_nothing() {
+async fn a_refused_port_causes_no_delay() {
     let dead = FakeUpstream::answering().await.unwrap();
     let addr = dead.addr();
     dead.stop().await;
     let good = FakeUpstream::answering().await.unwrap();
-    let setup = Setup::with(
+    let setup = ResolverFixture::with_stanzas(
         None,
         &[config(&[&good], |config| {
             config.upstreams.insert(0, UpstreamConfig::Addr(addr));
@@ -72,14 +75,14 @@ async fn a_refused_port_costs_nothing() {
     )
     .await;
     for transport in [Transport::Udp, Transport::Tcp] {
-        let begun = Instant::now();
+        let started = Instant::now();
         let mut question = question("a.example");
         question.transport = transport;
-        setup.ask(&question).await.unwrap();
+        setup.query(&question).await.unwrap();
         assert!(
-            begun.elapsed() < Duration::from_millis(200),
+            started.elapsed() < Duration::from_millis(200),
             "{:?}",
-            begun.elapsed()
+            started.elapsed()
         );
     }
 }
@@ -88,10 +91,10 @@ async fn a_refused_port_costs_nothing() {
 async fn two_black_holes_end_in_servfail_within_the_budget() {
     let a = FakeUpstream::black_hole().await.unwrap();
     let b = FakeUpstream::black_hole().await.unwrap();
-    let setup = Setup::new(&[&a, &b], |_| {}).await;
-    let begun = Instant::now();
-    let failure = setup.ask(&question("a.example")).await.unwrap_err();
-    let elapsed = begun.elapsed();
+    let setup = ResolverFixture::new(&[&a, &b], |_| {}).await;
+    let started = Instant::now();
+    let failure = setup.query(&question("a.example")).await.unwrap_err();
+    let elapsed = started.elapsed();
     assert!(elapsed < Duration::from_millis(3300), "{elapsed:?}");
     assert_eq!(failure.rcode, Rcode::SERVFAIL);
     assert_eq!(failure.ede, Some(Ede::NO_REACHABLE_AUTHORITY));
@@ -105,33 +108,33 @@ async fn two_black_holes_end_in_servfail_within_the_budget() {
 }
 
 #[tokio::test]
-async fn a_slow_answer_is_heard_though_another_upstream_was_asked_meanwhile() {
+async fn a_slow_answer_is_accepted_after_hedging_to_another_upstream() {
     let slow = FakeUpstream::start(|query| {
-        let reply = Reply::to(query).a([192, 0, 2, 1], 60).send();
-        Action::After(Duration::from_millis(700), Box::new(reply))
+        let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send();
+        UpstreamAction::After(Duration::from_millis(700), Box::new(reply))
     })
     .await
     .unwrap();
     let dead = FakeUpstream::black_hole().await.unwrap();
-    let setup = Setup::new(&[&slow, &dead], |_| {}).await;
-    let begun = Instant::now();
-    let answer = setup.ask(&question("a.example")).await.unwrap();
+    let setup = ResolverFixture::new(&[&slow, &dead], |_| {}).await;
+    let started = Instant::now();
+    let answer = setup.query(&question("a.example")).await.unwrap();
     assert_eq!(answer.upstream.as_deref(), Some(&*slow.addr().to_string()));
     assert!(
-        begun.elapsed() < Duration::from_millis(1500),
+        started.elapsed() < Duration::from_millis(1500),
         "{:?}",
-        begun.elapsed()
+        started.elapsed()
     );
     assert_eq!(dead.count_without_probes(), 1);
 }
 
 #[tokio::test]
-async fn a_fixed_order_outlives_one_slow_answer() {
+async fn sequential_order_survives_one_slow_answer() {
     let first = FakeUpstream::start(|query| {
-        let reply = Reply::to(query).a([192, 0, 2, 1], 60).send();
+        let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send();
         // The first answer is slow, and so is that to the probe.
         let slow = query.index == 0 || query.is_probe();
-        Action::After(
+        UpstreamAction::After(
             Duration::from_millis(u64::from(slow) * 700),
             Box::new(reply),
         )
@@ -139,9 +142,9 @@ async fn a_fixed_order_outlives_one_slow_answer() {
     .await
     .unwrap();
     let second = FakeUpstream::answering().await.unwrap();
-    let setup = Setup::new(&[&first, &second], |_| {}).await;
-    setup.ask(&question("slow.example")).await.unwrap();
-    let answer = setup.ask(&question("a.example")).await.unwrap();
+    let setup = ResolverFixture::new(&[&first, &second], |_| {}).await;
+    setup.query(&question("slow.example")).await.unwrap();
+    let answer = setup.query(&question("a.example")).await.unwrap();
     assert_eq!(answer.upstream.as_deref(), Some(&*first.addr().to_string()));
 }
 
@@ -149,45 +152,45 @@ async fn a_fixed_order_outlives_one_slow_answer() {
 async fn one_lost_datagram_does_not_fail_a_single_upstream() {
     let upstream = FakeUpstream::start(|query| {
         if query.index == 0 {
-            Action::Drop
+            UpstreamAction::Drop
         } else {
-            Reply::to(query).a([192, 0, 2, 1], 60).send()
+            ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send()
         }
     })
     .await
     .unwrap();
-    let setup = Setup::new(&[&upstream], |_| {}).await;
-    let begun = Instant::now();
-    setup.ask(&question("a.example")).await.unwrap();
-    assert!(begun.elapsed() < Duration::from_millis(1500));
+    let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
+    let started = Instant::now();
+    setup.query(&question("a.example")).await.unwrap();
+    assert!(started.elapsed() < Duration::from_millis(1500));
 }
 
 #[tokio::test]
 async fn an_upstream_that_drops_every_second_query_never_means_servfail() {
     let flaky = FakeUpstream::start(|query| {
         if query.index % 2 == 0 {
-            Action::Drop
+            UpstreamAction::Drop
         } else {
-            Reply::to(query).a([192, 0, 2, 1], 60).send()
+            ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send()
         }
     })
     .await
     .unwrap();
     let good = FakeUpstream::answering().await.unwrap();
     let third = FakeUpstream::answering().await.unwrap();
-    let setup = Setup::new(&[&flaky, &good, &third], |config| {
-        config.policy = Policy::Random;
+    let setup = ResolverFixture::new(&[&flaky, &good, &third], |config| {
+        config.policy = SelectionPolicy::Random;
         config.max_fails = 1;
     })
     .await;
     for index in 0..40 {
-        let answer = setup.ask(&question(&format!("n{index}.example"))).await;
+        let answer = setup.query(&question(&format!("n{index}.example"))).await;
         assert_eq!(answer.unwrap().message.rcode(), Rcode::NOERROR);
     }
 }
 
 #[tokio::test]
-async fn bad_codes_do_not_surface_while_one_upstream_is_good() {
+async fn error_rcodes_are_hidden_while_one_upstream_is_healthy() {
     for rcode in [
         Rcode::SERVFAIL,
         Rcode::REFUSED,
@@ -196,14 +199,17 @@ async fn bad_codes_do_not_surface_while_one_upstream_is_good() {
         Rcode::NOTAUTH,
         Rcode(11),
     ] {
-        let bad = FakeUpstream::start(move |query| Reply::to(query).rcode(rcode).send())
+        let bad = FakeUpstream::start(move |query| ReplyBuilder::to(query).rcode(rcode).send())
             .await
             .unwrap();
         let good = FakeUpstream::answering().await.unwrap();
-        let setup = Setup::new(&[&bad, &good], |config| config.policy = Policy::Random).await;
+        let setup = ResolverFixture::new(&[&bad, &good], |config| {
+            config.policy = SelectionPolicy::Random
+        })
+        .await;
         for index in 0..60 {
             let answer = setup
-                .ask(&question(&format!("n{index}.example")))
+                .query(&question(&format!("n{index}.example")))
                 .await
                 .unwrap();
             assert_eq!(answer.message.rcode(), Rcode::NOERROR);
@@ -213,32 +219,37 @@ async fn bad_codes_do_not_surface_while_one_upstream_is_good() {
 }
 
 #[tokio::test]
-async fn the_last_bad_answer_is_given_when_all_were_asked() {
-    let refuses = FakeUpstream::start(|query| Reply::to(query).rcode(Rcode::REFUSED).send())
+async fn the_last_error_response_is_returned_when_all_upstreams_fail() {
+    let refuses = FakeUpstream::start(|query| ReplyBuilder::to(query).rcode(Rcode::REFUSED).send())
         .await
         .unwrap();
-    let fails = FakeUpstream::start(|query| Reply::to(query).rcode(Rcode::SERVFAIL).send())
+    let fails = FakeUpstream::start(|query| ReplyBuilder::to(query).rcode(Rcode::SERVFAIL).send())
         .await
         .unwrap();
-    let setup = Setup::new(&[&refuses, &fails], |_| {}).await;
-    let answer = setup.ask(&question("a.example")).await.unwrap();
+    let setup = ResolverFixture::new(&[&refuses, &fails], |_| {}).await;
+    let answer = setup.query(&question("a.example")).await.unwrap();
     assert_eq!(answer.message.rcode(), Rcode::SERVFAIL);
     assert_eq!((refuses.count(), fails.count()), (1, 1));
 }
 
 #[tokio::test]
-async fn failover_codes_are_those_of_the_settings() {
-    let denies =
-        FakeUpstream::start(|query| Reply::to(query).rcode(Rcode::NXDOMAIN).soa(60, 60).send())
-            .await
-            .unwrap();
+async fn failover_rcodes_are_configurable() {
+    let denies = FakeUpstream::start(|query| {
+        ReplyBuilder::to(query)
+            .rcode(Rcode::NXDOMAIN)
+            .soa(60, 60)
+            .send()
+    })
+    .await
+    .unwrap();
     let good = FakeUpstream::answering().await.unwrap();
     for (failover, expected) in [
         (vec![Rcode::NXDOMAIN], Rcode::NOERROR),
         (vec![], Rcode::NXDOMAIN),
     ] {
-        let setup = Setup::new(&[&denies, &good], |config| config.failover = failover).await;
-        let answer = setup.ask(&question("a.example")).await.unwrap();
+        let setup =
+            ResolverFixture::new(&[&denies, &good], |config| config.failover = failover).await;
+        let answer = setup.query(&question("a.example")).await.unwrap();
         assert_eq!(answer.message.rcode(), expected);
     }
 }
@@ -254,7 +265,7 @@ async fn attempts_end_at_max_connect_attempts() {
         upstream.stop().await;
     }
     for (setting, expected) in [(None, 6.0), (Some(1), 1.0), (Some(4), 4.0), (Some(0), 12.0)] {
-        let setup = Setup::new(&[], |config| {
+        let setup = ResolverFixture::new(&[], |config| {
             config.upstreams = addrs.iter().copied().map(UpstreamConfig::Addr).collect();
             config.max_connect_attempts = setting;
         })
@@ -266,19 +277,19 @@ async fn attempts_end_at_max_connect_attempts() {
 }
 
 #[tokio::test]
-async fn one_failure_is_one_probe() {
+async fn one_failure_triggers_one_probe() {
     let upstream = FakeUpstream::start(|query| {
         if query.index == 0 {
-            Action::Drop
+            UpstreamAction::Drop
         } else {
-            Reply::to(query).send()
+            ReplyBuilder::to(query).send()
         }
     })
     .await
     .unwrap();
-    let setup = Setup::new(&[&upstream], |_| {}).await;
-    setup.ask(&question("a.example")).await.unwrap();
-    pass(700).await;
+    let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
+    setup.query(&question("a.example")).await.unwrap();
+    sleep_ms(700).await;
     let probes: Vec<_> = upstream
         .queries()
         .into_iter()
@@ -290,104 +301,104 @@ async fn one_failure_is_one_probe() {
 }
 
 #[tokio::test]
-async fn no_failure_is_no_probe() {
+async fn no_probe_is_sent_without_a_failure() {
     let upstream = FakeUpstream::answering().await.unwrap();
-    let setup = Setup::new(&[&upstream], |_| {}).await;
-    setup.ask(&question("a.example")).await.unwrap();
-    pass(600).await;
+    let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
+    setup.query(&question("a.example")).await.unwrap();
+    sleep_ms(600).await;
     assert_eq!(upstream.count(), 1);
 }
 
 #[tokio::test]
-async fn max_fails_0_is_no_probe_at_all() {
+async fn max_fails_0_disables_probes() {
     let upstream = FakeUpstream::start(|query| {
         if query.index < 2 {
-            Action::Drop
+            UpstreamAction::Drop
         } else {
-            Reply::to(query).send()
+            ReplyBuilder::to(query).send()
         }
     })
     .await
     .unwrap();
-    let setup = Setup::new(&[&upstream], |config| config.max_fails = 0).await;
-    setup.ask(&question("a.example")).await.ok();
-    pass(700).await;
+    let setup = ResolverFixture::new(&[&upstream], |config| config.max_fails = 0).await;
+    setup.query(&question("a.example")).await.ok();
+    sleep_ms(700).await;
     assert!(upstream.queries().iter().all(|query| !query.is_probe()));
 }
 
 #[tokio::test]
-async fn probes_are_as_the_settings_say() {
+async fn probes_follow_the_health_check_settings() {
     let upstream = FakeUpstream::start(|query| match query.qtype {
-        Rtype::NS => Reply::to(query).rcode(Rcode::REFUSED).send(),
-        _ => Action::Drop,
+        Rtype::NS => ReplyBuilder::to(query).rcode(Rcode::REFUSED).send(),
+        _ => UpstreamAction::Drop,
     })
     .await
     .unwrap();
-    let setup = Setup::new(&[&upstream], |config| {
+    let setup = ResolverFixture::new(&[&upstream], |config| {
         config.health_check.no_rec = true;
         config.health_check.domain = "probe.example".parse().unwrap();
         config.read_timeout = Duration::from_millis(300);
         config.max_connect_attempts = Some(1);
     })
     .await;
-    setup.ask(&question("a.example")).await.unwrap_err();
+    setup.query(&question("a.example")).await.unwrap_err();
     eventually("a probe", || upstream.count() == 2).await;
     let probe = &upstream.queries()[1];
     assert_eq!(probe.qname.to_string(), "probe.example.");
     assert!(!probe.flags.has(Flags::RECURSION_DESIRED));
-    pass(300).await;
+    sleep_ms(300).await;
     assert_eq!(upstream.count(), 2, "any response is a sign of life");
 }
 
 #[tokio::test]
 async fn a_new_failure_is_probed_at_once_though_the_interval_is_long() {
-    let mood = Arc::new(AtomicUsize::new(0));
-    let now = Arc::clone(&mood);
+    let mode = Arc::new(AtomicUsize::new(0));
+    let upstream_mode = Arc::clone(&mode);
     let upstream = FakeUpstream::start(move |query| {
         // 0: says nothing. 1: answers queries alone. 2: answers probes alone.
-        let answers = match now.load(Ordering::Relaxed) {
+        let answers = match upstream_mode.load(Ordering::Relaxed) {
             0 => false,
             1 => !query.is_probe(),
             _ => query.is_probe(),
         };
         if answers {
-            Reply::to(query).a([192, 0, 2, 1], 60).send()
+            ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send()
         } else {
-            Action::Drop
+            UpstreamAction::Drop
         }
     })
     .await
     .unwrap();
-    let setup = Setup::new(&[&upstream], |config| {
+    let setup = ResolverFixture::new(&[&upstream], |config| {
         config.health_check.interval = Duration::from_secs(60);
         config.read_timeout = Duration::from_millis(300);
     })
     .await;
     let probes = || upstream.count() - upstream.count_without_probes();
-    setup.ask(&question("a.example")).await.unwrap_err();
+    setup.query(&question("a.example")).await.unwrap_err();
     eventually("the first probe", || probes() == 1).await;
     // It fails; the next one is due in a minute.
-    pass(1100).await;
-    mood.store(1, Ordering::Relaxed);
-    setup.ask(&question("b.example")).await.unwrap();
-    mood.store(2, Ordering::Relaxed);
-    setup.ask(&question("c.example")).await.unwrap_err();
+    sleep_ms(1100).await;
+    mode.store(1, Ordering::Relaxed);
+    setup.query(&question("b.example")).await.unwrap();
+    mode.store(2, Ordering::Relaxed);
+    setup.query(&question("c.example")).await.unwrap_err();
     eventually("the second probe", || probes() >= 2).await;
 }
 
 #[tokio::test]
-async fn probes_go_over_tcp_where_queries_do() {
+async fn probes_use_tcp_when_queries_do() {
     let upstream = FakeUpstream::start(|query| {
         if query.index == 0 {
-            Action::Close
+            UpstreamAction::Close
         } else {
-            Reply::to(query).send()
+            ReplyBuilder::to(query).send()
         }
     })
     .await
     .unwrap();
-    let setup = Setup::new(&[&upstream], |config| config.force_tcp = true).await;
-    setup.ask(&question("a.example")).await.unwrap();
+    let setup = ResolverFixture::new(&[&upstream], |config| config.force_tcp = true).await;
+    setup.query(&question("a.example")).await.unwrap();
     eventually("a probe", || {
         upstream.queries().iter().any(|q| q.is_probe())
     })
@@ -400,20 +411,20 @@ async fn a_dead_upstream_is_down_after_its_probes_and_up_with_the_first_response
     let dead = FakeUpstream::answering().await.unwrap();
     let addr = dead.addr();
     dead.stop().await;
-    let setup = Setup::new(&[], |config| {
+    let setup = ResolverFixture::new(&[], |config| {
         config.upstreams = vec![UpstreamConfig::Addr(addr)];
         config.failfast_all_unhealthy_upstreams = true;
         config.max_fails = 1;
         config.health_check.interval = Duration::from_millis(100);
     })
     .await;
-    let failure = setup.ask(&question("a.example")).await.unwrap_err();
+    let failure = setup.query(&question("a.example")).await.unwrap_err();
     assert!(failure.message.ends_with("connection refused"), "{failure}");
     eventually("two failed probes", || {
         setup.counter("coredns_proxy_healthcheck_failures_total") >= 2.0
     })
     .await;
-    let failure = setup.ask(&question("a.example")).await.unwrap_err();
+    let failure = setup.query(&question("a.example")).await.unwrap_err();
     assert_eq!(failure.message, "no healthy proxies");
     assert_eq!(failure.rcode, Rcode::SERVFAIL);
     assert_eq!(
@@ -424,57 +435,59 @@ async fn a_dead_upstream_is_down_after_its_probes_and_up_with_the_first_response
     let old = setup.counter("coredns_forward_healthcheck_failures_total");
     assert!((old - failures).abs() <= 1.0);
 
-    let back = FakeUpstream::start_at(addr, |query| Reply::to(query).a([192, 0, 2, 1], 60).send())
-        .await
-        .unwrap();
+    let back = FakeUpstream::start_at(addr, |query| {
+        ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send()
+    })
+    .await
+    .unwrap();
     eventually("a probe of the one that is back", || back.count() > 0).await;
-    pass(20).await;
-    setup.ask(&question("a.example")).await.unwrap();
+    sleep_ms(20).await;
+    setup.query(&question("a.example")).await.unwrap();
 }
 
 #[tokio::test]
-async fn a_refusing_upstream_is_probed_once_an_interval_however_many_fail() {
+async fn a_refusing_upstream_is_probed_once_per_interval_regardless_of_failed_queries() {
     let dead = FakeUpstream::answering().await.unwrap();
     let addr = dead.addr();
     dead.stop().await;
-    let setup = Setup::new(&[], |config| {
+    let setup = ResolverFixture::new(&[], |config| {
         config.upstreams = vec![UpstreamConfig::Addr(addr)];
         config.force_tcp = true;
         config.health_check.interval = Duration::from_millis(200);
     })
     .await;
-    let begun = Instant::now();
+    let started = Instant::now();
     for index in 0..200 {
         setup
-            .ask(&question(&format!("n{index}.example")))
+            .query(&question(&format!("n{index}.example")))
             .await
             .unwrap_err();
-        pass(5).await;
+        sleep_ms(5).await;
     }
     let probes = setup.counter("coredns_proxy_healthcheck_failures_total");
-    let most = 1.0 + begun.elapsed().as_secs_f64() / 0.2;
+    let most = 1.0 + started.elapsed().as_secs_f64() / 0.2;
     assert!((1.0..=most).contains(&probes), "{probes} of {most}");
 }
 
 #[tokio::test]
-async fn servfail_is_no_sign_of_life_where_that_is_strict() {
-    let broken = FakeUpstream::start(|query| Reply::to(query).rcode(Rcode::SERVFAIL).send())
+async fn servfail_fails_a_strict_health_check() {
+    let broken = FakeUpstream::start(|query| ReplyBuilder::to(query).rcode(Rcode::SERVFAIL).send())
         .await
         .unwrap();
     for (strict, expected) in [(false, 0.0), (true, 1.0)] {
-        let setup = Setup::new(&[&broken], |config| {
+        let setup = ResolverFixture::new(&[&broken], |config| {
             config.health_check.strict = strict;
             config.health_check.interval = Duration::from_millis(50);
         })
         .await;
-        setup.ask(&question("a.example")).await.unwrap();
+        setup.query(&question("a.example")).await.unwrap();
         if strict {
             eventually("a failed probe", || {
                 setup.counter("coredns_proxy_healthcheck_failures_total") >= expected
             })
             .await;
         } else {
-            pass(200).await;
+            sleep_ms(200).await;
             let failed = setup.counter("coredns_proxy_healthcheck_failures_total");
             assert_eq!(failed, expected);
         }
@@ -482,49 +495,49 @@ async fn servfail_is_no_sign_of_life_where_that_is_strict() {
 }
 
 #[tokio::test]
-async fn all_down_is_tried_all_the_same_without_failfast() {
+async fn unhealthy_upstreams_are_still_tried_without_failfast() {
     let dead = FakeUpstream::answering().await.unwrap();
     let addr = dead.addr();
     dead.stop().await;
-    let setup = Setup::new(&[], |config| {
+    let setup = ResolverFixture::new(&[], |config| {
         config.upstreams = vec![UpstreamConfig::Addr(addr)];
         config.max_fails = 1;
         // Only queries can find out in the time of this test.
         config.health_check.interval = Duration::from_millis(50);
     })
     .await;
-    setup.ask(&question("a.example")).await.unwrap_err();
+    setup.query(&question("a.example")).await.unwrap_err();
     eventually("down", || {
         setup.counter("coredns_proxy_healthcheck_failures_total") >= 2.0
     })
     .await;
     let _back = FakeUpstream::start_at(addr, |query| {
         if query.is_probe() {
-            Action::Drop
+            UpstreamAction::Drop
         } else {
-            Reply::to(query).a([192, 0, 2, 1], 60).send()
+            ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send()
         }
     })
     .await
     .unwrap();
-    setup.ask(&question("a.example")).await.unwrap();
+    setup.query(&question("a.example")).await.unwrap();
 }
 
 #[tokio::test]
-async fn max_concurrent_is_refused() {
+async fn queries_above_max_concurrent_are_refused() {
     let slow = FakeUpstream::start(|query| {
-        let reply = Reply::to(query).a([192, 0, 2, 1], 60).send();
-        Action::After(Duration::from_millis(150), Box::new(reply))
+        let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send();
+        UpstreamAction::After(Duration::from_millis(150), Box::new(reply))
     })
     .await
     .unwrap();
-    let setup = Setup::new(&[&slow], |config| config.max_concurrent = 2).await;
+    let setup = ResolverFixture::new(&[&slow], |config| config.max_concurrent = 2).await;
     let (a, b, c) = (
         question("a.example"),
         question("b.example"),
         question("c.example"),
     );
-    let asked = tokio::join!(setup.ask(&a), setup.ask(&b), setup.ask(&c));
+    let asked = tokio::join!(setup.query(&a), setup.query(&b), setup.query(&c));
     let asked = [asked.0, asked.1, asked.2];
     assert_eq!(asked.iter().filter(|result| result.is_ok()).count(), 2);
     let failure = asked.into_iter().find_map(Result::err).unwrap();
@@ -534,15 +547,15 @@ async fn max_concurrent_is_refused() {
         setup.counter("coredns_forward_max_concurrent_rejects_total"),
         1.0
     );
-    setup.ask(&question("d.example")).await.unwrap();
+    setup.query(&question("d.example")).await.unwrap();
 }
 
 #[tokio::test]
-async fn the_process_has_a_bound_too() {
+async fn queries_above_the_process_wide_limit_are_refused() {
     let dead = FakeUpstream::black_hole().await.unwrap();
     let (context, _registry) = context();
     let context = context.with_max_in_flight(1);
-    let forward = Forward::build(config(&[&dead], |_| {}), &context)
+    let forward = ForwardStanza::build(config(&[&dead], |_| {}), &context)
         .await
         .unwrap();
     let resolver = portolan_forward::Resolver::new(None, vec![forward], &context);
@@ -562,7 +575,7 @@ async fn the_process_has_a_bound_too() {
 #[tokio::test]
 async fn names_are_claimed_by_from_and_except() {
     let upstream = FakeUpstream::answering().await.unwrap();
-    let setup = Setup::new(&[&upstream], |config| {
+    let setup = ResolverFixture::new(&[&upstream], |config| {
         config.from = vec!["example".parse().unwrap(), "org".parse().unwrap()];
         config.except = vec!["b.example".parse().unwrap(), "org".parse().unwrap()];
     })
@@ -579,14 +592,14 @@ async fn names_are_claimed_by_from_and_except() {
         let qname = Qname::from(&name.parse().unwrap());
         assert_eq!(setup.resolver.claims(&qname), expected, "{name}");
     }
-    let failure = setup.ask(&question("a.com")).await.unwrap_err();
+    let failure = setup.query(&question("a.com")).await.unwrap_err();
     assert_eq!(failure.message, "no next plugin found");
 }
 
 #[tokio::test]
-async fn clients_are_those_of_private_networks_unless_told_otherwise() {
+async fn only_private_clients_are_allowed_by_default() {
     let upstream = FakeUpstream::answering().await.unwrap();
-    let setup = Setup::new(&[&upstream], |_| {}).await;
+    let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
     let qname = Qname::from(&"a.example".parse().unwrap());
     for (client, expected) in [
         ("127.0.0.1", true),
@@ -608,7 +621,7 @@ async fn clients_are_those_of_private_networks_unless_told_otherwise() {
         let allowed = setup.resolver.allows(&qname, client.parse().unwrap());
         assert_eq!(allowed, expected, "{client}");
     }
-    let setup = Setup::new(&[&upstream], |config| {
+    let setup = ResolverFixture::new(&[&upstream], |config| {
         config.allow_from = ["192.0.2.0/24".parse().unwrap()].into_iter().collect();
     })
     .await;
@@ -617,20 +630,25 @@ async fn clients_are_those_of_private_networks_unless_told_otherwise() {
 }
 
 #[tokio::test]
-async fn stanzas_share_the_time_that_a_client_waits() {
+async fn stanzas_share_one_total_time_budget() {
     let slow = Duration::from_millis(1500);
     let first = FakeUpstream::start(move |query| {
-        let denied = Reply::to(query).rcode(Rcode::NXDOMAIN).soa(60, 60).send();
-        Action::After(slow, Box::new(denied))
+        let denied = ReplyBuilder::to(query)
+            .rcode(Rcode::NXDOMAIN)
+            .soa(60, 60)
+            .send();
+        UpstreamAction::After(slow, Box::new(denied))
     })
     .await
     .unwrap();
-    let silent = FakeUpstream::start(|_| Action::Drop).await.unwrap();
-    let next = |config: &mut Config| config.next = vec![Rcode::NXDOMAIN];
-    let setup = Setup::with(None, &[config(&[&first], next), config(&[&silent], |_| {})]).await;
-    let begun = Instant::now();
-    let failure = setup.ask(&question("a.example")).await.unwrap_err();
-    let elapsed = begun.elapsed();
+    let silent = FakeUpstream::start(|_| UpstreamAction::Drop).await.unwrap();
+    let next = |config: &mut ForwardConfig| config.next = vec![Rcode::NXDOMAIN];
+    let setup =
+        ResolverFixture::with_stanzas(None, &[config(&[&first], next), config(&[&silent], |_| {})])
+            .await;
+    let started = Instant::now();
+    let failure = setup.query(&question("a.example")).await.unwrap_err();
+    let elapsed = started.elapsed();
     assert_eq!(failure.rcode, Rcode::SERVFAIL);
     assert!(silent.count() > 0);
     let longest = TOTAL_BUDGET + slow / 2;
@@ -638,41 +656,46 @@ async fn stanzas_share_the_time_that_a_client_waits() {
 }
 
 #[tokio::test]
-async fn next_leaves_an_answer_to_the_following_stanza() {
+async fn next_passes_the_query_to_the_following_stanza() {
     let first = FakeUpstream::start(|query| {
         if query.qname.to_string().starts_with("nodata") {
-            Reply::to(query).soa(60, 60).send()
+            ReplyBuilder::to(query).soa(60, 60).send()
         } else {
-            Reply::to(query).rcode(Rcode::NXDOMAIN).soa(60, 60).send()
+            ReplyBuilder::to(query)
+                .rcode(Rcode::NXDOMAIN)
+                .soa(60, 60)
+                .send()
         }
     })
     .await
     .unwrap();
     let second = FakeUpstream::answering().await.unwrap();
-    let next = |config: &mut Config| {
+    let next = |config: &mut ForwardConfig| {
         config.next = vec![Rcode::NXDOMAIN];
         config.next_on_nodata = true;
     };
-    let setup = Setup::with(None, &[config(&[&first], next), config(&[&second], |_| {})]).await;
+    let setup =
+        ResolverFixture::with_stanzas(None, &[config(&[&first], next), config(&[&second], |_| {})])
+            .await;
     for name in ["a.example", "nodata.example"] {
-        let answer = setup.ask(&question(name)).await.unwrap();
+        let answer = setup.query(&question(name)).await.unwrap();
         assert_eq!(
             answer.upstream.as_deref(),
             Some(&*second.addr().to_string())
         );
     }
     // Nobody follows: the answer stands.
-    let setup = Setup::with(None, &[config(&[&first], next)]).await;
-    let answer = setup.ask(&question("a.example")).await.unwrap();
+    let setup = ResolverFixture::with_stanzas(None, &[config(&[&first], next)]).await;
+    let answer = setup.query(&question("a.example")).await.unwrap();
     assert_eq!(answer.message.rcode(), Rcode::NXDOMAIN);
     // Without the setting, nobody else is asked.
     let before = second.count();
-    let setup = Setup::with(
+    let setup = ResolverFixture::with_stanzas(
         None,
         &[config(&[&first], |_| {}), config(&[&second], |_| {})],
     )
     .await;
-    setup.ask(&question("nodata.example")).await.unwrap();
+    setup.query(&question("nodata.example")).await.unwrap();
     assert_eq!(second.count(), before);
 }
 
@@ -680,7 +703,7 @@ async fn next_leaves_an_answer_to_the_following_stanza() {
 async fn stanzas_are_tried_in_order() {
     let first = FakeUpstream::answering().await.unwrap();
     let second = FakeUpstream::answering().await.unwrap();
-    let setup = Setup::with(
+    let setup = ResolverFixture::with_stanzas(
         None,
         &[
             config(&[&first], |config| {
@@ -690,8 +713,8 @@ async fn stanzas_are_tried_in_order() {
         ],
     )
     .await;
-    setup.ask(&question("a.example")).await.unwrap();
-    setup.ask(&question("a.org")).await.unwrap();
+    setup.query(&question("a.example")).await.unwrap();
+    setup.query(&question("a.org")).await.unwrap();
     assert_eq!((first.count(), second.count()), (1, 1));
 }
 
@@ -699,14 +722,14 @@ async fn stanzas_are_tried_in_order() {
 async fn host_names_are_resolved_through_the_resolver() {
     let resolver = FakeUpstream::start(|query| match query.qtype {
         // As old routers do it.
-        _ if query.edns_payload.is_some() => Action::Drop,
-        Rtype::A => Reply::to(query).a([127, 0, 0, 1], 60).send(),
-        _ => Reply::to(query).soa(60, 60).send(),
+        _ if query.edns_payload.is_some() => UpstreamAction::Drop,
+        Rtype::A => ReplyBuilder::to(query).a([127, 0, 0, 1], 60).send(),
+        _ => ReplyBuilder::to(query).soa(60, 60).send(),
     })
     .await
     .unwrap();
     let upstream = FakeUpstream::answering().await.unwrap();
-    let setup = Setup::new(&[], |config| {
+    let setup = ResolverFixture::new(&[], |config| {
         config.upstreams = vec![UpstreamConfig::Hostname {
             host: "dns.example".into(),
             port: upstream.addr().port(),
@@ -714,8 +737,8 @@ async fn host_names_are_resolved_through_the_resolver() {
         config.resolver = vec![resolver.addr()];
     })
     .await;
-    setup.ask(&question("a.example")).await.unwrap();
-    setup.ask(&question("b.example")).await.unwrap();
+    setup.query(&question("a.example")).await.unwrap();
+    setup.query(&question("b.example")).await.unwrap();
     assert_eq!(resolver.count(), 2, "one A and one AAAA");
     assert_eq!(upstream.count(), 2);
 }
@@ -723,28 +746,28 @@ async fn host_names_are_resolved_through_the_resolver() {
 #[tokio::test]
 async fn zone_transfers_are_refused() {
     let upstream = FakeUpstream::answering().await.unwrap();
-    let setup = Setup::new(&[&upstream], |_| {}).await;
+    let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
     for qtype in [Rtype::AXFR, Rtype::IXFR] {
-        let question = question_of("a.example", qtype);
-        let failure = setup.ask(&question).await.unwrap_err();
+        let question = question_with_type("a.example", qtype);
+        let failure = setup.query(&question).await.unwrap_err();
         assert_eq!(failure.rcode, Rcode::REFUSED);
     }
     assert_eq!(upstream.count(), 0);
 }
 
 #[tokio::test]
-async fn what_cannot_be_built_says_why() {
+async fn invalid_configurations_fail_to_build_with_a_reason() {
     let many = vec![UpstreamConfig::Addr("192.0.2.1:53".parse().unwrap()); MAX_UPSTREAMS + 1];
     for (upstreams, expected) in [
         (vec![], "no valid upstream addresses found"),
         (many, "more than 15 TOs configured: 16"),
     ] {
         let (context, _registry) = context();
-        let config = Config {
+        let config = ForwardConfig {
             upstreams,
-            ..Config::default()
+            ..ForwardConfig::default()
         };
-        let error: BuildError = Forward::build(config, &context).await.unwrap_err();
+        let error: StanzaBuildError = ForwardStanza::build(config, &context).await.unwrap_err();
         assert!(error.to_string().contains(expected), "{error}");
     }
 }
@@ -752,12 +775,12 @@ async fn what_cannot_be_built_says_why() {
 #[tokio::test]
 async fn dropping_a_stanza_ends_its_tasks() {
     let dead = FakeUpstream::black_hole().await.unwrap();
-    let setup = Setup::new(&[&dead], |config| {
+    let setup = ResolverFixture::new(&[&dead], |config| {
         config.read_timeout = Duration::from_millis(50);
         config.max_connect_attempts = Some(1);
     })
     .await;
-    setup.ask(&question("a.example")).await.unwrap_err();
+    setup.query(&question("a.example")).await.unwrap_err();
     let tracker = setup.context.tracker.clone();
     drop(setup);
     tracker.close();
@@ -766,10 +789,10 @@ async fn dropping_a_stanza_ends_its_tasks() {
         .expect("all tasks end");
 }
 
-impl Setup {
+impl ResolverFixture {
     /// The value of a counter after one query that fails.
     async fn counter_after_failure(self, name: &str) -> f64 {
-        self.ask(&question("a.example")).await.unwrap_err();
+        self.query(&question("a.example")).await.unwrap_err();
         self.counter(name)
     }
 }

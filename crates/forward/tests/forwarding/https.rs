@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 
 use futures_util::future::join_all;
-use portolan_forward::Config;
 use portolan_forward::EncryptedTransport;
+use portolan_forward::ForwardConfig;
 use portolan_forward::UpstreamConfig;
 use portolan_proto::Query;
 use portolan_testkit::tls::TlsFront;
@@ -14,12 +14,12 @@ use tokio::net::TcpListener;
 use tokio::net::TcpStream;
 use tokio_util::task::TaskTracker;
 
-use crate::encrypted::Trust;
-use crate::support::Setup;
+use crate::encrypted::TlsFixture;
+use crate::support::ResolverFixture;
 use crate::support::question;
 
 #[tokio::test]
-async fn the_time_in_caches_is_taken_off_ttls() {
+async fn the_age_header_is_subtracted_from_ttls() {
     for (age, ttl) in [
         ("0", 600),
         ("250", 350),
@@ -27,36 +27,38 @@ async fn the_time_in_caches_is_taken_off_ttls() {
         ("99999999999", 0),
         ("x", 600),
     ] {
-        let server = Server::start(age, |_| Deed::Answer).await;
-        let answer = server.setup.ask(&question("a.example")).await.unwrap();
+        let server = FakeDohServer::start(age, |_| StreamAction::Answer).await;
+        let answer = server.setup.query(&question("a.example")).await.unwrap();
         assert_eq!(answer.message.records().next().unwrap().ttl, ttl, "{age}");
     }
 }
 
 #[tokio::test]
-async fn the_end_of_a_connection_costs_no_query() {
+async fn no_query_is_lost_when_the_server_closes_a_connection() {
     // As nginx does it after so many requests.
     let limited = |number: usize| {
         if number < 5 {
-            Deed::Answer
+            StreamAction::Answer
         } else {
-            Deed::GoAway
+            StreamAction::GoAway
         }
     };
     let refusing = |number: usize| {
         if number == 2 {
-            Deed::Refuse
+            StreamAction::Refuse
         } else {
-            Deed::Answer
+            StreamAction::Answer
         }
     };
-    for deeds in [limited as fn(usize) -> Deed, refusing] {
-        let server = Server::start("0", deeds).await;
+    for choose_action in [limited as fn(usize) -> StreamAction, refusing] {
+        let server = FakeDohServer::start("0", choose_action).await;
         for round in 0..3 {
             let questions: Vec<_> = (0..12)
                 .map(|number| question(&format!("n{number}-{round}.example")))
                 .collect();
-            let asked = questions.iter().map(|question| server.setup.ask(question));
+            let asked = questions
+                .iter()
+                .map(|question| server.setup.query(question));
             let answers = join_all(asked).await;
             assert!(answers.iter().all(Result::is_ok), "{answers:?}");
         }
@@ -68,7 +70,7 @@ async fn the_end_of_a_connection_costs_no_query() {
 /// What to do about a request, by the number of those before it on the
 /// connection.
 #[derive(Clone, Copy)]
-enum Deed {
+enum StreamAction {
     /// Answer it.
     Answer,
     /// Refuse it (`REFUSED_STREAM`).
@@ -78,29 +80,29 @@ enum Deed {
 }
 
 /// A server of DNS over HTTPS that knows as much of HTTP/2 as it takes.
-struct Server {
+struct FakeDohServer {
     /// Whom it proves its name to.
-    _trust: Trust,
+    _trust: TlsFixture,
     /// TLS before it.
     _front: TlsFront,
     /// Asks it.
-    setup: Setup,
+    setup: ResolverFixture,
 }
 
-impl Server {
+impl FakeDohServer {
     /// Starts one whose answers have a TTL of 600 and an age.
-    async fn start(age: &'static str, deeds: fn(usize) -> Deed) -> Self {
+    async fn start(age: &'static str, choose_action: fn(usize) -> StreamAction) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let addr = listener.local_addr().unwrap();
         let connections = TaskTracker::new();
         connections.clone().spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
-                connections.spawn(serve(stream, age, deeds));
+                connections.spawn(serve(stream, age, choose_action));
             }
         });
-        let trust = Trust::new();
+        let trust = TlsFixture::new();
         let front = trust.front_of(addr).await;
-        let change = |config: &mut Config| {
+        let change = |config: &mut ForwardConfig| {
             for upstream in &mut config.upstreams {
                 if let UpstreamConfig::Encrypted { transport, .. } = upstream {
                     *transport = EncryptedTransport::Https;
@@ -123,7 +125,11 @@ const SETTINGS: u8 = 4;
 const GOAWAY: u8 = 7;
 
 /// Serves one connection.
-async fn serve(mut stream: TcpStream, age: &str, deeds: fn(usize) -> Deed) -> std::io::Result<()> {
+async fn serve(
+    mut stream: TcpStream,
+    age: &str,
+    choose_action: fn(usize) -> StreamAction,
+) -> std::io::Result<()> {
     stream.read_exact(&mut [0; 24]).await?;
     stream.write_all(&frame(SETTINGS, 0, 0, &[])).await?;
     let mut bodies: HashMap<u32, Vec<u8>> = HashMap::new();
@@ -145,10 +151,10 @@ async fn serve(mut stream: TcpStream, age: &str, deeds: fn(usize) -> Deed) -> st
         if flags & 1 == 0 || last.is_some() {
             continue;
         }
-        let out = match deeds(number) {
-            Deed::Answer => answer(id, &bodies[&id], age),
-            Deed::Refuse => frame(RST_STREAM, 0, id, &[0, 0, 0, 7]),
-            Deed::GoAway => {
+        let out = match choose_action(number) {
+            StreamAction::Answer => response_frames(id, &bodies[&id], age),
+            StreamAction::Refuse => frame(RST_STREAM, 0, id, &[0, 0, 0, 7]),
+            StreamAction::GoAway => {
                 let before = id - 2;
                 last = Some(before);
                 let named = [before.to_be_bytes(), [0; 4]].concat();
@@ -161,7 +167,7 @@ async fn serve(mut stream: TcpStream, age: &str, deeds: fn(usize) -> Deed) -> st
 }
 
 /// The response to a query.
-fn answer(id: u32, query: &[u8], age: &str) -> Vec<u8> {
+fn response_frames(id: u32, query: &[u8], age: &str) -> Vec<u8> {
     let question = Query::read(query).unwrap().question.to_vec();
     let mut message = b"\0\0\x81\x80\0\x01\0\x01\0\0\0\0".to_vec();
     message.extend(question);

@@ -2,22 +2,22 @@
 
 use std::sync::Arc;
 
-use portolan_forward::Forward;
+use portolan_forward::ForwardStanza;
 use portolan_forward::Resolver;
 use portolan_proto::Flags;
 use portolan_proto::Name;
 use portolan_proto::Rcode;
 use portolan_testkit::upstream::FakeUpstream;
-use portolan_testkit::upstream::Reply;
+use portolan_testkit::upstream::ReplyBuilder;
 
 use crate::support::CLIENT;
-use crate::support::Setup;
+use crate::support::ResolverFixture;
 use crate::support::config;
 use crate::support::context;
 use crate::support::question;
 
 /// Names that no upstream has.
-const NEVER: [&str; 4] = [
+const LOCAL_ONLY_NAMES: [&str; 4] = [
     "x.onion",
     "x.invalid",
     "1.0.0.127.in-addr.arpa",
@@ -25,7 +25,7 @@ const NEVER: [&str; 4] = [
 ];
 
 /// Names that a router may have.
-const PRIVATE: [&str; 4] = [
+const PRIVATE_NAMES: [&str; 4] = [
     "x.local",
     "x.home.arpa",
     "1.1.168.192.in-addr.arpa",
@@ -33,26 +33,26 @@ const PRIVATE: [&str; 4] = [
 ];
 
 #[tokio::test]
-async fn special_names_do_not_leave_the_house() {
+async fn special_use_names_are_not_forwarded() {
     let upstream = FakeUpstream::answering().await.unwrap();
-    let setup = Setup::new(&[&upstream], |_| {}).await;
-    for name in NEVER {
-        let answer = setup.ask(&question(name)).await.unwrap();
+    let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
+    for name in LOCAL_ONLY_NAMES {
+        let answer = setup.query(&question(name)).await.unwrap();
         assert_eq!(answer.upstream, None, "{name}");
         assert!(answer.message.flags().has(Flags::AUTHORITATIVE), "{name}");
     }
     assert_eq!(upstream.count(), 0);
-    for name in ["x.test"].iter().chain(&PRIVATE) {
-        let answer = setup.ask(&question(name)).await.unwrap();
+    for name in ["x.test"].iter().chain(&PRIVATE_NAMES) {
+        let answer = setup.query(&question(name)).await.unwrap();
         assert!(answer.upstream.is_some(), "{name}");
     }
 }
 
 #[tokio::test]
-async fn a_zone_that_is_forwarded_by_name_is_forwarded() {
+async fn a_special_use_zone_listed_in_from_is_forwarded() {
     let upstream = FakeUpstream::answering().await.unwrap();
     let zone: Name = "onion".parse().unwrap();
-    let setup = Setup::with(
+    let setup = ResolverFixture::with_stanzas(
         None,
         &[
             config(&[&upstream], |config| config.from = vec![zone]),
@@ -60,9 +60,9 @@ async fn a_zone_that_is_forwarded_by_name_is_forwarded() {
         ],
     )
     .await;
-    let answer = setup.ask(&question("x.onion")).await.unwrap();
+    let answer = setup.query(&question("x.onion")).await.unwrap();
     assert!(answer.upstream.is_some());
-    let answer = setup.ask(&question("x.invalid")).await.unwrap();
+    let answer = setup.query(&question("x.invalid")).await.unwrap();
     assert_eq!(answer.message.rcode(), Rcode::NXDOMAIN);
     assert_eq!(upstream.count(), 1);
 }
@@ -72,7 +72,7 @@ async fn a_block_for_a_special_zone_forwards_it() {
     let upstream = FakeUpstream::answering().await.unwrap();
     let (context, _) = context();
     let zones = vec![".".parse().unwrap(), "onion".parse().unwrap()];
-    let stanza = Forward::build_in(zones, config(&[&upstream], |_| {}), &context);
+    let stanza = ForwardStanza::build_in(zones, config(&[&upstream], |_| {}), &context);
     let resolver = Resolver::new(None, vec![stanza.await.unwrap()], &context);
     for (name, is_asked) in [("x.onion", true), ("x.invalid", false)] {
         let answer = resolver.resolve(&Arc::new(question(name)), CLIENT).await;
@@ -81,28 +81,31 @@ async fn a_block_for_a_special_zone_forwards_it() {
 }
 
 #[tokio::test]
-async fn who_wants_to_forward_special_names_may() {
+async fn special_use_names_can_be_forwarded_on_request() {
     let upstream = FakeUpstream::answering().await.unwrap();
-    let setup = Setup::new(&[&upstream], |config| config.forward_special_names = true).await;
-    for name in NEVER {
-        setup.ask(&question(name)).await.unwrap();
+    let setup =
+        ResolverFixture::new(&[&upstream], |config| config.forward_special_names = true).await;
+    for name in LOCAL_ONLY_NAMES {
+        setup.query(&question(name)).await.unwrap();
     }
-    assert_eq!(upstream.count(), NEVER.len());
+    assert_eq!(upstream.count(), LOCAL_ONLY_NAMES.len());
 }
 
 #[tokio::test]
 async fn a_ttl_beyond_31_bits_is_0() {
     let upstream = FakeUpstream::start(|query| {
-        Reply::to(query)
+        ReplyBuilder::to(query)
             .a([192, 0, 2, 1], 0x8000_0000)
             .a([192, 0, 2, 2], 60)
             .send()
     })
     .await
     .unwrap();
-    let setup = Setup::with(Some(Default::default()), &[config(&[&upstream], |_| {})]).await;
+    let setup =
+        ResolverFixture::with_stanzas(Some(Default::default()), &[config(&[&upstream], |_| {})])
+            .await;
     for _ in 0..2 {
-        let answer = setup.ask(&question("a.example")).await.unwrap();
+        let answer = setup.query(&question("a.example")).await.unwrap();
         let ttls: Vec<u32> = answer.message.records().map(|record| record.ttl).collect();
         assert_eq!(ttls, [0, 60]);
         // Two records of 16 octets end the message, each with its TTL 10 before.

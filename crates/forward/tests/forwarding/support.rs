@@ -13,22 +13,22 @@ use std::sync::mpsc;
 use std::sync::mpsc::TryRecvError;
 use std::time::Duration;
 
-use portolan_forward::Answer;
-use portolan_forward::Arrival;
-use portolan_forward::Asker;
-use portolan_forward::Asks;
-use portolan_forward::Cache;
 use portolan_forward::CacheConfig;
 use portolan_forward::CacheLabels;
-use portolan_forward::Config;
-use portolan_forward::Context;
-use portolan_forward::Failure;
-use portolan_forward::Families;
-use portolan_forward::Forward;
-use portolan_forward::Lane;
+use portolan_forward::ForwardAnswer;
+use portolan_forward::ForwardConfig;
+use portolan_forward::ForwardContext;
+use portolan_forward::ForwardError;
+use portolan_forward::ForwardFamilies;
+use portolan_forward::ForwardStanza;
+use portolan_forward::InlineForwarder;
+use portolan_forward::InlineOutcome;
+use portolan_forward::InlineRequest;
+use portolan_forward::QueryOrigin;
 use portolan_forward::Question;
 use portolan_forward::Resolver;
-use portolan_forward::SocketRoom;
+use portolan_forward::ResponseCache;
+use portolan_forward::SocketBudget;
 use portolan_forward::UpstreamConfig;
 use portolan_proto::Class;
 use portolan_proto::Rtype;
@@ -41,38 +41,38 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 /// A client that is nobody else.
-pub(crate) const CLIENT: Asker = Asker {
+pub(crate) const CLIENT: QueryOrigin = QueryOrigin {
     client: SocketAddr::new(IpAddr::V4(Ipv4Addr::new(192, 0, 2, 99)), 4000),
     local: IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)),
 };
 
 /// A thread with a lane.
-pub(crate) struct LaneThread {
+pub(crate) struct InlineForwarderThread {
     /// What it is to ask.
-    tasks: mpsc::Sender<Task>,
+    tasks: mpsc::Sender<InlineTask>,
     /// Tells it that there is something to do: a socket that it waits for as a
     /// worker does for queries.
-    bell: UdpSocket,
+    waker: UdpSocket,
     /// Questions that ended in it with an answer.
     pub(crate) answered: Arc<AtomicUsize>,
     /// Whether it is to leave all questions to others.
-    is_ending: Arc<AtomicBool>,
+    is_stopping: Arc<AtomicBool>,
     /// Whether it waits for nothing, as if there was always something to do.
     is_busy: Arc<AtomicBool>,
 }
 
 /// A question for a lane, and where what comes of it goes; `None` if the lane
 /// does not ask it.
-struct Task {
+struct InlineTask {
     /// Whom to ask.
     resolver: Resolver,
     /// The question.
     question: Question,
     /// Where that goes.
-    end: oneshot::Sender<Option<Arrival>>,
+    result_tx: oneshot::Sender<Option<InlineOutcome>>,
 }
 
-impl Asks for Task {
+impl InlineRequest for InlineTask {
     fn resolver(&self) -> Option<&Resolver> {
         Some(&self.resolver)
     }
@@ -86,31 +86,31 @@ impl Asks for Task {
     }
 }
 
-impl LaneThread {
+impl InlineForwarderThread {
     /// Begins.
     fn start() -> Self {
-        let (tasks, orders) = mpsc::channel::<Task>();
-        let rung = UdpSocket::bind("127.0.0.1:0").unwrap();
-        rung.set_nonblocking(true).unwrap();
-        let bell = UdpSocket::bind("127.0.0.1:0").unwrap();
-        bell.connect(rung.local_addr().unwrap()).unwrap();
+        let (tasks, task_rx) = mpsc::channel::<InlineTask>();
+        let wake_socket = UdpSocket::bind("127.0.0.1:0").unwrap();
+        wake_socket.set_nonblocking(true).unwrap();
+        let waker = UdpSocket::bind("127.0.0.1:0").unwrap();
+        waker.connect(wake_socket.local_addr().unwrap()).unwrap();
         let answered = Arc::<AtomicUsize>::default();
-        let is_ending = Arc::<AtomicBool>::default();
+        let is_stopping = Arc::<AtomicBool>::default();
         let (runtime, count) = (Handle::current(), Arc::clone(&answered));
         let is_busy = Arc::<AtomicBool>::default();
-        let (end, busy) = (Arc::clone(&is_ending), Arc::clone(&is_busy));
+        let (end, busy) = (Arc::clone(&is_stopping), Arc::clone(&is_busy));
         std::thread::spawn(move || {
             let _runtime = runtime.enter();
-            let mut lane = Lane::new();
+            let mut forwarder = InlineForwarder::new();
             loop {
                 // Before what it was rung for: nothing is slept through.
-                while rung.recv(&mut [0]).is_ok() {}
+                while wake_socket.recv(&mut [0]).is_ok() {}
                 loop {
-                    match orders.try_recv() {
+                    match task_rx.try_recv() {
                         Ok(task) => {
                             let question = task.question.clone();
-                            if let Err(task) = lane.ask(&question, task) {
-                                drop(task.end.send(None));
+                            if let Err(task) = forwarder.forward(&question, task) {
+                                drop(task.result_tx.send(None));
                             }
                         }
                         Err(TryRecvError::Empty) => break,
@@ -119,89 +119,103 @@ impl LaneThread {
                 }
                 // Told once all is counted.
                 let mut arrivals = Vec::new();
-                let each = |task: Task, arrival| arrivals.push((task.end, arrival));
+                let each = |task: InlineTask, arrival| arrivals.push((task.result_tx, arrival));
                 if end.load(Ordering::Relaxed) {
-                    lane.leave_all(each);
+                    forwarder.hand_over_all(each);
                 } else {
                     let waits = !busy.load(Ordering::Relaxed);
                     if !waits {
                         std::thread::yield_now();
                     }
-                    lane.poll(waits.then(|| rung.as_fd()), each);
+                    forwarder.poll(waits.then(|| wake_socket.as_fd()), each);
                 }
                 for (end, arrival) in arrivals {
-                    let is_answer = matches!(arrival, Arrival::Answer { .. });
+                    let is_answer = matches!(arrival, InlineOutcome::Answer { .. });
                     count.fetch_add(usize::from(is_answer), Ordering::Relaxed);
                     drop(end.send(Some(arrival)));
                 }
-                lane.tidy();
+                forwarder.sweep_idle();
             }
         });
         Self {
             tasks,
-            bell,
+            waker,
             answered,
-            is_ending,
+            is_stopping,
             is_busy,
         }
     }
 
     /// Has it leave all questions to others from now on.
-    pub(crate) fn leave_all(&self) {
-        self.is_ending.store(true, Ordering::Relaxed);
-        self.bell.send(&[0]).unwrap();
+    pub(crate) fn hand_off_all(&self) {
+        self.is_stopping.store(true, Ordering::Relaxed);
+        self.waker.send(&[0]).unwrap();
     }
 
     /// Has it wait for nothing from now on, or wait again.
-    pub(crate) fn keep_busy(&self, is_busy: bool) {
+    pub(crate) fn set_busy(&self, is_busy: bool) {
         self.is_busy.store(is_busy, Ordering::Relaxed);
-        self.bell.send(&[0]).unwrap();
+        self.waker.send(&[0]).unwrap();
     }
 
     /// What comes of a question; `None` if the lane does not ask it.
-    pub(crate) async fn ask(&self, resolver: &Resolver, question: &Question) -> Option<Arrival> {
-        let (end, arrival) = oneshot::channel();
-        let task = Task {
+    pub(crate) async fn query(
+        &self,
+        resolver: &Resolver,
+        question: &Question,
+    ) -> Option<InlineOutcome> {
+        let (result_tx, arrival) = oneshot::channel();
+        let task = InlineTask {
             resolver: resolver.clone(),
             question: question.clone(),
-            end,
+            result_tx,
         };
         self.tasks.send(task).unwrap();
-        self.bell.send(&[0]).unwrap();
+        self.waker.send(&[0]).unwrap();
         arrival.await.unwrap()
     }
 }
 
 /// A resolver and what it runs in.
-pub(crate) struct Setup {
+pub(crate) struct ResolverFixture {
     /// Asks for it.
-    pub(crate) lane: LaneThread,
+    pub(crate) inline: InlineForwarderThread,
     /// The cache of the resolver, if it has one.
-    pub(crate) cache: Option<Arc<Cache>>,
+    pub(crate) cache: Option<Arc<ResponseCache>>,
     /// The resolver.
     pub(crate) resolver: Resolver,
     /// Its surroundings.
-    pub(crate) context: Context,
+    pub(crate) context: ForwardContext,
     /// Its metrics.
     pub(crate) registry: Registry,
 }
 
-impl Setup {
+impl ResolverFixture {
     /// One stanza for all names, without a cache.
-    pub(crate) async fn new(upstreams: &[&FakeUpstream], change: impl FnOnce(&mut Config)) -> Self {
-        Self::with(None, &[config(upstreams, change)]).await
+    pub(crate) async fn new(
+        upstreams: &[&FakeUpstream],
+        change: impl FnOnce(&mut ForwardConfig),
+    ) -> Self {
+        Self::with_stanzas(None, &[config(upstreams, change)]).await
     }
 
     /// Stanzas, and a cache if there are settings for one.
-    pub(crate) async fn with(cache: Option<CacheConfig>, configs: &[Config]) -> Self {
+    pub(crate) async fn with_stanzas(
+        cache: Option<CacheConfig>,
+        configs: &[ForwardConfig],
+    ) -> Self {
         let (context, registry) = context();
         let mut stanzas = Vec::new();
         for config in configs {
-            stanzas.push(Forward::build(config.clone(), &context).await.unwrap());
+            stanzas.push(
+                ForwardStanza::build(config.clone(), &context)
+                    .await
+                    .unwrap(),
+            );
         }
-        let cache = cache.map(|cache| Cache::new(cache, &CacheLabels::default(), &context));
+        let cache = cache.map(|cache| ResponseCache::new(cache, &CacheLabels::default(), &context));
         Self {
-            lane: LaneThread::start(),
+            inline: InlineForwarderThread::start(),
             resolver: Resolver::new(cache.clone(), stanzas, &context),
             cache,
             context,
@@ -210,13 +224,13 @@ impl Setup {
     }
 
     /// Asks as the server does: the cache, then a lane, then upstreams.
-    pub(crate) async fn ask(&self, question: &Question) -> Result<Answer, Failure> {
+    pub(crate) async fn query(&self, question: &Question) -> Result<ForwardAnswer, ForwardError> {
         if let Some(answer) = self.resolver.cached(question, Instant::now().into_std()) {
             return Ok(answer);
         }
-        match self.lane.ask(&self.resolver, question).await {
-            Some(Arrival::Answer { answer, .. }) => Ok(answer),
-            Some(Arrival::Unfinished(unfinished)) => unfinished.finish().await,
+        match self.inline.query(&self.resolver, question).await {
+            Some(InlineOutcome::Answer { answer, .. }) => Ok(answer),
+            Some(InlineOutcome::Unfinished(unfinished)) => unfinished.finish().await,
             None => {
                 let question = Arc::new(question.clone());
                 self.resolver.resolve(&question, CLIENT).await
@@ -247,23 +261,26 @@ impl Setup {
 }
 
 /// Surroundings with a registry of their own.
-pub(crate) fn context() -> (Context, Registry) {
+pub(crate) fn context() -> (ForwardContext, Registry) {
     let registry = Registry::new();
-    let families = Families::register(&registry).unwrap();
-    let context = Context::new(TaskTracker::new(), CancellationToken::new(), families)
-        .with_socket_room(SocketRoom::within(1 << 20, u64::MAX, 1));
+    let families = ForwardFamilies::register(&registry).unwrap();
+    let context = ForwardContext::new(TaskTracker::new(), CancellationToken::new(), families)
+        .with_socket_budget(SocketBudget::from_limits(1 << 20, u64::MAX, 1));
     (context, registry)
 }
 
 /// Settings for some upstreams, in order unless changed.
-pub(crate) fn config(upstreams: &[&FakeUpstream], change: impl FnOnce(&mut Config)) -> Config {
-    let mut config = Config {
+pub(crate) fn config(
+    upstreams: &[&FakeUpstream],
+    change: impl FnOnce(&mut ForwardConfig),
+) -> ForwardConfig {
+    let mut config = ForwardConfig {
         upstreams: upstreams
             .iter()
             .map(|upstream| UpstreamConfig::Addr(upstream.addr()))
             .collect(),
-        policy: portolan_forward::Policy::Sequential,
-        ..Config::default()
+        policy: portolan_forward::SelectionPolicy::Sequential,
+        ..ForwardConfig::default()
     };
     change(&mut config);
     config
@@ -271,24 +288,24 @@ pub(crate) fn config(upstreams: &[&FakeUpstream], change: impl FnOnce(&mut Confi
 
 /// A question for an address.
 pub(crate) fn question(name: &str) -> Question {
-    question_of(name, Rtype::A)
+    question_with_type(name, Rtype::A)
 }
 
 /// A question for a type.
-pub(crate) fn question_of(name: &str, qtype: Rtype) -> Question {
+pub(crate) fn question_with_type(name: &str, qtype: Rtype) -> Question {
     Question::new(&name.parse().unwrap(), qtype, Class::IN)
 }
 
 /// Waits until something is so, at most 5 s.
-pub(crate) async fn eventually(what: &str, mut is_so: impl FnMut() -> bool) {
+pub(crate) async fn eventually(what: &str, mut condition: impl FnMut() -> bool) {
     let deadline = Instant::now() + Duration::from_secs(5);
-    while !is_so() {
+    while !condition() {
         assert!(Instant::now() < deadline, "{what}");
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }
 
 /// Lets `millis` pass.
-pub(crate) async fn pass(millis: u64) {
+pub(crate) async fn sleep_ms(millis: u64) {
     tokio::time::sleep(Duration::from_millis(millis)).await;
 }

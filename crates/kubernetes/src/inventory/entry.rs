@@ -2,35 +2,35 @@
 
 use std::sync::Arc;
 
-use portolan_feed::{Ground, Wish};
+use portolan_feed::{DesiredRecord, Precedence};
 use portolan_proto::{Name, Rdata};
-use portolan_table::Row;
+use portolan_table::RecordRow;
 use tokio::time::Instant;
 
-use crate::config::Config;
-use crate::kind::Kind;
-use crate::object::{Key, Object, Spec};
-use crate::outcome::{Omission, Outcome, Reason};
-use crate::reading::MAX_NAMES;
+use crate::config::KubernetesConfig;
+use crate::kind::ResourceKind;
+use crate::object::{KubeObject, ObjectKey, ObjectSpec};
+use crate::outcome::{ObjectOmission, ObjectRecords, OmissionReason};
+use crate::reader::MAX_NAMES;
 
 /// An object, and what it has come to.
-pub(crate) struct Entry {
+pub(crate) struct InventoryEntry {
     /// The object as the API server had it last.
-    listed: Arc<Object>,
+    listed: Arc<KubeObject>,
     /// The object as it counts, perhaps with addresses that it has lost; none once it is gone.
-    pub(super) object: Option<Arc<Object>>,
+    pub(super) object: Option<Arc<KubeObject>>,
     /// Until when it keeps those addresses.
     held: Option<Instant>,
     /// Until when it lingers, if it was deleted.
     lingers: Option<Instant>,
     /// What it has come to.
-    pub(crate) outcome: Outcome,
+    pub(crate) outcome: ObjectRecords,
     /// Its names for which another object comes first, sorted.
     pub(super) hidden: Vec<Name>,
     /// Whether it has changed since it was read.
-    pub(super) is_unread: bool,
+    pub(super) needs_reading: bool,
     /// Whether there is news of it.
-    pub(super) is_untold: bool,
+    pub(super) is_dirty: bool,
     /// Whether it has lost its addresses, and the log does not say so yet.
     pub(crate) has_lost: bool,
     /// Whether a loss of its addresses was ever reported.
@@ -41,18 +41,18 @@ pub(crate) struct Entry {
 
 // === impl Entry ===
 
-impl Entry {
+impl InventoryEntry {
     /// An object that has not been read.
-    pub(super) fn new(listed: Arc<Object>) -> Self {
+    pub(super) fn new(listed: Arc<KubeObject>) -> Self {
         Self {
             object: Some(Arc::clone(&listed)),
             listed,
             held: None,
             lingers: None,
-            outcome: Outcome::default(),
+            outcome: ObjectRecords::default(),
             hidden: Vec::new(),
-            is_unread: true,
-            is_untold: false,
+            needs_reading: true,
+            is_dirty: false,
             has_lost: false,
             was_lost: false,
             is_reported: false,
@@ -60,53 +60,58 @@ impl Entry {
     }
 
     /// Which object it is.
-    pub(crate) fn key(&self) -> &Key {
+    pub(crate) fn key(&self) -> &ObjectKey {
         &self.listed.key
     }
 
     /// Returns whether the object exists, has lost its addresses and has no new ones.
     pub(crate) fn lacks_address(&self) -> bool {
-        let is_needed = self.held.is_some() || self.has(Reason::NoAddress);
-        let is_gateway = self.key().kind == Kind::Gateway && self.object.is_some();
+        let is_needed = self.held.is_some() || self.has(OmissionReason::NoAddress);
+        let is_gateway = self.key().kind == ResourceKind::Gateway && self.object.is_some();
         self.was_lost && self.listed.status.is_empty() && (is_needed || is_gateway)
     }
 
     /// Whether it has this very version of the object.
-    pub(super) fn is(&self, object: &Arc<Object>) -> bool {
+    pub(super) fn is_same_version(&self, object: &Arc<KubeObject>) -> bool {
         Arc::ptr_eq(&self.listed, object)
     }
 
     /// Takes the object as it is now.
-    pub(super) fn replace(&mut self, listed: Arc<Object>, config: &Config, now: Instant) {
+    pub(super) fn replace(
+        &mut self,
+        listed: Arc<KubeObject>,
+        config: &KubernetesConfig,
+        now: Instant,
+    ) {
         self.lingers = None;
-        if self.is(&listed) && self.object.is_some() {
+        if self.is_same_version(&listed) && self.object.is_some() {
             return;
         }
         // With another class or type, the old addresses are somebody else's.
-        let had = |it: &Arc<Object>| !it.status.is_empty() && it.class == listed.class;
+        let had = |it: &Arc<KubeObject>| !it.status.is_empty() && it.class == listed.class;
         match self.object.take().filter(had) {
             Some(before) if listed.status.is_empty() && !config.address_hold.is_zero() => {
                 if self.held.is_none() {
                     self.held = Some(now + config.address_hold);
                     self.has_lost =
-                        !self.outcome.names.is_empty() || listed.key.kind == Kind::Gateway;
-                    self.is_untold |= self.has_lost;
+                        !self.outcome.names.is_empty() || listed.key.kind == ResourceKind::Gateway;
+                    self.is_dirty |= self.has_lost;
                 }
-                self.object = Some(Arc::new(Object {
+                self.object = Some(Arc::new(KubeObject {
                     status: before.status.clone(),
-                    ..Object::clone(&listed)
+                    ..KubeObject::clone(&listed)
                 }));
             }
             _ => (self.object, self.held) = (Some(Arc::clone(&listed)), None),
         }
-        (self.listed, self.is_unread) = (listed, true);
+        (self.listed, self.needs_reading) = (listed, true);
     }
 
     /// Notes that the object is not listed. Pods that are gone do not linger.
-    pub(super) fn delete(&mut self, config: &Config, now: Instant) {
+    pub(super) fn delete(&mut self, config: &KubernetesConfig, now: Instant) {
         if self.object.is_some() && self.lingers.is_none() {
             self.lingers = Some(match self.key().kind {
-                Kind::EndpointSlice => now,
+                ResourceKind::EndpointSlice => now,
                 _ => now + config.linger,
             });
         }
@@ -115,10 +120,10 @@ impl Entry {
     /// Ends what was kept until now.
     pub(super) fn expire(&mut self, now: Instant) {
         if self.lingers.take_if(|until| *until <= now).is_some() {
-            (self.object, self.held, self.is_unread) = (None, None, true);
+            (self.object, self.held, self.needs_reading) = (None, None, true);
         }
         if self.held.take_if(|until| *until <= now).is_some() {
-            (self.object, self.is_unread) = (Some(Arc::clone(&self.listed)), true);
+            (self.object, self.needs_reading) = (Some(Arc::clone(&self.listed)), true);
         }
     }
 
@@ -128,13 +133,15 @@ impl Entry {
     }
 
     /// Adds the names that it had to a reading that lacks the objects of a kind.
-    pub(super) fn keep_names(&self, read: &mut Outcome) {
-        for wish in &self.outcome.names {
-            match read.names.binary_search_by(|it| it.name.cmp(&wish.name)) {
+    pub(super) fn keep_names(&self, read: &mut ObjectRecords) {
+        for desired in &self.outcome.names {
+            match read.names.binary_search_by(|it| it.name.cmp(&desired.name)) {
                 // Without its pods or Nodes, a Service was read with the default target.
-                Ok(index) if self.key().kind == Kind::Service => read.names[index].clone_from(wish),
+                Ok(index) if self.key().kind == ResourceKind::Service => {
+                    read.names[index].clone_from(desired)
+                }
                 Err(index) if read.names.len() < MAX_NAMES => {
-                    read.names.insert(index, wish.clone());
+                    read.names.insert(index, desired.clone());
                 }
                 _ => {}
             }
@@ -143,15 +150,15 @@ impl Entry {
     }
 
     /// Takes what it was read as.
-    pub(super) fn set(&mut self, outcome: Outcome) {
-        self.is_untold |= outcome != self.outcome;
-        (self.outcome, self.is_unread) = (outcome, false);
+    pub(super) fn set(&mut self, outcome: ObjectRecords) {
+        self.is_dirty |= outcome != self.outcome;
+        (self.outcome, self.needs_reading) = (outcome, false);
     }
 
     /// Whether something is left out for a reason.
-    pub(super) fn has(&self, reason: Reason) -> bool {
+    pub(super) fn has(&self, reason: OmissionReason) -> bool {
         match reason {
-            Reason::Hidden => !self.hidden.is_empty(),
+            OmissionReason::Hidden => !self.hidden.is_empty(),
             _ => self.outcome.omissions.iter().any(|it| it.reason == reason),
         }
     }
@@ -159,72 +166,80 @@ impl Entry {
     /// How many names it gives records.
     pub(super) fn name_count(&self) -> usize {
         let others = self.outcome.records.chunk_by(|a, b| a.owner == b.owner);
-        self.shown().count() + others.filter(|it| !self.has_name(&it[0].owner)).count()
+        self.visible_names().count() + others.filter(|it| !self.has_name(&it[0].owner)).count()
     }
 
     /// Its rows in the table.
-    pub(crate) fn rows(&self) -> Vec<Row> {
+    pub(crate) fn rows(&self) -> Vec<RecordRow> {
         let mut rows = Vec::with_capacity(self.outcome.names.len());
-        for Wish {
+        for DesiredRecord {
             name, data, ttl, ..
-        } in self.shown()
+        } in self.visible_names()
         {
             let unknown = [Rdata::A(0.into()), Rdata::Aaaa(0.into())];
             let known = data
                 .iter()
                 .filter(|it| data.len() == 1 || !unknown.contains(it));
-            rows.extend(known.map(|rdata| Row {
+            rows.extend(known.map(|rdata| RecordRow {
                 owner: name.clone(),
                 rdata: rdata.clone(),
                 ttl: ttl.unwrap_or_default(),
             }));
             if data.is_empty() {
-                rows.push(Row::placeholder(name.clone()));
+                rows.push(RecordRow::placeholder(name.clone()));
             }
         }
         rows
     }
 
     /// What publishers are told. With `has_grace`, names without an address stay as they are.
-    pub(crate) fn wishes(&self, config: &Config, has_grace: bool) -> Vec<Wish> {
+    pub(crate) fn desired_records(
+        &self,
+        config: &KubernetesConfig,
+        has_grace: bool,
+    ) -> Vec<DesiredRecord> {
         if self.outcome.is_withheld {
             return Vec::new();
         }
         // Each publisher lets addresses win among the wishes that are for it, and chooses the
         // TTLs of `names all`.
-        let (mut wishes, ground) = match config.publish_only {
-            true => (self.outcome.names.clone(), Ground::Labelled),
+        let (mut records, precedence) = match config.publish_only {
+            true => (self.outcome.names.clone(), Precedence::Labelled),
             false => (
-                self.shown()
-                    .map(|it| Wish {
+                self.visible_names()
+                    .map(|it| DesiredRecord {
                         ttl: None,
                         ..it.clone()
                     })
                     .collect(),
-                Ground::Written,
+                Precedence::Explicit,
             ),
         };
         for omission in &self.outcome.omissions {
-            if has_grace && omission.reason == Reason::NoAddress {
-                wishes.extend(omission.names.iter().map(|name| Wish {
+            if has_grace && omission.reason == OmissionReason::NoAddress {
+                records.extend(omission.names.iter().map(|name| DesiredRecord {
                     name: name.clone(),
                     data: Vec::new(),
                     ttl: config.publish_only.then_some(u32::MAX >> 1),
                     proxied: None,
                     provider_specific: None,
                     publishers: self.outcome.publishers.clone(),
-                    ground,
+                    precedence,
                 }));
             }
         }
-        wishes
+        records
     }
 
     /// Why it gives a name no answer, if it has the name.
-    pub(crate) fn about(&self, name: &Name, config: &Config) -> Option<Omission> {
+    pub(crate) fn omission_for(
+        &self,
+        name: &Name,
+        config: &KubernetesConfig,
+    ) -> Option<ObjectOmission> {
         if self.hidden.contains(name) {
-            return Some(Omission::new(
-                Reason::Hidden,
+            return Some(ObjectOmission::new(
+                OmissionReason::Hidden,
                 "another object with this name takes precedence",
                 "Remove one of them, or change the order of resources.",
             ));
@@ -239,18 +254,21 @@ impl Entry {
         };
         let omissions = || self.outcome.omissions.iter();
         let about_name = omissions().find(|it| it.names.iter().any(covers));
-        let lacks_target =
-            about_name.map_or_else(|| self.has_name(name), |it| it.reason == Reason::NoAddress);
-        let mistake = omissions()
-            .find(|it| lacks_target && it.reason == Reason::BadTarget && it.names.is_empty());
-        let omission = mistake.or(about_name).cloned();
+        let lacks_target = about_name.map_or_else(
+            || self.has_name(name),
+            |it| it.reason == OmissionReason::NoAddress,
+        );
+        let bad_target = omissions().find(|it| {
+            lacks_target && it.reason == OmissionReason::BadTarget && it.names.is_empty()
+        });
+        let omission = bad_target.or(about_name).cloned();
         omission
             .or_else(|| self.unexposed(name, config))
             .or_else(|| {
                 (config.publish_only && !self.outcome.is_withheld && self.has_name(name)).then(
                     || {
-                        Omission::new(
-                            Reason::OnlyPublished,
+                        ObjectOmission::new(
+                            OmissionReason::OnlyPublished,
                             "publish_only makes it available to publishers only",
                             "To also answer queries for the name, add a k8s_gateway without \
                              publish_only.",
@@ -269,9 +287,9 @@ impl Entry {
 
     /// Why a Service that is for the cluster alone lacks the name `NAME.NAMESPACE.ZONE`. Most
     /// Services are such, so this is not kept with their outcome.
-    fn unexposed(&self, name: &Name, config: &Config) -> Option<Omission> {
+    fn unexposed(&self, name: &Name, config: &KubernetesConfig) -> Option<ObjectOmission> {
         let object = self.object.as_ref()?;
-        let Spec::Service(service) = &object.spec else {
+        let ObjectSpec::Service(service) = &object.spec else {
             return None;
         };
         let is_exposed = *object.class == *"LoadBalancer" || !service.external.is_empty();
@@ -284,8 +302,8 @@ impl Entry {
             .starts_with(&format!("{}.{}.", key.name, key.namespace))
             && config.zones.contains(&name.parent()?.parent()?);
         is_its.then(|| {
-            Omission::new(
-                Reason::NotSelected,
+            ObjectOmission::new(
+                OmissionReason::NotSelected,
                 "it is not a LoadBalancer and has no externalIPs",
                 "Give it externalIPs, or make it a LoadBalancer.",
             )
@@ -301,7 +319,7 @@ impl Entry {
     }
 
     /// Its names that are not hidden.
-    fn shown(&self) -> impl Iterator<Item = &Wish> {
+    fn visible_names(&self) -> impl Iterator<Item = &DesiredRecord> {
         self.outcome
             .names
             .iter()

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use portolan_table::Row;
+use portolan_table::RecordRow;
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::object::Object;
+use crate::object::KubeObject;
 
 proptest! {
     #[test]
@@ -16,10 +16,10 @@ proptest! {
         events in prop::collection::vec((0..8_usize, any::<[u8; 5]>(), 0..8_u64), 0..60),
         publish_only: bool,
     ) {
-        let (mut followed, mut listed) = (World::new(publish_only), World::new(publish_only));
-        for (kind, dice, seconds) in events {
-            let object = made_up(KINDS[kind], dice);
-            match dice[4] % 4 {
+        let (mut followed, mut listed) = (InventoryFixture::new(publish_only), InventoryFixture::new(publish_only));
+        for (kind, choices, seconds) in events {
+            let object = generate_object(KINDS[kind], choices);
+            match choices[4] % 4 {
                 0 => drop(followed.objects.remove(&object.key)),
                 _ => drop(followed.objects.put(object)),
             }
@@ -31,147 +31,161 @@ proptest! {
         followed.after(0);
         followed.after(600);
         listed.after(600);
-        prop_assert_eq!(followed.told, listed.told);
+        prop_assert_eq!(followed.emitted, listed.emitted);
         prop_assert_eq!(followed.records, listed.records);
-        prop_assert_eq!(followed.inventory.figures(), listed.inventory.figures());
+        prop_assert_eq!(followed.inventory.stats(), listed.inventory.stats());
         prop_assert_eq!(followed.inventory.entries.len(), listed.objects.0.len());
     }
 }
 
 #[test]
-fn lost_addresses_are_kept_for_the_hold_and_no_longer() {
+fn lost_addresses_are_kept_only_for_the_hold_time() {
     for publish_only in [false, true] {
-        let mut world = World::new(publish_only);
-        world.objects.put(made_up(Kind::Ingress, [1; 5]));
-        world.after(0);
-        let before = world.told.clone();
+        let mut fixture = InventoryFixture::new(publish_only);
+        fixture
+            .objects
+            .put(generate_object(ResourceKind::Ingress, [1; 5]));
+        fixture.after(0);
+        let before = fixture.emitted.clone();
         assert_eq!(before.len(), 1);
         for seconds in [1, 90, 509] {
-            world.objects = Objects(vec![made_up(Kind::Ingress, [1, 1, 0, 1, 1])]);
-            world.after(seconds);
-            assert_eq!(world.told, before);
+            fixture.objects = ObjectSet(vec![generate_object(
+                ResourceKind::Ingress,
+                [1, 1, 0, 1, 1],
+            )]);
+            fixture.after(seconds);
+            assert_eq!(fixture.emitted, before);
         }
         assert_eq!(
-            world.inventory.due(),
-            Some(world.now + Duration::from_secs(1))
+            fixture.inventory.due(),
+            Some(fixture.now + Duration::from_secs(1))
         );
-        world.after(1);
-        assert!(world.told.is_empty());
+        fixture.after(1);
+        assert!(fixture.emitted.is_empty());
     }
 }
 
 #[test]
 fn after_a_start_a_published_name_without_an_address_stays_for_the_hold() {
-    let mut world = World::new(true);
-    world.objects.put(made_up(Kind::Ingress, [1, 1, 0, 1, 1]));
-    world.after(599);
-    assert!(world.told["Ingress n/o1"].1[0].data.is_empty());
-    world.after(1);
-    assert!(world.told.is_empty());
+    let mut fixture = InventoryFixture::new(true);
+    fixture
+        .objects
+        .put(generate_object(ResourceKind::Ingress, [1, 1, 0, 1, 1]));
+    fixture.after(599);
+    assert!(fixture.emitted["Ingress n/o1"].1[0].data.is_empty());
+    fixture.after(1);
+    assert!(fixture.emitted.is_empty());
 }
 
 #[test]
 fn names_stay_until_a_kind_that_is_needed_later_is_listed() {
-    let mut world = World::new(true);
-    world.known = !Kind::Node.bit();
-    world.objects.put(made_up(Kind::Service, [1, 1, 1, 0, 1]));
-    world.after(600);
-    let before = world.told.clone();
+    let mut fixture = InventoryFixture::new(true);
+    fixture.known = !ResourceKind::Node.bit();
+    fixture
+        .objects
+        .put(generate_object(ResourceKind::Service, [1, 1, 1, 0, 1]));
+    fixture.after(600);
+    let before = fixture.emitted.clone();
     assert_eq!(before.len(), 1);
-    world.objects.put(made_up(Kind::Service, [1; 5]));
-    world.after(1);
-    assert_eq!(world.told, before);
-    world.known = u16::MAX;
-    world.after(1);
-    assert!(world.told.is_empty());
+    fixture
+        .objects
+        .put(generate_object(ResourceKind::Service, [1; 5]));
+    fixture.after(1);
+    assert_eq!(fixture.emitted, before);
+    fixture.known = u16::MAX;
+    fixture.after(1);
+    assert!(fixture.emitted.is_empty());
 }
 
 #[test]
-fn a_name_without_an_address_stays_only_at_its_own_publishers() {
-    let world = World::with(
+fn a_name_without_an_address_is_kept_only_for_its_own_publishers() {
+    let fixture = InventoryFixture::with(
         true,
-        Kind::Ingress,
+        ResourceKind::Ingress,
         &json!({
             "metadata": {"annotations": {"portolan.publish": "a"}},
             "spec": {"rules": [{"host": "a.example.org"}]},
         }),
     );
-    let (_, wishes) = world.told.values().next().unwrap();
-    assert_eq!(wishes[0].publishers, [Arc::from("a")]);
+    let (_, desired) = fixture.emitted.values().next().unwrap();
+    assert_eq!(desired[0].publishers, [Arc::from("a")]);
 }
 
 #[test]
-fn a_repeated_mistake_and_an_unread_annotation_are_explained() {
+fn a_repeated_error_and_an_ignored_annotation_are_explained() {
     let caa = |name| json!({"dnsName": name, "recordType": "CAA"});
     let json = json!({
         "metadata": {"annotations": {"external-dns.kubernetes.io/hostname": "b.example.org"}},
         "spec": {"endpoints": [caa("a.example.org"), caa("b.example.org")]},
     });
-    for (kind, why) in [(Kind::DnsEndpoint, "CAA"), (Kind::Ingress, "annotation")] {
-        let Inventory {
+    for (kind, why) in [
+        (ResourceKind::DnsEndpoint, "CAA"),
+        (ResourceKind::Ingress, "annotation"),
+    ] {
+        let ObjectInventory {
             entries, config, ..
-        } = World::with(false, kind, &json).inventory;
-        let told = entries[0].about(&"b.example.org".parse().unwrap(), &config);
-        assert!(told.unwrap().why.contains(why));
+        } = InventoryFixture::with(false, kind, &json).inventory;
+        let omission = entries[0].omission_for(&"b.example.org".parse().unwrap(), &config);
+        assert!(omission.unwrap().why.contains(why));
     }
 }
 
 /// An inventory, and all that it has told.
-struct World {
+struct InventoryFixture {
     /// The inventory.
-    inventory: Inventory,
+    inventory: ObjectInventory,
     /// What the API server has.
-    objects: Objects,
+    objects: ObjectSet,
     /// The kinds that were listed.
     known: u16,
     /// The time.
     now: Instant,
     /// Rows and wishes by object.
-    told: BTreeMap<String, (Vec<Row>, Vec<Wish>)>,
+    emitted: BTreeMap<String, (Vec<RecordRow>, Vec<DesiredRecord>)>,
     /// Records of other types.
     records: ZoneRecords,
 }
 
 /// The kinds that are made up; the first six give names.
-const KINDS: [Kind; 8] = [
-    Kind::HttpRoute,
-    Kind::Ingress,
-    Kind::Service,
-    Kind::DnsEndpoint,
-    Kind::Gateway,
-    Kind::Node,
-    Kind::ListenerSet,
-    Kind::EndpointSlice,
+const KINDS: [ResourceKind; 8] = [
+    ResourceKind::HttpRoute,
+    ResourceKind::Ingress,
+    ResourceKind::Service,
+    ResourceKind::DnsEndpoint,
+    ResourceKind::Gateway,
+    ResourceKind::Node,
+    ResourceKind::ListenerSet,
+    ResourceKind::EndpointSlice,
 ];
 
-impl World {
+impl InventoryFixture {
     /// Has no object.
     fn new(publish_only: bool) -> Self {
-        let config = Config {
+        let config = KubernetesConfig {
             zones: vec!["example.org".parse().unwrap()],
             resources: Some(KINDS[..6].to_vec()),
             address_hold: Duration::from_mins(10),
             linger: Duration::from_secs(5),
             publish_only,
-            ..Config::default()
+            ..KubernetesConfig::default()
         };
         let now = Instant::now();
         Self {
-            inventory: Inventory::new(Arc::new(config), now),
-            objects: Objects::default(),
+            inventory: ObjectInventory::new(Arc::new(config), now),
+            objects: ObjectSet::default(),
             known: u16::MAX,
             now,
-            told: BTreeMap::new(),
+            emitted: BTreeMap::new(),
             records: ZoneRecords::new(),
         }
     }
 
     /// Has read one object.
-    fn with(publish_only: bool, kind: Kind, json: &Value) -> Self {
-        let mut world = Self::new(publish_only);
-        world.objects.put(Arc::new(Object::read(kind, json)));
-        world.after(0);
-        world
+    fn with(publish_only: bool, kind: ResourceKind, json: &Value) -> Self {
+        let mut fixture = Self::new(publish_only);
+        fixture.objects.put(Arc::new(KubeObject::read(kind, json)));
+        fixture.after(0);
+        fixture
     }
 
     /// Updates the inventory some seconds later.
@@ -180,18 +194,18 @@ impl World {
         self.inventory.update(
             self.objects.clone(),
             self.known,
-            Public::default(),
+            PublicAddresses::default(),
             self.now,
         );
         let config = Arc::clone(&self.inventory.config);
-        let records = self.inventory.tell(&mut |entry, has_grace| {
-            self.told.insert(
+        let records = self.inventory.drain_changes(&mut |entry, has_grace| {
+            self.emitted.insert(
                 entry.key().to_string(),
-                (entry.rows(), entry.wishes(&config, has_grace)),
+                (entry.rows(), entry.desired_records(&config, has_grace)),
             );
         });
-        self.told
-            .retain(|_, (rows, wishes)| !rows.is_empty() || !wishes.is_empty());
+        self.emitted
+            .retain(|_, (rows, desired)| !rows.is_empty() || !desired.is_empty());
         if let Some(records) = records {
             self.records = records;
         }
@@ -199,8 +213,8 @@ impl World {
 }
 
 /// One of a few objects that share names and refer to each other. It has the fields of all kinds.
-fn made_up(kind: Kind, [name, host, target, sort, _]: [u8; 5]) -> Arc<Object> {
-    let pick = |die: u8, texts: &[&str]| Value::from(texts[usize::from(die) % texts.len()]);
+fn generate_object(kind: ResourceKind, [name, host, target, sort, _]: [u8; 5]) -> Arc<KubeObject> {
+    let pick = |choice: u8, texts: &[&str]| Value::from(texts[usize::from(choice) % texts.len()]);
     let parent =
         json!({"name": pick(host, &["o0", "o1"]), "kind": pick(sort, &["Gateway", "ListenerSet"])});
     let host = pick(host, &["a.example.org", "b.example.org", "*.example.org"]);
@@ -210,7 +224,7 @@ fn made_up(kind: Kind, [name, host, target, sort, _]: [u8; 5]) -> Arc<Object> {
     );
     let json = json!({
         "metadata": {
-            "name": pick(name, &["o0", "o1"]), "namespace": if kind == Kind::Node { "" } else { "n" },
+            "name": pick(name, &["o0", "o1"]), "namespace": if kind == ResourceKind::Node { "" } else { "n" },
             "labels": {"kubernetes.io/service-name": parent["name"]},
             "annotations": {"external-dns.kubernetes.io/hostname": host},
         },
@@ -219,7 +233,7 @@ fn made_up(kind: Kind, [name, host, target, sort, _]: [u8; 5]) -> Arc<Object> {
             "type": pick(sort, &["LoadBalancer", "NodePort", "ClusterIP"]),
             "clusterIP": pick(sort, &["", "", "None"]),
             "listeners": [{"protocol": "HTTP", "hostname": host}],
-            "parentRef": (kind == Kind::ListenerSet).then(|| json!({"name": parent["name"]})),
+            "parentRef": (kind == ResourceKind::ListenerSet).then(|| json!({"name": parent["name"]})),
             "endpoints": [{"dnsName": host, "recordType": pick(sort, &["A", "TXT"]), "targets": [target]}],
         },
         "status": {
@@ -229,5 +243,5 @@ fn made_up(kind: Kind, [name, host, target, sort, _]: [u8; 5]) -> Arc<Object> {
         },
         "endpoints": [{"addresses": [target]}],
     });
-    Arc::new(Object::read(kind, &json))
+    Arc::new(KubeObject::read(kind, &json))
 }

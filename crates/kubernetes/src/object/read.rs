@@ -1,24 +1,24 @@
 //! JSON to an object. A field of another type than the API gives it counts as missing.
 
-use portolan_text::Selector;
+use portolan_text::LabelSelector;
 use serde_json::Value;
 
 use super::{
-    AllowedNamespaces, Endpoint, Key, Listener, Object, Pairs, Parent, Record, Section, Service,
-    Spec, Texts,
+    AllowedNamespaces, DnsEndpointRecord, GatewayListener, KeyValuePairs, KubeObject,
+    ListenerSelector, ObjectKey, ObjectSpec, RouteParent, ServiceSpec, SliceEndpoint, StringList,
 };
-use crate::kind::{GATEWAY_API, Kind};
+use crate::kind::{GATEWAY_API, ResourceKind};
 
 // === impl Object ===
 
-impl Object {
+impl KubeObject {
     /// Reads an object of a kind.
-    pub(crate) fn read(kind: Kind, json: &Value) -> Self {
+    pub(crate) fn read(kind: ResourceKind, json: &Value) -> Self {
         let (metadata, spec, status) = (&json["metadata"], &json["spec"], &json["status"]);
         let namespace = text(metadata, "namespace");
         let balancers = list(&status["loadBalancer"], "ingress");
         let mut object = Self {
-            key: Key {
+            key: ObjectKey {
                 kind,
                 namespace: namespace.into(),
                 name: text(metadata, "name").into(),
@@ -28,10 +28,10 @@ impl Object {
             hosts: strings(spec, "hostnames"),
             status: texts(&mut balancers.flat_map(|it| [&it["ip"], &it["hostname"]])),
             class: Box::default(),
-            spec: Spec::Ingress,
+            spec: ObjectSpec::Ingress,
         };
         match kind {
-            Kind::Ingress => {
+            ResourceKind::Ingress => {
                 object.hosts = texts(&mut list(spec, "rules").map(|it| &it["host"]));
                 let annotated = object.annotations.get("kubernetes.io/ingress.class");
                 object.class = spec["ingressClassName"]
@@ -40,11 +40,11 @@ impl Object {
                     .unwrap_or_default()
                     .into();
             }
-            Kind::Service => {
+            ResourceKind::Service => {
                 object.class = text(spec, "type").into();
-                object.spec = Spec::Service(service(spec));
+                object.spec = ObjectSpec::Service(service(spec));
             }
-            Kind::Gateway | Kind::ListenerSet => {
+            ResourceKind::Gateway | ResourceKind::ListenerSet => {
                 let is_target =
                     |it: &&Value| matches!(text(it, "type"), "" | "IPAddress" | "Hostname");
                 object.status = texts(
@@ -53,34 +53,34 @@ impl Object {
                         .map(|it| &it["value"]),
                 );
                 object.class = text(spec, "gatewayClassName").into();
-                object.spec = Spec::Listeners(
+                object.spec = ObjectSpec::Listeners(
                     list(spec, "listeners").map(listener).collect(),
                     reference(&spec["parentRef"], namespace),
                 );
             }
-            Kind::DnsEndpoint => {
-                object.spec = Spec::Records(list(spec, "endpoints").map(record).collect());
+            ResourceKind::DnsEndpoint => {
+                object.spec = ObjectSpec::Records(list(spec, "endpoints").map(record).collect());
             }
-            Kind::EndpointSlice => {
-                object.spec = Spec::Slice(list(json, "endpoints").map(endpoint).collect());
+            ResourceKind::EndpointSlice => {
+                object.spec = ObjectSpec::Slice(list(json, "endpoints").map(endpoint).collect());
             }
-            Kind::Namespace => object.spec = Spec::Namespace,
-            Kind::Node => {
+            ResourceKind::Namespace => object.spec = ObjectSpec::Namespace,
+            ResourceKind::Node => {
                 let of = |wanted| {
                     let addresses =
                         list(status, "addresses").filter(|it| text(it, "type") == wanted);
                     texts(&mut addresses.map(|it| &it["address"]))
                 };
                 object.hosts = of("Hostname");
-                object.spec = Spec::Node(of("InternalIP"), of("ExternalIP"));
+                object.spec = ObjectSpec::Node(of("InternalIP"), of("ExternalIP"));
             }
-            Kind::HttpRoute
-            | Kind::TlsRoute
-            | Kind::GrpcRoute
-            | Kind::TcpRoute
-            | Kind::UdpRoute => {
+            ResourceKind::HttpRoute
+            | ResourceKind::TlsRoute
+            | ResourceKind::GrpcRoute
+            | ResourceKind::TcpRoute
+            | ResourceKind::UdpRoute => {
                 let parents = list(spec, "parentRefs").take(MAX_PARENTS);
-                object.spec = Spec::Route(
+                object.spec = ObjectSpec::Route(
                     parents
                         .filter_map(|it| parent(it, status, namespace))
                         .collect(),
@@ -92,8 +92,8 @@ impl Object {
 }
 
 /// Reads the `spec` of a Service.
-fn service(spec: &Value) -> Service {
-    Service {
+fn service(spec: &Value) -> ServiceSpec {
+    ServiceSpec {
         external: match text(spec, "type") {
             "ExternalName" => strings(spec, "externalName"),
             _ => strings(spec, "externalIPs"),
@@ -103,50 +103,50 @@ fn service(spec: &Value) -> Service {
             _ => strings(spec, "clusterIPs"),
         },
         is_local: text(spec, "externalTrafficPolicy") == "Local",
-        takes_unready: spec["publishNotReadyAddresses"] == true,
+        includes_unready: spec["publishNotReadyAddresses"] == true,
     }
 }
 
 /// Reads a parent of a route, with the verdicts about it in `status`.
-fn parent(json: &Value, status: &Value, namespace: &str) -> Option<Parent> {
+fn parent(json: &Value, status: &Value, namespace: &str) -> Option<RouteParent> {
     let key = reference(json, namespace)?;
     let is_its = |it: &&Value| reference(&it["parentRef"], namespace).as_ref() == Some(&key);
     let mut verdicts = Vec::new();
     for verdict in list(status, "parents").filter(is_its) {
         for condition in list(verdict, "conditions") {
-            if let ("Accepted", said @ ("True" | "False")) =
+            if let ("Accepted", value @ ("True" | "False")) =
                 (text(condition, "type"), text(condition, "status"))
             {
-                verdicts.push((section(&verdict["parentRef"]), said == "True"));
+                verdicts.push((section(&verdict["parentRef"]), value == "True"));
             }
         }
     }
     verdicts.truncate(MAX_PARENTS);
-    Some(Parent {
+    Some(RouteParent {
         key,
         section: section(json),
         verdicts: verdicts.into(),
     })
 }
 
-fn section(reference: &Value) -> Section {
-    Section {
+fn section(reference: &Value) -> ListenerSelector {
+    ListenerSelector {
         name: text(reference, "sectionName").into(),
         port: reference["port"].as_u64(),
     }
 }
 
 /// The Gateway or ListenerSet that an object of a namespace refers to.
-fn reference(json: &Value, namespace: &str) -> Option<Key> {
+fn reference(json: &Value, namespace: &str) -> Option<ObjectKey> {
     let kind = match (
         json["group"].as_str().unwrap_or(GATEWAY_API),
         text(json, "kind"),
     ) {
-        (GATEWAY_API, "" | "Gateway") => Kind::Gateway,
-        (GATEWAY_API, "ListenerSet") => Kind::ListenerSet,
+        (GATEWAY_API, "" | "Gateway") => ResourceKind::Gateway,
+        (GATEWAY_API, "ListenerSet") => ResourceKind::ListenerSet,
         _ => return None,
     };
-    Some(Key {
+    Some(ObjectKey {
         kind,
         namespace: json["namespace"].as_str().unwrap_or(namespace).into(),
         name: json["name"].as_str()?.into(),
@@ -154,10 +154,10 @@ fn reference(json: &Value, namespace: &str) -> Option<Key> {
 }
 
 /// Reads a listener.
-fn listener(json: &Value) -> Listener {
+fn listener(json: &Value) -> GatewayListener {
     let allowed = &json["allowedRoutes"];
     let namespaces = &allowed["namespaces"];
-    Listener {
+    GatewayListener {
         name: text(json, "name").into(),
         hostname: text(json, "hostname").into(),
         protocol: text(json, "protocol").into(),
@@ -174,7 +174,7 @@ fn listener(json: &Value) -> Listener {
 }
 
 /// Reads a `LabelSelector`. Returns `None` if it is empty or invalid.
-fn selector(json: &Value) -> Option<Selector> {
+fn selector(json: &Value) -> Option<LabelSelector> {
     let labels = pairs(&json["matchLabels"]);
     let labels = labels.0.iter().map(|(key, value)| format!("{key}={value}"));
     let mut conditions: Vec<String> = labels.collect();
@@ -192,20 +192,20 @@ fn selector(json: &Value) -> Option<Selector> {
 }
 
 /// Reads an RRset of a DNSEndpoint.
-fn record(json: &Value) -> Record {
+fn record(json: &Value) -> DnsEndpointRecord {
     let property = |it| (text(it, "name").into(), text(it, "value").into());
-    Record {
+    DnsEndpointRecord {
         name: text(json, "dnsName").into(),
         rtype: text(json, "recordType").into(),
         targets: strings(json, "targets"),
         ttl: json["recordTTL"].as_u64(),
-        properties: Pairs(list(json, "providerSpecific").map(property).collect()),
+        properties: KeyValuePairs(list(json, "providerSpecific").map(property).collect()),
     }
 }
 
 /// Reads an endpoint of a slice.
-fn endpoint(json: &Value) -> Endpoint {
-    Endpoint {
+fn endpoint(json: &Value) -> SliceEndpoint {
+    SliceEndpoint {
         addresses: strings(json, "addresses"),
         hostname: text(json, "hostname").into(),
         node: text(json, "nodeName").into(),
@@ -214,9 +214,9 @@ fn endpoint(json: &Value) -> Endpoint {
 }
 
 /// Reads labels or annotations.
-fn pairs(json: &Value) -> Pairs {
+fn pairs(json: &Value) -> KeyValuePairs {
     let all = json.as_object().into_iter().flatten();
-    Pairs(
+    KeyValuePairs(
         all.filter_map(|(key, value)| Some((key.as_str().into(), value.as_str()?.into())))
             .collect(),
     )
@@ -233,12 +233,12 @@ fn list<'j>(json: &'j Value, field: &str) -> std::slice::Iter<'j, Value> {
 }
 
 /// The texts of a field that has one, or a list.
-fn strings(json: &Value, field: &str) -> Texts {
+fn strings(json: &Value, field: &str) -> StringList {
     texts(&mut list(json, field).chain([&json[field]]))
 }
 
 /// Those of some values that are texts and not empty.
-fn texts(values: &mut dyn Iterator<Item = &Value>) -> Texts {
+fn texts(values: &mut dyn Iterator<Item = &Value>) -> StringList {
     values
         .filter_map(Value::as_str)
         .filter(|it| !it.is_empty())

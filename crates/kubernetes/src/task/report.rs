@@ -3,35 +3,35 @@
 use std::collections::BTreeSet;
 use std::time::SystemTime;
 
-use portolan_problems::Reporter;
+use portolan_problems::ProblemReporter;
 use tracing::{debug, warn};
 
-use super::Task;
+use super::KubernetesTask;
 use crate::config::PLUGIN;
-use crate::handle::{Handle, Trouble};
-use crate::inventory::Entry;
+use crate::handle::{KubernetesHandle, KubernetesSourceError};
+use crate::inventory::InventoryEntry;
 use crate::problems;
-use crate::watcher::State;
+use crate::watcher::WatcherState;
 
 // === impl Task ===
 
-impl Task {
+impl KubernetesTask {
     /// Reports the kinds that this directive needs and cannot list.
     ///
     /// The watchers write the log lines, because several directives share them.
     pub(super) fn report_kinds(&self) {
         let cluster = self.handle.cluster();
-        let troubles = self.handle.troubles().into_iter();
-        let forbidden = troubles.filter_map(|trouble| match trouble {
-            Trouble::Forbidden(kind) => Some(problems::forbidden(cluster, kind)),
-            Trouble::Away(..) => None,
+        let errors = self.handle.errors().into_iter();
+        let forbidden = errors.filter_map(|error| match error {
+            KubernetesSourceError::Forbidden(kind) => Some(problems::forbidden(cluster, kind)),
+            KubernetesSourceError::Unreachable(..) => None,
         });
         self.reporter
             .replace_with(problems::FORBIDDEN, forbidden, |_| {});
         let listed = self.handle.config().resources.as_deref();
         let missing = self.watches.iter().filter(|watch| {
             listed.is_some_and(|kinds| kinds.contains(&watch.kind))
-                && watch.listing.borrow().state == State::Absent
+                && watch.listing.borrow().state == WatcherState::Absent
         });
         let missing = missing.map(|watch| problems::kind_missing(cluster, watch.kind));
         self.reporter
@@ -50,7 +50,11 @@ impl Task {
 }
 
 /// Reports what is left out of an object that has changed.
-pub(super) fn report_object(reporter: &Reporter, handle: &Handle, entry: &mut Entry) {
+pub(super) fn report_object(
+    reporter: &ProblemReporter,
+    handle: &KubernetesHandle,
+    entry: &mut InventoryEntry,
+) {
     if std::mem::take(&mut entry.has_lost) {
         entry.was_lost = true;
         #[expect(clippy::disallowed_methods, reason = "this is a shell")]
@@ -63,10 +67,10 @@ pub(super) fn report_object(reporter: &Reporter, handle: &Handle, entry: &mut En
         });
     }
     let (object, omissions) = (entry.key(), &entry.outcome.omissions);
-    let mistake = omissions.iter().find(|it| it.reason.is_mistake());
+    let invalid = omissions.iter().find(|it| it.reason.is_error());
     let mut is_new = false;
-    if let Some(mistake) = mistake {
-        let problem = problems::bad_object(handle.cluster(), object, mistake);
+    if let Some(invalid) = invalid {
+        let problem = problems::bad_object(handle.cluster(), object, invalid);
         reporter.raise_with(problem, |_| is_new = !entry.is_reported);
     } else if entry.is_reported {
         let subject = problems::subject(handle.cluster(), object);
@@ -74,12 +78,12 @@ pub(super) fn report_object(reporter: &Reporter, handle: &Handle, entry: &mut En
     }
     for omission in omissions {
         let (reason, cause, hint) = (omission.reason.label(), &*omission.why, omission.remedy);
-        if is_new && omission.reason.is_mistake() {
+        if is_new && omission.reason.is_error() {
             let problem = problems::BAD_OBJECTS.code;
             warn!(plugin = PLUGIN, %object, reason, cause, problem, hint, "part of an object left out");
         } else {
             debug!(plugin = PLUGIN, %object, reason, cause, hint, "part of an object left out");
         }
     }
-    entry.is_reported = mistake.is_some();
+    entry.is_reported = invalid.is_some();
 }

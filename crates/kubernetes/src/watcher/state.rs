@@ -2,20 +2,20 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
-use portolan_problems::Reporter;
+use portolan_problems::ProblemReporter;
 use prometheus::IntCounterVec;
 use tokio::sync::watch;
 use tracing::{info, warn};
 
-use crate::api::Api;
+use crate::api::ApiServerClient;
 use crate::config::PLUGIN;
-use crate::kind::Kind;
-use crate::metrics::Families;
+use crate::kind::ResourceKind;
+use crate::metrics::KubernetesMetrics;
 use crate::problems;
 
 /// How a watcher stands.
 #[derive(Default, PartialEq, Eq)]
-pub(crate) enum State {
+pub(crate) enum WatcherState {
     /// Its first attempt is under way.
     #[default]
     Starting,
@@ -26,34 +26,34 @@ pub(crate) enum State {
     /// It may not list or watch its kind.
     Forbidden,
     /// Its requests fail: the error, and what may help.
-    Away(String, &'static str),
+    Unreachable(String, &'static str),
 }
 
 /// What the watchers of one client share.
-pub(crate) struct Shared {
+pub(crate) struct WatcherContext {
     /// The server.
-    pub(crate) api: Api,
+    pub(crate) api: ApiServerClient,
     /// What is counted.
-    pub(crate) families: Arc<Families>,
+    pub(crate) families: Arc<KubernetesMetrics>,
     /// Tells that a listing has changed.
     pub(crate) changed: watch::Sender<()>,
     /// How many are away, and whether the log said last that the server is reached.
-    reach: Mutex<(i32, Option<bool>)>,
+    reachability: Mutex<(i32, Option<bool>)>,
     /// Reports that requests fail.
-    reporter: Reporter,
+    reporter: ProblemReporter,
 }
 
 // === impl Shared ===
 
-impl Shared {
+impl WatcherContext {
     /// Has no watcher yet.
-    pub(crate) fn new(api: Api, families: Arc<Families>) -> Self {
+    pub(crate) fn new(api: ApiServerClient, families: Arc<KubernetesMetrics>) -> Self {
         Self {
             api,
             families,
             changed: watch::Sender::new(()),
-            reach: Mutex::default(),
-            reporter: Reporter::new(),
+            reachability: Mutex::default(),
+            reporter: ProblemReporter::new(),
         }
     }
 
@@ -63,31 +63,40 @@ impl Shared {
     }
 
     /// Counts one for a kind.
-    pub(super) fn add(&self, family: &IntCounterVec, kind: Kind, label: &str) {
+    pub(super) fn increment(&self, family: &IntCounterVec, kind: ResourceKind, label: &str) {
         family
             .with_label_values(&[&**self.cluster(), kind.name(), label])
             .inc();
     }
 
     /// Notes that a watcher goes from one state to another. One that is not there is absent.
-    pub(super) fn count(&self, kind: Kind, before: &State, now: &State) {
-        let more = |is: fn(&State) -> bool| i32::from(is(now)) - i32::from(is(before));
+    pub(super) fn record_transition(
+        &self,
+        kind: ResourceKind,
+        before: &WatcherState,
+        now: &WatcherState,
+    ) {
+        let more = |is: fn(&WatcherState) -> bool| i32::from(is(now)) - i32::from(is(before));
         let cluster = &**self.cluster();
         self.families.count_watches(
             cluster,
             kind,
-            more(|it| *it != State::Absent),
-            more(|it| *it == State::Watching),
+            more(|it| *it != WatcherState::Absent),
+            more(|it| *it == WatcherState::Watching),
         );
-        let (away, told) = &mut *self.reach.lock().unwrap_or_else(PoisonError::into_inner);
-        *away += more(|it| matches!(it, State::Away(..)));
+        let (away, logged_reachable) = &mut *self
+            .reachability
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        *away += more(|it| matches!(it, WatcherState::Unreachable(..)));
         if *away == 0 {
-            self.reporter.clear(problems::AWAY, cluster);
+            self.reporter.clear(problems::UNREACHABLE, cluster);
         }
         match now {
-            State::Away(error, hint) => {
-                let (before, problem) = (told.replace(false), problems::AWAY.code);
-                let away = problems::away(cluster, error, hint);
+            WatcherState::Unreachable(error, hint) => {
+                let (before, problem) =
+                    (logged_reachable.replace(false), problems::UNREACHABLE.code);
+                let away = problems::unreachable(cluster, error, hint);
                 self.reporter.raise_with(away, |_| match before {
                     None => warn!(
                         plugin = PLUGIN,
@@ -104,10 +113,10 @@ impl Shared {
                     Some(false) => {}
                 });
             }
-            State::Starting => {}
-            _ if *away > 0 || *told == Some(true) => {}
+            WatcherState::Starting => {}
+            _ if *away > 0 || *logged_reachable == Some(true) => {}
             _ if self.families.is_watched(cluster) => {
-                *told = Some(true);
+                *logged_reachable = Some(true);
                 info!(plugin = PLUGIN, cluster, "connected to the Kubernetes API");
             }
             _ => {}

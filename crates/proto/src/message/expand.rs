@@ -45,7 +45,7 @@ mod tests {
     use crate::Message;
 
     #[test]
-    fn compressed_names_are_spelled_out() {
+    fn compressed_names_are_expanded() {
         // `a.` MX 10 a., with the exchange compressed; SOA with two pointers.
         let mut wire = b"\0\x01\x80\0\0\x01\0\x01\0\x01\0\0\x01a\0\0\x0f\0\x01".to_vec();
         wire.extend_from_slice(b"\xc0\x0c\0\x0f\0\x01\0\0\0\x3c\0\x04\0\x0a\xc0\x0c");

@@ -8,13 +8,13 @@
 //! Whoever wants signatures has EDNS, and is no such client: a part of a signed
 //! RRset is of no use.
 
-use super::names::Names;
+use super::compress::NameCompressor;
 use super::{Message, Record, Section, expand_name};
 use crate::{HEADER_LEN, Rtype};
 
 /// What was written of a message.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Fitted {
+pub(crate) struct FitSummary {
     /// How many records there are in each section.
     pub(crate) counts: [u16; 3],
     /// Whether one is missing that is not additional, or without which nobody can follow a
@@ -37,10 +37,10 @@ impl Message {
         out: &mut Vec<u8>,
         limit: usize,
         ttl: &dyn Fn(u32) -> u32,
-    ) -> Fitted {
+    ) -> FitSummary {
         let begin = out.len();
         let is_signed = self.records().any(|record| record.rtype == Rtype::RRSIG);
-        let fitted = write(self.records(), out, limit, ttl, is_signed);
+        let fitted = write_records(self.records(), out, limit, ttl, is_signed);
         let address = self.records().position(|record| is_address(&record));
         let Some(address) = address.filter(|_| !is_signed && !fitted.has_address) else {
             return fitted;
@@ -50,30 +50,30 @@ impl Message {
         let others = self.records().enumerate();
         let others = others.filter(|(index, _)| *index != address);
         let records = first.chain(others.map(|(_, record)| record));
-        write(records, out, limit, ttl, false)
+        write_records(records, out, limit, ttl, false)
     }
 }
 
 /// Appends records to a response that has a header and a question, as
 /// [`Message::write_fitting`] does.
-fn write<'m>(
+fn write_records<'m>(
     records: impl Iterator<Item = Record<'m>>,
     out: &mut Vec<u8>,
     limit: usize,
     ttl: &dyn Fn(u32) -> u32,
     is_signed: bool,
-) -> Fitted {
-    let mut names = Names::default();
+) -> FitSummary {
+    let mut names = NameCompressor::default();
     if let Some(qname) = expand_name(out, HEADER_LEN) {
-        names.learn(HEADER_LEN, &qname);
+        names.register_name(HEADER_LEN, &qname);
     }
-    let mut fitted = Fitted::default();
+    let mut fitted = FitSummary::default();
     // What there was before the RRset in hand.
     let mut before = (out.len(), fitted);
     let mut last: Option<Record<'_>> = None;
     let mut delegation: Option<Record<'_>> = None;
     for record in records {
-        if !last.is_some_and(|last| is_of_one_set(&last, &record)) {
+        if !last.is_some_and(|last| is_same_rrset(&last, &record)) {
             before = (out.len(), fitted);
         }
         let start = out.len();
@@ -114,13 +114,13 @@ fn is_address(record: &Record<'_>) -> bool {
 
 /// Whether two records are of one RRset. Its signatures go with it, but for
 /// additional data: an address is of use without.
-fn is_of_one_set(one: &Record<'_>, other: &Record<'_>) -> bool {
-    let set = |record: &Record<'_>| (record.section, record.class, set_type(record));
+fn is_same_rrset(one: &Record<'_>, other: &Record<'_>) -> bool {
+    let set = |record: &Record<'_>| (record.section, record.class, rrset_type(record));
     set(one) == set(other) && one.owner() == other.owner()
 }
 
 /// The type of the RRset that a record is part of, or vouches for.
-fn set_type(record: &Record<'_>) -> Rtype {
+fn rrset_type(record: &Record<'_>) -> Rtype {
     // RFC 4034 §3.1.1: a signature begins with the type that it covers.
     match record.rdata().first_chunk::<2>() {
         Some(covered) if record.rtype == Rtype::RRSIG && record.section != Section::Additional => {
@@ -133,7 +133,7 @@ fn set_type(record: &Record<'_>) -> Rtype {
 impl Record<'_> {
     /// Appends the record to another message; `None` if a name in it cannot be
     /// read.
-    fn write(&self, out: &mut Vec<u8>, names: &mut Names, ttl: u32) -> Option<()> {
+    fn write(&self, out: &mut Vec<u8>, names: &mut NameCompressor, ttl: u32) -> Option<()> {
         names.write(out, &expand_name(self.message, self.start)?);
         for number in [self.rtype.0, self.class.0] {
             out.extend_from_slice(&number.to_be_bytes());
@@ -162,14 +162,14 @@ mod tests {
     use super::*;
 
     /// A record: owner, type, data, section.
-    type Parts<'a> = (&'a [u8], Rtype, &'a [u8], Section);
+    type RecordSpec<'a> = (&'a [u8], Rtype, &'a [u8], Section);
 
     #[test]
-    fn what_fits_is_there_in_order() {
+    fn records_that_fit_are_written_in_order() {
         // 16 octets each.
         let address = |last: u8| [192, 0, 2, last];
         let [one, two, three] = [1, 2, 3].map(address);
-        let records: &[Parts<'_>] = &[
+        let records: &[RecordSpec<'_>] = &[
             (b"\x01a\0", Rtype::A, &one, Section::Answer),
             (b"\x01A\0", Rtype::A, &two, Section::Answer),
             (b"\xc0\x0c", Rtype::A, &three, Section::Authority),
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn glue_that_is_missing_is_told() {
+    fn missing_glue_sets_tc() {
         let answer = (
             b"\xc0\x0c".as_slice(),
             Rtype::MX,
@@ -224,10 +224,10 @@ mod tests {
     }
 
     #[test]
-    fn a_signed_set_is_there_with_its_signatures_or_not_at_all() {
+    fn a_signed_rrset_is_written_whole_or_omitted() {
         let a = [0, 1, 7, 7, 7, 7];
         let txt = [0, 16, 7, 7, 7, 7];
-        let records: &[Parts<'_>] = &[
+        let records: &[RecordSpec<'_>] = &[
             // 16 octets; 18 a signature.
             (b"\xc0\x0c", Rtype::A, &[1; 4], Section::Answer),
             (b"\x01A\0", Rtype::A, &[2; 4], Section::Answer),
@@ -243,8 +243,8 @@ mod tests {
     }
 
     #[test]
-    fn additional_sets_that_fit_are_there_without_tc() {
-        let records: &[Parts<'_>] = &[
+    fn omitted_additional_rrsets_do_not_set_tc() {
+        let records: &[RecordSpec<'_>] = &[
             (b"\xc0\x0c", Rtype::TXT, &[1; 4], Section::Answer),
             (b"\xc0\x0c", Rtype::A, &[2; 4], Section::Additional),
             (b"\xc0\x0c", Rtype::AAAA, &[3; 4], Section::Additional),
@@ -262,7 +262,7 @@ mod tests {
     #[test]
     fn an_address_goes_before_the_aliases_that_lead_to_it() {
         let long = [&[40][..], &[b'x'; 40], b"\0"].concat();
-        let records: &[Parts<'_>] = &[
+        let records: &[RecordSpec<'_>] = &[
             (b"\xc0\x0c", Rtype::CNAME, b"\x01b\0", Section::Answer),
             (b"\x01b\0", Rtype::CNAME, &long, Section::Answer),
             (&long, Rtype::A, &[192, 0, 2, 1], Section::Answer),
@@ -293,7 +293,7 @@ mod tests {
                 &[&b"\x01m\xc0\x0c\x01r\xc0\x0c"[..], &[7; 20]].concat(),
             ),
         ] {
-            let records: &[Parts<'_>] = &[(b"\x01A\0", rtype, spelled, Section::Answer)];
+            let records: &[RecordSpec<'_>] = &[(b"\x01A\0", rtype, spelled, Section::Answer)];
             let (_, response) = fit(records, 512);
             let record = response.records().next().unwrap();
             assert_eq!(record.rdata(), written, "{rtype}");
@@ -305,7 +305,7 @@ mod tests {
     const START: usize = 12 + 7;
 
     /// What there is room for of a response about `a.`, 7 s later.
-    fn fit(records: &[Parts<'_>], room: usize) -> (Fitted, Message) {
+    fn fit(records: &[RecordSpec<'_>], room: usize) -> (FitSummary, Message) {
         let mut wire = b"\0\x01\x80\0\0\x01\0\0\0\0\0\0\x01a\0\0\x01\0\x01".to_vec();
         let mut out = wire.clone();
         for (owner, rtype, data, section) in records {

@@ -36,8 +36,8 @@ impl Message {
             }
             for (at, index) in set.at.iter().zip(indices) {
                 match set.addresses.get(index) {
-                    Some(IpAddr::V4(v4)) => self.put(*at, &v4.octets()),
-                    Some(IpAddr::V6(v6)) => self.put(*at, &v6.octets()),
+                    Some(IpAddr::V4(v4)) => self.overwrite(*at, &v4.octets()),
+                    Some(IpAddr::V6(v6)) => self.overwrite(*at, &v6.octets()),
                     None => {}
                 }
             }
@@ -66,7 +66,7 @@ impl Message {
     }
 
     /// Overwrites octets in place.
-    fn put(&mut self, at: usize, octets: &[u8]) {
+    fn overwrite(&mut self, at: usize, octets: &[u8]) {
         if let Some(target) = self.wire.get_mut(at..at + octets.len()) {
             target.copy_from_slice(octets);
         }
@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_change_place_and_nothing_else() {
+    fn only_addresses_are_reordered() {
         let mut wire = b"\0\x01\x80\0\0\x01\0\x02\0\0\0\0\x01a\0\0\x01\0\x01".to_vec();
         for last in [1, 2] {
             wire.extend_from_slice(b"\xc0\x0c\0\x01\0\x01\0\0\0\x3c\0\x04\xc0\0\x02");

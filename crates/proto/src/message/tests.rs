@@ -5,7 +5,7 @@ use crate::{Class, Ede, Flags, Name, Rcode, Rtype};
 
 #[test]
 fn records_are_located_section_by_section() {
-    let wire = Wire::new(0x8180)
+    let wire = ResponseBuilder::new(0x8180)
         .record(Section::Answer, b"\xc0\x0c", 5, 300, b"\x03app\xc0\x10")
         .record(Section::Answer, b"\xc0\x2d", 1, 60, &[192, 0, 2, 1])
         .record(Section::Authority, b"\xc0\x10", 2, 3600, b"\x02ns\xc0\x10")
@@ -43,7 +43,7 @@ fn records_are_located_section_by_section() {
 
 #[test]
 fn a_response_without_a_question_has_none() {
-    let mut wire = Wire::new(0x8185).build();
+    let mut wire = ResponseBuilder::new(0x8185).build();
     wire.truncate(12);
     wire[5] = 0;
 
@@ -54,8 +54,8 @@ fn a_response_without_a_question_has_none() {
 }
 
 #[test]
-fn what_is_no_response_is_refused() {
-    let good = Wire::new(0x8180).a().build();
+fn invalid_responses_are_rejected() {
+    let good = ResponseBuilder::new(0x8180).a().build();
     let mut query = good.clone();
     query[2] = 0x01;
     let mut two_questions = good.clone();
@@ -80,8 +80,11 @@ fn what_is_no_response_is_refused() {
 }
 
 #[test]
-fn a_response_that_breaks_off_anywhere_is_refused() {
-    let wire = Wire::new(0x8180).a().opt(0, &[0, 15, 0, 2, 0, 22]).build();
+fn a_response_cut_off_at_any_length_is_rejected() {
+    let wire = ResponseBuilder::new(0x8180)
+        .a()
+        .opt(0, &[0, 15, 0, 2, 0, 22])
+        .build();
     assert!(Message::parse(wire.clone()).is_ok());
     for length in 0..wire.len() {
         assert!(Message::parse(wire[..length].to_vec()).is_err(), "{length}");
@@ -89,8 +92,8 @@ fn a_response_that_breaks_off_anywhere_is_refused() {
 }
 
 #[test]
-fn a_truncated_response_that_breaks_off_keeps_its_header_and_question() {
-    let wire = Wire::new(0x8380).a().a().opt(0, &[]).build();
+fn an_incomplete_response_with_tc_keeps_its_header_and_question() {
+    let wire = ResponseBuilder::new(0x8380).a().a().opt(0, &[]).build();
     let intact = Message::parse(wire.clone()).unwrap();
     assert_eq!(intact.records().count(), 2);
     for length in 33..wire.len() {
@@ -108,9 +111,9 @@ fn a_truncated_response_that_breaks_off_keeps_its_header_and_question() {
 }
 
 #[test]
-fn counts_that_promise_more_than_there_is_are_refused() {
+fn record_counts_that_are_too_high_are_rejected() {
     for at in [7, 9, 11] {
-        let mut wire = Wire::new(0x8180).a().build();
+        let mut wire = ResponseBuilder::new(0x8180).a().build();
         wire[at] += 1;
         assert_eq!(
             Message::parse(wire.clone()).unwrap_err(),
@@ -123,44 +126,54 @@ fn counts_that_promise_more_than_there_is_are_refused() {
 }
 
 #[test]
-fn octets_behind_the_last_record_are_dropped() {
-    let wire = Wire::new(0x8180).a().build();
+fn trailing_octets_are_dropped() {
+    let wire = ResponseBuilder::new(0x8180).a().build();
     let message = Message::parse([&wire[..], &[1; 40]].concat()).unwrap();
     assert_eq!(message.wire(), wire);
 
     // Counts that promise less make what follows such octets.
-    let mut fewer = Wire::new(0x8180).a().a().build();
+    let mut fewer = ResponseBuilder::new(0x8180).a().a().build();
     fewer[7] = 1;
     assert_eq!(Message::parse(fewer).unwrap().wire(), wire);
 }
 
 #[test]
-fn the_opt_is_taken_out_wherever_it_stands() {
-    let glue = |wire: Wire| wire.record(Section::Additional, b"\xc0\x10", 1, 5, &[192, 0, 2, 53]);
-    let none = Wire::new(0x8180).a().build();
-    let one = glue(Wire::new(0x8180).a()).build();
-    for (place, wire, expected) in [
-        ("alone", Wire::new(0x8180).a().opt(0, &[]), &none),
-        ("last", glue(Wire::new(0x8180).a()).opt(0, &[]), &one),
+fn the_opt_is_removed_at_any_position() {
+    let glue = |wire: ResponseBuilder| {
+        wire.record(Section::Additional, b"\xc0\x10", 1, 5, &[192, 0, 2, 53])
+    };
+    let none = ResponseBuilder::new(0x8180).a().build();
+    let one = glue(ResponseBuilder::new(0x8180).a()).build();
+    for (position, wire, expected) in [
+        ("alone", ResponseBuilder::new(0x8180).a().opt(0, &[]), &none),
+        (
+            "last",
+            glue(ResponseBuilder::new(0x8180).a()).opt(0, &[]),
+            &one,
+        ),
         // What stands behind it goes with it.
-        ("first", glue(Wire::new(0x8180).a().opt(0, &[])), &none),
+        (
+            "first",
+            glue(ResponseBuilder::new(0x8180).a().opt(0, &[])),
+            &none,
+        ),
         (
             "between",
-            glue(glue(Wire::new(0x8180).a()).opt(0, &[])),
+            glue(glue(ResponseBuilder::new(0x8180).a()).opt(0, &[])),
             &one,
         ),
     ] {
         let message = Message::parse(wire.build()).unwrap();
-        assert!(message.has_edns(), "{place}");
-        assert_eq!(message.wire(), expected, "{place}");
+        assert!(message.has_edns(), "{position}");
+        assert_eq!(message.wire(), expected, "{position}");
         assert!(message.records().all(|record| record.rtype != Rtype::OPT));
     }
     assert!(!Message::parse(none).unwrap().has_edns());
 }
 
 #[test]
-fn an_opt_that_is_not_one_of_a_kind_under_the_root_is_refused() {
-    let good = || Wire::new(0x8180).a();
+fn a_duplicate_or_misplaced_opt_is_rejected() {
+    let good = || ResponseBuilder::new(0x8180).a();
     for (name, wire) in [
         ("twice", good().opt(0, &[]).opt(0, &[])),
         ("answer", good().record(Section::Answer, &[0], 41, 0, &[])),
@@ -192,14 +205,15 @@ fn the_opt_extends_the_response_code() {
         // Malformed options do not turn a failure into a success.
         (0x8180, 0x0100_0000, &[0, 15, 0, 9], Rcode::BADVERS),
     ] {
-        let message = Message::parse(Wire::new(flags).opt(ttl, options).build()).unwrap();
+        let message =
+            Message::parse(ResponseBuilder::new(flags).opt(ttl, options).build()).unwrap();
         assert_eq!(message.rcode(), expected);
         assert_eq!(message.flags().rcode(), Rcode(flags & 0xf));
     }
 }
 
 #[test]
-fn the_first_extended_error_is_told() {
+fn the_first_extended_error_is_returned() {
     for (options, expected) in [
         (&[][..], None),
         (&[0, 15, 0, 2, 0, 22], Some(Ede::NO_REACHABLE_AUTHORITY)),
@@ -215,14 +229,14 @@ fn the_first_extended_error_is_told() {
         (&[0, 15, 0, 0], None),
         (&[0, 15, 0, 3, 0, 22], None),
     ] {
-        let message = Message::parse(Wire::new(0x8182).opt(0, options).build()).unwrap();
+        let message = Message::parse(ResponseBuilder::new(0x8182).opt(0, options).build()).unwrap();
         assert_eq!(message.ede(), expected, "{options:?}");
         assert!(message.has_edns());
     }
 }
 
 #[test]
-fn the_idle_time_of_the_connection_is_told() {
+fn the_tcp_keepalive_timeout_is_returned() {
     for (options, expected) in [
         (&[][..], None),
         (&[0, 11, 0, 2, 1, 44], Some(300)),
@@ -231,7 +245,7 @@ fn the_idle_time_of_the_connection_is_told() {
         (&[0, 11, 0, 3, 0, 1, 0], None),
         (&[0, 11, 0, 2, 1], None),
     ] {
-        let message = Message::parse(Wire::new(0x8180).opt(0, options).build()).unwrap();
+        let message = Message::parse(ResponseBuilder::new(0x8180).opt(0, options).build()).unwrap();
         assert_eq!(message.tcp_keepalive(), expected, "{options:?}");
     }
 }
@@ -250,7 +264,7 @@ fn owners_that_cannot_be_read_are_refused() {
         ("§3 label type 0b10", label(0x81)),
         ("§3 256 octets", [label(63).repeat(4), vec![0]].concat()),
     ] {
-        let wire = Wire::new(0x8180)
+        let wire = ResponseBuilder::new(0x8180)
             .record(Section::Answer, &owner, 1, 60, &[192, 0, 2, 1])
             .build();
         assert_eq!(
@@ -263,7 +277,7 @@ fn owners_that_cannot_be_read_are_refused() {
 
 #[test]
 fn data_longer_than_the_message_is_refused() {
-    let mut wire = Wire::new(0x8180).a().build();
+    let mut wire = ResponseBuilder::new(0x8180).a().build();
     let at = wire.len() - 5;
     for length in [5, 6, 255] {
         wire[at] = length;
@@ -277,7 +291,7 @@ fn data_longer_than_the_message_is_refused() {
 /// Compression that can be walked over, but not read: the record is there and
 /// has no owner.
 #[test]
-fn compression_that_leads_nowhere_gives_no_name() {
+fn invalid_pointer_targets_yield_no_name() {
     // The data of the first record, at offset 45, is what the owner of the
     // second points to.
     for (name, target) in [
@@ -288,7 +302,7 @@ fn compression_that_leads_nowhere_gives_no_name() {
         ("reserved label type", &[0x80, 0]),
         ("to the end", &[63, b'a']),
     ] {
-        let wire = Wire::new(0x8180)
+        let wire = ResponseBuilder::new(0x8180)
             .record(Section::Answer, b"\xc0\x0c", 65280, 60, target)
             .record(Section::Answer, b"\xc0\x2d", 1, 60, &[192, 0, 2, 1])
             .build();
@@ -297,7 +311,7 @@ fn compression_that_leads_nowhere_gives_no_name() {
             Some(MessageError::Record),
             "{name}"
         );
-        let wire = Wire::new(0x8180)
+        let wire = ResponseBuilder::new(0x8180)
             .record(Section::Answer, b"\xc0\x0c", 65280, 60, target)
             .build();
         let message = Message::parse(wire).unwrap();
@@ -307,10 +321,10 @@ fn compression_that_leads_nowhere_gives_no_name() {
 }
 
 #[test]
-fn a_name_that_compression_makes_too_long_is_none() {
+fn a_name_too_long_after_decompression_is_rejected() {
     let label = [vec![63], vec![b'a'; 63]].concat();
     let long = [label.repeat(3), vec![0xc0, 0x0c]].concat();
-    let wire = Wire::new(0x8180).record(Section::Answer, &long, 1, 60, &[192, 0, 2, 1]);
+    let wire = ResponseBuilder::new(0x8180).record(Section::Answer, &long, 1, 60, &[192, 0, 2, 1]);
     let message = Message::parse(wire.clone().build()).unwrap();
     let owner = message.records().next().unwrap().owner();
     assert_eq!(owner.unwrap().as_wire().len(), 3 * 64 + 17);
@@ -324,7 +338,7 @@ fn a_name_that_compression_makes_too_long_is_none() {
 }
 
 #[test]
-fn chains_of_pointers_are_followed_only_so_far() {
+fn pointer_chains_are_limited() {
     // The data of one record is a chain of pointers, each to the one before.
     for (hops, readable) in [(MAX_POINTERS - 1, true), (MAX_POINTERS, false)] {
         let mut chain = vec![0xc0, 0x0c];
@@ -332,7 +346,7 @@ fn chains_of_pointers_are_followed_only_so_far() {
             chain.extend_from_slice(&pointer_to(45 + 2 * (hop - 1)));
         }
         let owner = pointer_to(45 + 2 * (hops - 1));
-        let wire = Wire::new(0x8180)
+        let wire = ResponseBuilder::new(0x8180)
             .record(Section::Answer, b"\xc0\x0c", 65280, 60, &chain)
             .record(Section::Answer, &owner, 1, 60, &[192, 0, 2, 1])
             .build();
@@ -355,7 +369,7 @@ fn the_name_in_data_ends_within_the_data() {
         (b"\xc0", None),
         (b"\x05b", None),
     ] {
-        let wire = Wire::new(0x8180)
+        let wire = ResponseBuilder::new(0x8180)
             .record(Section::Answer, b"\xc0\x0c", 65280, 60, rdata)
             .record(Section::Answer, &[0], 16, 60, b"\x01a")
             .build();
@@ -368,7 +382,7 @@ fn the_name_in_data_ends_within_the_data() {
 
 #[test]
 fn a_ttl_with_the_top_bit_set_is_zero() {
-    let wire = Wire::new(0x8180)
+    let wire = ResponseBuilder::new(0x8180)
         .record(Section::Answer, &[0], 1, 0x7fff_ffff, &[192, 0, 2, 1])
         .record(Section::Answer, &[0], 1, 0x8000_0000, &[192, 0, 2, 2])
         .record(Section::Answer, &[0], 1, u32::MAX, &[192, 0, 2, 3])
@@ -384,7 +398,7 @@ fn a_ttl_with_the_top_bit_set_is_zero() {
 
 #[test]
 fn ttls_change_in_every_section_and_nothing_else_does() {
-    let wire = Wire::new(0x8180)
+    let wire = ResponseBuilder::new(0x8180)
         .record(Section::Answer, b"\xc0\x0c", 1, 300, &[192, 0, 2, 1])
         .record(Section::Authority, b"\xc0\x10", 2, 10, b"\x02ns\xc0\x10")
         .record(
@@ -414,7 +428,7 @@ fn ttls_change_in_every_section_and_nothing_else_does() {
 
 #[test]
 fn unknown_types_and_classes_pass_as_they_are() {
-    let mut wire = Wire::new(0x8180)
+    let mut wire = ResponseBuilder::new(0x8180)
         .record(Section::Answer, b"\xc0\x0c", 65280, 60, b"\xc0\x0c\xff\x00")
         .build();
     wire[37] = 0x42;
@@ -433,7 +447,7 @@ fn the_minimum_of_a_soa_is_its_last_field() {
         vec![0; 16],
         vec![0, 0, 1, 44],
     ];
-    let wire = Wire::new(0x8183)
+    let wire = ResponseBuilder::new(0x8183)
         .record(Section::Authority, b"\xc0\x10", 6, 3600, &rdata.concat())
         .record(Section::Authority, b"\xc0\x10", 16, 3600, &[0; 20])
         .build();
@@ -443,9 +457,9 @@ fn the_minimum_of_a_soa_is_its_last_field() {
 }
 
 #[test]
-fn a_kept_message_holds_no_reserve() {
+fn shrink_releases_unused_capacity() {
     let mut wire = Vec::with_capacity(65_535);
-    wire.extend(Wire::new(0x8180).a().build());
+    wire.extend(ResponseBuilder::new(0x8180).a().build());
     let mut message = Message::parse(wire).unwrap();
     assert!(message.heap_sizes().iter().sum::<usize>() > 65_000);
 
@@ -486,14 +500,14 @@ fn listing(message: &Message) -> Vec<String> {
 /// A response to `www.example.org A` with id 0x1234, in the making. The
 /// question is at 12, `example.org` at 16, the first record at 33.
 #[derive(Clone)]
-struct Wire {
+struct ResponseBuilder {
     /// The octets, counts not written.
     octets: Vec<u8>,
     /// Records in each section.
     counts: [u16; 3],
 }
 
-impl Wire {
+impl ResponseBuilder {
     /// A response without records.
     fn new(flags: u16) -> Self {
         let mut octets = vec![0x12, 0x34];

@@ -1,6 +1,6 @@
 //! Tests of the query reader.
 
-use super::{Flags, HEADER_LEN, Qname, Query, ReadError};
+use super::{Flags, HEADER_LEN, Qname, Query, QueryReadError};
 use crate::{Class, Name, Rcode, Rtype};
 
 #[test]
@@ -67,15 +67,19 @@ fn octets_of_every_value_are_legal_in_a_label() {
 }
 
 #[test]
-fn responses_and_what_is_shorter_than_a_header_are_ignored() {
+fn responses_and_short_messages_are_ignored() {
     let plain = plain();
     for length in 0..HEADER_LEN {
-        assert_eq!(read(&plain[..length]), Err(ReadError::Ignore), "{length}");
+        assert_eq!(
+            read(&plain[..length]),
+            Err(QueryReadError::Ignore),
+            "{length}"
+        );
     }
     for flags in [0x8000, 0x8180, 0xa800, 0xffff] {
         assert_eq!(
             read(&header(flags, [1, 0, 0, 0])),
-            Err(ReadError::Ignore),
+            Err(QueryReadError::Ignore),
             "{flags:x}"
         );
     }
@@ -89,7 +93,7 @@ fn every_opcode_but_query_is_notimp() {
         let message = header(flags.0, [0, 7, 0, 0]);
         assert_eq!(
             read(&message),
-            Err(ReadError::Answer {
+            Err(QueryReadError::Answer {
                 id: 0x1234,
                 flags,
                 rcode: Rcode::NOTIMP
@@ -135,7 +139,7 @@ fn a_query_has_one_question_and_few_records() {
 }
 
 #[test]
-fn counts_that_promise_more_than_there_is_are_a_format_error() {
+fn counts_that_are_too_high_are_a_format_error() {
     for counts in [[1, 1, 0, 0], [1, 0, 1, 0], [1, 0, 0, 1]] {
         let mut message = header(0x0100, counts);
         message.extend_from_slice(&question(WWW));
@@ -147,7 +151,7 @@ fn counts_that_promise_more_than_there_is_are_a_format_error() {
 }
 
 #[test]
-fn an_opt_stands_once_in_the_additional_section_under_the_root() {
+fn the_opt_must_be_unique_additional_and_owned_by_the_root() {
     let other = record(b"\xc0\x0c", 1, &[192, 0, 2, 1]);
     let good = opt(1232, 0, &[]);
     for (name, counts, records, readable) in [
@@ -251,7 +255,7 @@ fn a_query_name_is_not_compressed_and_within_its_lengths() {
 
 /// The mistakes of RFC 9267, each in the owner of a record that is read past.
 #[test]
-fn owners_of_records_are_checked_as_rfc_9267_asks() {
+fn record_owners_are_validated_per_rfc_9267() {
     for (name, owner, readable) in [
         // The question is at 12, its root label at 28, the record at 33.
         ("§2 back to the question", &[0xc0, 0x0c][..], true),
@@ -282,13 +286,13 @@ fn an_owner_longer_than_a_name_is_a_format_error() {
 }
 
 #[test]
-fn a_message_that_breaks_off_anywhere_is_a_format_error() {
+fn a_message_cut_off_at_any_length_is_a_format_error() {
     let other = record(b"\x01a\xc0\x0c", 1, &[192, 0, 2, 1]);
     let message = with_additional(&[other, opt(1232, 0x8000, &[0, 10, 0, 2, 7, 8])]);
     assert_eq!(read(&message), Ok(()));
     for length in 0..message.len() {
         let expected = if length < HEADER_LEN {
-            ReadError::Ignore
+            QueryReadError::Ignore
         } else {
             FORMERR
         };
@@ -297,7 +301,7 @@ fn a_message_that_breaks_off_anywhere_is_a_format_error() {
 }
 
 #[test]
-fn octets_behind_the_query_are_tolerated() {
+fn trailing_octets_are_tolerated() {
     let mut message = with_additional(&[opt(1232, 0, &[])]);
     let length = message.len();
     message.extend_from_slice(&[0xff; 64]);
@@ -335,7 +339,7 @@ fn a_datagram_is_as_large_as_client_and_server_allow() {
 }
 
 #[test]
-fn flags_print_as_the_query_log_wants() {
+fn flags_print_in_the_query_log_format() {
     for (flags, expected) in [
         (0, ""),
         (0x0100, "rd"),
@@ -349,7 +353,7 @@ fn flags_print_as_the_query_log_wants() {
 }
 
 #[test]
-fn a_query_name_and_a_name_are_the_same_thing() {
+fn qname_and_name_convert_to_each_other() {
     let name: Name = "www.example.org".parse().unwrap();
     let qname = Qname::from(&name);
     assert_eq!(qname.to_name(), name);
@@ -363,14 +367,14 @@ fn a_query_name_and_a_name_are_the_same_thing() {
 const WWW: &[u8] = b"\x03www\x07example\x03org\x00";
 
 /// What the client of [`header`] is owed for a malformed query.
-const FORMERR: ReadError = ReadError::Answer {
+const FORMERR: QueryReadError = QueryReadError::Answer {
     id: 0x1234,
     flags: Flags(0x0100),
     rcode: Rcode::FORMERR,
 };
 
 /// Whether a message is read, and if not, why.
-fn read(message: &[u8]) -> Result<(), ReadError> {
+fn read(message: &[u8]) -> Result<(), QueryReadError> {
     Query::read(message).map(|_| ())
 }
 

@@ -5,14 +5,14 @@ use std::net::Ipv4Addr;
 use hickory_proto::op;
 use hickory_proto::rr::{RData, RecordType};
 
-use super::{MAX_OFFSET, ResponseHead, ResponseWriter, Soa};
+use super::{MAX_OFFSET, NegativeSoa, ResponseHeader, ResponseWriter};
 use crate::{Ede, EdnsReply, Flags, Message, Name, Query, Rcode, Rdata, Rrset, Rtype, Section};
 
 #[test]
 fn an_address_answer_is_written_octet_by_octet() {
     let query_octets = query(0x0110, None);
     let query = Query::read(&query_octets).unwrap();
-    let head = ResponseHead {
+    let head = ResponseHeader {
         rcode: Rcode::NOERROR,
         authoritative: true,
         recursion_available: true,
@@ -54,7 +54,7 @@ fn an_opt_is_written_octet_by_octet() {
     };
     let mut out = Vec::new();
 
-    let head = ResponseHead::new(Rcode::REFUSED);
+    let head = ResponseHeader::new(Rcode::REFUSED);
     let writer = ResponseWriter::new(&mut out, &query, head, 1232, &edns);
     writer.finish(&query, Rcode::REFUSED, &edns);
 
@@ -73,10 +73,10 @@ fn an_opt_is_written_octet_by_octet() {
 }
 
 #[test]
-fn a_chain_of_aliases_points_into_the_data_before() {
+fn a_cname_chain_points_to_the_previous_rdata() {
     let query_octets = query(0x0100, None);
     let query = Query::read(&query_octets).unwrap();
-    let head = ResponseHead::new(Rcode::NOERROR);
+    let head = ResponseHeader::new(Rcode::NOERROR);
     let aliases = ["a.example.net", "b.example.com"].map(|target| {
         let target = Rdata::Cname(target.parse().unwrap());
         Rrset::encode([&target], 30).unwrap()
@@ -107,7 +107,7 @@ fn a_chain_of_aliases_points_into_the_data_before() {
 }
 
 #[test]
-fn what_does_not_fit_truncates_and_the_opt_stays() {
+fn overflow_sets_tc_and_keeps_the_opt() {
     for (limit, edns, expected) in [
         (512, None, 29),
         (512, Some((512, 0)), 29),
@@ -119,7 +119,7 @@ fn what_does_not_fit_truncates_and_the_opt_stays() {
     ] {
         let query_octets = query(0x0100, edns);
         let query = Query::read(&query_octets).unwrap();
-        let head = ResponseHead::new(Rcode::NOERROR);
+        let head = ResponseHeader::new(Rcode::NOERROR);
         let reply = EdnsReply {
             udp_payload: 1232,
             ..EdnsReply::default()
@@ -148,7 +148,7 @@ fn what_does_not_fit_truncates_and_the_opt_stays() {
 fn after_a_record_that_does_not_fit_none_follows() {
     let query_octets = query(0x0100, None);
     let query = Query::read(&query_octets).unwrap();
-    let head = ResponseHead::new(Rcode::NOERROR);
+    let head = ResponseHeader::new(Rcode::NOERROR);
     let long: Name = ["a".repeat(63).as_str(); 3].join(".").parse().unwrap();
     let mut out = Vec::new();
 
@@ -169,7 +169,7 @@ fn after_a_record_that_does_not_fit_none_follows() {
 fn additional_data_is_left_out_without_tc() {
     let query_octets = query(0x0100, None);
     let query = Query::read(&query_octets).unwrap();
-    let head = ResponseHead::new(Rcode::NOERROR);
+    let head = ResponseHeader::new(Rcode::NOERROR);
     let set = addresses(&[1]);
     let mut out = Vec::new();
 
@@ -186,10 +186,10 @@ fn additional_data_is_left_out_without_tc() {
 }
 
 #[test]
-fn an_owner_that_no_pointer_reaches_truncates() {
+fn an_owner_beyond_the_maximum_offset_sets_tc() {
     let query_octets = query(0x0100, None);
     let query = Query::read(&query_octets).unwrap();
-    let head = ResponseHead::new(Rcode::NOERROR);
+    let head = ResponseHeader::new(Rcode::NOERROR);
     let set = addresses(&[1]);
     for (owner, fits) in [(MAX_OFFSET, true), (MAX_OFFSET + 1, false)] {
         let mut out = Vec::new();
@@ -203,10 +203,10 @@ fn an_owner_that_no_pointer_reaches_truncates() {
 }
 
 #[test]
-fn no_response_is_longer_than_a_message() {
+fn responses_are_limited_to_65535_octets() {
     let query_octets = query(0x0100, Some((65_535, 0)));
     let query = Query::read(&query_octets).unwrap();
-    let head = ResponseHead::new(Rcode::NOERROR);
+    let head = ResponseHeader::new(Rcode::NOERROR);
     let set = addresses(&[1]);
     let mut out = Vec::new();
     let mut writer = ResponseWriter::new(&mut out, &query, head, usize::MAX, &EdnsReply::default());
@@ -219,18 +219,18 @@ fn no_response_is_longer_than_a_message() {
 }
 
 #[test]
-fn a_soa_says_how_long_absence_may_be_believed() {
+fn a_soa_carries_the_negative_ttl() {
     for (apex_offset, apex) in [(0, "wWw.example.org."), (4, "example.org."), (16, ".")] {
         let query_octets = query(0x0100, None);
         let query = Query::read(&query_octets).unwrap();
-        let head = ResponseHead {
+        let head = ResponseHeader {
             authoritative: true,
-            ..ResponseHead::new(Rcode::NXDOMAIN)
+            ..ResponseHeader::new(Rcode::NXDOMAIN)
         };
         let mut out = Vec::new();
 
         let mut writer = ResponseWriter::new(&mut out, &query, head, 512, &EdnsReply::default());
-        writer.soa(Soa {
+        writer.soa(NegativeSoa {
             apex: ResponseWriter::QNAME + apex_offset,
             apex_length: 17 - usize::from(apex_offset),
             serial: 2_024_010_203,
@@ -274,11 +274,11 @@ fn the_mailbox_of_a_soa_is_a_name_under_the_longest_apex_too() {
         ]
         .concat();
         let query = Query::read(&octets).unwrap();
-        let head = ResponseHead::new(Rcode::NOERROR);
+        let head = ResponseHeader::new(Rcode::NOERROR);
         let mut out = Vec::new();
 
         let mut writer = ResponseWriter::new(&mut out, &query, head, 512, &EdnsReply::default());
-        writer.soa(Soa {
+        writer.soa(NegativeSoa {
             apex: ResponseWriter::QNAME,
             apex_length: length + 1,
             serial: 1,
@@ -301,7 +301,7 @@ fn the_mailbox_of_a_soa_is_a_name_under_the_longest_apex_too() {
 fn a_soa_that_does_not_fit_truncates() {
     let query_octets = query(0x0100, None);
     let query = Query::read(&query_octets).unwrap();
-    let soa = Soa {
+    let soa = NegativeSoa {
         apex: ResponseWriter::QNAME + 4,
         apex_length: 13,
         serial: 1,
@@ -309,7 +309,7 @@ fn a_soa_that_does_not_fit_truncates() {
     };
     for (limit, fits) in [(80, true), (79, false)] {
         let mut out = Vec::new();
-        let head = ResponseHead::new(Rcode::NOERROR);
+        let head = ResponseHeader::new(Rcode::NOERROR);
         let mut writer = ResponseWriter::new(&mut out, &query, head, limit, &EdnsReply::default());
         writer.soa(soa);
         writer.finish(&query, Rcode::NOERROR, &EdnsReply::default());
@@ -335,7 +335,7 @@ fn a_code_above_15_is_in_the_opt_or_is_servfail() {
             ..EdnsReply::default()
         };
         let mut out = Vec::new();
-        let writer = ResponseWriter::new(&mut out, &query, ResponseHead::new(rcode), 512, &reply);
+        let writer = ResponseWriter::new(&mut out, &query, ResponseHeader::new(rcode), 512, &reply);
         writer.finish(&query, rcode, &reply);
 
         let decoded = decode(&out);
@@ -363,7 +363,7 @@ fn flags_are_echoed_or_set_and_no_others() {
         let query_octets = query(sent, None);
         let query = Query::read(&query_octets).unwrap();
         let mut out = Vec::new();
-        let head = ResponseHead::new(Rcode::NOERROR);
+        let head = ResponseHeader::new(Rcode::NOERROR);
         ResponseWriter::new(&mut out, &query, head, 512, &EdnsReply::default()).finish(
             &query,
             Rcode::NOERROR,
@@ -371,7 +371,7 @@ fn flags_are_echoed_or_set_and_no_others() {
         );
         assert_eq!(out[2..4], u16::to_be_bytes(expected), "{sent:x}");
     }
-    let head = ResponseHead {
+    let head = ResponseHeader {
         rcode: Rcode::NXDOMAIN,
         authoritative: true,
         recursion_available: true,
@@ -400,7 +400,7 @@ fn the_text_of_an_extended_error_is_cut_between_characters() {
             compact_ok: false,
         };
         let mut out = Vec::new();
-        let head = ResponseHead::new(Rcode::SERVFAIL);
+        let head = ResponseHeader::new(Rcode::SERVFAIL);
         ResponseWriter::new(&mut out, &query, head, 1232, &edns).finish(
             &query,
             Rcode::SERVFAIL,
@@ -410,13 +410,13 @@ fn the_text_of_an_extended_error_is_cut_between_characters() {
         let data = option(&decoded, 15).unwrap();
         assert_eq!(data[..2], [0, 23]);
         assert_eq!(data.len() - 2, expected);
-        let told = std::str::from_utf8(&data[2..]).unwrap();
-        assert!(text.starts_with(told));
+        let written_text = std::str::from_utf8(&data[2..]).unwrap();
+        assert!(text.starts_with(written_text));
     }
 }
 
 #[test]
-fn the_text_of_an_extended_error_gives_way_to_the_limit() {
+fn the_extended_error_text_is_omitted_to_fit_the_limit() {
     // The longest question and the longest text exceed the smallest datagram.
     let octets = [
         b"\x12\x34\x01\x00\x00\x01\x00\x00\x00\x00\x00\x01".as_slice(),
@@ -435,7 +435,7 @@ fn the_text_of_an_extended_error_gives_way_to_the_limit() {
         compact_ok: false,
     };
     let upstream = Message::parse([&octets[..2], b"\x81\x82", &octets[4..]].concat()).unwrap();
-    let head = ResponseHead::new(Rcode::SERVFAIL);
+    let head = ResponseHeader::new(Rcode::SERVFAIL);
     let mut written = Vec::new();
     ResponseWriter::new(&mut written, &query, head, 512, &edns).finish(
         &query,
@@ -452,7 +452,7 @@ fn the_text_of_an_extended_error_gives_way_to_the_limit() {
 }
 
 #[test]
-fn a_bare_response_is_a_header() {
+fn a_header_only_response_has_no_sections() {
     for (flags, rcode, expected) in [
         (0x0100, Rcode::FORMERR, b"\x12\x34\x81\x01"),
         (0x07ff, Rcode::FORMERR, b"\x12\x34\x81\x11"),
@@ -461,19 +461,19 @@ fn a_bare_response_is_a_header() {
         (0x0000, Rcode::BADVERS, b"\x12\x34\x80\x02"),
     ] {
         let mut out = vec![1, 2, 3];
-        ResponseWriter::bare(&mut out, 0x1234, Flags(flags), rcode);
+        ResponseWriter::header_only(&mut out, 0x1234, Flags(flags), rcode);
         assert_eq!(out, [&expected[..], &[0; 8]].concat());
     }
 }
 
 #[test]
-fn a_message_is_passed_on_under_the_question_of_the_client() {
+fn a_relayed_message_uses_the_clients_question() {
     let upstream = upstream_message(2);
     let query_octets = query(0x0110, Some((4096, 0x8000)));
     let query = Query::read(&query_octets).unwrap();
-    let head = ResponseHead {
+    let head = ResponseHeader {
         recursion_available: true,
-        ..ResponseHead::new(Rcode::NOERROR)
+        ..ResponseHeader::new(Rcode::NOERROR)
     };
     let edns = EdnsReply {
         udp_payload: 1232,
@@ -504,7 +504,7 @@ fn a_message_is_passed_on_under_the_question_of_the_client() {
 }
 
 #[test]
-fn of_a_message_that_does_not_fit_there_is_what_does() {
+fn an_oversized_relayed_message_keeps_the_records_that_fit() {
     let upstream = upstream_message(2);
     // The question ends at 33; CNAME, A, A, NS, A, A end where the table says.
     for (limit, edns, counts, truncated) in [
@@ -529,7 +529,7 @@ fn of_a_message_that_does_not_fit_there_is_what_does() {
     ] {
         let query_octets = query(0x0100, edns.then_some((4096, 0)));
         let query = Query::read(&query_octets).unwrap();
-        let head = ResponseHead::new(Rcode::NOERROR);
+        let head = ResponseHeader::new(Rcode::NOERROR);
         let mut out = Vec::new();
 
         ResponseWriter::relay(
@@ -562,7 +562,7 @@ fn the_tc_of_an_upstream_is_passed_on() {
     ResponseWriter::relay(
         &mut out,
         &query,
-        ResponseHead::new(Rcode::NOERROR),
+        ResponseHeader::new(Rcode::NOERROR),
         &upstream,
         512,
         &EdnsReply::default(),
@@ -587,7 +587,7 @@ fn records_of_another_question_are_not_passed_on() {
         ResponseWriter::relay(
             &mut out,
             &query,
-            ResponseHead::new(Rcode::SERVFAIL),
+            ResponseHeader::new(Rcode::SERVFAIL),
             &upstream,
             512,
             &EdnsReply::default(),

@@ -4,7 +4,8 @@ use std::cell::Cell;
 
 use hickory_proto::op;
 use portolan_proto::{
-    EdnsReply, HEADER_LEN, Message, MessageError, Query, ReadError, ResponseHead, ResponseWriter,
+    EdnsReply, HEADER_LEN, Message, MessageError, Query, QueryReadError, ResponseHeader,
+    ResponseWriter,
 };
 use proptest::collection::vec;
 use proptest::prelude::{ProptestConfig, any};
@@ -17,12 +18,12 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(1000))]
 
     #[test]
-    fn random_octets_do_no_harm(octets in vec(any::<u8>(), 0..600)) {
+    fn random_octets_do_not_panic(octets in vec(any::<u8>(), 0..600)) {
         exercise(octets);
     }
 
     #[test]
-    fn random_octets_behind_a_plausible_header_do_no_harm(
+    fn random_octets_after_a_valid_header_do_not_panic(
         counts in any::<[u8; 3]>(),
         body in vec(any::<u8>(), 0..600),
     ) {
@@ -105,7 +106,7 @@ fn a_mutated_response_is_accepted_where_hickory_accepts_it() {
 fn exercise(octets: Vec<u8>) {
     let query = Query::read(&octets);
     if octets.len() < HEADER_LEN {
-        assert!(matches!(query, Err(ReadError::Ignore)));
+        assert!(matches!(query, Err(QueryReadError::Ignore)));
     }
     let mut out = Vec::new();
     if let Ok(query) = &query {
@@ -113,7 +114,7 @@ fn exercise(octets: Vec<u8>) {
         assert!(text.ends_with('.'));
         let limit = query.udp_limit(1232);
         let edns = EdnsReply::default();
-        let head = ResponseHead::new(portolan_proto::Rcode::NOERROR);
+        let head = ResponseHeader::new(portolan_proto::Rcode::NOERROR);
         ResponseWriter::new(&mut out, query, head, limit, &edns).finish(query, head.rcode, &edns);
         op::Message::from_vec(&out).expect("hickory reads what we write");
     }

@@ -34,7 +34,7 @@ pub(crate) fn assert_same(query: &Query<'_>, message: &op::Message) {
     ] {
         assert_eq!(query.flags.has(bit), set, "{bit:x}");
     }
-    assert_eq!(query.qname.to_name(), strategy::ours(&question.name));
+    assert_eq!(query.qname.to_name(), strategy::to_our_name(&question.name));
     assert_eq!(query.qtype.0, u16::from(question.query_type));
     assert_eq!(query.qclass.0, u16::from(question.query_class));
     let spelled = strategy::wire(&question.name);

@@ -1,7 +1,7 @@
 //! Responses that hickory writes, and we read and pass on.
 
 use hickory_proto::{op, rr};
-use portolan_proto::{EdnsReply, Flags, Message, Query, ResponseHead, ResponseWriter, Section};
+use portolan_proto::{EdnsReply, Flags, Message, Query, ResponseHeader, ResponseWriter, Section};
 use proptest::prelude::{ProptestConfig, any};
 use proptest::proptest;
 
@@ -21,33 +21,33 @@ proptest! {
         theirs in strategy::response(),
         edns in proptest::option::of(strategy::edns()),
         limit in 512usize..3000,
-        shout in any::<bool>(),
+        uppercase in any::<bool>(),
     ) {
-        let mut asked = theirs.clone();
-        asked.metadata.message_type = op::MessageType::Query;
-        asked.metadata.response_code = op::ResponseCode::NoError;
-        asked.answers.clear();
-        asked.authorities.clear();
-        asked.additionals.clear();
-        asked.edns = edns;
-        let mut asked = asked.to_vec().unwrap();
-        if shout {
-            asked[12..12 + strategy::wire(&theirs.queries[0].name).len()].make_ascii_uppercase();
+        let mut request = theirs.clone();
+        request.metadata.message_type = op::MessageType::Query;
+        request.metadata.response_code = op::ResponseCode::NoError;
+        request.answers.clear();
+        request.authorities.clear();
+        request.additionals.clear();
+        request.edns = edns;
+        let mut request = request.to_vec().unwrap();
+        if uppercase {
+            request[12..12 + strategy::wire(&theirs.queries[0].name).len()].make_ascii_uppercase();
         }
-        let query = Query::read(&asked).unwrap();
+        let query = Query::read(&request).unwrap();
         let upstream = Message::parse(theirs.to_vec().unwrap()).unwrap();
-        let head = ResponseHead::new(upstream.rcode());
+        let head = ResponseHeader::new(upstream.rcode());
         let mut out = Vec::new();
         ResponseWriter::relay(&mut out, &query, head, &upstream, limit, &EdnsReply::default());
 
         // Other TTLs are the same, written before or meanwhile.
-        let mut kept = upstream.clone();
+        let mut cached = upstream.clone();
         let aged = |ttl: u32| ttl.saturating_sub(7);
-        kept.map_ttls(aged);
+        cached.map_ttls(aged);
         let (mut before, mut meanwhile) = (Vec::new(), Vec::new());
         let reply = EdnsReply::default();
-        ResponseWriter::relay(&mut before, &query, head, &kept, limit, &reply);
-        ResponseWriter::relay_kept(&mut meanwhile, &query, head, (&upstream, aged), limit, &reply);
+        ResponseWriter::relay(&mut before, &query, head, &cached, limit, &reply);
+        ResponseWriter::relay_cached(&mut meanwhile, &query, head, (&upstream, aged), limit, &reply);
         assert_eq!(before, meanwhile);
 
         assert!(out.len() <= limit);
@@ -110,7 +110,7 @@ pub(crate) fn assert_same(ours: &Message, theirs: &op::Message) {
     assert_eq!(ours.rcode().0, u16::from(metadata.response_code));
     match (ours.question(), theirs.queries.as_slice()) {
         (Some((qname, qtype, qclass)), [question]) => {
-            assert_eq!(qname.to_name(), strategy::ours(&question.name));
+            assert_eq!(qname.to_name(), strategy::to_our_name(&question.name));
             assert_eq!(qtype.0, u16::from(question.query_type));
             assert_eq!(qclass.0, u16::from(question.query_class));
         }
@@ -130,7 +130,7 @@ pub(crate) fn assert_same(ours: &Message, theirs: &op::Message) {
             assert_eq!(found.len(), records.len());
         }
         for (ours, theirs) in found.iter().zip(records) {
-            assert_eq!(ours.owner(), Some(strategy::ours(&theirs.name)));
+            assert_eq!(ours.owner(), Some(strategy::to_our_name(&theirs.name)));
             assert_eq!(ours.rtype.0, u16::from(theirs.record_type()));
             assert_eq!(ours.class.0, u16::from(theirs.dns_class));
             assert_eq!(ours.ttl, clamped(theirs.ttl));
@@ -138,7 +138,7 @@ pub(crate) fn assert_same(ours: &Message, theirs: &op::Message) {
             | rr::RData::NS(rr::rdata::NS(name))
             | rr::RData::PTR(rr::rdata::PTR(name)) = &theirs.data
             {
-                assert_eq!(ours.rdata_name(), Some(strategy::ours(name)));
+                assert_eq!(ours.rdata_name(), Some(strategy::to_our_name(name)));
             }
             if let rr::RData::SOA(soa) = &theirs.data {
                 assert_eq!(ours.soa_minimum(), Some(soa.minimum));

@@ -25,7 +25,7 @@ pub(crate) fn name() -> impl Strategy<Value = rr::Name> {
 }
 
 /// The same name as ours.
-pub(crate) fn ours(name: &rr::Name) -> Name {
+pub(crate) fn to_our_name(name: &rr::Name) -> Name {
     Name::from_wire(&wire(name)).expect("a name of hickory's is a name")
 }
 
@@ -194,12 +194,12 @@ pub(crate) fn mutation() -> impl Strategy<Value = Mutation> {
         Just(64),
         Just(255)
     ];
-    let place = prop_oneof![any::<usize>(), 0usize..48];
+    let offset = prop_oneof![any::<usize>(), 0usize..48];
     prop_oneof![
-        6 => (place.clone(), octet.clone()).prop_map(|(at, value)| Mutation::Set(at, value)),
-        1 => (place.clone(), octet).prop_map(|(at, value)| Mutation::Insert(at, value)),
-        1 => place.clone().prop_map(Mutation::Remove),
-        1 => place.prop_map(Mutation::Truncate),
+        6 => (offset.clone(), octet.clone()).prop_map(|(at, value)| Mutation::Set(at, value)),
+        1 => (offset.clone(), octet).prop_map(|(at, value)| Mutation::Insert(at, value)),
+        1 => offset.clone().prop_map(Mutation::Remove),
+        1 => offset.prop_map(Mutation::Truncate),
         1 => vec(any::<u8>(), 0..24).prop_map(Mutation::Extend),
     ]
 }

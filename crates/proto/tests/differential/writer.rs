@@ -2,8 +2,8 @@
 
 use hickory_proto::{op, rr};
 use portolan_proto::{
-    Ede, EdnsReply, Message, Name, Query, Rcode, Rdata, ResponseHead, ResponseWriter, Rrset, Rtype,
-    Section, Soa,
+    Ede, EdnsReply, Message, Name, NegativeSoa, Query, Rcode, Rdata, ResponseHeader,
+    ResponseWriter, Rrset, Rtype, Section,
 };
 use proptest::collection::vec;
 use proptest::prelude::{ProptestConfig, Strategy, any, prop_oneof};
@@ -13,9 +13,9 @@ use crate::strategy;
 
 /// What a response is to say.
 #[derive(Clone, Debug)]
-struct Plan {
+struct ResponseSpec {
     /// Flags and code of the header.
-    head: ResponseHead,
+    head: ResponseHeader,
     /// Names that aliases lead to, one after another.
     chain: Vec<rr::Name>,
     /// Values at the end of the chain, all of one type.
@@ -37,13 +37,13 @@ struct Plan {
 }
 
 /// A record as both sides print it: owner, type, TTL, data in wire form.
-type Line = (Name, u16, u32, Vec<u8>);
+type RecordTuple = (Name, u16, u32, Vec<u8>);
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
 
     #[test]
-    fn a_response_reads_as_it_was_meant(message in strategy::query(), plan in plan()) {
+    fn hickory_parses_a_response_to_the_intended_contents(message in strategy::query(), plan in plan()) {
         let octets = message.to_vec().unwrap();
         let query = Query::read(&octets).unwrap();
         let mut out = Vec::new();
@@ -60,16 +60,16 @@ proptest! {
 }
 
 /// A plan for a response.
-fn plan() -> impl Strategy<Value = Plan> {
+fn plan() -> impl Strategy<Value = ResponseSpec> {
     let values = prop_oneof![
         vec(any::<[u8; 4]>().prop_map(|a| Rdata::A(a.into())), 0..40),
         vec(any::<[u8; 16]>().prop_map(|a| Rdata::Aaaa(a.into())), 0..40),
         vec(
-            strategy::name().prop_map(|name| Rdata::Ptr(strategy::ours(&name))),
+            strategy::name().prop_map(|name| Rdata::Ptr(strategy::to_our_name(&name))),
             0..8
         ),
     ];
-    let head = (0u16..24, any::<[bool; 3]>()).prop_map(|(rcode, [aa, ra, ad])| ResponseHead {
+    let head = (0u16..24, any::<[bool; 3]>()).prop_map(|(rcode, [aa, ra, ad])| ResponseHeader {
         rcode: Rcode(rcode),
         authoritative: aa,
         recursion_available: ra,
@@ -90,7 +90,7 @@ fn plan() -> impl Strategy<Value = Plan> {
     let limit = prop_oneof![512usize..1500, 512usize..65_536];
     (head, records, limit, edns).prop_map(|(head, records, limit, (ede, keepalive))| {
         let (chain, values, rotation, ttl, apex, additional) = records;
-        Plan {
+        ResponseSpec {
             head,
             chain,
             values,
@@ -106,7 +106,7 @@ fn plan() -> impl Strategy<Value = Plan> {
 }
 
 /// Writes the response and gives what it would say without a limit.
-fn write(out: &mut Vec<u8>, query: &Query<'_>, plan: &Plan) -> [Vec<Line>; 3] {
+fn write(out: &mut Vec<u8>, query: &Query<'_>, plan: &ResponseSpec) -> [Vec<RecordTuple>; 3] {
     let edns = EdnsReply {
         udp_payload: 1232,
         ede: plan
@@ -122,7 +122,7 @@ fn write(out: &mut Vec<u8>, query: &Query<'_>, plan: &Plan) -> [Vec<Line>; 3] {
     let mut authorities = Vec::new();
     if let Some(labels) = plan.apex {
         let (offset, apex) = apex(query, labels);
-        let soa = Soa {
+        let soa = NegativeSoa {
             apex: ResponseWriter::QNAME + offset,
             apex_length: apex.as_wire().len(),
             serial: plan.ttl / 2,
@@ -133,7 +133,7 @@ fn write(out: &mut Vec<u8>, query: &Query<'_>, plan: &Plan) -> [Vec<Line>; 3] {
     }
     let mut additionals = Vec::new();
     for (owner, address) in &plan.additional {
-        let owner = strategy::ours(owner);
+        let owner = strategy::to_our_name(owner);
         writer.named_record(Section::Additional, &owner, Rtype::A, plan.ttl, address);
         additionals.push((owner, 1, plan.ttl, address.to_vec()));
     }
@@ -142,12 +142,16 @@ fn write(out: &mut Vec<u8>, query: &Query<'_>, plan: &Plan) -> [Vec<Line>; 3] {
 }
 
 /// Writes the chain and the values.
-fn write_answers(writer: &mut ResponseWriter<'_>, query: &Query<'_>, plan: &Plan) -> Vec<Line> {
+fn write_answers(
+    writer: &mut ResponseWriter<'_>,
+    query: &Query<'_>,
+    plan: &ResponseSpec,
+) -> Vec<RecordTuple> {
     let mut lines = Vec::new();
     let mut owner = query.qname.to_name();
     let mut at = Some(ResponseWriter::QNAME);
     for target in &plan.chain {
-        let target = strategy::ours(target);
+        let target = strategy::to_our_name(target);
         let alias = Rrset::encode([&Rdata::Cname(target.clone())], plan.ttl).expect("a set of one");
         at = at.and_then(|at| writer.record(Section::Answer, at, alias.record(0)));
         lines.push((owner, 5, plan.ttl, target.as_wire().to_vec()));
@@ -178,7 +182,7 @@ fn apex(query: &Query<'_>, labels: usize) -> (u16, Name) {
 }
 
 /// The data that a SOA of ours has, uncompressed.
-fn soa_rdata(apex: &Name, soa: Soa) -> Vec<u8> {
+fn soa_rdata(apex: &Name, soa: NegativeSoa) -> Vec<u8> {
     let mailbox: &[u8] = match apex.as_wire().len() {
         ..=244 => b"\x0ahostmaster",
         _ => b"",
@@ -191,15 +195,15 @@ fn soa_rdata(apex: &Name, soa: Soa) -> Vec<u8> {
 }
 
 /// A record that hickory read.
-fn line(record: &rr::Record) -> Line {
+fn to_tuple(record: &rr::Record) -> RecordTuple {
     let data = match &record.data {
         rr::RData::A(address) => address.octets().to_vec(),
         rr::RData::AAAA(address) => address.octets().to_vec(),
-        rr::RData::CNAME(name) => strategy::ours(name).as_wire().to_vec(),
-        rr::RData::PTR(name) => strategy::ours(name).as_wire().to_vec(),
+        rr::RData::CNAME(name) => strategy::to_our_name(name).as_wire().to_vec(),
+        rr::RData::PTR(name) => strategy::to_our_name(name).as_wire().to_vec(),
         rr::RData::SOA(soa) => {
-            let mut octets = strategy::ours(&soa.mname).as_wire().to_vec();
-            octets.extend_from_slice(strategy::ours(&soa.rname).as_wire());
+            let mut octets = strategy::to_our_name(&soa.mname).as_wire().to_vec();
+            octets.extend_from_slice(strategy::to_our_name(&soa.rname).as_wire());
             octets.extend_from_slice(&soa.serial.to_be_bytes());
             for field in [soa.refresh, soa.retry, soa.expire] {
                 octets.extend_from_slice(&field.to_be_bytes());
@@ -209,12 +213,12 @@ fn line(record: &rr::Record) -> Line {
         }
         other => panic!("a record we do not write: {other:?}"),
     };
-    let owner = strategy::ours(&record.name);
+    let owner = strategy::to_our_name(&record.name);
     (owner, record.record_type().into(), record.ttl, data)
 }
 
 /// Checks the header and the question.
-fn assert_head(decoded: &op::Message, asked: &op::Message, plan: &Plan) {
+fn assert_head(decoded: &op::Message, asked: &op::Message, plan: &ResponseSpec) {
     let (found, sent) = (&decoded.metadata, &asked.metadata);
     assert_eq!(found.id, sent.id);
     assert_eq!(found.message_type, op::MessageType::Response);
@@ -236,9 +240,9 @@ fn assert_head(decoded: &op::Message, asked: &op::Message, plan: &Plan) {
 
 /// Checks that the records are the first of those meant, and TC where one of
 /// them is missing that is not additional.
-fn assert_records(decoded: &op::Message, meant: &[Vec<Line>; 3], edns: bool) {
+fn assert_records(decoded: &op::Message, meant: &[Vec<RecordTuple>; 3], edns: bool) {
     let sections = [&decoded.answers, &decoded.authorities, &decoded.additionals];
-    let found = sections.map(|section| section.iter().map(line).collect::<Vec<_>>());
+    let found = sections.map(|section| section.iter().map(to_tuple).collect::<Vec<_>>());
     let mut missing = [false; 3];
     for (index, (found, meant)) in found.iter().zip(meant).enumerate() {
         assert!(meant.starts_with(found), "{found:?} of {meant:?}");
@@ -253,7 +257,7 @@ fn assert_records(decoded: &op::Message, meant: &[Vec<Line>; 3], edns: bool) {
 }
 
 /// Checks the OPT.
-fn assert_opt(decoded: &op::Message, plan: &Plan) {
+fn assert_opt(decoded: &op::Message, plan: &ResponseSpec) {
     let Some(edns) = &decoded.edns else {
         return;
     };

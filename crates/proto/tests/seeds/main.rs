@@ -19,7 +19,7 @@ use std::io;
 use std::path::Path;
 
 /// Names of files, and what is in them.
-type Seeds = Vec<(&'static str, Vec<u8>)>;
+type SeedFiles = Vec<(&'static str, Vec<u8>)>;
 
 #[test]
 fn queries_are_answered() -> io::Result<()> {
@@ -36,7 +36,7 @@ fn messages_are_passed_on() -> io::Result<()> {
 }
 
 /// What is stored for a target; it has to be what is described here.
-fn stored(target: &str, described: Seeds) -> io::Result<Vec<Vec<u8>>> {
+fn stored(target: &str, described: SeedFiles) -> io::Result<Vec<Vec<u8>>> {
     let directory = Path::new(DIRECTORY).join(target);
     if env::var_os("PORTOLAN_WRITE_SEEDS").is_some() {
         fs::remove_dir_all(&directory).unwrap_or_default();

@@ -1,6 +1,6 @@
 //! What upstreams send.
 
-use super::Seeds;
+use super::SeedFiles;
 use super::wire::QNAME;
 use super::wire::header;
 use super::wire::name;
@@ -11,12 +11,12 @@ use super::wire::question;
 use super::wire::record;
 
 /// All of them.
-pub(crate) fn all() -> Seeds {
-    [types(), answers(), odd()].concat()
+pub(crate) fn all() -> SeedFiles {
+    [types(), answers(), unusual()].concat()
 }
 
 /// One of each type.
-fn types() -> Seeds {
+fn types() -> SeedFiles {
     let host = [&[4], b"mail".as_slice(), &parent()].concat();
     let signature = [
         vec![0, 1, 13, 3, 0, 0, 1, 44, 0x70, 0, 0, 0, 0x60, 0, 0, 0, 1, 2],
@@ -66,15 +66,15 @@ fn types() -> Seeds {
         ),
         (
             "signed",
-            reply(1, &[address(1), record(&own(), 46, &signature)]),
+            reply(1, &[address(1), record(&qname_pointer(), 46, &signature)]),
         ),
         ("unknown-type", of_type(65_280, b"\x07anything")),
     ]
 }
 
 /// Answers of several records, and those without any.
-fn answers() -> Seeds {
-    let alias = record(&own(), 5, &name("x.example.net"));
+fn answers() -> SeedFiles {
+    let alias = record(&qname_pointer(), 5, &name("x.example.net"));
     let chain = [
         alias.clone(),
         record(&pointer(QNAME + 21 + 12), 5, &name("y.example.net")),
@@ -102,7 +102,10 @@ fn answers() -> Seeds {
     vec![
         ("addresses", reply(1, &many)),
         ("alias", reply(1, &chain)),
-        ("alias-of-itself", reply(1, &[record(&own(), 5, &own())])),
+        (
+            "alias-of-itself",
+            reply(1, &[record(&qname_pointer(), 5, &qname_pointer())]),
+        ),
         (
             "dname",
             reply(1, &[record(&parent(), 39, &name("example.net")), alias]),
@@ -125,7 +128,7 @@ fn answers() -> Seeds {
 }
 
 /// What is no response, or was cut or damaged.
-fn odd() -> Seeds {
+fn unusual() -> SeedFiles {
     // Sixteen octets behind the question.
     let second = QNAME + 21 + 16;
     vec![
@@ -157,7 +160,7 @@ fn odd() -> Seeds {
             reply(
                 1,
                 &[
-                    record(&own(), 1, &[1, b'x', 0, 1]),
+                    record(&qname_pointer(), 1, &[1, b'x', 0, 1]),
                     record(&pointer(second - 4), 1, &[9, 0, 2, 1]),
                 ],
             ),
@@ -169,7 +172,7 @@ fn odd() -> Seeds {
         ("data-too-short", of_type(1, &[192, 0, 2])),
         (
             "data-that-breaks-off",
-            reply(15, &[record(&own(), 15, &[0, 10, 4, b'm'])]),
+            reply(15, &[record(&qname_pointer(), 15, &[0, 10, 4, b'm'])]),
         ),
         (
             "query",
@@ -179,7 +182,7 @@ fn odd() -> Seeds {
 }
 
 /// The name of the question.
-fn own() -> Vec<u8> {
+fn qname_pointer() -> Vec<u8> {
     pointer(QNAME)
 }
 
@@ -190,7 +193,7 @@ fn parent() -> Vec<u8> {
 
 /// An address.
 fn address(last: u8) -> Vec<u8> {
-    record(&own(), 1, &[192, 0, 2, last])
+    record(&qname_pointer(), 1, &[192, 0, 2, last])
 }
 
 /// A response with answers.
@@ -202,7 +205,7 @@ fn reply(qtype: u16, answers: &[Vec<u8>]) -> Vec<u8> {
 
 /// A response with an answer.
 fn of_type(rtype: u16, rdata: &[u8]) -> Vec<u8> {
-    reply(rtype, &[record(&own(), rtype, rdata)])
+    reply(rtype, &[record(&qname_pointer(), rtype, rdata)])
 }
 
 /// A response with the SOA of its zone and no answer.

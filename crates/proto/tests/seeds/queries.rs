@@ -1,6 +1,6 @@
 //! What clients send.
 
-use super::Seeds;
+use super::SeedFiles;
 use super::wire::QNAME;
 use super::wire::header;
 use super::wire::name;
@@ -11,12 +11,12 @@ use super::wire::question;
 use super::wire::record;
 
 /// All of them.
-pub(crate) fn all() -> Seeds {
-    [ordinary(), with_opt(), odd()].concat()
+pub(crate) fn all() -> SeedFiles {
+    [without_opt(), with_opt(), unusual()].concat()
 }
 
 /// Queries without EDNS.
-fn ordinary() -> Seeds {
+fn without_opt() -> SeedFiles {
     let longest = [[b'a'; 63].as_slice(); 3]
         .map(|label| String::from_utf8(label.to_vec()).expect("letters"))
         .join(".")
@@ -24,36 +24,45 @@ fn ordinary() -> Seeds {
         + &"b".repeat(61);
     let many_labels = ["a"; 127].join(".");
     vec![
-        ("a", [one(RD), a()].concat()),
+        ("a", [query_header(RD), a_question()].concat()),
         (
             "a-of-mixed-case",
-            [one(RD), question("wEb.ExAmPlE.oRg", 1)].concat(),
+            [query_header(RD), question("wEb.ExAmPlE.oRg", 1)].concat(),
         ),
-        ("aaaa", [one(RD), question(OWNER, 28)].concat()),
+        ("aaaa", [query_header(RD), question(OWNER, 28)].concat()),
         (
             "ptr",
-            [one(RD), question("7.2.0.192.in-addr.arpa", 12)].concat(),
+            [query_header(RD), question("7.2.0.192.in-addr.arpa", 12)].concat(),
         ),
-        ("any", [one(RD), question(OWNER, 255)].concat()),
-        ("axfr", [one(0), question(OWNER, 252)].concat()),
+        ("any", [query_header(RD), question(OWNER, 255)].concat()),
+        ("axfr", [query_header(0), question(OWNER, 252)].concat()),
         (
             "srv-with-underscores",
-            [one(RD), question("_dns._udp.example.org", 33)].concat(),
+            [query_header(RD), question("_dns._udp.example.org", 33)].concat(),
         ),
-        ("root-ns", [one(RD), question("", 2)].concat()),
-        ("longest-name", [one(RD), question(&longest, 1)].concat()),
-        ("most-labels", [one(RD), question(&many_labels, 1)].concat()),
+        ("root-ns", [query_header(RD), question("", 2)].concat()),
+        (
+            "longest-name",
+            [query_header(RD), question(&longest, 1)].concat(),
+        ),
+        (
+            "most-labels",
+            [query_header(RD), question(&many_labels, 1)].concat(),
+        ),
         (
             "chaos",
-            [one(RD), name("version.bind"), vec![0, 16, 0, 3]].concat(),
+            [query_header(RD), name("version.bind"), vec![0, 16, 0, 3]].concat(),
         ),
-        ("ad-and-cd", [one(RD | 0x0030), a()].concat()),
+        (
+            "ad-and-cd",
+            [query_header(RD | 0x0030), a_question()].concat(),
+        ),
     ]
 }
 
 /// Queries with an OPT, or with something like it.
-fn with_opt() -> Seeds {
-    let with_opt = |opt: Vec<u8>| [header(RD, [1, 0, 0, 1]), a(), opt].concat();
+fn with_opt() -> SeedFiles {
+    let with_opt = |opt: Vec<u8>| [header(RD, [1, 0, 0, 1]), a_question(), opt].concat();
     let cookie = option(10, b"8 octets");
     let subnet = option(8, &[0, 1, 24, 0, 192, 0, 2]);
     let padding = option(12, &[0; 32]);
@@ -80,13 +89,13 @@ fn with_opt() -> Seeds {
         ),
         (
             "opt-among-answers",
-            [header(RD, [1, 1, 0, 0]), a(), opt(1232, 0, 0, &[])].concat(),
+            [header(RD, [1, 1, 0, 0]), a_question(), opt(1232, 0, 0, &[])].concat(),
         ),
         (
             "two-opts",
             [
                 header(RD, [1, 0, 0, 2]),
-                a(),
+                a_question(),
                 opt(1232, 0, 0, &[]),
                 opt(512, 0, 0, &[]),
             ]
@@ -94,37 +103,46 @@ fn with_opt() -> Seeds {
         ),
         (
             "opt-and-tsig",
-            [header(RD, [1, 0, 0, 2]), a(), opt(1232, 0, 0, &[]), tsig()].concat(),
+            [
+                header(RD, [1, 0, 0, 2]),
+                a_question(),
+                opt(1232, 0, 0, &[]),
+                tsig(),
+            ]
+            .concat(),
         ),
     ]
 }
 
 /// What is no query, or none that servers of this kind answer.
-fn odd() -> Seeds {
+fn unusual() -> SeedFiles {
     vec![
-        ("tsig", [header(RD, [1, 0, 0, 1]), a(), tsig()].concat()),
+        (
+            "tsig",
+            [header(RD, [1, 0, 0, 1]), a_question(), tsig()].concat(),
+        ),
         ("no-question", header(RD, [0, 0, 0, 0])),
         (
             "two-questions",
-            [header(RD, [2, 0, 0, 0]), a(), question(OWNER, 28)].concat(),
+            [header(RD, [2, 0, 0, 0]), a_question(), question(OWNER, 28)].concat(),
         ),
         (
             "an-answer-in-a-query",
             [
                 header(RD, [1, 1, 0, 0]),
-                a(),
+                a_question(),
                 record(&pointer(QNAME), 1, &[192, 0, 2, 1]),
             ]
             .concat(),
         ),
         (
             "name-of-a-pointer",
-            [one(RD), pointer(QNAME), vec![0, 1, 0, 1]].concat(),
+            [query_header(RD), pointer(QNAME), vec![0, 1, 0, 1]].concat(),
         ),
         (
             "name-with-a-pointer",
             [
-                one(RD),
+                query_header(RD),
                 vec![3],
                 b"web".to_vec(),
                 pointer(QNAME),
@@ -134,16 +152,25 @@ fn odd() -> Seeds {
         ),
         (
             "label-of-another-kind",
-            [one(RD), vec![0x41, 1, 0, 0, 1, 0, 1]].concat(),
+            [query_header(RD), vec![0x41, 1, 0, 0, 1, 0, 1]].concat(),
         ),
         (
             "name-that-breaks-off",
-            [one(RD), vec![3, b'w', b'e']].concat(),
+            [query_header(RD), vec![3, b'w', b'e']].concat(),
         ),
-        ("header-that-breaks-off", one(RD)[..7].to_vec()),
-        ("octets-behind", [one(RD), a(), vec![0; 5]].concat()),
-        ("response", [one(RD | 0x8000), a()].concat()),
-        ("notify", [one(0x2000), question(OWNER, 6)].concat()),
+        ("header-that-breaks-off", query_header(RD)[..7].to_vec()),
+        (
+            "octets-behind",
+            [query_header(RD), a_question(), vec![0; 5]].concat(),
+        ),
+        (
+            "response",
+            [query_header(RD | 0x8000), a_question()].concat(),
+        ),
+        (
+            "notify",
+            [query_header(0x2000), question(OWNER, 6)].concat(),
+        ),
         (
             "update",
             [
@@ -157,12 +184,12 @@ fn odd() -> Seeds {
 }
 
 /// A question.
-fn a() -> Vec<u8> {
+fn a_question() -> Vec<u8> {
     question(OWNER, 1)
 }
 
 /// The header of a message of one question.
-fn one(flags: u16) -> Vec<u8> {
+fn query_header(flags: u16) -> Vec<u8> {
     header(flags, [1, 0, 0, 0])
 }
 

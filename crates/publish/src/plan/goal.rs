@@ -5,23 +5,23 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use portolan_feed::DesiredRecord;
 use portolan_feed::ProviderSpecific;
-use portolan_feed::Wish;
 use portolan_proto::Name;
 use portolan_proto::Rdata;
 use portolan_proto::Rtype;
 
-use super::Content;
-use super::Kept;
-use super::Network;
-use super::Set;
-use super::Settings;
-use super::State;
-use crate::mark;
+use super::AddressRange;
+use super::NameState;
+use super::PlanSettings;
+use super::RecordSet;
+use super::SkipReason;
+use super::ZoneContent;
+use crate::ownership;
 
 /// What is published in the place of addresses that others are not told.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Target {
+pub enum SubstituteTarget {
     /// These addresses; none while the public address is not known. An unspecified one
     /// stands for a family that is not known.
     Addresses(Vec<IpAddr>),
@@ -31,32 +31,32 @@ pub enum Target {
 
 /// What the names of a zone are to have.
 #[derive(Debug, Default)]
-pub(super) struct Goals<'w> {
+pub(super) struct ZoneGoals<'w> {
     /// Names that have a goal, sorted.
     wanted: Vec<&'w Name>,
     /// Names that are wanted and stay as they are.
     pub(super) untouched: BTreeSet<Name>,
     /// Names that are not published, and why.
-    pub(super) kept: BTreeMap<Name, Kept>,
+    pub(super) skipped: BTreeMap<Name, SkipReason>,
 }
 
 /// What a name is to have.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Goal {
+pub(super) enum NameGoal {
     /// Addresses by type, or the name that an address has.
-    Addresses(BTreeMap<Rtype, Set>),
+    Addresses(BTreeMap<Rtype, RecordSet>),
     /// To be an alias of one of these.
     Alias {
         /// The names; of several, the one that is there is as good as any.
         targets: BTreeSet<Name>,
         /// The RRset, without its value.
-        empty: Set,
+        empty: RecordSet,
     },
 }
 
 /// What all sources say of a name.
 #[derive(Debug, Default)]
-struct Merged {
+struct MergedRecords {
     /// Values that others are told.
     data: BTreeSet<Rdata>,
     /// Whether there are values that others are not told.
@@ -76,7 +76,7 @@ struct Merged {
 pub(crate) const OTHER_TYPE: &str = "'types' does not include its type";
 
 /// The reasons for a name that belongs to none of the publisher's zones.
-pub(crate) const UNPLACED: [&str; 2] = [NO_ZONE, FILTERED];
+pub(crate) const NO_ZONE_REASONS: [&str; 2] = [NO_ZONE, FILTERED];
 
 const NO_ZONE: &str = "it is in none of the zones";
 
@@ -84,90 +84,103 @@ const FILTERED: &str = "the provider's filter excludes it";
 
 // === impl Goals ===
 
-impl<'w> Goals<'w> {
+impl<'w> ZoneGoals<'w> {
     /// Merges the wishes for a zone, and hands over `each` goal: together they would be large.
     /// With it come the types whose addresses are not known.
-    pub(super) fn of(
-        wishes: impl IntoIterator<Item = &'w Wish>,
-        zone: &dyn Content,
-        settings: &Settings,
-        mut each: impl FnMut(&Name, Goal, &BTreeSet<Rtype>),
+    pub(super) fn merge(
+        desired: impl IntoIterator<Item = &'w DesiredRecord>,
+        zone: &dyn ZoneContent,
+        settings: &PlanSettings,
+        mut each: impl FnMut(&Name, NameGoal, &BTreeSet<Rtype>),
     ) -> Self {
         let mut within = Vec::new();
         let mut goals = Self::default();
-        for wish in wishes {
-            if !wish.name.is_within(zone.apex()) {
-                goals.keep(&wish.name, State::Outside, NO_ZONE);
-            } else if !settings.scope.has(&wish.name) {
-                goals.keep(&wish.name, State::Outside, "the configuration excludes it");
-            } else if !zone.takes(&wish.name) {
-                goals.keep(&wish.name, State::Outside, FILTERED);
+        for record in desired {
+            if !record.name.is_within(zone.apex()) {
+                goals.skip(&record.name, NameState::Outside, NO_ZONE);
+            } else if !settings.scope.contains(&record.name) {
+                goals.skip(
+                    &record.name,
+                    NameState::Outside,
+                    "the configuration excludes it",
+                );
+            } else if !zone.accepts(&record.name) {
+                goals.skip(&record.name, NameState::Outside, FILTERED);
             } else {
-                within.push(wish);
+                within.push(record);
             }
         }
-        within.sort_by_key(|&wish| &wish.name);
-        for wishes in within.chunk_by(|one, other| one.name == other.name) {
-            let (name, mut merged) = (&wishes[0].name, Merged::default());
-            for wish in wishes {
-                merged.add(wish, settings);
+        within.sort_by_key(|&record| &record.name);
+        for desired in within.chunk_by(|one, other| one.name == other.name) {
+            let (name, mut merged) = (&desired[0].name, MergedRecords::default());
+            for record in desired {
+                merged.add(record, settings);
             }
             let count = merged.data.len();
             merged
                 .data
-                .retain(|value| mark::types(name).any(|it| it == value.rtype()));
+                .retain(|value| ownership::publishable_types(name).any(|it| it == value.rtype()));
             merged.has_other_type |= merged.data.len() < count;
             // That of an alias is the longest.
-            let place = settings.places.of(name, Rtype::CNAME);
+            let ownership_name = settings.ownership_names.name_for(name, Rtype::CNAME);
             // With a suffix it stands beside its name, and that of an apex in another zone.
             let fits = |it: Name| {
                 it.is_within(name)
                     || name.is_wildcard()
-                    || it.is_within(zone.apex()) && zone.takes(&it)
+                    || it.is_within(zone.apex()) && zone.accepts(&it)
             };
-            if !place.is_some_and(fits) {
+            if !ownership_name.is_some_and(fits) {
                 let why = "the name of its ownership record would be too long or outside the zone";
                 goals.untouched.insert(name.clone());
-                goals.keep(name, State::Outside, why);
-            } else if merged.has_private && settings.target == Some(Target::Addresses(Vec::new())) {
+                goals.skip(name, NameState::Outside, why);
+            } else if merged.has_private
+                && settings.target == Some(SubstituteTarget::Addresses(Vec::new()))
+            {
                 goals.untouched.insert(name.clone());
-                goals.keep(name, State::Waiting, "the public address is not known yet");
+                goals.skip(
+                    name,
+                    NameState::Waiting,
+                    "the public address is not known yet",
+                );
             } else if merged.data.is_empty() && merged.has_other_type {
                 goals.untouched.insert(name.clone());
-                goals.keep(name, State::Outside, OTHER_TYPE);
+                goals.skip(name, NameState::Outside, OTHER_TYPE);
             } else if merged.data.is_empty() && !merged.has_private {
                 goals.untouched.insert(name.clone());
-                goals.keep(name, State::Waiting, "it has no usable address yet");
+                goals.skip(name, NameState::Waiting, "it has no usable address yet");
             } else if merged.data.is_empty() {
                 let why = "it has only addresses that are not published, such as private ones: set \
                      'target'";
-                goals.keep(name, State::Private, why);
+                goals.skip(name, NameState::Private, why);
             } else {
                 goals.wanted.push(name);
                 let unknown = std::mem::take(&mut merged.unknown);
-                each(name, merged.goal(name, settings), &unknown);
+                each(name, merged.into_goal(name, settings), &unknown);
             }
         }
         goals
     }
 
     /// Whether a name has a goal.
-    pub(super) fn has(&self, name: &Name) -> bool {
+    pub(super) fn contains(&self, name: &Name) -> bool {
         self.wanted.binary_search(&name).is_ok()
     }
 
     /// Notes that a name is not published.
-    fn keep(&mut self, name: &Name, state: State, why: &str) {
+    fn skip(&mut self, name: &Name, state: NameState, why: &str) {
         let why = why.to_owned();
-        self.kept.insert(name.clone(), Kept { state, why });
+        self.skipped.insert(name.clone(), SkipReason { state, why });
     }
 }
 
 /// The values that others are told for one wish, and their TTL.
-pub(crate) fn values(wish: &Wish, settings: &Settings) -> (BTreeSet<Rdata>, u32) {
-    let mut merged = Merged::default();
-    if settings.scope.has(&wish.name) {
-        merged.add(wish, settings);
+pub(crate) fn published_values(
+    record: &DesiredRecord,
+    settings: &PlanSettings,
+) -> (BTreeSet<Rdata>, u32) {
+    let mut merged = MergedRecords::default();
+    if settings.scope.contains(&record.name) {
+        merged.add(record, settings);
     }
     (
         merged.data,
@@ -181,13 +194,13 @@ pub(crate) fn values(wish: &Wish, settings: &Settings) -> (BTreeSet<Rdata>, u32)
 
 // === impl Merged ===
 
-impl Merged {
+impl MergedRecords {
     /// Adds what one source wants.
-    fn add(&mut self, wish: &Wish, settings: &Settings) {
-        let ttl = wish.ttl.unwrap_or(settings.ttl);
+    fn add(&mut self, record: &DesiredRecord, settings: &PlanSettings) {
+        let ttl = record.ttl.unwrap_or(settings.ttl);
         self.ttl = Some(self.ttl.map_or(ttl, |known| known.min(ttl)));
-        self.proxied = self.proxied.max(wish.proxied);
-        let properties = wish.provider_specific.as_deref();
+        self.proxied = self.proxied.max(record.proxied);
+        let properties = record.provider_specific.as_deref();
         let properties = properties.filter(|_| settings.has_provider_specific);
         for (name, value) in properties.into_iter().flatten() {
             // The greater value wins, so that the order of the sources does not matter.
@@ -196,45 +209,45 @@ impl Merged {
                 known.clone_from(value);
             }
         }
-        for value in &wish.data {
+        for value in &record.data {
             let address = match value {
                 Rdata::A(v4) => IpAddr::V4(*v4),
                 Rdata::Aaaa(v6) => IpAddr::V6(*v6),
                 Rdata::Cname(_) | Rdata::Ptr(_) => {
-                    self.put(value.clone(), settings);
+                    self.add_value(value.clone(), settings);
                     continue;
                 }
             };
-            if address.is_unspecified() && wish.data.len() > 1 {
+            if address.is_unspecified() && record.data.len() > 1 {
                 self.unknown.insert(value.rtype());
                 continue;
             }
-            if settings.networks.have(address) {
-                self.put(value.clone(), settings);
+            if settings.networks.allows(address) {
+                self.add_value(value.clone(), settings);
                 continue;
             }
             self.has_private = true;
             match &settings.target {
-                Some(Target::Addresses(addresses)) => {
+                Some(SubstituteTarget::Addresses(addresses)) => {
                     for address in addresses {
                         let value = Rdata::from(*address);
                         if address.is_unspecified() {
                             self.unknown.insert(value.rtype());
                         } else {
-                            self.put(value, settings);
+                            self.add_value(value, settings);
                         }
                     }
                 }
-                Some(Target::Alias(name)) if *name != wish.name => {
-                    self.put(Rdata::Cname(name.clone()), settings);
+                Some(SubstituteTarget::Alias(name)) if *name != record.name => {
+                    self.add_value(Rdata::Cname(name.clone()), settings);
                 }
-                Some(Target::Alias(_)) | None => {}
+                Some(SubstituteTarget::Alias(_)) | None => {}
             }
         }
     }
 
     /// Adds a value, if its type is published.
-    fn put(&mut self, value: Rdata, settings: &Settings) {
+    fn add_value(&mut self, value: Rdata, settings: &PlanSettings) {
         if settings.types.contains(&value.rtype()) {
             self.data.insert(value);
         } else {
@@ -243,26 +256,26 @@ impl Merged {
     }
 
     /// Whether Cloudflare is to proxy the name. It refuses that for private addresses.
-    fn is_proxied(&self, name: &Name, settings: &Settings) -> bool {
+    fn is_proxied(&self, name: &Name, settings: &PlanSettings) -> bool {
         let is_public = |value: &Rdata| match value {
-            Rdata::A(v4) => Network::Public.has((*v4).into()),
-            Rdata::Aaaa(v6) => Network::Public.has(v6.to_canonical()),
+            Rdata::A(v4) => AddressRange::Public.contains((*v4).into()),
+            Rdata::Aaaa(v6) => AddressRange::Public.contains(v6.to_canonical()),
             Rdata::Cname(_) => true,
             Rdata::Ptr(_) => false,
         };
         settings.proxied.as_ref().is_some_and(|domains| {
-            let by_default = || domains.iter().any(|domain| domain.has(name));
+            let by_default = || domains.iter().any(|domain| domain.contains(name));
             self.proxied.unwrap_or_else(by_default) && self.data.iter().all(is_public)
         })
     }
 
     /// What the name is to have. Addresses beat aliases.
-    fn goal(self, name: &Name, settings: &Settings) -> Goal {
+    fn into_goal(self, name: &Name, settings: &PlanSettings) -> NameGoal {
         // RFC 2181 §8: a TTL has 31 bits.
         let ttl = self.ttl.unwrap_or(settings.ttl).max(settings.min_ttl);
         let ttl = ttl.min(settings.max_ttl).min(0x7fff_ffff);
         let is_proxied = self.is_proxied(name, settings);
-        let empty = Set {
+        let empty = RecordSet {
             // Cloudflare chooses the TTL of what it proxies, and lists it as 1.
             ttl: if is_proxied { 1 } else { ttl },
             is_proxied,
@@ -271,7 +284,7 @@ impl Merged {
                 .map(Arc::new),
             data: Vec::new(),
         };
-        let mut sets: BTreeMap<Rtype, Set> = BTreeMap::new();
+        let mut sets: BTreeMap<Rtype, RecordSet> = BTreeMap::new();
         let mut targets = BTreeSet::new();
         for value in self.data {
             match value {
@@ -285,8 +298,8 @@ impl Merged {
             }
         }
         match sets.is_empty() {
-            true => Goal::Alias { targets, empty },
-            false => Goal::Addresses(sets),
+            true => NameGoal::Alias { targets, empty },
+            false => NameGoal::Addresses(sets),
         }
     }
 }

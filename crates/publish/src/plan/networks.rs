@@ -7,16 +7,16 @@ use portolan_proto::is_global_or_documentation;
 
 /// Which addresses others are told.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Networks {
+pub struct AddressFilter {
     /// Those in one of these; none for [`Network::Any`].
-    pub allowed: Vec<Network>,
+    pub allowed: Vec<AddressRange>,
     /// But for those in one of these.
-    pub excluded: Vec<Network>,
+    pub excluded: Vec<AddressRange>,
 }
 
 /// Some addresses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Network {
+pub enum AddressRange {
     /// All that another host may use.
     Any,
     /// Those that are reached from everywhere, and those of documentation.
@@ -27,11 +27,12 @@ pub enum Network {
 
 // === impl Networks ===
 
-impl Networks {
+impl AddressFilter {
     /// Whether others are told an address.
-    pub(super) fn have(&self, address: IpAddr) -> bool {
+    pub(super) fn allows(&self, address: IpAddr) -> bool {
         let address = address.to_canonical();
-        let is_in = |networks: &[Network]| networks.iter().any(|network| network.has(address));
+        let is_in =
+            |networks: &[AddressRange]| networks.iter().any(|network| network.contains(address));
         is_usable(address)
             && (self.allowed.is_empty() || is_in(&self.allowed))
             && !is_in(&self.excluded)
@@ -40,9 +41,9 @@ impl Networks {
 
 // === impl Network ===
 
-impl Network {
+impl AddressRange {
     /// Whether an address is one of them.
-    pub(super) fn has(self, address: IpAddr) -> bool {
+    pub(super) fn contains(self, address: IpAddr) -> bool {
         match self {
             Self::Any => true,
             Self::Public => is_global_or_documentation(address),
@@ -65,12 +66,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn public_addresses_are_those_that_strangers_reach() {
-        let public = Networks {
-            allowed: vec![Network::Public],
-            excluded: vec![Network::Net("203.0.113.128/25".parse().unwrap())],
+    fn public_addresses_are_the_globally_routable_ones() {
+        let public = AddressFilter {
+            allowed: vec![AddressRange::Public],
+            excluded: vec![AddressRange::Net("203.0.113.128/25".parse().unwrap())],
         };
-        let any = Networks::default();
+        let any = AddressFilter::default();
         for (address, is_public, is_any) in [
             ("203.0.113.1", true, true),
             ("203.0.113.129", false, true),
@@ -94,8 +95,8 @@ mod tests {
             ("::1", false, false),
         ] {
             let parsed = address.parse().unwrap();
-            assert_eq!(public.have(parsed), is_public, "{address}");
-            assert_eq!(any.have(parsed), is_any, "{address}");
+            assert_eq!(public.allows(parsed), is_public, "{address}");
+            assert_eq!(any.allows(parsed), is_any, "{address}");
         }
     }
 }

@@ -1,38 +1,38 @@
 //! What holds for every zone and all wishes.
 
-use portolan_feed::Ground;
+use portolan_feed::Precedence;
 use rand::RngExt as _;
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
 
-use super::tests::places;
+use super::tests::default_ownership_names;
 use super::tests::settings;
 use super::*;
-use crate::model::Model;
+use crate::model::ModelZone;
 
 /// Zones that are tried. Each seed gives the same ones.
 const ZONES: u64 = 1_000;
 
 /// Who has made a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Maker {
+enum RecordCreator {
     /// We have.
     Us,
     /// Another owner has.
-    You,
+    OtherOwner,
     /// The program that we take the place of has.
-    Before,
+    Adopted,
     /// Somebody has by hand.
-    Hand,
+    Manual,
 }
 
 /// A zone, and who has made what.
-struct World {
+struct RandomZone {
     /// The zone.
-    model: Model,
+    model: ModelZone,
     /// Whose the RRsets are.
-    makers: BTreeMap<(Name, Rtype), Maker>,
+    creators: BTreeMap<(Name, Rtype), RecordCreator>,
 }
 
 /// The names that there may be.
@@ -48,107 +48,122 @@ const NAMES: [&str; 7] = [
 
 // === impl World ===
 
-impl World {
+impl RandomZone {
     /// A zone that chance makes.
     fn new(random: &mut StdRng) -> Self {
-        let mut world = Self {
-            model: Model::new(),
-            makers: BTreeMap::new(),
+        let mut generated = Self {
+            model: ModelZone::new(),
+            creators: BTreeMap::new(),
         };
         for name in NAMES.map(|name| name.parse::<Name>().unwrap()) {
-            let is_alias = random.random_ratio(1, 4) && name != Model::apex();
+            let is_alias = random.random_ratio(1, 4) && name != ModelZone::apex();
             let types = match is_alias {
                 true => &[Rtype::CNAME][..],
                 false => &[Rtype::A, Rtype::AAAA, Rtype::TXT, Rtype::MX],
             };
             for rtype in types {
                 if random.random_ratio(1, 2) {
-                    world.put(&name, *rtype, random);
+                    generated.put(&name, *rtype, random);
                 }
             }
             // Marks without their records.
             for rtype in [Rtype::A, Rtype::AAAA, Rtype::CNAME] {
                 if random.random_ratio(1, 12) {
                     let owner = ["home", "away"][random.random_range(0..2)];
-                    world.mark(&name, rtype, owner);
+                    generated.add_ownership(&name, rtype, owner);
                 }
             }
         }
         if random.random_ratio(1, 4) {
             let cut: Name = "sub.example.org".parse().unwrap();
-            let is_alias = world.model.0.contains_key(&(cut.clone(), Rtype::CNAME));
+            let is_alias = generated.model.0.contains_key(&(cut.clone(), Rtype::CNAME));
             if !is_alias {
-                world.model.add(&cut, Rtype::NS, 300, b"\x02ns\0".to_vec());
+                generated
+                    .model
+                    .add(&cut, Rtype::NS, 300, b"\x02ns\0".to_vec());
             }
         }
-        world
+        generated
     }
 
     /// Adds an RRset of somebody.
     fn put(&mut self, name: &Name, rtype: Rtype, random: &mut StdRng) {
-        let maker = match rtype {
-            Rtype::TXT | Rtype::MX => Maker::Hand,
-            _ => [Maker::Us, Maker::You, Maker::Before, Maker::Hand][random.random_range(0..4)],
+        let creator = match rtype {
+            Rtype::TXT | Rtype::MX => RecordCreator::Manual,
+            _ => [
+                RecordCreator::Us,
+                RecordCreator::OtherOwner,
+                RecordCreator::Adopted,
+                RecordCreator::Manual,
+            ][random.random_range(0..4)],
         };
         let ttl = [60, 300][random.random_range(0..2)];
         for value in values(rtype, random) {
             let mut rdata = Vec::new();
             match value {
                 Some(value) => value.write_to(&mut rdata),
-                None if rtype == Rtype::TXT => rdata = mark::rdata("v=spf1 -all"),
+                None if rtype == Rtype::TXT => rdata = ownership::txt_rdata("v=spf1 -all"),
                 None => rdata.extend(b"\0\x0a\x04mail\0"),
             }
             self.model.add(name, rtype, ttl, rdata);
         }
-        match maker {
-            Maker::Us => self.mark(name, rtype, "home"),
-            Maker::You => self.mark(name, rtype, "away"),
-            Maker::Before => {
-                let place = format!("external-dns-docker-owner.{name}").parse().unwrap();
+        match creator {
+            RecordCreator::Us => self.add_ownership(name, rtype, "home"),
+            RecordCreator::OtherOwner => self.add_ownership(name, rtype, "away"),
+            RecordCreator::Adopted => {
+                let ownership_name = format!("external-dns-docker-owner.{name}").parse().unwrap();
                 let text = "heritage=external-dns-docker,external-dns-docker/owner=dock";
-                self.model.add_text(&place, text);
+                self.model.add_text(&ownership_name, text);
             }
-            Maker::Hand => {}
+            RecordCreator::Manual => {}
         }
-        self.makers.insert((name.clone(), rtype), maker);
+        self.creators.insert((name.clone(), rtype), creator);
     }
 
     /// Adds a mark of ours, or of another owner.
-    fn mark(&mut self, name: &Name, rtype: Rtype, owner: &str) {
-        let place = places().of(name, rtype).unwrap();
-        if !self.model.0.contains_key(&(place.clone(), Rtype::TXT)) {
-            self.model.add_text(&place, &mark::text(owner));
+    fn add_ownership(&mut self, name: &Name, rtype: Rtype, owner: &str) {
+        let ownership_name = default_ownership_names().name_for(name, rtype).unwrap();
+        if !self
+            .model
+            .0
+            .contains_key(&(ownership_name.clone(), Rtype::TXT))
+        {
+            self.model
+                .add_text(&ownership_name, &ownership::text(owner));
         }
     }
 
     /// Whether an RRset may be changed, as those who made it see it.
-    fn may_change(&self, name: &Name, rtype: Rtype, wishes: &[Wish]) -> bool {
-        if let Some((marked, of)) = places().marked(name) {
-            let set = self
-                .model
-                .0
-                .get(&(places().of(&marked, of).unwrap(), Rtype::TXT));
-            let is_own = |rdata: &Vec<u8>| mark::joined(rdata) == Some(mark::text("home"));
+    fn may_change(&self, name: &Name, rtype: Rtype, desired: &[DesiredRecord]) -> bool {
+        if let Some((owned, of)) = default_ownership_names().owned_name(name) {
+            let set = self.model.0.get(&(
+                default_ownership_names().name_for(&owned, of).unwrap(),
+                Rtype::TXT,
+            ));
+            let is_own =
+                |rdata: &Vec<u8>| ownership::txt_text(rdata) == Some(ownership::text("home"));
             return set.is_some_and(|(_, data)| data.iter().all(is_own));
         }
         if name.labels().next() == Some(b"external-dns-docker-owner") {
             return true;
         }
         // The mark of that program stands for all addresses and aliases of a name.
-        let place = format!("external-dns-docker-owner.{name}").parse().unwrap();
-        let was_taken = self.model.0.contains_key(&(place, Rtype::TXT));
-        let place = places().of(name, rtype);
-        let mark = place.and_then(|place| self.model.0.get(&(place, Rtype::TXT)));
-        let is_marked = |owner: &str| {
-            let is_it = |rdata: &Vec<u8>| mark::joined(rdata) == Some(mark::text(owner));
-            mark.is_some_and(|(_, data)| data.iter().any(is_it))
+        let ownership_name = format!("external-dns-docker-owner.{name}").parse().unwrap();
+        let was_taken = self.model.0.contains_key(&(ownership_name, Rtype::TXT));
+        let ownership_name = default_ownership_names().name_for(name, rtype);
+        let ownership = ownership_name
+            .and_then(|ownership_name| self.model.0.get(&(ownership_name, Rtype::TXT)));
+        let is_owned_by = |owner: &str| {
+            let is_it =
+                |rdata: &Vec<u8>| ownership::txt_text(rdata) == Some(ownership::text(owner));
+            ownership.is_some_and(|(_, data)| data.iter().any(is_it))
         };
-        let is_wanted = wishes.iter().any(|wish| wish.name == *name);
-        match self.makers.get(&(name.clone(), rtype)) {
+        let is_wanted = desired.iter().any(|record| record.name == *name);
+        match self.creators.get(&(name.clone(), rtype)) {
             None => false,
             Some(_) if matches!(rtype, Rtype::TXT | Rtype::MX) => false,
-            Some(_) if is_marked("away") => false,
-            Some(_) if is_marked("home") => true,
+            Some(_) if is_owned_by("away") => false,
+            Some(_) if is_owned_by("home") => true,
             Some(_) => was_taken && is_wanted,
         }
     }
@@ -176,14 +191,14 @@ fn values(rtype: Rtype, random: &mut StdRng) -> Vec<Option<Rdata>> {
 }
 
 /// What sources want by chance.
-fn wishes(random: &mut StdRng) -> Vec<Wish> {
+fn random_desired(random: &mut StdRng) -> Vec<DesiredRecord> {
     let count = random.random_range(0..8);
-    let wish = |random: &mut StdRng| {
+    let record = |random: &mut StdRng| {
         let name = NAMES[random.random_range(0..NAMES.len())];
         let rtype = [Rtype::A, Rtype::AAAA, Rtype::CNAME][random.random_range(0..3)];
         let data = values(rtype, random).into_iter().flatten().collect();
         let ttl = [None, Some(5), Some(60)][random.random_range(0..3)];
-        Wish {
+        DesiredRecord {
             name: name.parse().unwrap(),
             data: if random.random_ratio(1, 12) {
                 Vec::new()
@@ -194,15 +209,15 @@ fn wishes(random: &mut StdRng) -> Vec<Wish> {
             proxied: None,
             provider_specific: None,
             publishers: Vec::new(),
-            ground: Ground::Labelled,
+            precedence: Precedence::Labelled,
         }
     };
-    (0..count).map(|_| wish(random)).collect()
+    (0..count).map(|_| record(random)).collect()
 }
 
 #[test]
-fn a_plan_is_complete_touches_only_ours_and_knows_no_order() {
-    let settings = Settings {
+fn a_plan_converges_changes_only_our_records_and_ignores_input_order() {
+    let settings = PlanSettings {
         min_ttl: 10,
         ..settings()
     };
@@ -210,26 +225,26 @@ fn a_plan_is_complete_touches_only_ours_and_knows_no_order() {
     let mut changed = 0;
     for seed in 0..zones {
         let random = &mut StdRng::seed_from_u64(seed);
-        let (world, mut wishes) = (World::new(random), wishes(random));
-        let planned = plan(&wishes, &world.model.zone(), &settings);
-        let mut model = world.model.clone();
+        let (generated, mut desired) = (RandomZone::new(random), random_desired(random));
+        let planned = plan(&desired, &generated.model.zone(), &settings);
+        let mut model = generated.model.clone();
         model.apply(&planned, "home");
         changed += planned.changes.len();
 
-        let again = plan(&wishes, &model.zone(), &settings);
-        assert_eq!(again.changes, [], "seed {seed}: {wishes:#?}");
+        let again = plan(&desired, &model.zone(), &settings);
+        assert_eq!(again.changes, [], "seed {seed}: {desired:#?}");
 
-        for ((name, rtype), set) in &world.model.0 {
+        for ((name, rtype), set) in &generated.model.0 {
             let is_same = model.0.get(&(name.clone(), *rtype)) == Some(set);
-            let may_change = world.may_change(name, *rtype, &wishes);
+            let may_change = generated.may_change(name, *rtype, &desired);
             assert!(
                 is_same || may_change,
                 "seed {seed}: {name} {rtype}: {planned:#?}"
             );
         }
 
-        wishes.shuffle(random);
-        let shuffled = plan(&wishes, &world.model.zone(), &settings);
+        desired.shuffle(random);
+        let shuffled = plan(&desired, &generated.model.zone(), &settings);
         assert_eq!(shuffled, planned, "seed {seed}");
     }
     assert!(changed > 0);

@@ -3,21 +3,21 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use portolan_feed::Wanted;
-use portolan_feed::Wish;
+use portolan_feed::DesiredBySource;
+use portolan_feed::DesiredRecord;
 use portolan_proto::Name;
 use portolan_proto::Rdata;
 use portolan_proto::Rtype;
 
-use super::Kept;
-use super::Op;
-use super::Plan;
-use super::Settings;
-use super::State;
+use super::ChangeOp;
+use super::NameState;
+use super::PlanSettings;
+use super::SkipReason;
+use super::ZonePlan;
 
 /// Adds a wish for the reverse name of each address that others are told, if PTR is published
 /// and that name is in one of the `zones`.
-pub(crate) fn add_pointers(wanted: &mut Wanted, zones: &[Name], settings: &Settings) {
+pub(crate) fn add_pointers(wanted: &mut DesiredBySource, zones: &[Name], settings: &PlanSettings) {
     if !settings.types.contains(&Rtype::PTR) {
         return;
     }
@@ -28,45 +28,52 @@ pub(crate) fn add_pointers(wanted: &mut Wanted, zones: &[Name], settings: &Setti
             Rdata::Cname(_) | Rdata::Ptr(_) => return None,
         };
         let name = Name::reverse(address);
-        (settings.networks.have(address) && zones.iter().any(|zone| name.is_within(zone)))
+        (settings.networks.allows(address) && zones.iter().any(|zone| name.is_within(zone)))
             .then_some(name)
     };
-    for wishes in wanted.values_mut() {
-        let named = wishes
+    for records in wanted.values_mut() {
+        let named = records
             .iter()
-            .filter(|wish| !wish.name.is_wildcard() && settings.scope.has(&wish.name));
-        let pointers = named.flat_map(|wish| {
-            wish.data.iter().filter_map(reverse).map(|name| Wish {
-                name,
-                data: vec![Rdata::Ptr(wish.name.clone())],
-                ..wish.clone()
-            })
+            .filter(|record| !record.name.is_wildcard() && settings.scope.contains(&record.name));
+        let pointers = named.flat_map(|record| {
+            record
+                .data
+                .iter()
+                .filter_map(reverse)
+                .map(|name| DesiredRecord {
+                    name,
+                    data: vec![Rdata::Ptr(record.name.clone())],
+                    ..record.clone()
+                })
         });
-        *wishes = wishes.iter().cloned().chain(pointers).collect();
+        *records = records.iter().cloned().chain(pointers).collect();
     }
 }
 
 /// The names that a publisher is asked for, and that have no address yet.
-pub(crate) fn waiting<'w>(wanted: &'w Wanted, publisher: &str) -> BTreeSet<&'w Name> {
+pub(crate) fn waiting_names<'w>(
+    wanted: &'w DesiredBySource,
+    publisher: &str,
+) -> BTreeSet<&'w Name> {
     let all = wanted
         .values()
-        .flat_map(|wishes| wishes.iter())
-        .filter(|wish| wish.is_for(publisher));
-    let empty = all.clone().filter(|wish| wish.data.is_empty());
-    let mut names: BTreeSet<&Name> = empty.map(|wish| &wish.name).collect();
-    for wish in all.filter(|wish| !wish.data.is_empty()) {
-        names.remove(&wish.name);
+        .flat_map(|records| records.iter())
+        .filter(|record| record.is_for(publisher));
+    let empty = all.clone().filter(|record| record.data.is_empty());
+    let mut names: BTreeSet<&Name> = empty.map(|record| &record.name).collect();
+    for record in all.filter(|record| !record.data.is_empty()) {
+        names.remove(&record.name);
     }
     names
 }
 
 /// Leaves out deletions of pointers to `waiting` names, whose addresses stay too.
-pub(crate) fn keep_pointers(plan: &mut Plan, waiting: &BTreeSet<&Name>) {
+pub(crate) fn keep_pointers(plan: &mut ZonePlan, waiting: &BTreeSet<&Name>) {
     let waits = |value: &Rdata| matches!(value, Rdata::Ptr(name) if waiting.contains(name));
-    plan.keep(|change| {
+    plan.skip_changes(|change| {
         let mut values = change.values().flat_map(|(_, set)| &set.data);
-        (change.op() == Op::Delete && values.any(waits)).then(|| Kept {
-            state: State::Waiting,
+        (change.op() == ChangeOp::Delete && values.any(waits)).then(|| SkipReason {
+            state: NameState::Waiting,
             why: "the name that it points to has no address yet".to_owned(),
         })
     });

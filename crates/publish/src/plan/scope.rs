@@ -7,13 +7,13 @@ use regex::Regex;
 
 /// Which names a publisher is for. What is outside is neither published nor deleted.
 #[derive(Clone, Debug, Default)]
-pub struct Scope {
+pub struct NameScope {
     /// Names within these; all if there are none.
-    pub domains: Vec<Domain>,
+    pub domains: Vec<DomainFilter>,
     /// And within these, if there are any: elsewhere a cluster does not know all that is wanted.
     pub shared: Vec<Name>,
     /// But for those within these.
-    pub excluded: Vec<Domain>,
+    pub excluded: Vec<DomainFilter>,
     /// What a name has to match, without its final dot and in Unicode.
     pub pattern: Option<Regex>,
     /// What it must not match.
@@ -22,7 +22,7 @@ pub struct Scope {
 
 /// A domain.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Domain {
+pub struct DomainFilter {
     /// Its name.
     pub name: Name,
     /// Whether the name itself is not meant.
@@ -31,10 +31,10 @@ pub struct Domain {
 
 // === impl Scope ===
 
-impl Scope {
+impl NameScope {
     /// Whether a name is within.
-    pub fn has(&self, name: &Name) -> bool {
-        let is_in = |domains: &[Domain]| domains.iter().any(|domain| domain.has(name));
+    pub fn contains(&self, name: &Name) -> bool {
+        let is_in = |domains: &[DomainFilter]| domains.iter().any(|domain| domain.contains(name));
         if !self.domains.is_empty() && !is_in(&self.domains) || is_in(&self.excluded) {
             return false;
         }
@@ -58,9 +58,10 @@ impl Scope {
             above.max_by_key(|zone| zone.label_count())
         };
         let is_needed = |zone: &&Name| {
-            let overlaps = |it: &Domain| it.has(zone) || closest(&it.name) == Some(*zone);
+            let overlaps =
+                |it: &DomainFilter| it.contains(zone) || closest(&it.name) == Some(*zone);
             (self.domains.is_empty() || self.domains.iter().any(overlaps))
-                && !self.excluded.iter().any(|domain| domain.has(zone))
+                && !self.excluded.iter().any(|domain| domain.contains(zone))
         };
         zones.iter().filter(is_needed).cloned().collect()
     }
@@ -68,9 +69,9 @@ impl Scope {
 
 // === impl Domain ===
 
-impl Domain {
+impl DomainFilter {
     /// Whether a name is within.
-    pub(super) fn has(&self, name: &Name) -> bool {
+    pub(super) fn contains(&self, name: &Name) -> bool {
         name.is_within(&self.name) && !(self.is_below && *name == self.name)
     }
 }

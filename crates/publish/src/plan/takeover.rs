@@ -2,10 +2,10 @@
 
 use portolan_proto::{Name, Rtype};
 
-use super::goal::Goal;
-use super::judge::{Held, Judge, Verdict};
-use super::nodes::Holder;
-use super::{Change, Set, State};
+use super::goal::NameGoal;
+use super::name::{ExistingRrset, NamePlanner, NameVerdict};
+use super::zone_index::RrsetOwner;
+use super::{NameChange, NameState, RecordSet};
 
 /// Explains why a proxied record is not taken over. Its origin, once published, stays known.
 const EXPOSES_ORIGIN: &str = ". Cloudflare proxies the record, and a takeover would switch that \
@@ -13,15 +13,18 @@ const EXPOSES_ORIGIN: &str = ". Cloudflare proxies the record, and a takeover wo
 
 // === impl Judge ===
 
-impl Judge<'_> {
+impl NamePlanner<'_> {
     /// Decides about a wanted name. If records of others block it, this takes them over where
     /// the user has asked for that, and otherwise notes that a takeover would help.
-    pub(super) fn wanted(&self, name: &Name, goal: &Goal) -> Verdict {
-        let mut verdict = self.compare(name, goal, &self.all_held(name, goal));
-        let blocked = verdict.kept.as_mut();
-        let Some(kept) = blocked
-            .filter(|kept| matches!(kept.state, State::Manual | State::Foreign | State::Conflict))
-        else {
+    pub(super) fn plan_wanted(&self, name: &Name, goal: &NameGoal) -> NameVerdict {
+        let mut verdict = self.compare(name, goal, &self.existing_rrsets(name, goal));
+        let blocked = verdict.skipped.as_mut();
+        let Some(skipped) = blocked.filter(|skipped| {
+            matches!(
+                skipped.state,
+                NameState::Manual | NameState::Foreign | NameState::Conflict
+            )
+        }) else {
             return verdict;
         };
         let takeover = self.compare(name, goal, &self.claim(name, goal));
@@ -32,7 +35,7 @@ impl Judge<'_> {
             return verdict;
         }
         if exposes_origin(change) {
-            kept.why.push_str(EXPOSES_ORIGIN);
+            skipped.why.push_str(EXPOSES_ORIGIN);
         } else if self.settings.take_over.contains(name) {
             return takeover;
         } else {
@@ -43,31 +46,31 @@ impl Judge<'_> {
 
     /// Returns the RRsets of a name with those claimed that the goal replaces. Addresses of a
     /// family that is not wanted can stay, so they are not claimed.
-    fn claim(&self, name: &Name, goal: &Goal) -> Vec<Held> {
-        let mut all = self.all_held(name, goal);
-        for held in &mut all {
+    fn claim(&self, name: &Name, goal: &NameGoal) -> Vec<ExistingRrset> {
+        let mut all = self.existing_rrsets(name, goal);
+        for existing in &mut all {
             let is_replaced = match goal {
-                Goal::Addresses(sets) => {
-                    held.rtype == Rtype::CNAME || sets.contains_key(&held.rtype)
+                NameGoal::Addresses(sets) => {
+                    existing.rtype == Rtype::CNAME || sets.contains_key(&existing.rtype)
                 }
-                Goal::Alias { .. } => true,
+                NameGoal::Alias { .. } => true,
             };
             if is_replaced
-                && self.has(held.rtype)
-                && !matches!(held.holder, Holder::Us(_))
-                && let Some(place) = &held.place
-                && let Some(proofs) = self.nodes.claim(name, held.rtype, place)
+                && self.manages(existing.rtype)
+                && !matches!(existing.owner, RrsetOwner::Us(_))
+                && let Some(ownership_name) = &existing.ownership_name
+                && let Some(proofs) = self.nodes.claim(name, existing.rtype, ownership_name)
             {
-                held.holder = Holder::Claimed(proofs);
+                existing.owner = RrsetOwner::Claimed(proofs);
             }
         }
         all
     }
 }
 
-fn exposes_origin(change: &Change) -> bool {
+fn exposes_origin(change: &NameChange) -> bool {
     let mut before = change.parts.iter().filter_map(|part| part.before.as_ref());
     let mut after = change.parts.iter().filter_map(|part| part.after.as_ref());
-    let is_proxied = |set: &Set| set.is_proxied;
+    let is_proxied = |set: &RecordSet| set.is_proxied;
     before.any(is_proxied) && !after.all(is_proxied)
 }

@@ -4,49 +4,49 @@
 //! `[you]`, `[old]` for one that is taken over, nothing for nobody. `A - [me]` is a mark
 //! without its record, `/60` a TTL that is not 300.
 
-use portolan_feed::Ground;
-use portolan_feed::Wish;
+use portolan_feed::DesiredRecord;
+use portolan_feed::Precedence;
 
 use super::*;
-use crate::mark::Program;
-use crate::model::Model;
+use crate::model::ModelZone;
+use crate::ownership::ForeignPublisher;
 
 /// Settings with our owner, `home`, that take over what external-dns-docker has as `dock`.
-pub(crate) fn settings() -> Settings {
-    Settings {
+pub(crate) fn settings() -> PlanSettings {
+    PlanSettings {
         owner: "home".to_owned(),
-        policy: Policy::Sync,
-        scope: Scope::default(),
+        policy: SyncPolicy::Sync,
+        scope: NameScope::default(),
         types: vec![Rtype::A, Rtype::AAAA, Rtype::CNAME],
-        networks: Networks::default(),
+        networks: AddressFilter::default(),
         target: None,
         ttl: 300,
         min_ttl: 0,
         has_apex_alias: false,
-        max_delete: MaxDelete::Share(50),
-        adopt: vec![Adopted {
-            program: Program::ExternalDnsDocker,
+        max_delete: DeletionLimit::Share(50),
+        adopt: vec![AdoptionRule {
+            program: ForeignPublisher::ExternalDnsDocker,
             owner: "dock".to_owned(),
         }],
-        seal: None,
+        ownership_key: None,
         max_ttl: u32::MAX,
         proxied: None,
-        ownership: Ownership::Txt,
-        places: places(),
+        ownership: OwnershipMode::Txt,
+        ownership_names: default_ownership_names(),
         has_provider_specific: false,
         take_over: BTreeSet::new(),
     }
 }
 
 /// Where marks are by default.
-pub(crate) fn places() -> Places {
-    Places::new("_portolan-%{record_type}", "_any")
+pub(crate) fn default_ownership_names() -> OwnershipNames {
+    OwnershipNames::new("_portolan-%{record_type}", "_any")
 }
 
 /// A name below the zone, or the zone itself.
 fn name(text: &str) -> Name {
     match text {
-        "@" => Model::apex(),
+        "@" => ModelZone::apex(),
         _ => format!("{text}.example.org").parse().unwrap(),
     }
 }
@@ -66,17 +66,17 @@ fn value(rtype: Rtype, word: &str) -> Rdata {
 }
 
 /// The wishes in a text, one a source: `A 1 2; AAAA 1`, with a TTL `A 1 /5`.
-pub(crate) fn wishes(of: &Name, text: &str) -> Vec<Wish> {
-    let wishes = text
+pub(crate) fn desired(of: &Name, text: &str) -> Vec<DesiredRecord> {
+    let desired = text
         .split(';')
         .map(str::trim)
         .filter(|text| !text.is_empty());
-    let wish = |text: &str| {
+    let parse_one = |text: &str| {
         let (rtype, values) = text.split_once(' ').unwrap();
         let rtype = rtype.parse().unwrap();
         let (ttls, values): (Vec<&str>, Vec<&str>) =
             values.split(' ').partition(|word| word.starts_with('/'));
-        Wish {
+        DesiredRecord {
             name: of.clone(),
             data: values.iter().map(|word| value(rtype, word)).collect(),
             ttl: ttls
@@ -85,14 +85,14 @@ pub(crate) fn wishes(of: &Name, text: &str) -> Vec<Wish> {
             proxied: None,
             provider_specific: None,
             publishers: Vec::new(),
-            ground: Ground::Labelled,
+            precedence: Precedence::Labelled,
         }
     };
-    wishes.map(wish).collect()
+    desired.map(parse_one).collect()
 }
 
 /// Puts what a text says into a zone.
-fn put(model: &mut Model, of: &Name, text: &str) {
+fn put(model: &mut ModelZone, of: &Name, text: &str) {
     for text in text
         .split(';')
         .map(str::trim)
@@ -102,14 +102,14 @@ fn put(model: &mut Model, of: &Name, text: &str) {
         let rtype: Rtype = words.next().unwrap().parse().unwrap();
         let (mut ttl, mut data) = (300, Vec::new());
         for word in words {
-            let place = places().of(of, rtype);
+            let ownership_name = default_ownership_names().name_for(of, rtype);
             match word {
-                "[me]" => model.add_text(&place.unwrap(), &mark::text("home")),
-                "[you]" => model.add_text(&place.unwrap(), &mark::text("away")),
+                "[me]" => model.add_text(&ownership_name.unwrap(), &ownership::text("home")),
+                "[you]" => model.add_text(&ownership_name.unwrap(), &ownership::text("away")),
                 "[old]" => {
-                    let place = format!("external-dns-docker-owner.{of}").parse().unwrap();
+                    let ownership_name = format!("external-dns-docker-owner.{of}").parse().unwrap();
                     let text = "heritage=external-dns-docker,external-dns-docker/owner=dock";
-                    model.add_text(&place, text);
+                    model.add_text(&ownership_name, text);
                 }
                 "-" => {}
                 word if word.starts_with('/') => ttl = word.trim_matches('/').parse().unwrap(),
@@ -119,7 +119,7 @@ fn put(model: &mut Model, of: &Name, text: &str) {
         for word in data {
             let mut rdata = Vec::new();
             match rtype {
-                Rtype::TXT => rdata = mark::rdata(word),
+                Rtype::TXT => rdata = ownership::txt_rdata(word),
                 Rtype::MX => rdata.extend(b"\0\x0a\x04mail\0"),
                 Rtype::NS => rdata.extend(b"\x02ns\0"),
                 _ => value(rtype, word).write_to(&mut rdata),
@@ -130,7 +130,7 @@ fn put(model: &mut Model, of: &Name, text: &str) {
 }
 
 /// What a zone has of a name, in the words of [`put`].
-fn shown(model: &Model, of: &Name) -> String {
+fn rendered(model: &ModelZone, of: &Name) -> String {
     let mut shown = Vec::new();
     for rtype in [
         Rtype::A,
@@ -141,9 +141,10 @@ fn shown(model: &Model, of: &Name) -> String {
         Rtype::NS,
     ] {
         let set = model.0.get(&(of.clone(), rtype));
-        let place = places().of(of, rtype);
-        let mark = place.and_then(|place| model.0.get(&(place, Rtype::TXT)));
-        if set.is_none() && mark.is_none() || *of == Model::apex() && rtype == Rtype::NS {
+        let ownership_name = default_ownership_names().name_for(of, rtype);
+        let ownership =
+            ownership_name.and_then(|ownership_name| model.0.get(&(ownership_name, Rtype::TXT)));
+        if set.is_none() && ownership.is_none() || *of == ModelZone::apex() && rtype == Rtype::NS {
             continue;
         }
         let mut text = rtype.to_string();
@@ -159,7 +160,7 @@ fn shown(model: &Model, of: &Name) -> String {
                     .unwrap(),
                 Rtype::AAAA => rdata[15].to_string(),
                 Rtype::CNAME => String::from_utf8_lossy(&rdata[1..=rdata[0].into()]).into_owned(),
-                Rtype::TXT => mark::joined(&rdata).unwrap(),
+                Rtype::TXT => ownership::txt_text(&rdata).unwrap(),
                 _ => "x".to_owned(),
             };
             text.push(' ');
@@ -168,9 +169,9 @@ fn shown(model: &Model, of: &Name) -> String {
         if ttl != 300 {
             text.push_str(&format!(" /{ttl}"));
         }
-        let texts = mark.into_iter().flat_map(|(_, data)| data);
+        let texts = ownership.into_iter().flat_map(|(_, data)| data);
         for rdata in texts {
-            let owner = mark::owner(&mark::joined(rdata).unwrap(), "external-dns");
+            let owner = ownership::owner_id(&ownership::txt_text(rdata).unwrap(), "external-dns");
             text.push_str(match owner.as_deref() {
                 Some("home") => " [me]",
                 Some("away") => " [you]",
@@ -188,24 +189,29 @@ fn shown(model: &Model, of: &Name) -> String {
 
 /// Plans for one name, has the plan done, and shows what is there then and the state. What
 /// was done is all that there was to do.
-fn outcome(of: &str, wanted: &str, there: &str, settings: &Settings) -> (String, Option<State>) {
+fn outcome(
+    of: &str,
+    wanted: &str,
+    existing: &str,
+    settings: &PlanSettings,
+) -> (String, Option<NameState>) {
     let of = name(of);
-    let mut model = Model::new();
-    put(&mut model, &of, there);
-    let wishes = wishes(&of, wanted);
-    let planned = plan(&wishes, &model.zone(), settings);
+    let mut model = ModelZone::new();
+    put(&mut model, &of, existing);
+    let desired = desired(&of, wanted);
+    let planned = plan(&desired, &model.zone(), settings);
     assert!(planned.changes.len() <= 1, "{planned:?}");
     model.apply(&planned, &settings.owner);
-    let again = plan(&wishes, &model.zone(), settings);
-    assert_eq!(again.changes, [], "{wanted} | {there}");
-    let state = planned.kept.get(&of).map(|kept| kept.state);
-    (shown(&model, &of), state)
+    let again = plan(&desired, &model.zone(), settings);
+    assert_eq!(again.changes, [], "{wanted} | {existing}");
+    let state = planned.skipped.get(&of).map(|kept| kept.state);
+    (rendered(&model, &of), state)
 }
 
 #[test]
-fn a_name_becomes_what_is_wanted_if_it_is_ours() {
-    use State::{Conflict, Foreign, Manual};
-    for (case, wanted, there, expected, state) in [
+fn only_names_that_we_own_are_changed() {
+    use NameState::{Conflict, Foreign, Manual};
+    for (case, wanted, existing, expected, state) in [
         (1, "A 1", "", "A 1 [me]", None),
         (2, "A 1", "A 1 [me]", "A 1 [me]", None),
         (3, "A 1 2", "A 1 [me]", "A 1 2 [me]", None),
@@ -256,22 +262,22 @@ fn a_name_becomes_what_is_wanted_if_it_is_ours() {
             Some(Foreign),
         ),
     ] {
-        let found = outcome("app", wanted, there, &settings());
+        let found = outcome("app", wanted, existing, &settings());
         assert_eq!(
             found,
             (expected.to_owned(), state),
-            "case {case}: {wanted} | {there}"
+            "case {case}: {wanted} | {existing}"
         );
     }
 }
 
 #[test]
-fn a_takeover_replaces_what_is_in_the_way_and_nothing_else() {
-    let takeover = Settings {
+fn a_takeover_replaces_only_the_blocking_records() {
+    let takeover = PlanSettings {
         take_over: [name("app")].into(),
         ..settings()
     };
-    for (wanted, there, expected) in [
+    for (wanted, existing, expected) in [
         ("A 1", "A 1", "A 1 [me]"),
         ("A 1", "A 2 3; TXT spf", "A 1 [me]; TXT spf"),
         ("A 1; AAAA 1", "AAAA 2", "A 1 [me]; AAAA 1 [me]"),
@@ -287,23 +293,27 @@ fn a_takeover_replaces_what_is_in_the_way_and_nothing_else() {
         ("CNAME x", "A 1; MX x", "A 1; MX x"),
         ("", "A 1", "A 1"),
     ] {
-        let found = outcome("app", wanted, there, &takeover).0;
-        assert_eq!(found, expected, "{wanted} | {there}");
+        let found = outcome("app", wanted, existing, &takeover).0;
+        assert_eq!(found, expected, "{wanted} | {existing}");
 
         // Without the request nothing changes, and the plan says whether one would help.
-        let mut model = Model::new();
-        put(&mut model, &name("app"), there);
-        let planned = plan(&wishes(&name("app"), wanted), &model.zone(), &settings());
-        assert_eq!(planned.changes, [], "{wanted} | {there}");
+        let mut model = ModelZone::new();
+        put(&mut model, &name("app"), existing);
+        let planned = plan(&desired(&name("app"), wanted), &model.zone(), &settings());
+        assert_eq!(planned.changes, [], "{wanted} | {existing}");
         let is_claimable = planned.claimable.contains(&name("app"));
-        assert_eq!(is_claimable, found.contains("[me]"), "{wanted} | {there}");
+        assert_eq!(
+            is_claimable,
+            found.contains("[me]"),
+            "{wanted} | {existing}"
+        );
     }
     assert_eq!(outcome("other", "A 1", "A 2", &takeover).0, "A 2");
 }
 
 #[test]
 fn types_that_are_not_managed_are_no_conflict() {
-    for (types, wanted, there, expected, state) in [
+    for (types, wanted, existing, expected, state) in [
         (Rtype::AAAA, "AAAA 1", "A 1", "A 1; AAAA 1 [me]", None),
         (
             Rtype::A,
@@ -326,24 +336,36 @@ fn types_that_are_not_managed_are_no_conflict() {
             "A - [you]; CNAME x [me]",
             None,
         ),
-        (Rtype::A, "A 1", "CNAME x", "CNAME x", Some(State::Conflict)),
-        (Rtype::CNAME, "CNAME x", "A 1", "A 1", Some(State::Conflict)),
+        (
+            Rtype::A,
+            "A 1",
+            "CNAME x",
+            "CNAME x",
+            Some(NameState::Conflict),
+        ),
+        (
+            Rtype::CNAME,
+            "CNAME x",
+            "A 1",
+            "A 1",
+            Some(NameState::Conflict),
+        ),
     ] {
-        let settings = Settings {
+        let settings = PlanSettings {
             types: vec![types],
             take_over: [name("app")].into(),
             ..settings()
         };
-        let found = outcome("app", wanted, there, &settings);
-        assert_eq!(found, (expected.to_owned(), state), "{wanted} | {there}");
+        let found = outcome("app", wanted, existing, &settings);
+        assert_eq!(found, (expected.to_owned(), state), "{wanted} | {existing}");
     }
 }
 
 #[test]
-fn a_mark_of_the_current_format_beats_one_of_the_old_format() {
-    let settings = Settings {
-        adopt: vec![Adopted {
-            program: Program::ExternalDns(mark::Affixes::default()),
+fn a_current_ownership_record_overrides_one_of_the_old_format() {
+    let settings = PlanSettings {
+        adopt: vec![AdoptionRule {
+            program: ForeignPublisher::ExternalDns(ownership::OwnershipAffixes::default()),
             owner: "staging".to_owned(),
         }],
         ..settings()
@@ -353,27 +375,27 @@ fn a_mark_of_the_current_format_beats_one_of_the_old_format() {
         (Some("staging"), "production", true),
         (None, "staging", true),
     ] {
-        let mut model = Model::new();
+        let mut model = ModelZone::new();
         put(&mut model, &name("app"), "A 2");
-        model.add_text(&name("app"), &mark::text(old));
+        model.add_text(&name("app"), &ownership::text(old));
         if let Some(current) = current {
-            model.add_text(&name("a-app"), &mark::text(current));
+            model.add_text(&name("a-app"), &ownership::text(current));
         }
-        let planned = plan(&wishes(&name("app"), "A 1"), &model.zone(), &settings);
-        let state = planned.kept.get(&name("app")).map(|kept| kept.state);
+        let planned = plan(&desired(&name("app"), "A 1"), &model.zone(), &settings);
+        let state = planned.skipped.get(&name("app")).map(|kept| kept.state);
         assert_eq!(
             planned.changes.len(),
             usize::from(is_adopted),
             "{current:?}"
         );
-        assert_eq!(state, (!is_adopted).then_some(State::Foreign));
+        assert_eq!(state, (!is_adopted).then_some(NameState::Foreign));
     }
 }
 
 #[test]
 fn only_zones_that_can_contain_names_of_the_scope_are_selected() {
     let zones = ["@", "a", "x.a", "y.a", "b"].map(name).into();
-    let domain = |text, is_below| Domain {
+    let domain = |text, is_below| DomainFilter {
         name: name(text),
         is_below,
     };
@@ -383,10 +405,10 @@ fn only_zones_that_can_contain_names_of_the_scope_are_selected() {
         (vec![domain("w.x.a", false)], vec![], &["x.a"]),
         (vec![], vec![domain("a", true)], &["@", "a", "b"]),
     ] {
-        let scope = Scope {
+        let scope = NameScope {
             domains,
             excluded,
-            ..Scope::default()
+            ..NameScope::default()
         };
         let selected: BTreeSet<Name> = scope.select_zones(&zones).into_iter().collect();
         assert_eq!(selected, expected.iter().map(|it| name(it)).collect());
@@ -395,49 +417,54 @@ fn only_zones_that_can_contain_names_of_the_scope_are_selected() {
 
 #[test]
 fn policies_leave_out_what_they_forbid() {
-    for (policy, wanted, there, expected) in [
-        (Policy::UpsertOnly, "", "A 1 [me]", "A 1 [me]"),
-        (Policy::UpsertOnly, "A 2", "A 1 [me]", "A 2 [me]"),
-        (Policy::UpsertOnly, "CNAME x", "A 1 [me]", "CNAME x [me]"),
-        (Policy::CreateOnly, "", "A 1 [me]", "A 1 [me]"),
-        (Policy::CreateOnly, "A 1", "", "A 1 [me]"),
+    for (policy, wanted, existing, expected) in [
+        (SyncPolicy::UpsertOnly, "", "A 1 [me]", "A 1 [me]"),
+        (SyncPolicy::UpsertOnly, "A 2", "A 1 [me]", "A 2 [me]"),
+        (
+            SyncPolicy::UpsertOnly,
+            "CNAME x",
+            "A 1 [me]",
+            "CNAME x [me]",
+        ),
+        (SyncPolicy::CreateOnly, "", "A 1 [me]", "A 1 [me]"),
+        (SyncPolicy::CreateOnly, "A 1", "", "A 1 [me]"),
     ] {
-        let settings = Settings {
+        let settings = PlanSettings {
             policy,
             ..settings()
         };
         assert_eq!(
-            outcome("app", wanted, there, &settings).0,
+            outcome("app", wanted, existing, &settings).0,
             expected,
             "{policy:?}"
         );
     }
-    let mut model = Model::new();
+    let mut model = ModelZone::new();
     put(&mut model, &name("app"), "A 1 [me]");
-    let settings = Settings {
-        policy: Policy::CreateOnly,
+    let settings = PlanSettings {
+        policy: SyncPolicy::CreateOnly,
         ..settings()
     };
-    let wishes = wishes(&name("app"), "A 2");
-    let planned = plan(&wishes, &model.zone(), &settings);
+    let desired = desired(&name("app"), "A 2");
+    let planned = plan(&desired, &model.zone(), &settings);
     assert_eq!(planned.changes, []);
 }
 
 #[test]
-fn ttls_are_compared_as_they_are_written() {
-    let raised = Settings {
+fn ttls_are_clamped_before_they_are_compared() {
+    let raised = PlanSettings {
         min_ttl: 60,
         ..settings()
     };
     // A TTL below the least one is the least one, in the zone as well.
-    for (wanted, there, expected) in [
+    for (wanted, existing, expected) in [
         ("A 1 /5", "A 1 /60 [me]", "A 1 /60 [me]"),
         ("A 1 /5; A 1 /90", "A 1 /90 [me]", "A 1 /60 [me]"),
         ("A 1 /90; A 2", "", "A 1 2 /90 [me]"),
         ("CNAME x /90", "CNAME x [me]", "CNAME x /90 [me]"),
     ] {
         assert_eq!(
-            outcome("app", wanted, there, &raised).0,
+            outcome("app", wanted, existing, &raised).0,
             expected,
             "{wanted}"
         );
@@ -445,26 +472,26 @@ fn ttls_are_compared_as_they_are_written() {
 }
 
 #[test]
-fn spelling_makes_no_change() {
+fn differences_in_notation_cause_no_change() {
     // Case of letters, the final dot and zeros in an address are no difference.
-    let wish = Wish {
+    let record = DesiredRecord {
         name: "App.Example.ORG.".parse().unwrap(),
         data: vec![Rdata::Aaaa("2001:DB8:0::1".parse().unwrap())],
         ttl: None,
         proxied: None,
         provider_specific: None,
         publishers: Vec::new(),
-        ground: Ground::Labelled,
+        precedence: Precedence::Labelled,
     };
-    let mut model = Model::new();
+    let mut model = ModelZone::new();
     put(&mut model, &name("app"), "AAAA 1 [me]");
-    let planned = plan([&wish], &model.zone(), &settings());
+    let planned = plan([&record], &model.zone(), &settings());
     assert_eq!(planned.changes, []);
 }
 
 #[test]
-fn names_where_nobody_would_see_them_are_left_alone() {
-    let mut model = Model::new();
+fn names_that_cannot_be_served_from_the_zone_are_skipped() {
+    let mut model = ModelZone::new();
     // Other servers have what is below `sub`.
     put(&mut model, &name("sub"), "NS x");
     let long = [
@@ -474,25 +501,25 @@ fn names_where_nobody_would_see_them_are_left_alone() {
         "d".repeat(50),
     ]
     .join(".");
-    let cases: [(Name, State); 6] = [
+    let cases: [(Name, NameState); 6] = [
         // In none of the zones.
-        ("app.example.net".parse().unwrap(), State::Outside),
-        ("notexample.org".parse().unwrap(), State::Outside),
-        (name("sub"), State::Outside),
-        (name("a.sub"), State::Outside),
+        ("app.example.net".parse().unwrap(), NameState::Outside),
+        ("notexample.org".parse().unwrap(), NameState::Outside),
+        (name("sub"), NameState::Outside),
+        (name("a.sub"), NameState::Outside),
         // No room for the mark.
-        (name(&long), State::Outside),
-        (name("_any"), State::Outside),
+        (name(&long), NameState::Outside),
+        (name("_any"), NameState::Outside),
     ];
-    let mut all: Vec<Wish> = cases
+    let mut all: Vec<DesiredRecord> = cases
         .iter()
-        .flat_map(|(name, _)| wishes(name, "A 1"))
+        .flat_map(|(name, _)| desired(name, "A 1"))
         .collect();
-    all.extend(wishes(&name("app"), "A 1"));
+    all.extend(desired(&name("app"), "A 1"));
     let planned = plan(&all, &model.zone(), &settings());
     for (name, state) in &cases {
         assert_eq!(
-            planned.kept.get(name).map(|kept| kept.state),
+            planned.skipped.get(name).map(|kept| kept.state),
             Some(*state),
             "{name}"
         );
@@ -502,37 +529,37 @@ fn names_where_nobody_would_see_them_are_left_alone() {
 }
 
 #[test]
-fn a_zone_is_an_alias_only_where_the_provider_can_do_that() {
+fn an_apex_alias_needs_provider_support() {
     // Beside its SOA and NS no alias can stand.
     let found = outcome("@", "CNAME x", "", &settings());
-    assert_eq!(found, (String::new(), Some(State::Conflict)));
+    assert_eq!(found, (String::new(), Some(NameState::Conflict)));
     assert_eq!(outcome("@", "A 1", "", &settings()).0, "A 1 [me]");
-    let model = Model::new();
-    let settings = Settings {
+    let model = ModelZone::new();
+    let settings = PlanSettings {
         has_apex_alias: true,
         ..settings()
     };
-    let wishes = wishes(&Model::apex(), "CNAME x");
-    let planned = plan(&wishes, &model.zone(), &settings);
-    assert_eq!(planned.kept, BTreeMap::new());
+    let desired = desired(&ModelZone::apex(), "CNAME x");
+    let planned = plan(&desired, &model.zone(), &settings);
+    assert_eq!(planned.skipped, BTreeMap::new());
     assert_eq!(planned.changes.len(), 1);
 }
 
 #[test]
-fn private_addresses_stay_at_home() {
-    let public = |target| Settings {
-        networks: Networks {
-            allowed: vec![Network::Public],
+fn private_addresses_are_not_published() {
+    let public = |target| PlanSettings {
+        networks: AddressFilter {
+            allowed: vec![AddressRange::Public],
             excluded: Vec::new(),
         },
         target,
         ..settings()
     };
-    let alias = Target::Alias("h.example.net".parse().unwrap());
-    let address = Target::Addresses(vec!["203.0.113.9".parse().unwrap()]);
+    let alias = SubstituteTarget::Alias("h.example.net".parse().unwrap());
+    let address = SubstituteTarget::Addresses(vec!["203.0.113.9".parse().unwrap()]);
     for (wanted, target, expected, state) in [
         // All addresses are private.
-        ("A 192.168.0.5", None, "", Some(State::Private)),
+        ("A 192.168.0.5", None, "", Some(NameState::Private)),
         ("A 192.168.0.5", Some(alias), "CNAME h [me]", None),
         ("A 192.168.0.5", Some(address), "A 203.0.113.9 [me]", None),
         // Some are.
@@ -548,49 +575,49 @@ fn private_addresses_stay_at_home() {
     }
     // One that was published is so no more.
     let found = outcome("app", "A 192.168.0.5", "A 192.168.0.5 [me]", &public(None));
-    assert_eq!(found, (String::new(), Some(State::Private)));
+    assert_eq!(found, (String::new(), Some(NameState::Private)));
 }
 
 #[test]
 fn a_name_whose_host_has_no_address_stays_as_it_is() {
-    let unknown = [Wish {
+    let unknown = [DesiredRecord {
         data: Vec::new(),
-        ..wishes(&name("app"), "A 1").remove(0)
+        ..desired(&name("app"), "A 1").remove(0)
     }];
-    let mut model = Model::new();
+    let mut model = ModelZone::new();
     put(&mut model, &name("app"), "A 1 [me]");
     let planned = plan(&unknown, &model.zone(), &settings());
     assert_eq!(planned.changes, []);
-    assert_eq!(planned.kept[&name("app")].state, State::Waiting);
+    assert_eq!(planned.skipped[&name("app")].state, NameState::Waiting);
 }
 
 #[test]
 fn many_deletions_wait_to_be_confirmed() {
     let names: Vec<Name> = (0..40).map(|n| name(&format!("n{n}"))).collect();
-    let mut model = Model::new();
+    let mut model = ModelZone::new();
     for name in &names {
         put(&mut model, name, "A 1 [me]");
     }
-    let mut wanted: Vec<Wish> = names[..10]
+    let mut wanted: Vec<DesiredRecord> = names[..10]
         .iter()
-        .flat_map(|name| wishes(name, "A 2"))
+        .flat_map(|name| desired(name, "A 2"))
         .collect();
-    wanted.extend(wishes(&name("new"), "A 1"));
+    wanted.extend(desired(&name("new"), "A 1"));
     for (max_delete, expected) in [
         (None, (41, 0)),
-        (Some(MaxDelete::Share(50)), (11, 30)),
-        (Some(MaxDelete::Share(75)), (41, 0)),
-        (Some(MaxDelete::Count(29)), (11, 30)),
-        (Some(MaxDelete::Count(30)), (41, 0)),
+        (Some(DeletionLimit::Share(50)), (11, 30)),
+        (Some(DeletionLimit::Share(75)), (41, 0)),
+        (Some(DeletionLimit::Count(29)), (11, 30)),
+        (Some(DeletionLimit::Count(30)), (41, 0)),
     ] {
         let mut planned = plan(&wanted, &model.zone(), &settings());
         if let Some(max_delete) = max_delete {
-            planned.hold(max_delete, &BTreeSet::new());
+            planned.hold_mass_deletion(max_delete, &BTreeSet::new());
         }
         let held = planned
-            .kept
+            .skipped
             .values()
-            .filter(|kept| kept.state == State::Held);
+            .filter(|kept| kept.state == NameState::Held);
         assert_eq!(
             (planned.changes.len(), held.count()),
             expected,
@@ -598,48 +625,50 @@ fn many_deletions_wait_to_be_confirmed() {
         );
     }
     // A few always go.
-    let mut planned = plan(&wishes(&names[0], "A 1"), &model.zone(), &settings());
+    let mut planned = plan(&desired(&names[0], "A 1"), &model.zone(), &settings());
     planned.changes.truncate(5);
-    planned.hold(MaxDelete::Count(1), &BTreeSet::new());
+    planned.hold_mass_deletion(DeletionLimit::Count(1), &BTreeSet::new());
     assert_eq!(planned.changes.len(), 5);
 }
 
 #[test]
-fn a_mark_beside_other_texts_proves_nothing() {
+fn an_ownership_record_next_to_other_txt_records_is_not_trusted() {
     // What stands beside ours would go with it.
-    let mut model = Model::new();
+    let mut model = ModelZone::new();
     put(&mut model, &name("app"), "A 1 [me]");
-    let place = places().of(&name("app"), Rtype::A).unwrap();
-    model.add_text(&place, "by hand");
+    let ownership_name = default_ownership_names()
+        .name_for(&name("app"), Rtype::A)
+        .unwrap();
+    model.add_text(&ownership_name, "by hand");
     for wanted in ["A 2", ""] {
-        let wanted = wishes(&name("app"), wanted);
+        let wanted = desired(&name("app"), wanted);
         let planned = plan(&wanted, &model.zone(), &settings());
         assert_eq!(planned.changes, [], "{wanted:?}");
     }
 }
 
 #[test]
-fn an_encrypted_mark_of_external_dns_is_taken_over() {
+fn an_encrypted_ownership_record_of_external_dns_is_adopted() {
     let key = b"0123456789abcdef0123456789abcdef";
     let sealed = "cG9ydG9sYW4tbm9uAHq6NNfqFj71xPNe1Qhxkkk72RpybAbfQD7Feugloiys7UF+q79IvVaI9ns91pj\
                   OnCzEogRovB0b2Fo4Et0jR7vSyaPt4w==";
-    let mut model = Model::new();
+    let mut model = ModelZone::new();
     put(&mut model, &name("app"), "A 1; TXT spf");
     // Both of those that older versions write; the second stands beside the SPF record.
     model.add_text(&name("a-app"), sealed);
     model.add_text(&name("app"), sealed);
-    let settings = Settings {
-        adopt: vec![Adopted {
-            program: Program::ExternalDns(mark::Affixes::default()),
+    let settings = PlanSettings {
+        adopt: vec![AdoptionRule {
+            program: ForeignPublisher::ExternalDns(ownership::OwnershipAffixes::default()),
             owner: "old".to_owned(),
         }],
-        seal: Some(Seal::new(key).unwrap()),
+        ownership_key: Some(OwnershipKey::new(key).unwrap()),
         ..settings()
     };
-    let wanted = wishes(&name("app"), "A 1");
+    let wanted = desired(&name("app"), "A 1");
     let planned = plan(&wanted, &model.zone(), &settings);
     model.apply(&planned, "home");
-    assert_eq!(shown(&model, &name("app")), "A 1 [me]; TXT spf");
+    assert_eq!(rendered(&model, &name("app")), "A 1 [me]; TXT spf");
     assert!(!model.0.contains_key(&(name("a-app"), Rtype::TXT)));
     assert_eq!(
         model
@@ -652,16 +681,16 @@ fn an_encrypted_mark_of_external_dns_is_taken_over() {
 }
 
 #[test]
-fn names_outside_the_scope_are_neither_made_nor_deleted() {
-    let domain = |name: Name, is_below| Domain { name, is_below };
-    let scope = Scope {
+fn names_outside_the_scope_are_neither_created_nor_deleted() {
+    let domain = |name: Name, is_below| DomainFilter { name, is_below };
+    let scope = NameScope {
         shared: Vec::new(),
         domains: vec![domain(name("in"), true)],
         excluded: vec![domain(name("x.in"), false)],
         pattern: Some("^[^0-9]*$".parse().unwrap()),
         excluded_pattern: Some("ü".parse().unwrap()),
     };
-    let settings = Settings {
+    let settings = PlanSettings {
         scope,
         ..settings()
     };

@@ -2,13 +2,13 @@
 
 use portolan_proto::Rtype;
 
-use crate::plan::{Change, Op, Part, Set, Settings};
+use crate::plan::{ChangeOp, NameChange, PlanSettings, RecordSet, RrsetChange};
 
 /// What a change does to one RRset.
 #[derive(Debug)]
-pub(super) struct Diff {
+pub(super) struct RrsetDiff {
     /// What happens to the RRset, which may differ from what happens to its name.
-    pub(super) op: Op,
+    pub(super) op: ChangeOp,
     pub(super) rtype: Rtype,
     /// The new values, or the old ones of an RRset that is deleted.
     pub(super) targets: String,
@@ -19,17 +19,17 @@ pub(super) struct Diff {
 }
 
 /// Returns the differences of all RRsets that a change affects.
-pub(super) fn diffs(change: &Change, settings: &Settings) -> Vec<Diff> {
-    let only_retires_marks = change.parts.iter().all(Part::stays);
+pub(super) fn diffs(change: &NameChange, settings: &PlanSettings) -> Vec<RrsetDiff> {
+    let only_retires_ownership = change.parts.iter().all(RrsetChange::is_unchanged);
     let parts = change.parts.iter();
-    let affected = parts.filter(|part| only_retires_marks || !part.stays());
-    let diff = |part: &Part| {
+    let affected = parts.filter(|part| only_retires_ownership || !part.is_unchanged());
+    let diff = |part: &RrsetChange| {
         let (before, after) = (part.before.as_ref(), part.after.as_ref());
-        Diff {
+        RrsetDiff {
             op: match (before, after) {
-                (_, None) => Op::Delete,
-                (None, Some(_)) => Op::Create,
-                (Some(_), Some(_)) => Op::Update,
+                (_, None) => ChangeOp::Delete,
+                (None, Some(_)) => ChangeOp::Create,
+                (Some(_), Some(_)) => ChangeOp::Update,
             },
             rtype: part.rtype,
             targets: after.or(before).map(targets).unwrap_or_default(),
@@ -41,11 +41,11 @@ pub(super) fn diffs(change: &Change, settings: &Settings) -> Vec<Diff> {
     affected.map(diff).collect()
 }
 
-fn targets(set: &Set) -> String {
+fn targets(set: &RecordSet) -> String {
     set.texts().join(" ")
 }
 
-fn describe(set: Option<&Set>, settings: &Settings) -> String {
+fn describe(set: Option<&RecordSet>, settings: &PlanSettings) -> String {
     let Some(set) = set else {
         return "none".to_owned();
     };
@@ -64,7 +64,7 @@ fn describe(set: Option<&Set>, settings: &Settings) -> String {
     words.join(", ")
 }
 
-fn changes(part: &Part) -> String {
+fn changes(part: &RrsetChange) -> String {
     if part.before == part.after {
         return "ownership only".to_owned();
     }
@@ -77,7 +77,7 @@ fn changes(part: &Part) -> String {
         (before.ttl != after.ttl, "TTL"),
         (before.is_proxied != after.is_proxied, "proxy"),
         (has_other_properties, "properties"),
-        (!part.is_marked, "ownership"),
+        (!part.is_owned, "ownership"),
     ];
     let differing = aspects.into_iter().filter(|(differs, _)| *differs);
     differing.map(|(_, it)| it).collect::<Vec<_>>().join(", ")

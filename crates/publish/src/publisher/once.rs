@@ -3,27 +3,27 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use portolan_feed::Wanted;
+use portolan_feed::DesiredBySource;
 use portolan_proto::Name;
 use tokio::sync::watch;
 
+use super::ManagedZone;
 use super::Publisher;
-use super::ZoneState;
-use crate::mark::PUBLISHED;
-use crate::plan::MaxDelete;
-use crate::plan::Policy;
-use crate::plan::State;
+use crate::ownership::PUBLISHED_TYPES;
+use crate::plan::DeletionLimit;
+use crate::plan::NameState;
+use crate::plan::SyncPolicy;
 use crate::provider::Provider;
 
 /// How a single cycle has ended, in the order in which one prevails over another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Ending {
+pub enum RunResult {
     /// No record was ours, and none has become so: probably a mistake.
     Empty,
     /// Nothing is left to do.
     Done,
     /// Changes are held or refused, or it was a dry run.
-    Left,
+    Incomplete,
     /// A zone could not be read or changed.
     Failed,
 }
@@ -32,14 +32,14 @@ pub enum Ending {
 
 impl<P: Provider> Publisher<P> {
     /// Runs one cycle in each zone. Names do not linger: no later cycle would delete them.
-    pub async fn once(mut self) -> Ending {
+    pub async fn once(mut self) -> RunResult {
         self.is_once = true;
         self.config.linger = Duration::ZERO;
-        self.look().await;
+        self.run_due_cycles().await;
         let requested = &self.config.settings.take_over;
-        let endings = self.all().map(|zone| ending(zone, requested));
-        let ending = endings.max().unwrap_or(Ending::Empty);
-        if ending == Ending::Empty {
+        let results = self.all_zones().map(|zone| zone_result(zone, requested));
+        let result = results.max().unwrap_or(RunResult::Empty);
+        if result == RunResult::Empty {
             let (publisher, owner) = (&*self.config.name, &self.config.settings.owner);
             let hint = match self.is_withdrawing {
                 true => "check 'owner', 'zone' and 'txt_prefix'",
@@ -56,36 +56,45 @@ impl<P: Provider> Publisher<P> {
                 "nothing was done: no record is ours"
             );
         }
-        ending
+        result
     }
 
     /// Deletes all that is ours among the names that it is for, whatever policy and limits say.
-    pub async fn withdraw(mut self) -> Ending {
+    pub async fn withdraw(mut self) -> RunResult {
         self.is_withdrawing = true;
-        self.wanted = watch::channel(Wanted::new()).1;
+        self.wanted = watch::channel(DesiredBySource::new()).1;
         let settings = &mut self.config.settings;
-        settings.policy = Policy::Sync;
-        settings.max_delete = MaxDelete::Count(usize::MAX);
-        settings.types = PUBLISHED.to_vec();
+        settings.policy = SyncPolicy::Sync;
+        settings.max_delete = DeletionLimit::Count(usize::MAX);
+        settings.types = PUBLISHED_TYPES.to_vec();
         self.once().await
     }
 }
 
 /// How the cycle of a zone has ended.
-fn ending(zone: &ZoneState, take_over: &BTreeSet<Name>) -> Ending {
+fn zone_result(zone: &ManagedZone, take_over: &BTreeSet<Name>) -> RunResult {
     let mut states = zone.report.names.values().map(|entry| entry.state);
-    let is_left = states.any(|it| matches!(it, State::Held | State::Refused | State::Waiting));
+    let is_left = states.any(|it| {
+        matches!(
+            it,
+            NameState::Held | NameState::Refused | NameState::Waiting
+        )
+    });
     let mut requested = take_over.iter().filter_map(|it| zone.report.names.get(it));
     let is_blocked = requested.any(|it| {
         matches!(
             it.state,
-            State::Manual | State::Foreign | State::Conflict | State::Private | State::Waiting
+            NameState::Manual
+                | NameState::Foreign
+                | NameState::Conflict
+                | NameState::Private
+                | NameState::Waiting
         )
     });
     match zone.report.failure {
-        Some(_) => Ending::Failed,
-        None if is_left || is_blocked || !zone.dry.is_empty() => Ending::Left,
-        None if zone.is_known => Ending::Done,
-        None => Ending::Empty,
+        Some(_) => RunResult::Failed,
+        None if is_left || is_blocked || !zone.dry_run_changes.is_empty() => RunResult::Incomplete,
+        None if zone.is_known => RunResult::Done,
+        None => RunResult::Empty,
     }
 }

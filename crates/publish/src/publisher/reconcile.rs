@@ -4,31 +4,31 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_feed::Wish;
+use portolan_feed::DesiredRecord;
 use portolan_proto::Name;
 use tokio::time::Instant;
 
-use super::Cycle;
+use super::CycleResult;
+use super::ManagedZone;
 use super::Publisher;
-use super::ZoneState;
 use super::public::before_changes;
-use crate::failure::Failure;
-use crate::plan::Kept;
-use crate::plan::Op;
-use crate::plan::Plan;
-use crate::plan::State;
+use crate::error::PublishError;
+use crate::plan::ChangeOp;
+use crate::plan::NameState;
+use crate::plan::SkipReason;
+use crate::plan::ZonePlan;
 use crate::plan::keep_pointers;
 use crate::plan::plan;
-use crate::provider::Applied;
-use crate::provider::Outcome;
+use crate::provider::ApplyResult;
+use crate::provider::ChangeOutcome;
+use crate::provider::NameLookups;
 use crate::provider::Provider;
-use crate::provider::Questions;
 
 /// So often is a zone listed again in one cycle because it has changed meanwhile.
-const ROUNDS: usize = 3;
+const MAX_ROUNDS: usize = 3;
 
 /// So many of the names that change together are logged.
-const MOST_LOGGED: usize = 100;
+const MAX_LOGGED: usize = 100;
 
 // === impl Publisher ===
 
@@ -36,51 +36,55 @@ impl<P: Provider> Publisher<P> {
     /// Brings a zone in line with wishes. The `waiting` names, of any zone, have no address yet.
     pub(super) async fn reconcile(
         &mut self,
-        zone: &mut ZoneState,
-        wishes: &[&Wish],
+        zone: &mut ManagedZone,
+        desired: &[&DesiredRecord],
         waiting: &BTreeSet<&Name>,
-    ) -> Result<Cycle, Failure> {
-        let mut cycle = Cycle::default();
-        for _ in 0..ROUNDS {
-            let names = wishes.iter().map(|wish| &wish.name);
+    ) -> Result<CycleResult, PublishError> {
+        let mut cycle = CycleResult::default();
+        for _ in 0..MAX_ROUNDS {
+            let names = desired.iter().map(|record| &record.name);
             let names = names.filter(|name| name.is_within(&zone.apex));
-            let questions = Questions {
-                names: names.chain(&zone.ours).collect(),
+            let lookups = NameLookups {
+                names: names.chain(&zone.owned_names).collect(),
                 settings: Some(&self.config.settings),
             };
-            let content = self.provider.list(&zone.apex, &questions).await?;
-            drop(questions);
+            let content = self.provider.list(&zone.apex, &lookups).await?;
+            drop(lookups);
             if self.is_withdrawing && !self.provider.finds_all(&zone.apex) {
-                return Err(Failure::Unlisted);
+                return Err(PublishError::Unlisted);
             }
             let begin = Instant::now();
-            let mut planned = plan(wishes.iter().copied(), &*content, &self.config.settings);
+            let mut planned = plan(desired.iter().copied(), &*content, &self.config.settings);
             let planning = begin.elapsed();
             drop(content);
             self.provider.adjust(&zone.apex, &mut planned).await?;
-            self.spare(&mut planned);
-            self.note_public(&zone.apex, wishes, &|name| before_changes(&planned, name));
+            self.skip_unsafe_deletions(&mut planned);
+            self.report_public_records(&zone.apex, desired, &|name| before_changes(&planned, name));
             keep_pointers(&mut planned, waiting);
             zone.is_known |= planned.owned > 0;
-            zone.ours = std::mem::take(&mut planned.ours);
+            zone.owned_names = std::mem::take(&mut planned.owned_names);
             // A change may be made although its answer is lost.
-            let written = planned.changes.iter().filter(|it| it.op() != Op::Delete);
-            zone.ours.extend(written.map(|change| change.name.clone()));
+            let written = planned
+                .changes
+                .iter()
+                .filter(|it| it.op() != ChangeOp::Delete);
+            zone.owned_names
+                .extend(written.map(|change| change.name.clone()));
             let now = Instant::now();
             cycle.next = zone.history.linger(&mut planned, self.config.linger, now);
-            zone.history.calm(&mut planned, now);
-            planned.hold(self.config.settings.max_delete, &zone.confirmed);
-            let held = planned.kept.iter();
-            let held = held.filter(|(_, kept)| kept.state == State::Held);
+            zone.history.skip_futile_changes(&mut planned, now);
+            planned.hold_mass_deletion(self.config.settings.max_delete, &zone.confirmed);
+            let held = planned.skipped.iter();
+            let held = held.filter(|(_, kept)| kept.state == NameState::Held);
             zone.held = held.map(|(name, _)| name.clone()).collect();
             cycle.claimable = std::mem::take(&mut planned.claimable);
             if self.config.is_dry_run {
-                self.tell_dry(zone, &planned);
-                cycle.kept = planned.kept;
+                self.log_dry_run(zone, &planned);
+                cycle.skipped = planned.skipped;
                 return Ok(cycle);
             }
-            let is_outdated = self.carry_out(zone, &mut planned, planning).await?;
-            cycle.kept = planned.kept;
+            let is_outdated = self.apply_plan(zone, &mut planned, planning).await?;
+            cycle.skipped = planned.skipped;
             cycle.next = cycle
                 .next
                 .into_iter()
@@ -95,18 +99,22 @@ impl<P: Provider> Publisher<P> {
     }
 
     /// Has changes made. Says whether the zone is other than it was listed.
-    async fn carry_out(
+    async fn apply_plan(
         &mut self,
-        zone: &mut ZoneState,
-        planned: &mut Plan,
+        zone: &mut ManagedZone,
+        planned: &mut ZonePlan,
         planning: Duration,
-    ) -> Result<bool, Failure> {
+    ) -> Result<bool, PublishError> {
         if planned.changes.is_empty() {
             return Ok(false);
         }
         let publisher = Arc::clone(&self.config.name);
         let count = |op| planned.changes.iter().filter(|it| it.op() == op).count();
-        let (create, update, delete) = (count(Op::Create), count(Op::Update), count(Op::Delete));
+        let (create, update, delete) = (
+            count(ChangeOp::Create),
+            count(ChangeOp::Update),
+            count(ChangeOp::Delete),
+        );
         tracing::info!(plugin = "publish", publisher = &*publisher, zone = %zone.apex, create, update, delete, plan_seconds = planning.as_secs_f64(), "reconcile: planned changes");
         let mut changes = std::mem::take(&mut planned.changes);
         if zone.schedule.failures() > 0 {
@@ -115,48 +123,49 @@ impl<P: Provider> Publisher<P> {
             changes.rotate_left(start);
         }
         let applied = self.provider.apply(&zone.apex, &changes, zone.is_known);
-        let Applied { outcomes, failure } = applied.await;
+        let ApplyResult { outcomes, failure } = applied.await;
         for change in changes.iter().skip(outcomes.len()) {
             zone.history.forget(&change.name);
             self.families.count_change(&publisher, change.op(), false);
         }
         let (now, mut made, mut is_outdated) = (Instant::now(), Vec::new(), false);
         for (change, outcome) in changes.iter().zip(outcomes) {
-            let is_made = outcome == Outcome::Done;
+            let is_made = outcome == ChangeOutcome::Done;
             self.families.count_change(&publisher, change.op(), is_made);
             let refusal = |answer: &str| {
                 let why = format!("the server refuses its change ({answer})");
-                (State::Refused, why)
+                (NameState::Refused, why)
             };
             let (state, why) = match outcome {
-                Outcome::Done => {
-                    if made.len() < MOST_LOGGED {
-                        self.tell_made(&zone.apex, change);
+                ChangeOutcome::Done => {
+                    if made.len() < MAX_LOGGED {
+                        self.log_applied(&zone.apex, change);
                     }
                     made.push(&change.name);
                     zone.is_known = true;
-                    zone.history.made(change, now);
+                    zone.history.record_applied(change, now);
                     self.note_written(change);
                     continue;
                 }
-                Outcome::Outdated => {
+                ChangeOutcome::Outdated => {
                     is_outdated = true;
                     let why = "the server has a record at this name that it did not list";
-                    (State::Manual, why.to_owned())
+                    (NameState::Manual, why.to_owned())
                 }
-                Outcome::Refused(answer) => {
-                    zone.history.refused(change, answer.clone(), now);
+                ChangeOutcome::Refused(answer) => {
+                    zone.history.record_refused(change, answer.clone(), now);
                     refusal(&answer)
                 }
-                Outcome::Error(answer) => {
-                    let pace = self.config.pace;
-                    zone.history.failed(change, answer.clone(), pace, now);
+                ChangeOutcome::Error(answer) => {
+                    let timing = self.config.timing;
+                    zone.history
+                        .record_failed(change, answer.clone(), timing, now);
                     refusal(&answer)
                 }
             };
             planned
-                .kept
-                .insert(change.name.clone(), Kept { state, why });
+                .skipped
+                .insert(change.name.clone(), SkipReason { state, why });
         }
         (self.on_change)(&zone.apex, &made);
         let changes = made.len();

@@ -13,16 +13,16 @@ use crate::provider::Provider;
 
 /// A handle that asks a running publisher to take records over.
 #[derive(Clone, Debug)]
-pub struct Takeovers(mpsc::Sender<Request>);
+pub struct TakeoverHandle(mpsc::Sender<TakeoverRequest>);
 
 /// The queue of a publisher's requests.
-pub(super) struct Requests {
-    sender: mpsc::Sender<Request>,
-    pub(super) receiver: mpsc::Receiver<Request>,
+pub(super) struct TakeoverQueue {
+    sender: mpsc::Sender<TakeoverRequest>,
+    pub(super) receiver: mpsc::Receiver<TakeoverRequest>,
 }
 
 #[derive(Debug)]
-pub(super) struct Request {
+pub(super) struct TakeoverRequest {
     name: Name,
     done: oneshot::Sender<()>,
 }
@@ -31,12 +31,12 @@ const MAX_QUEUED: usize = 16;
 
 // === impl Takeovers ===
 
-impl Takeovers {
+impl TakeoverHandle {
     /// Takes over the records of a name, and returns when the publisher's report shows the
     /// result. Dropping the future withdraws a request that the publisher has not begun.
     pub async fn request(&self, name: Name) {
         let (done, is_done) = oneshot::channel();
-        if self.0.send(Request { name, done }).await.is_ok() {
+        if self.0.send(TakeoverRequest { name, done }).await.is_ok() {
             drop(is_done.await);
         }
     }
@@ -44,7 +44,7 @@ impl Takeovers {
 
 // === impl Requests ===
 
-impl Requests {
+impl TakeoverQueue {
     pub(super) fn new() -> Self {
         let (sender, receiver) = mpsc::channel(MAX_QUEUED);
         Self { sender, receiver }
@@ -55,8 +55,8 @@ impl Requests {
 
 impl<P: Provider> Publisher<P> {
     /// Returns a handle for takeovers while the publisher runs.
-    pub fn takeovers(&self) -> Takeovers {
-        Takeovers(self.requests.sender.clone())
+    pub fn takeovers(&self) -> TakeoverHandle {
+        TakeoverHandle(self.requests.sender.clone())
     }
 
     /// Makes [`Self::once`] take over the existing records of these names.
@@ -65,7 +65,7 @@ impl<P: Provider> Publisher<P> {
     }
 
     /// Runs a cycle for a request in the zone of its name.
-    pub(super) async fn on_takeover(&mut self, Request { name, done }: Request) {
+    pub(super) async fn on_takeover(&mut self, TakeoverRequest { name, done }: TakeoverRequest) {
         if done.is_closed() || !self.is_active() {
             return;
         }

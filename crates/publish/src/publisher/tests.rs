@@ -5,56 +5,57 @@ use std::sync::MutexGuard;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering;
 
-use portolan_feed::Board;
-use portolan_feed::Ground;
-use portolan_feed::Turn;
-use portolan_feed::Wishes;
+use portolan_feed::DesiredState;
+use portolan_feed::JobLeader;
+use portolan_feed::Precedence;
+use portolan_feed::PublisherElection;
 use portolan_proto::Rcode;
 use portolan_proto::Rtype;
-use portolan_table::Source;
+use portolan_table::RecordSource;
 use portolan_zone::Zone;
 use prometheus::Registry;
 
 use super::*;
-use crate::model::Model;
-use crate::plan::MaxDelete;
+use crate::model::ModelZone;
+use crate::plan::DeletionLimit;
 use crate::plan::plan;
+use crate::plan::tests::desired;
 use crate::plan::tests::settings;
-use crate::plan::tests::wishes;
-use crate::provider::Applied;
-use crate::provider::Outcome;
-use crate::provider::Questions;
-use crate::rfc2136::update::Update;
+use crate::provider::ApplyResult;
+use crate::provider::ChangeOutcome;
+use crate::provider::NameLookups;
+use crate::rfc2136::update::DynamicUpdate;
 
 /// A server that hands over no zones. Clones are the same.
 #[derive(Clone)]
-struct Server {
+struct FakeProvider {
     /// Its zone.
-    model: Arc<Mutex<Model>>,
+    model: Arc<Mutex<ModelZone>>,
     /// Whether it fails.
     is_down: Arc<AtomicBool>,
     /// Whether its answers to changes are lost.
-    is_mute: bool,
+    loses_responses: bool,
 }
 
 // === impl Server ===
 
-impl Server {
+impl FakeProvider {
     /// One that has these names as ours, each with an address.
     fn with(names: &[Name]) -> Self {
-        let mut model = Model::new();
-        let wanted: Vec<Wish> = names.iter().flat_map(|name| wishes(name, "A 1")).collect();
+        let mut model = ModelZone::new();
+        let wanted: Vec<DesiredRecord> =
+            names.iter().flat_map(|name| desired(name, "A 1")).collect();
         let planned = plan(&wanted, &model.zone(), &settings());
         model.apply(&planned, "home");
         Self {
             model: Arc::new(Mutex::new(model)),
             is_down: Arc::default(),
-            is_mute: false,
+            loses_responses: false,
         }
     }
 
     /// Its zone.
-    fn model(&self) -> MutexGuard<'_, Model> {
+    fn model(&self) -> MutexGuard<'_, ModelZone> {
         self.model.lock().unwrap()
     }
 
@@ -66,50 +67,56 @@ impl Server {
     }
 }
 
-impl Provider for Server {
+impl Provider for FakeProvider {
     type Content = Zone;
 
     fn finds_all(&self, _: &Name) -> bool {
         false
     }
 
-    async fn list(&mut self, zone: &Name, questions: &Questions<'_>) -> Result<Arc<Zone>, Failure> {
+    async fn list(
+        &mut self,
+        zone: &Name,
+        lookups: &NameLookups<'_>,
+    ) -> Result<Arc<Zone>, PublishError> {
         if self.is_down.load(Ordering::Relaxed) {
-            return Err(Failure::Server(Rcode::SERVFAIL));
+            return Err(PublishError::Server(Rcode::SERVFAIL));
         }
         let mut found = self.model().clone();
         found.0.retain(|(owner, _), _| {
-            let mut asked = questions.all().into_iter();
-            owner == zone || asked.any(|(name, places)| name == owner || places.contains(owner))
+            let mut requested = lookups.all().into_iter();
+            owner == zone
+                || requested
+                    .any(|(name, ownership_names)| name == owner || ownership_names.contains(owner))
         });
         Ok(Arc::new(found.zone_at(zone)))
     }
 
-    async fn apply(&mut self, _: &Name, changes: &[Change], _: bool) -> Applied {
+    async fn apply(&mut self, _: &Name, changes: &[NameChange], _: bool) -> ApplyResult {
         let mut model = self.model();
         let outcomes = changes.iter().map(|change| {
-            let made = model.update(&Update::of(change, "home"));
-            made.map_or(Outcome::Outdated, |()| Outcome::Done)
+            let made = model.update(&DynamicUpdate::from_change(change, "home"));
+            made.map_or(ChangeOutcome::Outdated, |()| ChangeOutcome::Done)
         });
-        Applied {
-            outcomes: outcomes.filter(|_| !self.is_mute).collect(),
+        ApplyResult {
+            outcomes: outcomes.filter(|_| !self.loses_responses).collect(),
             failure: self
-                .is_mute
-                .then_some(Failure::Late(String::new(), Duration::ZERO)),
+                .loses_responses
+                .then_some(PublishError::Timeout(String::new(), Duration::ZERO)),
         }
     }
 
-    fn rest(&mut self) {}
+    fn end_cycle(&mut self) {}
 }
 
 /// A publisher without `linger` that has just started, and its zone.
-fn start(server: &Server) -> (Publisher<Server>, ZoneState) {
+fn start(server: &FakeProvider) -> (Publisher<FakeProvider>, ManagedZone) {
     let second = Duration::from_secs(1);
-    let config = Config {
+    let config = PublisherConfig {
         name: "test".into(),
-        zones: vec![Model::apex()],
+        zones: vec![ModelZone::apex()],
         settings: settings(),
-        pace: Pace {
+        timing: CycleTiming {
             interval: second,
             debounce: second,
             backoff: second,
@@ -121,9 +128,9 @@ fn start(server: &Server) -> (Publisher<Server>, ZoneState) {
     let mut publisher = Publisher::new(
         config,
         server.clone(),
-        watch::channel(Wanted::new()).1,
-        Reports::default(),
-        Families::register(&Registry::new()).unwrap(),
+        watch::channel(DesiredBySource::new()).1,
+        PublishReports::default(),
+        PublishFamilies::register(&Registry::new()).unwrap(),
         Box::new(|_, _| {}),
     );
     let zone = publisher.zones.remove(0);
@@ -137,25 +144,28 @@ fn names(prefix: &str, count: usize) -> Vec<Name> {
 }
 
 /// What one source wants.
-fn wanted(source: &str, wishes: Vec<Wish>) -> Wanted {
-    [(Source::HostsFile(source.into()), wishes.into())].into()
+fn wanted(source: &str, desired: Vec<DesiredRecord>) -> DesiredBySource {
+    [(RecordSource::HostsFile(source.into()), desired.into())].into()
 }
 
 /// Brings the zone in line with names that are wanted, each with the same address.
 async fn reconcile(
-    publisher: &mut Publisher<Server>,
-    zone: &mut ZoneState,
+    publisher: &mut Publisher<FakeProvider>,
+    zone: &mut ManagedZone,
     wanted: &[Name],
-) -> Result<Cycle, Failure> {
-    let wanted: Vec<Wish> = wanted.iter().flat_map(|name| wishes(name, "A 1")).collect();
-    let wanted: Vec<&Wish> = wanted.iter().collect();
+) -> Result<CycleResult, PublishError> {
+    let wanted: Vec<DesiredRecord> = wanted
+        .iter()
+        .flat_map(|name| desired(name, "A 1"))
+        .collect();
+    let wanted: Vec<&DesiredRecord> = wanted.iter().collect();
     publisher.reconcile(zone, &wanted, &BTreeSet::new()).await
 }
 
 #[tokio::test]
-async fn without_transfers_a_name_of_an_earlier_run_goes_when_nobody_wants_it_any_more() {
+async fn without_transfers_a_name_of_an_earlier_run_is_deleted_when_no_longer_desired() {
     let names = names("app", 2);
-    let server = Server::with(&names);
+    let server = FakeProvider::with(&names);
     let (mut publisher, mut zone) = start(&server);
     reconcile(&mut publisher, &mut zone, &names).await.unwrap();
     assert_eq!(server.has(&names).len(), 2);
@@ -166,12 +176,12 @@ async fn without_transfers_a_name_of_an_earlier_run_goes_when_nobody_wants_it_an
 }
 
 #[tokio::test]
-async fn what_is_confirmed_is_what_was_held() {
+async fn a_confirmation_covers_only_the_names_that_were_held() {
     let (first, second) = (names("a", 10), names("b", 8));
     let all = [&first[..], &second].concat();
-    let server = Server::with(&all);
+    let server = FakeProvider::with(&all);
     let (mut publisher, mut zone) = start(&server);
-    publisher.config.settings.max_delete = MaxDelete::Count(5);
+    publisher.config.settings.max_delete = DeletionLimit::Count(5);
     reconcile(&mut publisher, &mut zone, &all).await.unwrap();
     reconcile(&mut publisher, &mut zone, &second).await.unwrap();
     assert_eq!(server.has(&all).len(), 18);
@@ -189,15 +199,15 @@ async fn what_is_confirmed_is_what_was_held() {
 }
 
 #[tokio::test]
-async fn a_name_that_came_back_by_a_change_whose_answer_was_lost_is_not_contested() {
-    let (names, server) = (names("app", 1), Server::with(&[]));
+async fn a_name_recreated_by_a_change_with_a_lost_response_is_not_contested() {
+    let (names, server) = (names("app", 1), FakeProvider::with(&[]));
     let (mut publisher, mut zone) = start(&server);
     for _ in 0..4 {
-        publisher.provider.is_mute = true;
+        publisher.provider.loses_responses = true;
         reconcile(&mut publisher, &mut zone, &names)
             .await
             .unwrap_err();
-        publisher.provider.is_mute = false;
+        publisher.provider.loses_responses = false;
         reconcile(&mut publisher, &mut zone, &[]).await.unwrap();
         assert_eq!(server.has(&names).len(), 0);
     }
@@ -206,29 +216,29 @@ async fn a_name_that_came_back_by_a_change_whose_answer_was_lost_is_not_conteste
 #[tokio::test(start_paused = true)]
 async fn a_member_that_keeps_failing_steps_back_until_it_can_list_the_zone() {
     let names = names("app", 1);
-    let server = Server::with(&names);
+    let server = FakeProvider::with(&names);
     server.is_down.store(true, Ordering::Relaxed);
     let (mut publisher, mut zone) = start(&server);
-    let (board, wishes) = (Board::default(), Wishes::default());
-    zone.ours.extend(names.clone());
+    let (election, desired) = (PublisherElection::default(), DesiredState::default());
+    zone.owned_names.extend(names.clone());
     publisher.zones.push(zone);
-    publisher.wanted = wishes.listen();
-    publisher.join(board.clone(), "job");
+    publisher.wanted = desired.subscribe();
+    publisher.join(election.clone(), "job");
     let offer_after = async |seconds| {
         tokio::time::sleep(Duration::from_secs(seconds)).await;
-        board.offers.borrow().clone().pop_first().unwrap()
+        election.offers.borrow().clone().pop_first().unwrap()
     };
     let cluster = async {
         let (job, _) = offer_after(1).await;
-        let give = |turn| {
-            board
+        let give = |leader| {
+            election
                 .others
-                .send_modify(|it| it.turns = [(job, turn)].into());
+                .send_modify(|it| it.leaders = [(job, leader)].into());
         };
-        give(Turn::Ours);
+        give(JobLeader::ThisMember);
         assert_eq!(offer_after(1).await, (job, true));
         assert_eq!(offer_after(10).await, (job, false));
-        give(Turn::Of("other".to_owned()));
+        give(JobLeader::OtherMember("other".to_owned()));
         server.is_down.store(false, Ordering::Relaxed);
         assert_eq!(offer_after(290).await, (job, false));
         assert_eq!(offer_after(20).await, (job, true));
@@ -243,12 +253,12 @@ async fn a_member_that_keeps_failing_steps_back_until_it_can_list_the_zone() {
 #[tokio::test]
 async fn names_that_a_cluster_does_not_share_are_neither_published_nor_deleted() {
     let names = names("app", 3);
-    let server = Server::with(&names[..1]);
+    let server = FakeProvider::with(&names[..1]);
     let (mut publisher, mut zone) = start(&server);
-    zone.ours.extend(names.clone());
-    publisher.hear(Others {
+    zone.owned_names.extend(names.clone());
+    publisher.on_cluster_update(PeerPublishState {
         zones: names[2..].to_vec(),
-        ..Others::default()
+        ..PeerPublishState::default()
     });
     reconcile(&mut publisher, &mut zone, &names[1..])
         .await
@@ -258,21 +268,21 @@ async fn names_that_a_cluster_does_not_share_are_neither_published_nor_deleted()
 
 #[tokio::test]
 async fn a_name_that_waits_for_an_address_keeps_its_pointer() {
-    let server = Server::with(&[]);
+    let server = FakeProvider::with(&[]);
     let (mut publisher, mut zone) = start(&server);
     zone.apex = "2.0.192.in-addr.arpa".parse().unwrap();
-    let top = Model::new().0.into_iter();
+    let top = ModelZone::new().0.into_iter();
     server.model().0 = top
         .map(|((_, rtype), set)| ((zone.apex.clone(), rtype), set))
         .collect();
     publisher.config.zones.push(zone.apex.clone());
     publisher.config.settings.types.push(Rtype::PTR);
-    let known = wishes(&names("app", 1)[0], "A 1");
+    let known = desired(&names("app", 1)[0], "A 1");
     let mut unknown = known.clone();
     unknown[0].data.clear();
     let pointer = (Name::reverse([192, 0, 2, 1].into()), Rtype::PTR);
-    for (wishes, is_there) in [(known, true), (unknown, true), (Vec::new(), false)] {
-        publisher.wanted = watch::channel(wanted("here", wishes)).1;
+    for (desired, is_there) in [(known, true), (unknown, true), (Vec::new(), false)] {
+        publisher.wanted = watch::channel(wanted("here", desired)).1;
         publisher.cycle(&mut zone, false).await;
         assert_eq!(server.model().0.contains_key(&pointer), is_there);
     }
@@ -281,12 +291,12 @@ async fn a_name_that_waits_for_an_address_keeps_its_pointer() {
 #[tokio::test]
 async fn a_label_at_another_member_wins_if_it_is_for_this_publisher() {
     let name = &names("app", 1)[0];
-    for (asked, host) in [("test", 2), ("other", 1)] {
-        let server = Server::with(&[]);
+    for (publisher_name, host) in [("test", 2), ("other", 1)] {
+        let server = FakeProvider::with(&[]);
         let (mut publisher, mut zone) = start(&server);
-        let (mut here, mut there) = (wishes(name, "A 1"), wishes(name, "A 2"));
-        here[0].ground = Ground::Written;
-        there[0].publishers.push(asked.into());
+        let (mut here, mut there) = (desired(name, "A 1"), desired(name, "A 2"));
+        here[0].precedence = Precedence::Explicit;
+        there[0].publishers.push(publisher_name.into());
         publisher.wanted = watch::channel(wanted("here", here)).1;
         publisher.others.wanted = vec![Arc::new(wanted("there", there))];
         publisher.cycle(&mut zone, true).await;

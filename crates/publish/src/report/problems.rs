@@ -4,20 +4,20 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_problems::{Kind, MAX_PER_KIND, Problem, Reporter};
+use portolan_problems::{MAX_PER_KIND, Problem, ProblemKind, ProblemReporter};
 use portolan_proto::Name;
 
-use super::{Entry, Place, Report};
-use crate::failure::Failure;
-use crate::plan::{OTHER_TYPE, Scope, State, UNPLACED};
+use super::{NameStatus, ReportKey, ZoneStatus};
+use crate::error::PublishError;
+use crate::plan::{NO_ZONE_REASONS, NameScope, NameState, OTHER_TYPE};
 
-pub(crate) const FAILS: Kind = Kind::warning("publish_fails");
-pub(crate) const HELD: Kind = Kind::warning("publish_held");
-pub(crate) const CONTESTED: Kind = Kind::warning("publish_contested");
-pub(crate) const WAITS: Kind = Kind::warning("publish_waits");
-pub(crate) const MARKS_DROPPED: Kind = Kind::warning("publish_ownership_dropped");
-pub(crate) const NOT_PUBLISHED: Kind = Kind::notice("name_not_published");
-pub(crate) const NO_TRANSFER: Kind = Kind::info("publish_no_transfer");
+pub(crate) const FAILS: ProblemKind = ProblemKind::warning("publish_fails");
+pub(crate) const HELD: ProblemKind = ProblemKind::warning("publish_held");
+pub(crate) const CONTESTED: ProblemKind = ProblemKind::warning("publish_contested");
+pub(crate) const WAITS: ProblemKind = ProblemKind::warning("publish_waits");
+pub(crate) const OWNERSHIP_DROPPED: ProblemKind = ProblemKind::warning("publish_ownership_dropped");
+pub(crate) const NOT_PUBLISHED: ProblemKind = ProblemKind::notice("name_not_published");
+pub(crate) const NO_TRANSFER: ProblemKind = ProblemKind::info("publish_no_transfer");
 
 /// How long sources may take to load before that is reported as a problem.
 pub const SOURCE_GRACE: Duration = Duration::from_secs(10);
@@ -28,7 +28,7 @@ pub(crate) const CONTESTED_REMEDY: &str =
 pub(crate) const MIXED_REMEDY: &str =
     "Give the name either addresses or an alias as its target, the same in all sources.";
 
-pub(crate) const MARKS_DROPPED_REMEDY: &str = "If the server behind a webhook does not support TXT \
+pub(crate) const OWNERSHIP_DROPPED_REMEDY: &str = "If the server behind a webhook does not support TXT \
     records, write 'ownership none'. If it only rejects their names, change 'txt_prefix' and \
     'txt_wildcard'.";
 
@@ -36,7 +36,7 @@ const PLUGIN: &str = "publish";
 
 /// How a name is wanted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Demand {
+pub(crate) enum PublishDemand {
     /// No source wants it, so the publisher would delete it or leave it alone.
     None,
     /// It is one of all names of the server, some of which are never meant to be published.
@@ -56,8 +56,8 @@ pub(crate) fn waits(publisher: &str) -> Problem {
     waiting(publisher.to_owned(), title)
 }
 
-pub(crate) fn no_transfer(zone: &Name, failure: &Failure) -> Problem {
-    let text = plain(zone);
+pub(crate) fn no_transfer(zone: &Name, failure: &PublishError) -> Problem {
+    let text = without_final_dot(zone);
     let title = format!("The zone {text} cannot be transferred for publishing.");
     Problem::new(NO_TRANSFER, text, title)
         .with_plugin(PLUGIN)
@@ -74,42 +74,46 @@ pub(crate) fn no_transfer(zone: &Name, failure: &Failure) -> Problem {
 /// the problem is one of the whole zone.
 pub(crate) fn remedy(
     name: &Name,
-    (state, why): (State, &str),
-    demand: Demand,
-    scope: &Scope,
+    (state, why): (NameState, &str),
+    demand: PublishDemand,
+    scope: &NameScope,
 ) -> Option<&'static str> {
-    let is_unplaced = UNPLACED.contains(&why);
+    let has_no_zone = NO_ZONE_REASONS.contains(&why);
     Some(match state {
-        State::Published | State::Held | State::Contested => return None,
-        State::Refused | State::Unstable => {
+        NameState::Published | NameState::Held | NameState::Contested => return None,
+        NameState::Refused | NameState::Unstable => {
             "Look for the cause at the provider. The name is retried at least once an hour, and \
              after a restart."
         }
-        _ if demand == Demand::None || !scope.has(name) || why == OTHER_TYPE => return None,
-        _ if demand == Demand::AllNames && (is_unplaced || state == State::Private) => return None,
-        State::Outside if is_unplaced => {
+        _ if demand == PublishDemand::None || !scope.contains(name) || why == OTHER_TYPE => {
+            return None;
+        }
+        _ if demand == PublishDemand::AllNames && (has_no_zone || state == NameState::Private) => {
+            return None;
+        }
+        NameState::Outside if has_no_zone => {
             "Correct the name, add its zone to 'zone' or to the provider's filter, or leave it \
              out with 'exclude'."
         }
-        State::Outside => "Choose another name, or leave it out with 'exclude'.",
-        State::Private => {
+        NameState::Outside => "Choose another name, or leave it out with 'exclude'.",
+        NameState::Private => {
             "Set 'target' to a public address, allow its address with 'networks', or leave it \
              out with 'exclude'."
         }
-        State::Waiting => {
+        NameState::Waiting => {
             "Give the source of the name an address. For a container, set HOSTIP; for the public \
              address, run portolan wan."
         }
-        State::Manual => {
+        NameState::Manual => {
             "If another program manages the records of one type, leave that type out of 'types'. \
              Otherwise give the source an address of that type and take the name over, or choose \
              another name."
         }
-        State::Foreign => {
+        NameState::Foreign => {
             "Take the name over with 'adopt', leave the other owner's record type out of 'types', \
              or choose another name."
         }
-        State::Conflict => {
+        NameState::Conflict => {
             "Use addresses instead of an alias, check that 'types' includes the type of the \
              existing record, or choose another name."
         }
@@ -117,11 +121,14 @@ pub(crate) fn remedy(
 }
 
 /// Returns what to do about a name whose existing records a takeover would replace.
-pub(crate) fn takeover_remedy(name: &Name, state: State) -> String {
+pub(crate) fn takeover_remedy(name: &Name, state: NameState) -> String {
     let quote = if name.is_wildcard() { "'" } else { "" };
-    let command = format!("portolan publish --take-over {quote}{}{quote}", plain(name));
+    let command = format!(
+        "portolan publish --take-over {quote}{}{quote}",
+        without_final_dot(name)
+    );
     match state {
-        State::Foreign => format!(
+        NameState::Foreign => format!(
             "If that owner no longer publishes the name, run {command}, or use 'adopt' for all \
              its names. Otherwise choose another name."
         ),
@@ -135,20 +142,21 @@ pub(crate) fn takeover_remedy(name: &Name, state: State) -> String {
 /// Makes the problems of `reporter` those that the reports of all publishers show.
 ///
 /// The publishers write the log lines, because they log every failed attempt and every name.
-pub(crate) fn update(reporter: &Reporter, reports: &BTreeMap<Place, Arc<Report>>) {
-    let zones = |problem: fn(&Place, &Report) -> Option<Problem>| {
+pub(crate) fn update(reporter: &ProblemReporter, reports: &BTreeMap<ReportKey, Arc<ZoneStatus>>) {
+    let zones = |problem: fn(&ReportKey, &ZoneStatus) -> Option<Problem>| {
         let all = reports.iter();
-        all.filter_map(move |(place, report)| problem(place, report))
+        all.filter_map(move |(key, report)| problem(key, report))
     };
     reporter.replace_with(FAILS, zones(fails), |_| {});
     reporter.replace_with(HELD, zones(held), |_| {});
     reporter.replace_with(CONTESTED, zones(contested), |_| {});
-    reporter.replace_with(MARKS_DROPPED, zones(marks_dropped), |_| {});
+    reporter.replace_with(OWNERSHIP_DROPPED, zones(ownership_dropped), |_| {});
     let names = reports.iter().flat_map(|((publisher, _), report)| {
         let entries = report.names.all().iter();
         entries.filter_map(move |(name, entry)| {
             let remedy = entry.remedy.as_deref()?;
-            let is_elsewhere = entry.state == State::Outside && has_other(reports, publisher, name);
+            let is_elsewhere =
+                entry.state == NameState::Outside && has_other(reports, publisher, name);
             (!is_elsewhere).then(|| not_published(publisher, name, entry, remedy))
         })
     });
@@ -160,18 +168,18 @@ pub(crate) fn confirm_remedy(publisher: &str) -> String {
 }
 
 /// Returns whether another publisher is responsible for a name.
-fn has_other(reports: &BTreeMap<Place, Arc<Report>>, publisher: &str, name: &Name) -> bool {
+fn has_other(reports: &BTreeMap<ReportKey, Arc<ZoneStatus>>, publisher: &str, name: &Name) -> bool {
     reports.iter().any(|((other, zone), report)| {
         let entry = report.names.get(name);
         **other != *publisher
             && name.is_within(zone)
-            && entry.is_none_or(|entry| entry.state != State::Outside)
+            && entry.is_none_or(|entry| entry.state != NameState::Outside)
     })
 }
 
-fn fails(place: &Place, report: &Report) -> Option<Problem> {
+fn fails(key: &ReportKey, report: &ZoneStatus) -> Option<Problem> {
     let (error, hint) = report.failure.as_ref()?;
-    let (publisher, zone) = (&place.0, zone_text(&place.1));
+    let (publisher, zone) = (&key.0, zone_text(&key.1));
     let title = match report.elsewhere {
         None => format!("Changes of {zone} are not published."),
         Some(_) => format!("This server cannot take over publishing in {zone}."),
@@ -180,33 +188,33 @@ fn fails(place: &Place, report: &Report) -> Option<Problem> {
         "" => "Check the provider's log or status page. The attempt is repeated.".to_owned(),
         hint => sentence(hint),
     };
-    let problem = in_zone(FAILS, place, title).with_remedy(remedy);
+    let problem = in_zone(FAILS, key, title).with_remedy(remedy);
     Some(problem.with_detail(format!("The publisher {publisher} fails: {error}.")))
 }
 
-fn held(place: &Place, report: &Report) -> Option<Problem> {
-    let names = count(report, State::Held)?;
-    let title = format!("Deletions in {} need a confirmation.", zone_text(&place.1));
-    let problem = in_zone(HELD, place, title).with_remedy(confirm_remedy(&place.0));
+fn held(key: &ReportKey, report: &ZoneStatus) -> Option<Problem> {
+    let names = count(report, NameState::Held)?;
+    let title = format!("Deletions in {} need a confirmation.", zone_text(&key.1));
+    let problem = in_zone(HELD, key, title).with_remedy(confirm_remedy(&key.0));
     Some(problem.with_detail(format!(
         "{names} names would be deleted at once, which is more than 'max_delete' allows."
     )))
 }
 
-fn contested(place: &Place, report: &Report) -> Option<Problem> {
-    count(report, State::Contested)?;
-    let (publisher, zone) = (&place.0, zone_text(&place.1));
+fn contested(key: &ReportKey, report: &ZoneStatus) -> Option<Problem> {
+    count(report, NameState::Contested)?;
+    let (publisher, zone) = (&key.0, zone_text(&key.1));
     let title = format!("Another program publishes in {zone} with the same owner.");
-    let problem = in_zone(CONTESTED, place, title).with_remedy(CONTESTED_REMEDY);
+    let problem = in_zone(CONTESTED, key, title).with_remedy(CONTESTED_REMEDY);
     Some(problem.with_detail(format!(
         "Names come back each time that {publisher} deletes them."
     )))
 }
 
-fn marks_dropped(place: &Place, report: &Report) -> Option<Problem> {
-    let count = Some(report.dropped_marks).filter(|count| *count > 0)?;
-    let title = format!("The provider of {} drops ownership records.", place.0);
-    let problem = in_zone(MARKS_DROPPED, place, title).with_remedy(MARKS_DROPPED_REMEDY);
+fn ownership_dropped(key: &ReportKey, report: &ZoneStatus) -> Option<Problem> {
+    let count = Some(report.dropped_ownership_records).filter(|count| *count > 0)?;
+    let title = format!("The provider of {} drops ownership records.", key.0);
+    let problem = in_zone(OWNERSHIP_DROPPED, key, title).with_remedy(OWNERSHIP_DROPPED_REMEDY);
     Some(problem.with_detail(format!(
         "The provider accepted the ownership (TXT) records of {count} RRsets, but does not list \
          them. The publisher updates these RRsets for now, but will not recognize them as its own \
@@ -214,10 +222,10 @@ fn marks_dropped(place: &Place, report: &Report) -> Option<Problem> {
     )))
 }
 
-fn not_published(publisher: &str, name: &Name, entry: &Entry, remedy: &str) -> Problem {
-    let (text, why) = (plain(name), &entry.why);
+fn not_published(publisher: &str, name: &Name, entry: &NameStatus, remedy: &str) -> Problem {
+    let (text, why) = (without_final_dot(name), &entry.why);
     let (title, detail) = match entry.state {
-        State::Published => (
+        NameState::Published => (
             format!("The alias for {text} is not published."),
             "Another source gives the name addresses, which take precedence.".to_owned(),
         ),
@@ -248,7 +256,7 @@ fn waiting(subject: String, title: String) -> Problem {
         )
 }
 
-fn in_zone(kind: Kind, (publisher, zone): &Place, title: String) -> Problem {
+fn in_zone(kind: ProblemKind, (publisher, zone): &ReportKey, title: String) -> Problem {
     let subject = format!("{} ({publisher})", zone_text(zone));
     let problem = Problem::new(kind, subject, title).with_plugin(PLUGIN);
     match zone.is_root() {
@@ -257,7 +265,7 @@ fn in_zone(kind: Kind, (publisher, zone): &Place, title: String) -> Problem {
     }
 }
 
-fn count(report: &Report, state: State) -> Option<usize> {
+fn count(report: &ZoneStatus, state: NameState) -> Option<usize> {
     let entries = report.names.values();
     Some(entries.filter(|entry| entry.state == state).count()).filter(|count| *count > 0)
 }
@@ -266,11 +274,11 @@ fn count(report: &Report, state: State) -> Option<usize> {
 fn zone_text(zone: &Name) -> String {
     match zone.is_root() {
         true => "all zones".to_owned(),
-        false => plain(zone),
+        false => without_final_dot(zone),
     }
 }
 
-pub(crate) fn plain(name: &Name) -> String {
+pub(crate) fn without_final_dot(name: &Name) -> String {
     name.to_string().trim_end_matches('.').to_owned()
 }
 

@@ -11,57 +11,57 @@ use portolan_proto::ReplyRecord;
 use portolan_proto::Rtype;
 use portolan_proto::Section;
 
-use super::Failure;
-use super::packed::Packed;
-use super::packed::Packer;
-use super::session::Session;
+use super::PublishError;
+use super::packed::PackedZone;
+use super::packed::ZonePacker;
+use super::session::UpdateSession;
 use super::session::query;
-use crate::mark;
-use crate::provider::Questions;
+use crate::ownership;
+use crate::provider::NameLookups;
 
 /// What wildcards above names have, by their names and types.
-type Wildcards = BTreeMap<(Name, Rtype), BTreeSet<Vec<u8>>>;
+type WildcardCache = BTreeMap<(Name, Rtype), BTreeSet<Vec<u8>>>;
 
 /// Looks names and their marks up. `soa` is an answer with the SOA of the zone.
 pub(super) async fn look_up(
-    session: &mut Session,
+    session: &mut UpdateSession,
     apex: &Name,
     soa: &Message,
-    questions: &Questions<'_>,
-) -> Result<Packed, Failure> {
-    let mut records = found(soa, apex, Rtype::SOA);
-    let mut wildcards = Wildcards::new();
-    for (name, places) in questions.all() {
-        let mut is_marked = false;
-        for place in &places {
-            if !place.is_within(apex) {
+    lookups: &NameLookups<'_>,
+) -> Result<PackedZone, PublishError> {
+    let mut records = answer_records(soa, apex, Rtype::SOA);
+    let mut wildcards = WildcardCache::new();
+    for (name, ownership_names) in lookups.all() {
+        let mut has_ownership_record = false;
+        for ownership_name in &ownership_names {
+            if !ownership_name.is_within(apex) {
                 continue;
             }
-            let texts = ask(session, place, Rtype::TXT).await?;
+            let texts = query_records(session, ownership_name, Rtype::TXT).await?;
             // Others may come from a wildcard. If they do not, the server refuses our mark.
-            let is_mark = |record: &ReplyRecord| {
-                mark::joined(&record.rdata).is_some_and(|text| text.contains("heritage="))
+            let is_ownership_record = |record: &ReplyRecord| {
+                ownership::txt_text(&record.rdata).is_some_and(|text| text.contains("heritage="))
             };
-            if texts.iter().any(is_mark) {
-                is_marked = true;
+            if texts.iter().any(is_ownership_record) {
+                has_ownership_record = true;
                 records.extend(texts);
             }
         }
-        for rtype in mark::types(name) {
-            let sets = ask(session, name, rtype).await?;
+        for rtype in ownership::publishable_types(name) {
+            let sets = query_records(session, name, rtype).await?;
             if sets.is_empty() {
                 continue;
             }
             // A name with a mark below it exists, and no wildcard answers for it.
-            let is_made_up = !is_marked
+            let is_synthesized = !has_ownership_record
                 && !name.is_wildcard()
-                && is_of_wildcard(session, apex, name, &sets, &mut wildcards).await?;
-            if !is_made_up {
+                && matches_wildcard(session, apex, name, &sets, &mut wildcards).await?;
+            if !is_synthesized {
                 records.extend(sets);
             }
         }
     }
-    let mut packer = Packer::new(apex.clone());
+    let mut packer = ZonePacker::new(apex.clone());
     for record in records {
         packer.add(&record.owner, record.rtype, record.ttl, &record.rdata)?;
     }
@@ -69,13 +69,13 @@ pub(super) async fn look_up(
 }
 
 /// Whether a wildcard above a name has the same data.
-async fn is_of_wildcard(
-    session: &mut Session,
+async fn matches_wildcard(
+    session: &mut UpdateSession,
     apex: &Name,
     name: &Name,
     sets: &[ReplyRecord],
-    known: &mut Wildcards,
-) -> Result<bool, Failure> {
+    known: &mut WildcardCache,
+) -> Result<bool, PublishError> {
     let data: BTreeSet<&Vec<u8>> = sets.iter().map(|record| &record.rdata).collect();
     let Some(rtype) = sets.first().map(|record| record.rtype) else {
         return Ok(false);
@@ -88,7 +88,7 @@ async fn is_of_wildcard(
         };
         let key = (wildcard, rtype);
         if !known.contains_key(&key) {
-            let there = ask(session, &key.0, rtype).await?;
+            let there = query_records(session, &key.0, rtype).await?;
             let there = there.into_iter().map(|record| record.rdata).collect();
             known.insert(key.clone(), there);
         }
@@ -103,20 +103,20 @@ async fn is_of_wildcard(
 }
 
 /// The records of a name and type; none if there are none.
-async fn ask(
-    session: &mut Session,
+async fn query_records(
+    session: &mut UpdateSession,
     name: &Name,
     rtype: Rtype,
-) -> Result<Vec<ReplyRecord>, Failure> {
-    let message = session.ask(query(name, rtype)).await?;
+) -> Result<Vec<ReplyRecord>, PublishError> {
+    let message = session.round_trip(query(name, rtype)).await?;
     match message.rcode() {
-        Rcode::NOERROR | Rcode::NXDOMAIN => Ok(found(&message, name, rtype)),
-        rcode => Err(Failure::Server(rcode)),
+        Rcode::NOERROR | Rcode::NXDOMAIN => Ok(answer_records(&message, name, rtype)),
+        rcode => Err(PublishError::Server(rcode)),
     }
 }
 
 /// The records of a name and type in an answer.
-fn found(message: &Message, name: &Name, rtype: Rtype) -> Vec<ReplyRecord> {
+fn answer_records(message: &Message, name: &Name, rtype: Rtype) -> Vec<ReplyRecord> {
     let records = message.records().filter(|record| {
         record.section == Section::Answer
             && record.rtype == rtype

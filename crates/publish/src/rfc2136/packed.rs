@@ -8,15 +8,15 @@ use portolan_proto::Rrset;
 use portolan_proto::RrsetRef;
 use portolan_proto::Rtype;
 use portolan_proto::Section;
-use portolan_zone::Broken;
 use portolan_zone::MAX_OCTETS;
 use portolan_zone::MAX_RECORDS;
+use portolan_zone::TransferError;
 
-use crate::plan::Content;
+use crate::plan::ZoneContent;
 
 /// A zone as the planner reads it. Types that are neither published nor marks have no data.
 #[derive(Debug)]
-pub struct Packed {
+pub struct PackedZone {
     /// The name of the zone.
     apex: Name,
     /// Owners in wire form, each followed by its RRset.
@@ -26,16 +26,16 @@ pub struct Packed {
 }
 
 /// Collects the records of a zone, in any order.
-pub(super) struct Packer {
+pub(super) struct ZonePacker {
     /// Each record as an RRset of its own.
-    records: Packed,
+    records: PackedZone,
     /// The serial that a transfer has begun with.
     serial: Option<[u8; 4]>,
 }
 
 // === impl Packed ===
 
-impl Packed {
+impl PackedZone {
     /// A zone without records.
     fn new(apex: Name) -> Self {
         Self {
@@ -61,7 +61,7 @@ impl Packed {
     }
 }
 
-impl Content for Packed {
+impl ZoneContent for PackedZone {
     fn apex(&self) -> &Name {
         &self.apex
     }
@@ -77,34 +77,36 @@ impl Content for Packed {
 
 // === impl Packer ===
 
-impl Packer {
+impl ZonePacker {
     /// It has no records yet.
     pub(super) fn new(apex: Name) -> Self {
         Self {
-            records: Packed::new(apex),
+            records: PackedZone::new(apex),
             serial: None,
         }
     }
 
     /// Takes the next message of a transfer, and says whether it was the last (RFC 5936 §2.2).
-    pub(super) fn take(&mut self, message: &Message) -> Result<bool, Broken> {
+    pub(super) fn add_message(&mut self, message: &Message) -> Result<bool, TransferError> {
         if message.rcode() != Rcode::NOERROR {
-            return Err(Broken::Refused(message.rcode()));
+            return Err(TransferError::Refused(message.rcode()));
         }
         let mut is_over = None;
         for record in message.records().filter(|it| it.section == Section::Answer) {
             if is_over == Some(true) {
-                return Err(Broken::Malformed("data follows the final SOA record"));
+                return Err(TransferError::Malformed(
+                    "data follows the final SOA record",
+                ));
             }
             if record.class != Class::IN {
-                return Err(Broken::Malformed("a record has the wrong class"));
+                return Err(TransferError::Malformed("a record has the wrong class"));
             }
             let read = record.owner().zip(record.expanded_rdata());
-            let (owner, rdata) = read.ok_or(Broken::Malformed("a name cannot be read"))?;
+            let (owner, rdata) = read.ok_or(TransferError::Malformed("a name cannot be read"))?;
             is_over = Some(self.ends(&owner, record.rtype, &rdata)?);
             self.add(&owner, record.rtype, record.ttl, &rdata)?;
         }
-        is_over.ok_or(Broken::Malformed("a message has no answer records"))
+        is_over.ok_or(TransferError::Malformed("a message has no answer records"))
     }
 
     /// Returns the serial that the transfer has begun with.
@@ -113,7 +115,7 @@ impl Packer {
     }
 
     /// Whether the next record of a transfer ends it.
-    fn ends(&mut self, owner: &Name, rtype: Rtype, rdata: &[u8]) -> Result<bool, Broken> {
+    fn ends(&mut self, owner: &Name, rtype: Rtype, rdata: &[u8]) -> Result<bool, TransferError> {
         let is_soa = rtype == Rtype::SOA && *owner == self.records.apex;
         // RFC 1035 §3.3.13: the serial is the first of five numbers at the end.
         let numbers = rdata.last_chunk::<20>().filter(|_| is_soa);
@@ -121,14 +123,16 @@ impl Packer {
             self.serial,
             numbers.and_then(|it| it.first_chunk().copied()),
         ) {
-            (None, None) => Err(Broken::Malformed("it does not begin with the SOA")),
+            (None, None) => Err(TransferError::Malformed("it does not begin with the SOA")),
             (None, serial) => {
                 self.serial = serial;
                 Ok(false)
             }
             (Some(_), None) => Ok(false),
             (first, last) if first == last => Ok(true),
-            _ => Err(Broken::Malformed("it ends with a different SOA record")),
+            _ => Err(TransferError::Malformed(
+                "it ends with a different SOA record",
+            )),
         }
     }
 
@@ -139,19 +143,21 @@ impl Packer {
         rtype: Rtype,
         ttl: u32,
         rdata: &[u8],
-    ) -> Result<(), Broken> {
+    ) -> Result<(), TransferError> {
         if self.records.spans.len() >= MAX_RECORDS || self.records.octets.len() > MAX_OCTETS {
-            return Err(Broken::TooLarge);
+            return Err(TransferError::TooLarge);
         }
-        let (is_sound, rdata) = match rtype {
+        let (is_valid, rdata) = match rtype {
             Rtype::A => (rdata.len() == 4, rdata),
             Rtype::AAAA => (rdata.len() == 16, rdata),
             Rtype::CNAME | Rtype::PTR => (Name::from_wire(rdata).is_ok(), rdata),
             Rtype::TXT => (true, rdata),
             _ => (true, &[][..]),
         };
-        if !is_sound {
-            return Err(Broken::Malformed("the data of a record cannot be read"));
+        if !is_valid {
+            return Err(TransferError::Malformed(
+                "the data of a record cannot be read",
+            ));
         }
         self.records.push(owner.as_wire(), |out| {
             Rrset::write_record(out, rtype, ttl, rdata);
@@ -160,7 +166,7 @@ impl Packer {
     }
 
     /// The zone, without doubles and without what is outside of it.
-    pub(super) fn finish(mut self) -> Packed {
+    pub(super) fn finish(mut self) -> PackedZone {
         let mut spans = std::mem::take(&mut self.records.spans);
         let records = &self.records;
         let key = |span: &[usize; 3]| {
@@ -171,7 +177,7 @@ impl Packer {
         spans.retain(|it| Name::from_wire(key(it).0).is_ok_and(|it| it.is_within(&records.apex)));
         spans.sort_unstable_by_key(whole);
         spans.dedup_by_key(|span| whole(span));
-        let mut zone = Packed::new(records.apex.clone());
+        let mut zone = PackedZone::new(records.apex.clone());
         zone.octets.reserve_exact(records.octets.len());
         zone.spans.reserve_exact(spans.len());
         for set in spans.chunk_by(|one, other| key(one) == key(other)) {
@@ -188,11 +194,11 @@ impl Packer {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::Model;
+    use crate::model::ModelZone;
 
     #[test]
     fn records_in_any_order_become_rrsets_of_the_zone() {
-        let mut packer = Packer::new(Model::apex());
+        let mut packer = ZonePacker::new(ModelZone::apex());
         for (name, octet) in [
             ("b.example.org", 2),
             ("a.example.org", 1),
@@ -204,7 +210,11 @@ mod tests {
                 .add(&name.parse().unwrap(), Rtype::A, 60, &[octet; 4])
                 .unwrap();
         }
-        assert!(packer.add(&Model::apex(), Rtype::A, 60, &[1; 5]).is_err());
+        assert!(
+            packer
+                .add(&ModelZone::apex(), Rtype::A, 60, &[1; 5])
+                .is_err()
+        );
         let zone = packer.finish();
         let sets: Vec<_> = zone
             .rrsets()
@@ -215,7 +225,7 @@ mod tests {
 
     #[test]
     fn a_transfer_begins_and_ends_with_the_same_serial() {
-        let mut packer = Packer::new(Model::apex());
+        let mut packer = ZonePacker::new(ModelZone::apex());
         for (rtype, octet, ends) in [
             (Rtype::TXT, 1, None),
             (Rtype::SOA, 1, Some(false)),
@@ -223,7 +233,10 @@ mod tests {
             (Rtype::SOA, 2, None),
             (Rtype::SOA, 1, Some(true)),
         ] {
-            assert_eq!(packer.ends(&Model::apex(), rtype, &[octet; 22]).ok(), ends);
+            assert_eq!(
+                packer.ends(&ModelZone::apex(), rtype, &[octet; 22]).ok(),
+                ends
+            );
         }
     }
 }

@@ -3,36 +3,38 @@
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering;
 
-use portolan_feed::Wish;
+use portolan_feed::DesiredRecord;
 use portolan_proto::Rtype;
 use tokio::io::AsyncReadExt as _;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpListener;
 
 use super::*;
-use crate::model::Model;
+use crate::model::ModelZone;
 use crate::plan::plan;
+use crate::plan::tests::desired;
 use crate::plan::tests::settings;
-use crate::plan::tests::wishes;
 
 /// Where the question of a message begins.
-const HEADER: usize = 12;
+const HEADER_LENGTH: usize = 12;
 
 /// A publisher for a server of `example.org`, which answers each message with the code that
 /// `judge` gives.
 #[expect(clippy::disallowed_methods, reason = "it ends with its test")]
-async fn with(judge: impl Fn(&[u8]) -> Rcode + Send + Sync + 'static) -> Rfc2136 {
-    let judge = Arc::new(judge);
+async fn start_provider(
+    rcode_for: impl Fn(&[u8]) -> Rcode + Send + Sync + 'static,
+) -> Rfc2136Provider {
+    let rcode_for = Arc::new(rcode_for);
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
     tokio::spawn(async move {
         while let Ok((mut stream, _)) = listener.accept().await {
-            let judge = Arc::clone(&judge);
+            let rcode_for = Arc::clone(&rcode_for);
             tokio::spawn(async move {
                 while let Ok(length) = stream.read_u16().await {
-                    let mut asked = vec![0; length.into()];
-                    stream.read_exact(&mut asked).await.unwrap();
-                    let answer = answer(&asked, judge(&asked));
+                    let mut request = vec![0; length.into()];
+                    stream.read_exact(&mut request).await.unwrap();
+                    let answer = answer(&request, rcode_for(&request));
                     let length = u16::try_from(answer.len()).unwrap().to_be_bytes();
                     let framed = [&length[..], &answer].concat();
                     stream.write_all(&framed).await.unwrap();
@@ -40,8 +42,8 @@ async fn with(judge: impl Fn(&[u8]) -> Rcode + Send + Sync + 'static) -> Rfc2136
             });
         }
     });
-    Rfc2136::new(Config {
-        servers: vec![Server {
+    Rfc2136Provider::new(Rfc2136Config {
+        servers: vec![UpdateServer {
             host: "127.0.0.1".to_owned(),
             port,
         }],
@@ -56,53 +58,53 @@ async fn with(judge: impl Fn(&[u8]) -> Rcode + Send + Sync + 'static) -> Rfc2136
 }
 
 /// Whether a message is about a type.
-fn is_about(asked: &[u8], rtype: Rtype) -> bool {
-    let end = question_end(asked);
-    asked[end - 4..end - 2] == rtype.0.to_be_bytes()
+fn is_about(request: &[u8], rtype: Rtype) -> bool {
+    let end = question_end(request);
+    request[end - 4..end - 2] == rtype.0.to_be_bytes()
 }
 
 /// Whether a message changes something.
-fn is_update(asked: &[u8]) -> bool {
-    asked[2] >> 3 == 5
+fn is_update(request: &[u8]) -> bool {
+    request[2] >> 3 == 5
 }
 
 /// Whether a message has a label.
-fn has(asked: &[u8], label: &str) -> bool {
-    asked
+fn contains_label(request: &[u8], label: &str) -> bool {
+    request
         .windows(label.len())
         .any(|part| part == label.as_bytes())
 }
 
 /// Where the question of a message ends.
-fn question_end(asked: &[u8]) -> usize {
-    let mut at = HEADER;
-    while asked[at] != 0 {
-        at += 1 + usize::from(asked[at]);
+fn question_end(request: &[u8]) -> usize {
+    let mut at = HEADER_LENGTH;
+    while request[at] != 0 {
+        at += 1 + usize::from(request[at]);
     }
     at + 5
 }
 
 /// An answer, with an empty zone where that is asked for.
-fn answer(asked: &[u8], rcode: Rcode) -> Vec<u8> {
+fn answer(request: &[u8], rcode: Rcode) -> Vec<u8> {
     let soa = (Rtype::SOA, vec![0; 22]);
     let ns = (Rtype::NS, b"\x02ns\0".to_vec());
     let records = match rcode {
-        Rcode::NOERROR if is_update(asked) => vec![],
-        Rcode::NOERROR if is_about(asked, Rtype::SOA) => vec![soa],
-        Rcode::NOERROR if is_about(asked, Rtype::AXFR) => vec![soa.clone(), ns, soa],
+        Rcode::NOERROR if is_update(request) => vec![],
+        Rcode::NOERROR if is_about(request, Rtype::SOA) => vec![soa],
+        Rcode::NOERROR if is_about(request, Rtype::AXFR) => vec![soa.clone(), ns, soa],
         _ => vec![],
     };
     let code = u8::try_from(rcode.0).unwrap();
     // A response with authority.
-    let [high, low, flags, ..] = *asked else {
-        panic!("{asked:?}");
+    let [high, low, flags, ..] = *request else {
+        panic!("{request:?}");
     };
     let mut answer = vec![high, low, flags | 0x84, code, 0, 1, 0];
     answer.push(u8::try_from(records.len()).unwrap());
     answer.extend([0; 4]);
-    answer.extend(&asked[HEADER..question_end(asked)]);
+    answer.extend(&request[HEADER_LENGTH..question_end(request)]);
     for (rtype, rdata) in records {
-        answer.extend(Model::apex().as_wire());
+        answer.extend(ModelZone::apex().as_wire());
         answer.extend(rtype.0.to_be_bytes());
         answer.extend([0, 1, 0, 0, 1, 44, 0, u8::try_from(rdata.len()).unwrap()]);
         answer.extend(rdata);
@@ -117,51 +119,60 @@ fn deletion(rtype: Rtype) -> Vec<u8> {
 }
 
 /// The changes that make names in an empty zone.
-fn changes(labels: &[&str]) -> Vec<Change> {
+fn changes(labels: &[&str]) -> Vec<NameChange> {
     let name = |label: &&str| format!("{label}.example.org").parse().unwrap();
-    let wanted = labels.iter().flat_map(|label| wishes(&name(label), "A 1"));
-    let wanted: Vec<Wish> = wanted.collect();
-    plan(&wanted, &Model::new().zone(), &settings()).changes
+    let wanted = labels.iter().flat_map(|label| desired(&name(label), "A 1"));
+    let wanted: Vec<DesiredRecord> = wanted.collect();
+    plan(&wanted, &ModelZone::new().zone(), &settings()).changes
 }
 
 #[tokio::test]
-async fn what_was_made_before_a_failure_is_known() {
-    let mut server = with(|asked| match is_update(asked) && has(asked, "n060") {
-        true => Rcode::SERVFAIL,
-        false => Rcode::NOERROR,
-    })
-    .await;
+async fn changes_applied_before_a_failure_are_reported() {
+    let mut server =
+        start_provider(
+            |request| match is_update(request) && contains_label(request, "n060") {
+                true => Rcode::SERVFAIL,
+                false => Rcode::NOERROR,
+            },
+        )
+        .await;
     let labels: Vec<String> = (0..120).map(|n| format!("n{n:03}")).collect();
     let labels: Vec<&str> = labels.iter().map(String::as_str).collect();
-    let apex = Model::apex();
-    server.list(&apex, &Questions::default()).await.unwrap();
+    let apex = ModelZone::apex();
+    server.list(&apex, &NameLookups::default()).await.unwrap();
     let applied = server.apply(&apex, &changes(&labels), false).await;
-    assert_eq!(applied.outcomes, [const { Outcome::Done }; MOST_NAMES]);
+    assert_eq!(
+        applied.outcomes,
+        [const { ChangeOutcome::Done }; MAX_BATCH_NAMES]
+    );
     assert!(
-        matches!(applied.failure, Some(Failure::Server(Rcode::SERVFAIL))),
+        matches!(applied.failure, Some(PublishError::Server(Rcode::SERVFAIL))),
         "{applied:?}"
     );
 }
 
 #[tokio::test]
-async fn one_name_that_is_refused_is_no_failure_where_others_were_taken() {
-    let mut server = with(|asked| match is_update(asked) && has(asked, "bad") {
-        true => Rcode::REFUSED,
-        false => Rcode::NOERROR,
-    })
-    .await;
-    let apex = Model::apex();
-    server.list(&apex, &Questions::default()).await.unwrap();
-    let refused = || Outcome::Refused("REFUSED".to_owned());
+async fn a_refused_name_is_no_failure_if_others_were_accepted() {
+    let mut server =
+        start_provider(
+            |request| match is_update(request) && contains_label(request, "bad") {
+                true => Rcode::REFUSED,
+                false => Rcode::NOERROR,
+            },
+        )
+        .await;
+    let apex = ModelZone::apex();
+    server.list(&apex, &NameLookups::default()).await.unwrap();
+    let refused = || ChangeOutcome::Refused("REFUSED".to_owned());
     for (labels, is_known, outcomes) in [
         (&["bad"][..], true, &[refused()][..]),
-        (&["bad", "good"], false, &[refused(), Outcome::Done]),
+        (&["bad", "good"], false, &[refused(), ChangeOutcome::Done]),
         // The key may not change anything, as far as anybody can tell.
         (&["bad"], false, &[]),
     ] {
         let applied = server.apply(&apex, &changes(labels), is_known).await;
         assert_eq!(applied.outcomes, outcomes, "{labels:?}");
-        let has_failed = matches!(applied.failure, Some(Failure::NoUpdate(..)));
+        let has_failed = matches!(applied.failure, Some(PublishError::UpdateRefused(..)));
         assert_eq!(has_failed, outcomes.is_empty(), "{applied:?}");
     }
 }
@@ -170,8 +181,8 @@ async fn one_name_that_is_refused_is_no_failure_where_others_were_taken() {
 async fn a_refused_transfer_is_tried_again_after_an_hour() {
     let transfers = Arc::new(AtomicUsize::new(0));
     let count = Arc::clone(&transfers);
-    let mut server = with(move |asked| {
-        let is_first = is_about(asked, Rtype::AXFR) && count.fetch_add(1, Ordering::Relaxed) == 0;
+    let mut server = start_provider(move |request| {
+        let is_first = is_about(request, Rtype::AXFR) && count.fetch_add(1, Ordering::Relaxed) == 0;
         if is_first {
             Rcode::REFUSED
         } else {
@@ -179,12 +190,16 @@ async fn a_refused_transfer_is_tried_again_after_an_hour() {
         }
     })
     .await;
-    let apex = Model::apex();
-    for (wait, expected) in [(Duration::ZERO, 1), (RELIST / 2, 1), (RELIST / 2, 2)] {
+    let apex = ModelZone::apex();
+    for (wait, expected) in [
+        (Duration::ZERO, 1),
+        (RELIST_INTERVAL / 2, 1),
+        (RELIST_INTERVAL / 2, 2),
+    ] {
         tokio::time::pause();
         tokio::time::advance(wait).await;
         tokio::time::resume();
-        server.list(&apex, &Questions::default()).await.unwrap();
+        server.list(&apex, &NameLookups::default()).await.unwrap();
         assert_eq!(transfers.load(Ordering::Relaxed), expected, "{wait:?}");
     }
 }
@@ -194,7 +209,7 @@ async fn a_zone_without_an_authoritative_soa_is_transferred_in_every_cycle() {
     for (transfer, is_usable) in [(Rcode::NOERROR, true), (Rcode::NOTAUTH, false)] {
         let transfers = Arc::new(AtomicUsize::new(0));
         let count = Arc::clone(&transfers);
-        let mut server = with(move |asked| match is_about(asked, Rtype::AXFR) {
+        let mut server = start_provider(move |request| match is_about(request, Rtype::AXFR) {
             true => {
                 count.fetch_add(1, Ordering::Relaxed);
                 transfer
@@ -203,35 +218,40 @@ async fn a_zone_without_an_authoritative_soa_is_transferred_in_every_cycle() {
         })
         .await;
         for _ in 0..2 {
-            let listed = server.list(&Model::apex(), &Questions::default()).await;
+            let listed = server
+                .list(&ModelZone::apex(), &NameLookups::default())
+                .await;
             assert_eq!(listed.is_ok(), is_usable);
-            assert_eq!(matches!(listed, Err(Failure::NoZone(..))), !is_usable);
+            assert_eq!(
+                matches!(listed, Err(PublishError::NotAuthoritative(..))),
+                !is_usable
+            );
         }
         assert_eq!(transfers.load(Ordering::Relaxed), 2);
     }
 }
 
 #[tokio::test]
-async fn a_name_goes_as_a_whole_only_where_all_of_it_was_listed() {
+async fn a_whole_name_is_deleted_only_if_the_zone_was_transferred() {
     let name = "app.example.org".parse().unwrap();
-    let mut model = Model::new();
-    let address = plan(&wishes(&name, "A 1"), &model.zone(), &settings());
+    let mut model = ModelZone::new();
+    let address = plan(&desired(&name, "A 1"), &model.zone(), &settings());
     model.apply(&address, "home");
-    let alias = plan(&wishes(&name, "CNAME x"), &model.zone(), &settings());
+    let alias = plan(&desired(&name, "CNAME x"), &model.zone(), &settings());
     for is_listed in [true, false] {
         let (sender, updates) = std::sync::mpsc::channel();
-        let mut server = with(move |asked| {
-            if is_update(asked) {
-                sender.send(asked.to_vec()).unwrap();
+        let mut server = start_provider(move |request| {
+            if is_update(request) {
+                sender.send(request.to_vec()).unwrap();
             }
             Rcode::NOERROR
         })
         .await;
         server.config.no_transfer = !is_listed;
-        let apex = Model::apex();
-        server.list(&apex, &Questions::default()).await.unwrap();
+        let apex = ModelZone::apex();
+        server.list(&apex, &NameLookups::default()).await.unwrap();
         let applied = server.apply(&apex, &alias.changes, true).await;
-        assert_eq!(applied.outcomes, [Outcome::Done]);
+        assert_eq!(applied.outcomes, [ChangeOutcome::Done]);
         let update = updates.recv().unwrap();
         let deletes = |rtype| {
             let wanted = deletion(rtype);

@@ -9,17 +9,17 @@ use portolan_proto::Class;
 use portolan_proto::Name;
 use portolan_proto::Rtype;
 
-use crate::mark;
-use crate::plan::Change;
-use crate::plan::Part;
+use crate::ownership;
+use crate::plan::NameChange;
+use crate::plan::RrsetChange;
 
 /// What is asked of a server.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Update {
+pub(crate) struct DynamicUpdate {
     /// What has to be true.
     pub(crate) prerequisites: Vec<Prerequisite>,
     /// What is done, in this order.
-    pub(crate) edits: Vec<Edit>,
+    pub(crate) edits: Vec<UpdateOperation>,
 }
 
 /// Something that has to be true (RFC 2136 §2.4).
@@ -35,7 +35,7 @@ pub(crate) enum Prerequisite {
 
 /// Something that is done (RFC 2136 §2.5).
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Edit {
+pub(crate) enum UpdateOperation {
     /// A record is added. An alias takes the place of the one that is there.
     Add(Name, Rtype, u32, Vec<u8>),
     /// All records of a name go.
@@ -48,7 +48,7 @@ pub(crate) enum Edit {
 
 /// The types that may not be beside an alias; A and AAAA come to them where they are not
 /// ours.
-const OTHERS: [Rtype; 18] = [
+const CNAME_CONFLICTS: [Rtype; 18] = [
     Rtype::TXT,
     Rtype::MX,
     Rtype::SRV,
@@ -70,22 +70,22 @@ const OTHERS: [Rtype; 18] = [
 ];
 
 /// The types of addresses.
-const ADDRESSES: [Rtype; 2] = [Rtype::A, Rtype::AAAA];
+const ADDRESS_TYPES: [Rtype; 2] = [Rtype::A, Rtype::AAAA];
 
 // === impl Update ===
 
-impl Update {
+impl DynamicUpdate {
     /// What makes a change.
-    pub(crate) fn of(change: &Change, owner: &str) -> Self {
+    pub(crate) fn from_change(change: &NameChange, owner: &str) -> Self {
         let mut update = Self::default();
-        update.prove(change);
-        let is_there = |part: &&Part| part.before.is_some();
+        update.require_ownership(change);
+        let exists = |part: &&RrsetChange| part.before.is_some();
         let part_of = |rtype: Rtype| change.parts.iter().find(|part| part.rtype == rtype);
         let name = &change.name;
         for proof in &change.retired {
             update.edits.push(match proof.texts.len() {
-                1 => Edit::DeleteSet(proof.name.clone(), Rtype::TXT),
-                _ => Edit::DeleteText(proof.name.clone(), proof.mark.clone()),
+                1 => UpdateOperation::DeleteSet(proof.name.clone(), Rtype::TXT),
+                _ => UpdateOperation::DeleteText(proof.name.clone(), proof.record.clone()),
             });
         }
         let alias = part_of(Rtype::CNAME).filter(|part| part.after.is_some());
@@ -93,52 +93,54 @@ impl Update {
             .parts
             .iter()
             .filter(|part| part.rtype != Rtype::CNAME);
-        let takes_place = alias.is_some() && addresses.clone().any(|part| part.before.is_some());
+        let replaces_addresses =
+            alias.is_some() && addresses.clone().any(|part| part.before.is_some());
         if let Some(alias) = alias.filter(|alias| alias.before.is_none()) {
-            if takes_place {
-                let missing = OTHERS
+            if replaces_addresses {
+                let missing = CNAME_CONFLICTS
                     .iter()
-                    .chain(&ADDRESSES)
-                    .filter(|rtype| part_of(**rtype).filter(is_there).is_none());
+                    .chain(&ADDRESS_TYPES)
+                    .filter(|rtype| part_of(**rtype).filter(exists).is_none());
                 let others = missing.chain([&alias.rtype]);
                 let none = others.map(|rtype| Prerequisite::NoSet(name.clone(), *rtype));
                 update.prerequisites.extend(none);
                 // A server that signs the zone loses the alias if only the addresses go.
-                update.edits.push(Edit::DeleteName(name.clone()));
+                update.edits.push(UpdateOperation::DeleteName(name.clone()));
             } else {
                 update
                     .prerequisites
                     .push(Prerequisite::NoName(name.clone()));
             }
         }
-        let comes = |part: &Part| part.before.is_none() && part.after.is_some();
-        if alias.is_none() && change.parts.iter().any(comes) {
+        let is_created = |part: &RrsetChange| part.before.is_none() && part.after.is_some();
+        if alias.is_none() && change.parts.iter().any(is_created) {
             let is_known = |rtype: &Rtype| {
-                part_of(*rtype).filter(is_there).is_some() || change.untouched.contains(rtype)
+                part_of(*rtype).filter(exists).is_some() || change.untouched.contains(rtype)
             };
-            let free = mark::types(name);
+            let free = ownership::publishable_types(name);
             let none = free.filter(|rtype| !is_known(rtype));
             let none = none.map(|rtype| Prerequisite::NoSet(name.clone(), rtype));
             update.prerequisites.extend(none);
         }
         // What goes makes room for what comes.
         for part in change.parts.iter().filter(|part| part.after.is_none()) {
-            if part.before.is_some() && !takes_place {
-                let gone = Edit::DeleteSet(name.clone(), part.rtype);
+            if part.before.is_some() && !replaces_addresses {
+                let gone = UpdateOperation::DeleteSet(name.clone(), part.rtype);
                 update.edits.push(gone);
             }
-            let place = part.place.clone().filter(|_| part.is_marked);
-            let gone = place.map(|place| Edit::DeleteSet(place, Rtype::TXT));
+            let ownership_name = part.ownership_name.clone().filter(|_| part.is_owned);
+            let gone = ownership_name
+                .map(|ownership_name| UpdateOperation::DeleteSet(ownership_name, Rtype::TXT));
             update.edits.extend(gone);
         }
         for part in &change.parts {
-            update.put(name, part, owner);
+            update.write_rrset(name, part, owner);
         }
         update
     }
 
     /// Asks for the marks that were seen, and for none where one is to come.
-    fn prove(&mut self, change: &Change) {
+    fn require_ownership(&mut self, change: &NameChange) {
         let proofs = change.parts.iter().filter_map(|part| part.proof.as_ref());
         let mut seen = BTreeSet::new();
         for proof in proofs.chain(&change.retired) {
@@ -150,33 +152,36 @@ impl Update {
         let new = change
             .parts
             .iter()
-            .filter(|part| part.after.is_some() && !part.is_marked);
-        let places = new.filter_map(|part| part.place.clone());
-        let free = places.filter(|place| !seen.contains(place));
-        let free = free.map(|place| Prerequisite::NoSet(place, Rtype::TXT));
+            .filter(|part| part.after.is_some() && !part.is_owned);
+        let ownership_names = new.filter_map(|part| part.ownership_name.clone());
+        let free = ownership_names.filter(|ownership_name| !seen.contains(ownership_name));
+        let free = free.map(|ownership_name| Prerequisite::NoSet(ownership_name, Rtype::TXT));
         self.prerequisites.extend(free);
     }
 
     /// Writes what a part is to have, and its mark.
-    fn put(&mut self, name: &Name, part: &Part, owner: &str) {
+    fn write_rrset(&mut self, name: &Name, part: &RrsetChange, owner: &str) {
         let Some(after) = &part.after else {
             return;
         };
         if part.before.as_ref() != Some(after) {
             if part.before.is_some() && part.rtype != Rtype::CNAME {
-                self.edits.push(Edit::DeleteSet(name.clone(), part.rtype));
+                self.edits
+                    .push(UpdateOperation::DeleteSet(name.clone(), part.rtype));
             }
             for value in &after.data {
                 let mut rdata = Vec::new();
                 value.write_to(&mut rdata);
-                let add = Edit::Add(name.clone(), part.rtype, after.ttl, rdata);
+                let add = UpdateOperation::Add(name.clone(), part.rtype, after.ttl, rdata);
                 self.edits.push(add);
             }
         }
-        let place = part.place.clone().filter(|_| !part.is_marked);
-        let text = mark::rdata(&mark::text(owner));
-        let mark = place.map(|place| Edit::Add(place, Rtype::TXT, after.ttl, text));
-        self.edits.extend(mark);
+        let ownership_name = part.ownership_name.clone().filter(|_| !part.is_owned);
+        let text = ownership::txt_rdata(&ownership::text(owner));
+        let ownership = ownership_name.map(|ownership_name| {
+            UpdateOperation::Add(ownership_name, Rtype::TXT, after.ttl, text)
+        });
+        self.edits.extend(ownership);
     }
 
     /// Deletes only our RRsets where the whole name would go: if the zone was not listed, the
@@ -184,13 +189,14 @@ impl Update {
     ///
     /// Knot DNS ignores an alias that comes in the same message, beside the signatures of what
     /// goes. So there is another update to send, which makes the alias if nothing is there.
-    pub(crate) fn spare(&mut self, change: &Change) -> Option<Self> {
-        let is_whole = |edit: &Edit| matches!(edit, Edit::DeleteName(_));
+    pub(crate) fn narrow_deletion(&mut self, change: &NameChange) -> Option<Self> {
+        let is_whole = |edit: &UpdateOperation| matches!(edit, UpdateOperation::DeleteName(_));
         let index = self.edits.iter().position(is_whole)?;
         let ours = change.parts.iter().filter(|part| part.before.is_some());
-        let gone = ours.map(|part| Edit::DeleteSet(change.name.clone(), part.rtype));
+        let gone = ours.map(|part| UpdateOperation::DeleteSet(change.name.clone(), part.rtype));
         self.edits.splice(index..=index, gone);
-        let is_alias = |edit: &&Edit| matches!(edit, Edit::Add(_, Rtype::CNAME, ..));
+        let is_alias =
+            |edit: &&UpdateOperation| matches!(edit, UpdateOperation::Add(_, Rtype::CNAME, ..));
         Some(Self {
             prerequisites: vec![Prerequisite::NoName(change.name.clone())],
             edits: self.edits.iter().filter(is_alias).cloned().collect(),
@@ -248,12 +254,16 @@ impl Update {
         }
         for edit in &self.edits {
             match edit {
-                Edit::Add(name, rtype, ttl, rdata) => {
+                UpdateOperation::Add(name, rtype, ttl, rdata) => {
                     push(out, name, *rtype, Class::IN, *ttl, rdata);
                 }
-                Edit::DeleteName(name) => push(out, name, Rtype::ANY, Class::ANY, 0, &[]),
-                Edit::DeleteSet(name, rtype) => push(out, name, *rtype, Class::ANY, 0, &[]),
-                Edit::DeleteText(name, text) => {
+                UpdateOperation::DeleteName(name) => {
+                    push(out, name, Rtype::ANY, Class::ANY, 0, &[])
+                }
+                UpdateOperation::DeleteSet(name, rtype) => {
+                    push(out, name, *rtype, Class::ANY, 0, &[])
+                }
+                UpdateOperation::DeleteText(name, text) => {
                     push(out, name, Rtype::TXT, Class::NONE, 0, text);
                 }
             }

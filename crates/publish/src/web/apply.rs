@@ -5,20 +5,20 @@ use std::time::Duration;
 use portolan_proto::Name;
 use tokio::time::Instant;
 
-use super::listing::Records;
-use super::step::{self, Progress, Step};
-use super::{Api, Web, cloudflare, webhook};
-use crate::failure::Failure;
-use crate::plan::{Change, Op, Ownership};
-use crate::provider::Outcome;
+use super::listing::ListedRecords;
+use super::step::{self, StepProgress, WriteStep};
+use super::{HttpProvider, ProviderApi, cloudflare, webhook};
+use crate::error::PublishError;
+use crate::plan::{ChangeOp, NameChange, OwnershipMode};
+use crate::provider::ChangeOutcome;
 
 /// What the writes of one plan have shown about the provider.
 #[derive(Default)]
-pub(super) struct Run {
+pub(super) struct ApplyProgress {
     /// The outcomes of the first changes, in their order.
-    pub(super) outcomes: Vec<Outcome>,
+    pub(super) outcomes: Vec<ChangeOutcome>,
     /// The listing after the last write that a webhook refused.
-    later: Option<Records>,
+    relisted: Option<ListedRecords>,
     /// Whether the provider has made a write, or a part of one.
     has_written: bool,
     /// Whether a failed request has left changes that no successful request has followed.
@@ -30,31 +30,31 @@ pub(super) struct Run {
 }
 
 /// After this many consecutive names are refused, the others wait for the next cycle.
-const HOPELESS: usize = 16;
+const MAX_CONSECUTIVE_REFUSALS: usize = 16;
 
 /// After this many consecutive names are lost, the webhook seems to delete but not to create.
 const MAX_LOST: usize = 3;
 
 /// How long a name is remembered that got an error while other writes succeeded.
-const REMEMBER_REJECTED: Duration = Duration::from_hours(2);
+const REJECTED_RETENTION: Duration = Duration::from_hours(2);
 
 // === impl Web ===
 
-impl Web {
+impl HttpProvider {
     /// Makes changes, and tells an outage of the provider from the refusal of single names.
     ///
     /// A webhook answers 500 to both. It counts as an outage if nothing was written and several
     /// names have failed that are not known to be rejected.
-    pub(super) async fn change(
+    pub(super) async fn apply_changes(
         &mut self,
         zone: &Name,
-        changes: &[Change],
-        run: &mut Run,
-    ) -> Result<(), Failure> {
+        changes: &[NameChange],
+        run: &mut ApplyProgress,
+    ) -> Result<(), PublishError> {
         self.rejected
-            .retain(|_, at| at.elapsed() < REMEMBER_REJECTED);
+            .retain(|_, at| at.elapsed() < REJECTED_RETENTION);
         let result = self.change_in_batches(zone, changes, run).await;
-        if let Api::Webhook(api) = &self.api
+        if let ProviderApi::Webhook(api) = &self.api
             && run.is_uncommitted
         {
             // OPNsense's webhook reloads the resolver only at the end of a successful request.
@@ -63,19 +63,19 @@ impl Web {
         }
         let mut suspects = Vec::new();
         for (change, outcome) in changes.iter().zip(&run.outcomes) {
-            let Outcome::Error(said) = outcome else {
+            let ChangeOutcome::Error(message) = outcome else {
                 self.rejected.remove(&change.name);
                 continue;
             };
             if run.has_written || self.rejected.contains_key(&change.name) {
                 self.rejected.insert(change.name.clone(), Instant::now());
             } else {
-                suspects.push(said.clone());
+                suspects.push(message.clone());
             }
         }
-        if let [said, _, ..] = &*suspects {
+        if let [message, _, ..] = &*suspects {
             run.outcomes.clear();
-            return Err(Failure::Unwritable(said.clone()));
+            return Err(PublishError::Unwritable(message.clone()));
         }
         result
     }
@@ -84,47 +84,59 @@ impl Web {
     async fn change_in_batches(
         &mut self,
         zone: &Name,
-        changes: &[Change],
-        run: &mut Run,
-    ) -> Result<(), Failure> {
+        changes: &[NameChange],
+        run: &mut ApplyProgress,
+    ) -> Result<(), PublishError> {
         let records = &self.memory.entry(zone.clone()).or_default().listed;
         let steps = changes
             .iter()
-            .map(|it| (it, Step::all(it, records, &self.settings)));
+            .map(|it| (it, WriteStep::for_change(it, records, &self.settings)));
         let all: Vec<_> = steps.collect();
         let mut waiting = match self.api {
-            Api::Cloudflare(_) => step::batches(&all, cloudflare::MOST_OPERATIONS, |_, _| false),
-            Api::Gandi(_) => step::batches(&all, 0, |_, _| false),
+            ProviderApi::Cloudflare(_) => {
+                step::batches(&all, cloudflare::MAX_OPERATIONS, |_, _| false)
+            }
+            ProviderApi::Gandi(_) => step::batches(&all, 0, |_, _| false),
             // A webhook deletes the old records of all names before it creates the first new one.
-            Api::Webhook(_) => step::batches(&all, webhook::MOST_OPERATIONS, |change, steps| {
-                step::replaces(steps) || self.rejected.contains_key(&change.name)
-            }),
+            ProviderApi::Webhook(_) => {
+                step::batches(&all, webhook::MAX_OPERATIONS, |change, steps| {
+                    step::replaces(steps) || self.rejected.contains_key(&change.name)
+                })
+            }
         };
         waiting.reverse();
         let mut full = None;
         while let Some(batch) = waiting.pop() {
-            let is_new = batch.iter().any(|(change, _)| change.op() == Op::Create);
+            let is_new = batch
+                .iter()
+                .any(|(change, _)| change.op() == ChangeOp::Create);
             let outcome = match full.clone().filter(|_| is_new) {
                 Some(refusal) => refusal,
                 None => self.send_batch(zone, batch, run).await?,
             };
-            if outcome != Outcome::Done && batch.len() > 1 {
+            if outcome != ChangeOutcome::Done && batch.len() > 1 {
                 let (first, second) = batch.split_at(batch.len() / 2);
                 waiting.extend([second, first]);
                 continue;
             }
-            if outcome != Outcome::Done && matches!(&self.api, Api::Cloudflare(api) if api.is_full)
+            if outcome != ChangeOutcome::Done
+                && matches!(&self.api, ProviderApi::Cloudflare(api) if api.is_full)
             {
                 // Asking for each further name would use up the account's requests.
                 full = Some(outcome.clone());
             }
             run.outcomes.extend(batch.iter().map(|_| outcome.clone()));
-            let is_known = |(change, _): &(&Change, _)| self.rejected.contains_key(&change.name);
+            let is_known =
+                |(change, _): &(&NameChange, _)| self.rejected.contains_key(&change.name);
             match outcome {
-                Outcome::Refused(said) | Outcome::Error(said) if full.is_none() => {
+                ChangeOutcome::Refused(message) | ChangeOutcome::Error(message)
+                    if full.is_none() =>
+                {
                     run.refused += usize::from(!batch.iter().any(is_known));
-                    if (run.refused == HOPELESS || run.lost == MAX_LOST) && !waiting.is_empty() {
-                        return Err(Failure::Refusing(said));
+                    if (run.refused == MAX_CONSECUTIVE_REFUSALS || run.lost == MAX_LOST)
+                        && !waiting.is_empty()
+                    {
+                        return Err(PublishError::RepeatedRejections(message));
                     }
                 }
                 _ => (run.refused, run.lost) = (0, 0),
@@ -137,23 +149,23 @@ impl Web {
     async fn send_batch(
         &mut self,
         zone: &Name,
-        batch: &[(&Change, Vec<Step>)],
-        run: &mut Run,
-    ) -> Result<Outcome, Failure> {
+        batch: &[(&NameChange, Vec<WriteStep>)],
+        run: &mut ApplyProgress,
+    ) -> Result<ChangeOutcome, PublishError> {
         self.client.may_write()?;
         for (change, _) in batch {
-            self.note(zone, change);
+            self.record_pending(zone, change);
         }
-        let steps: Vec<Step> = batch.iter().flat_map(|(_, it)| it).cloned().collect();
+        let steps: Vec<WriteStep> = batch.iter().flat_map(|(_, it)| it).cloned().collect();
         let outcome = self.attempt(zone, &steps, batch.len() == 1, run).await?;
-        if outcome != Outcome::Done {
+        if outcome != ChangeOutcome::Done {
             return Ok(outcome);
         }
         run.has_written |= !steps.is_empty();
         let memory = self.memory.entry(zone.clone()).or_default();
         for (change, _) in batch {
             memory.given.note(change);
-            if self.settings.ownership == Ownership::Txt {
+            if self.settings.ownership == OwnershipMode::Txt {
                 memory.unlisted.note(change, true);
             }
         }
@@ -172,66 +184,76 @@ impl Web {
     async fn attempt(
         &mut self,
         zone: &Name,
-        steps: &[Step],
+        steps: &[WriteStep],
         is_alone: bool,
-        run: &mut Run,
-    ) -> Result<Outcome, Failure> {
-        let outcome = match &run.later {
+        run: &mut ApplyProgress,
+    ) -> Result<ChangeOutcome, PublishError> {
+        let outcome = match &run.relisted {
             None => self.write(zone, steps).await?,
-            Some(records) if self.is_overtaken(steps, records) => return Ok(Outcome::Outdated),
+            Some(records) if self.is_overtaken(steps, records) => {
+                return Ok(ChangeOutcome::Outdated);
+            }
             Some(records) => {
                 let left = steps
                     .iter()
-                    .filter(|it| it.progress(records) != Progress::Made);
-                let left: Vec<Step> = left.map(|it| it.rebased(records)).collect();
+                    .filter(|it| it.progress(records) != StepProgress::Applied);
+                let left: Vec<WriteStep> = left.map(|it| it.rebased(records)).collect();
                 let outcome = self.write(zone, &left).await?;
-                run.is_uncommitted &= left.is_empty() || outcome != Outcome::Done;
+                run.is_uncommitted &= left.is_empty() || outcome != ChangeOutcome::Done;
                 outcome
             }
         };
-        if outcome == Outcome::Done || !matches!(self.api, Api::Webhook(_)) {
+        if outcome == ChangeOutcome::Done || !matches!(self.api, ProviderApi::Webhook(_)) {
             return Ok(outcome);
         }
-        let records = run.later.insert(self.read(zone).await?);
-        let is_made = |it: &Step| it.progress(records) == Progress::Made;
-        if matches!(outcome, Outcome::Error(_)) && steps.iter().all(is_made) {
+        let records = run.relisted.insert(self.read(zone).await?);
+        let is_applied = |it: &WriteStep| it.progress(records) == StepProgress::Applied;
+        if matches!(outcome, ChangeOutcome::Error(_)) && steps.iter().all(is_applied) {
             // The webhook has failed after the write, for example while it waited for the router.
             run.is_uncommitted = true;
-            return Ok(Outcome::Done);
+            return Ok(ChangeOutcome::Done);
         }
-        let is_begun = |it: &Step| matches!(it.progress(records), Progress::Half | Progress::Made);
+        let is_begun = |it: &WriteStep| {
+            matches!(
+                it.progress(records),
+                StepProgress::Partial | StepProgress::Applied
+            )
+        };
         run.is_uncommitted |= steps.iter().any(is_begun);
         run.has_written |= run.is_uncommitted;
-        let back = step::rollback(steps, records, &self.settings.places);
-        if let Api::Webhook(api) = &self.api
+        let back = step::rollback(steps, records, &self.settings.ownership_names);
+        if let ProviderApi::Webhook(api) = &self.api
             && is_alone
             && !back.is_empty()
         {
             let owner = &self.settings.owner;
             let undone = api.write(&mut self.client, &back, owner, false).await?;
-            run.lost += usize::from(undone != Outcome::Done);
-            run.is_uncommitted &= undone != Outcome::Done;
+            run.lost += usize::from(undone != ChangeOutcome::Done);
+            run.is_uncommitted &= undone != ChangeOutcome::Done;
         }
         Ok(match self.is_overtaken(steps, records) {
-            true => Outcome::Outdated,
+            true => ChangeOutcome::Outdated,
             false => outcome,
         })
     }
 
-    fn is_overtaken(&self, steps: &[Step], records: &Records) -> bool {
-        let progress = |it: &Step| it.progress_among(steps, records, &self.settings.places);
-        steps.iter().any(|it| progress(it) == Progress::Overtaken)
+    fn is_overtaken(&self, steps: &[WriteStep], records: &ListedRecords) -> bool {
+        let progress =
+            |it: &WriteStep| it.progress_among(steps, records, &self.settings.ownership_names);
+        steps
+            .iter()
+            .any(|it| progress(it) == StepProgress::Overtaken)
     }
 
     /// Notes what a change is about to send: it may be made although its answer is lost.
-    fn note(&mut self, zone: &Name, change: &Change) {
+    fn record_pending(&mut self, zone: &Name, change: &NameChange) {
         let memory = self.memory.entry(zone.clone()).or_default();
         memory.unlisted.note(change, false);
         for part in &change.parts {
             let is_unproven = match self.settings.ownership {
-                Ownership::Txt => part.before.is_none(),
-                Ownership::Comment => false,
-                Ownership::None => true,
+                OwnershipMode::Txt => part.before.is_none(),
+                OwnershipMode::Comment => false,
+                OwnershipMode::None => true,
             };
             if let Some(after) = part.after.as_ref().filter(|_| is_unproven) {
                 let key = (change.name.clone(), part.rtype);

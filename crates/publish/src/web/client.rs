@@ -9,10 +9,10 @@ use hyper::Method;
 use hyper::Request;
 use hyper::StatusCode;
 use hyper::header;
-use portolan_transport::Address;
 use portolan_transport::HostPort;
 use portolan_transport::HttpClient;
 use portolan_transport::HttpError;
+use portolan_transport::ServerEndpoint;
 use portolan_transport::read_body;
 use serde_json::Value;
 use tokio::time::Instant;
@@ -20,14 +20,14 @@ use tokio_rustls::rustls::ClientConfig;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::failure::Failure;
+use crate::error::PublishError;
 
 /// Sends requests to one provider.
-pub struct Client {
+pub struct ApiClient {
     /// Where to.
-    endpoint: Endpoint,
+    endpoint: ApiEndpoint,
     /// Who we are there.
-    token: Option<Token>,
+    token: Option<ApiToken>,
     /// How long an exchange may take.
     timeout: Duration,
     /// Where connections run.
@@ -39,16 +39,16 @@ pub struct Client {
     /// Whether 500 in response to a POST may be the refusal of a record.
     pub(super) refuses_with_500: bool,
     /// Until when the provider refuses requests.
-    barred: Instant,
+    blocked_until: Instant,
     /// Until when requests wait, because few are left.
-    paused: Instant,
+    paused_until: Instant,
     /// Whether the last write was put off for that.
     has_yielded: bool,
 }
 
 /// Where an API is.
 #[derive(Clone, Debug)]
-pub struct Endpoint {
+pub struct ApiEndpoint {
     /// The server.
     pub server: HostPort,
     /// Whether it is spoken to over TLS.
@@ -58,7 +58,7 @@ pub struct Endpoint {
 }
 
 /// A bearer token. It cannot be printed.
-pub struct Token {
+pub struct ApiToken {
     /// The secret.
     pub secret: String,
     /// Reads it again, where it is kept in a file.
@@ -66,7 +66,7 @@ pub struct Token {
 }
 
 /// A success, or a refusal of what was asked.
-pub(super) struct Answer {
+pub(super) struct ApiResponse {
     /// Its status.
     pub(super) status: StatusCode,
     /// Its header fields.
@@ -76,37 +76,37 @@ pub(super) struct Answer {
     /// The length of the body.
     octets: usize,
     /// Status and reasons for people, without the token.
-    pub(super) said: String,
+    pub(super) message: String,
 }
 
 /// Most octets of a body, and of all pages of a list.
-const MOST_OCTETS: usize = 64 << 20;
+const MAX_BODY_OCTETS: usize = 64 << 20;
 
 /// Most items of a list.
-const MOST_ITEMS: usize = 200_000;
+const MAX_LIST_ITEMS: usize = 200_000;
 
 /// Most pages of a list.
-const MOST_PAGES: usize = 1_000;
+const MAX_PAGES: usize = 1_000;
 
 /// Most characters of a provider's message that are shown.
-const MOST_SHOWN: usize = 300;
+const MAX_MESSAGE_CHARS: usize = 300;
 
 /// How long nothing is sent after a 429 that does not say how long.
-const USUAL_PAUSE: Duration = Duration::from_mins(5);
+const DEFAULT_PAUSE: Duration = Duration::from_mins(5);
 
 /// The longest pause that a provider can ask for.
-const LONGEST_PAUSE: Duration = Duration::from_hours(1);
+const MAX_PAUSE: Duration = Duration::from_hours(1);
 
 /// So many requests are left to the other programs of an account.
-const RESERVE: u64 = 20;
+const RESERVED_REQUESTS: u64 = 20;
 
 // === impl Client ===
 
-impl Client {
+impl ApiClient {
     /// Nothing is sent yet.
     pub fn new(
-        endpoint: Endpoint,
-        token: Option<Token>,
+        endpoint: ApiEndpoint,
+        token: Option<ApiToken>,
         timeout: Duration,
         tasks: &TaskTracker,
     ) -> Self {
@@ -119,25 +119,25 @@ impl Client {
             tls: None,
             media_type: "application/json",
             refuses_with_500: false,
-            barred: now,
-            paused: now,
+            blocked_until: now,
+            paused_until: now,
             has_yielded: false,
         }
     }
 
     /// Ends the cycle before a write if few requests are left: after the pause its listing
     /// would be old. The next write goes, or other programs could starve this one.
-    pub(super) fn may_write(&mut self) -> Result<(), Failure> {
-        let left = self.paused.saturating_duration_since(Instant::now());
+    pub(super) fn may_write(&mut self) -> Result<(), PublishError> {
+        let left = self.paused_until.saturating_duration_since(Instant::now());
         self.has_yielded = !left.is_zero() && !self.has_yielded;
         match self.has_yielded {
-            true => Err(Failure::Limited(left)),
+            true => Err(PublishError::RateLimited(left)),
             false => Ok(()),
         }
     }
 
     /// Asks for something that has to be there.
-    pub(super) async fn get(&mut self, path: &str) -> Result<Answer, Failure> {
+    pub(super) async fn get(&mut self, path: &str) -> Result<ApiResponse, PublishError> {
         self.send(Method::GET, path, None).await?.success()
     }
 
@@ -146,22 +146,22 @@ impl Client {
     pub(super) async fn pages<T>(
         &mut self,
         path: &str,
-        open: impl Fn(Answer) -> Result<(Value, Option<u64>), Failure>,
+        open: impl Fn(ApiResponse) -> Result<(Value, Option<u64>), PublishError>,
         read: impl Fn(&Value) -> Option<T>,
-    ) -> Result<Vec<T>, Failure> {
+    ) -> Result<Vec<T>, PublishError> {
         let (mut all, mut count, mut octets, mut first) = (Vec::new(), 0, 0, None);
-        for page in 1..=MOST_PAGES {
+        for page in 1..=MAX_PAGES {
             let answer = self
                 .send(Method::GET, &format!("{path}&page={page}"), None)
                 .await?;
             octets += answer.octets;
             let (Value::Array(items), Some(total)) = open(answer)? else {
-                return Err(Failure::NoApi(
+                return Err(PublishError::NoApi(
                     "with something other than a list and its total count".to_owned(),
                 ));
             };
             count += items.len();
-            if octets > MOST_OCTETS || count > MOST_ITEMS {
+            if octets > MAX_BODY_OCTETS || count > MAX_LIST_ITEMS {
                 break;
             }
             all.extend(items.iter().filter_map(&read));
@@ -170,10 +170,10 @@ impl Client {
                 return Ok(all);
             }
             if !is_same || items.is_empty() || count as u64 > total {
-                return Err(Failure::Incomplete);
+                return Err(PublishError::Incomplete);
             }
         }
-        Err(Failure::Malformed("the list is too long"))
+        Err(PublishError::Malformed("the list is too long"))
     }
 
     /// Sends a request. What would happen to any other one as well is a failure.
@@ -182,71 +182,75 @@ impl Client {
         method: Method,
         path: &str,
         body: Option<&Value>,
-    ) -> Result<Answer, Failure> {
-        let left = self.barred.saturating_duration_since(Instant::now());
+    ) -> Result<ApiResponse, PublishError> {
+        let left = self.blocked_until.saturating_duration_since(Instant::now());
         if !left.is_zero() {
-            return Err(Failure::Limited(left));
+            return Err(PublishError::RateLimited(left));
         }
         if method == Method::GET {
-            tokio::time::sleep_until(self.paused).await;
+            tokio::time::sleep_until(self.paused_until).await;
         }
         let is_post = method == Method::POST;
         let address = self.address()?;
         let exchange = Box::pin(self.exchange(address, method, path, body));
         let answer = tokio::time::timeout(self.timeout, exchange).await;
-        let answer =
-            answer.map_err(|_| Failure::Late(self.endpoint.server.to_string(), self.timeout))?;
+        let answer = answer
+            .map_err(|_| PublishError::Timeout(self.endpoint.server.to_string(), self.timeout))?;
         let answer = answer.map_err(|error| self.failure(error))?;
         let now = Instant::now();
         if let Some(pause) = answer.header("ratelimit").and_then(pause) {
-            self.paused = now + pause;
+            self.paused_until = now + pause;
         }
         match answer.status.as_u16() {
-            401 | 403 if self.token.is_none() => Err(Failure::NoApi(answer.said)),
-            401 => Err(self.reread(Failure::Token(answer.said)).await),
+            401 | 403 if self.token.is_none() => Err(PublishError::NoApi(answer.message)),
+            401 => Err(self.reload_token(PublishError::Token(answer.message)).await),
             // Cloudflare has this code for a missing right too, and says "Unauthorized" then.
-            403 if answer.has_code(&[9109]) && !answer.said.contains("Unauthorized") => {
-                Err(self.reread(Failure::Token(answer.said)).await)
+            403 if answer.has_code(&[9109]) && !answer.message.contains("Unauthorized") => {
+                Err(self.reload_token(PublishError::Token(answer.message)).await)
             }
-            403 => Err(self.reread(Failure::Forbidden(answer.said)).await),
+            403 => Err(self
+                .reload_token(PublishError::Forbidden(answer.message))
+                .await),
             // Cloudflare's word for a token that does not look like one.
-            400 if answer.has_code(&[6003]) => Err(self.reread(Failure::Token(answer.said)).await),
+            400 if answer.has_code(&[6003]) => {
+                Err(self.reload_token(PublishError::Token(answer.message)).await)
+            }
             429 => {
                 let seconds = answer.header("retry-after").and_then(|it| it.parse().ok());
                 let pause = seconds
-                    .map_or(USUAL_PAUSE, Duration::from_secs)
-                    .min(LONGEST_PAUSE);
-                self.barred = now + pause;
-                Err(Failure::Limited(pause))
+                    .map_or(DEFAULT_PAUSE, Duration::from_secs)
+                    .min(MAX_PAUSE);
+                self.blocked_until = now + pause;
+                Err(PublishError::RateLimited(pause))
             }
             // Following it would hand the token to another server.
-            300..400 => Err(Failure::NoApi(answer.said)),
+            300..400 => Err(PublishError::NoApi(answer.message)),
             500 if is_post && self.refuses_with_500 => Ok(answer),
-            408 | 500.. => Err(Failure::Status(answer.said)),
+            408 | 500.. => Err(PublishError::Status(answer.message)),
             _ => Ok(answer),
         }
     }
 
     /// Where connections go.
-    fn address(&mut self) -> Result<Address, Failure> {
+    fn address(&mut self) -> Result<ServerEndpoint, PublishError> {
         if self.endpoint.is_encrypted && self.tls.is_none() {
-            self.tls = Some(Arc::new(crate::tls::trusting(None)?));
+            self.tls = Some(Arc::new(crate::tls::tls_config(None)?));
         }
         let server = self.endpoint.server.clone();
         Ok(match &self.tls {
-            Some(tls) => Address::Tls(server, Arc::clone(tls)),
-            None => Address::Tcp(server),
+            Some(tls) => ServerEndpoint::Tls(server, Arc::clone(tls)),
+            None => ServerEndpoint::Tcp(server),
         })
     }
 
     /// One request and its answer. The connection ends with it, also if it is cancelled.
     async fn exchange(
         &self,
-        address: Address,
+        address: ServerEndpoint,
         method: Method,
         path: &str,
         body: Option<&Value>,
-    ) -> Result<Answer, HttpError> {
+    ) -> Result<ApiResponse, HttpError> {
         let mut request = Request::builder()
             .method(method)
             .uri(format!("{}{path}", self.endpoint.path))
@@ -266,44 +270,47 @@ impl Client {
         let client = HttpClient::new(address, &self.tasks, &end);
         let _end = end.drop_guard();
         let (head, body) = client.send(request).await?.into_parts();
-        let octets = read_body(body, MOST_OCTETS).await?;
+        let octets = read_body(body, MAX_BODY_OCTETS).await?;
         let body = parse(&octets);
-        let mut said = head.status.to_string();
+        let mut message = head.status.to_string();
         match &body {
-            Some(body) => reasons(body, &mut said),
-            None if octets.is_empty() || octets.len() > MOST_SHOWN => {}
-            None => said = format!("{said}: {}", String::from_utf8_lossy(&octets).trim()),
+            Some(body) => append_reasons(body, &mut message),
+            None if octets.is_empty() || octets.len() > MAX_MESSAGE_CHARS => {}
+            None => message = format!("{message}: {}", String::from_utf8_lossy(&octets).trim()),
         }
         if let Some(token) = &self.token {
-            said = said.replace(&token.secret, "(token)");
+            message = message.replace(&token.secret, "(token)");
         }
-        let said = said.chars().filter(|c| !c.is_control()).take(MOST_SHOWN);
-        Ok(Answer {
+        let message = message
+            .chars()
+            .filter(|c| !c.is_control())
+            .take(MAX_MESSAGE_CHARS);
+        Ok(ApiResponse {
             status: head.status,
             headers: head.headers,
             body,
             octets: octets.len(),
-            said: said.collect(),
+            message: message.collect(),
         })
     }
 
     /// Why there is no answer.
-    fn failure(&self, error: HttpError) -> Failure {
+    fn failure(&self, error: HttpError) -> PublishError {
         match error {
             HttpError::Io(error) if error.kind() == io::ErrorKind::InvalidData => {
-                Failure::Tls(error.to_string())
+                PublishError::Tls(error.to_string())
             }
-            HttpError::Io(error) => Failure::Unreachable {
+            HttpError::Io(error) => PublishError::Unreachable {
                 server: self.endpoint.server.to_string(),
                 error,
             },
-            HttpError::LongBody(_) => Failure::Malformed("it is too long"),
-            other => Failure::Io(io::Error::other(other)),
+            HttpError::BodyTooLarge(_) => PublishError::Malformed("it is too long"),
+            other => PublishError::Io(io::Error::other(other)),
         }
     }
 
     /// Looks whether the token has been replaced, after a `failure` that may be its fault.
-    async fn reread(&mut self, failure: Failure) -> Failure {
+    async fn reload_token(&mut self, failure: PublishError) -> PublishError {
         if let Some(token) = &mut self.token {
             let reread = Arc::clone(&token.reread);
             if let Ok(Some(secret)) = tokio::task::spawn_blocking(move || reread()).await {
@@ -316,12 +323,12 @@ impl Client {
 
 // === impl Answer ===
 
-impl Answer {
+impl ApiResponse {
     /// The answer, if it is a success.
-    pub(super) fn success(self) -> Result<Self, Failure> {
+    pub(super) fn success(self) -> Result<Self, PublishError> {
         match self.status.is_success() {
             true => Ok(self),
-            false => Err(Failure::NoApi(self.said)),
+            false => Err(PublishError::NoApi(self.message)),
         }
     }
 
@@ -349,24 +356,24 @@ impl Answer {
 /// Reads JSON, unless it has so many parts that its tree would dwarf its text.
 fn parse(octets: &[u8]) -> Option<Value> {
     let count = |signs: &[u8]| octets.iter().filter(|it| signs.contains(it)).count();
-    let is_modest = count(b"{") <= MOST_ITEMS && count(b",[") <= 5 * MOST_ITEMS;
+    let is_modest = count(b"{") <= MAX_LIST_ITEMS && count(b",[") <= 5 * MAX_LIST_ITEMS;
     is_modest.then(|| serde_json::from_slice(octets).ok())?
 }
 
 /// Appends the messages of an error, and of the first one within it.
-fn reasons(error: &Value, said: &mut String) {
+fn append_reasons(error: &Value, message: &mut String) {
     for text in ["message", "description"]
         .iter()
         .filter_map(|key| error[key].as_str())
     {
-        said.push_str(": ");
-        said.push_str(text);
+        message.push_str(": ");
+        message.push_str(text);
     }
     for inner in ["errors", "error_chain"]
         .iter()
         .filter_map(|key| error[key].get(0))
     {
-        reasons(inner, said);
+        append_reasons(inner, message);
     }
 }
 
@@ -377,8 +384,8 @@ fn pause(field: &str) -> Option<Duration> {
             .split([';', ','])
             .find_map(|it| it.trim().strip_prefix(key)?.parse::<u64>().ok())
     };
-    let pause = Duration::from_secs(number("t=")?).min(USUAL_PAUSE);
-    (number("r=")? < RESERVE).then_some(pause)
+    let pause = Duration::from_secs(number("t=")?).min(DEFAULT_PAUSE);
+    (number("r=")? < RESERVED_REQUESTS).then_some(pause)
 }
 
 #[cfg(test)]
@@ -390,15 +397,15 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn nothing_is_sent_for_as_long_as_a_429_asks() {
+    async fn nothing_is_sent_until_retry_after_has_passed() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let server = HostPort::parse(&listener.local_addr().unwrap().to_string(), 0).unwrap();
-        let endpoint = Endpoint {
+        let endpoint = ApiEndpoint {
             server,
             is_encrypted: false,
             path: String::new(),
         };
-        let mut client = Client::new(endpoint, None, USUAL_PAUSE, &TaskTracker::new());
+        let mut client = ApiClient::new(endpoint, None, DEFAULT_PAUSE, &TaskTracker::new());
         let refuse = async {
             let (mut stream, _) = listener.accept().await.unwrap();
             stream.read_u8().await.unwrap();
@@ -411,7 +418,7 @@ mod tests {
         for is_limited in [true, false] {
             tokio::time::advance(Duration::from_secs(if is_limited { 290 } else { 11 })).await;
             assert_eq!(
-                matches!(client.get("/").await, Err(Failure::Limited(_))),
+                matches!(client.get("/").await, Err(PublishError::RateLimited(_))),
                 is_limited
             );
         }
@@ -424,13 +431,13 @@ mod tests {
             pause("\"default\";r=19;t=30"),
             Some(Duration::from_secs(30))
         );
-        assert_eq!(pause("r=0;t=18446744073709551615"), Some(USUAL_PAUSE));
+        assert_eq!(pause("r=0;t=18446744073709551615"), Some(DEFAULT_PAUSE));
     }
 
     #[test]
-    fn json_of_countless_parts_is_not_read() {
+    fn json_with_too_many_elements_is_not_parsed() {
         let list = |count| format!("[{}0]", "{},".repeat(count));
         assert!(parse(list(10).as_bytes()).is_some());
-        assert!(parse(list(MOST_ITEMS + 1).as_bytes()).is_none());
+        assert!(parse(list(MAX_LIST_ITEMS + 1).as_bytes()).is_none());
     }
 }

@@ -10,21 +10,21 @@ use portolan_proto::Rtype;
 use serde_json::Value;
 use serde_json::json;
 
-use super::client::Answer;
-use super::client::Client;
+use super::client::ApiClient;
+use super::client::ApiResponse;
 use super::listing;
-use super::listing::Key;
-use super::listing::Record;
+use super::listing::ListedRecord;
+use super::listing::RrsetKey;
 use super::listing::bare;
-use super::step::Step;
-use crate::failure::Failure;
-use crate::mark;
-use crate::plan::Ownership;
-use crate::plan::Settings;
-use crate::provider::Outcome;
+use super::step::WriteStep;
+use crate::error::PublishError;
+use crate::ownership;
+use crate::plan::OwnershipMode;
+use crate::plan::PlanSettings;
+use crate::provider::ChangeOutcome;
 
 /// An account at Cloudflare.
-pub struct Cloudflare {
+pub struct CloudflareApi {
     /// The ids that the configuration gives.
     given: BTreeMap<Name, String>,
     /// The ids that were looked up.
@@ -36,17 +36,17 @@ pub struct Cloudflare {
 }
 
 /// Most operations of a batch in a free zone.
-pub(super) const MOST_OPERATIONS: usize = 200;
+pub(super) const MAX_OPERATIONS: usize = 200;
 
 /// Codes for a zone that is not as it was listed: a record is gone, clashes, or is there.
-const OUTDATED: [u64; 5] = [81_044, 81_053, 81_054, 81_057, 81_058];
+const OUTDATED_CODES: [u64; 5] = [81_044, 81_053, 81_054, 81_057, 81_058];
 
 /// The code for a zone without room.
-const FULL: u64 = 81_045;
+const ZONE_FULL_CODE: u64 = 81_045;
 
 // === impl Cloudflare ===
 
-impl Cloudflare {
+impl CloudflareApi {
     /// An account, of which the ids of some zones may be `given`.
     pub fn new(given: BTreeMap<Name, String>, comment: String) -> Self {
         Self {
@@ -58,9 +58,12 @@ impl Cloudflare {
     }
 
     /// The active zones that the token shows: another would take names from its parent.
-    pub(super) async fn zones(&mut self, client: &mut Client) -> Result<BTreeSet<Name>, Failure> {
+    pub(super) async fn zones(
+        &mut self,
+        client: &mut ApiClient,
+    ) -> Result<BTreeSet<Name>, PublishError> {
         self.found = client
-            .pages("/zones?per_page=50", open, zone)
+            .pages("/zones?per_page=50", parse_page, parse_zone)
             .await?
             .into_iter()
             .filter_map(|(is_active, zone)| is_active.then_some(zone))
@@ -69,29 +72,29 @@ impl Cloudflare {
     }
 
     /// Where the records of a zone are.
-    async fn path(&mut self, client: &mut Client, apex: &Name) -> Result<String, Failure> {
+    async fn path(&mut self, client: &mut ApiClient, apex: &Name) -> Result<String, PublishError> {
         if !self.given.contains_key(apex) && !self.found.contains_key(apex) {
             let path = format!("/zones?name={}&per_page=50", bare(apex));
-            let zones = client.pages(&path, open, zone).await?;
+            let zones = client.pages(&path, parse_page, parse_zone).await?;
             // Several accounts can have a zone, and one of them has it active.
             let named = zones.into_iter().filter(|(_, (name, _))| name == apex);
             self.found.extend(named.max().map(|(_, zone)| zone));
         }
         let id = self.given.get(apex).or_else(|| self.found.get(apex));
-        let id = id.ok_or_else(|| Failure::UnknownZone(bare(apex)))?;
+        let id = id.ok_or_else(|| PublishError::UnknownZone(bare(apex)))?;
         Ok(format!("/zones/{id}/dns_records"))
     }
 
     /// The records of a zone.
     pub(super) async fn list(
         &mut self,
-        client: &mut Client,
+        client: &mut ApiClient,
         apex: &Name,
-    ) -> Result<Vec<(Key, Record)>, Failure> {
+    ) -> Result<Vec<(RrsetKey, ListedRecord)>, PublishError> {
         let path = format!("{}?per_page=5000", self.path(client, apex).await?);
-        let open = |answer: Answer| match answer.has_code(&[7003]) {
-            true => Err(Failure::UnknownZone(bare(apex))),
-            false => open(answer),
+        let open = |answer: ApiResponse| match answer.has_code(&[7003]) {
+            true => Err(PublishError::UnknownZone(bare(apex))),
+            false => parse_page(answer),
         };
         let listed = client.pages(&path, open, record).await;
         // A zone that was made anew has another id.
@@ -99,34 +102,39 @@ impl Cloudflare {
         // With the id of another zone, our names would be made below that one.
         match listed.iter().all(|((name, _), _)| name.is_within(apex)) {
             true => Ok(listed),
-            false => Err(Failure::UnknownZone(format!("{} with this id", bare(apex)))),
+            false => Err(PublishError::UnknownZone(format!(
+                "{} with this id",
+                bare(apex)
+            ))),
         }
     }
 
     /// Makes all steps or none.
     pub(super) async fn write(
         &mut self,
-        client: &mut Client,
+        client: &mut ApiClient,
         apex: &Name,
-        steps: &[Step],
-        settings: &Settings,
-    ) -> Result<Outcome, Failure> {
+        steps: &[WriteStep],
+        settings: &PlanSettings,
+    ) -> Result<ChangeOutcome, PublishError> {
         let path = format!("{}/batch", self.path(client, apex).await?);
         let body = batch(steps, |old| comment(old, &self.comment, settings));
         let answer = client.send(Method::POST, &path, Some(&body)).await?;
-        self.is_full = answer.has_code(&[FULL]);
+        self.is_full = answer.has_code(&[ZONE_FULL_CODE]);
         match answer.status {
-            status if status.is_success() && *answer.at("/success") == true => Ok(Outcome::Done),
-            _ if answer.has_code(&OUTDATED) => Ok(Outcome::Outdated),
-            StatusCode::BAD_REQUEST => Ok(Outcome::Refused(answer.said)),
-            _ => Err(Failure::Status(answer.said)),
+            status if status.is_success() && *answer.at("/success") == true => {
+                Ok(ChangeOutcome::Done)
+            }
+            _ if answer.has_code(&OUTDATED_CODES) => Ok(ChangeOutcome::Outdated),
+            StatusCode::BAD_REQUEST => Ok(ChangeOutcome::Refused(answer.message)),
+            _ => Err(PublishError::Status(answer.message)),
         }
     }
 }
 
 /// The body of a batch. Objects are changed in place, since deletions and additions reach
 /// Cloudflare's servers one by one. A patch keeps tags and settings, which a put would reset.
-fn batch(steps: &[Step], comment: impl Fn(&str) -> String) -> Value {
+fn batch(steps: &[WriteStep], comment: impl Fn(&str) -> String) -> Value {
     let [mut deletes, mut patches, mut posts] = [const { Vec::new() }; 3];
     for step in steps {
         let (name, rtype) = &step.key;
@@ -169,26 +177,28 @@ fn batch(steps: &[Step], comment: impl Fn(&str) -> String) -> Value {
 
 /// Returns the comment for a record that has the comment `old`. A note in it stays, and the
 /// `configured` text is only used where there is none.
-fn comment(old: &str, configured: &str, settings: &Settings) -> String {
-    if settings.ownership != Ownership::Comment {
+fn comment(old: &str, configured: &str, settings: &PlanSettings) -> String {
+    if settings.ownership != OwnershipMode::Comment {
         return if old.is_empty() { configured } else { old }.to_owned();
     }
-    let (marks, words): (Vec<_>, Vec<_>) = old
+    let (ownership_words, words): (Vec<_>, Vec<_>) = old
         .split(' ')
         .partition(|word| listing::comment_owner(word).is_some());
-    let (mark, note) = (mark::text(&settings.owner), words.join(" "));
+    let (ownership_text, note) = (ownership::text(&settings.owner), words.join(" "));
     match note.trim() {
-        "" => format!("{mark} {configured}").trim_end().to_owned(),
-        _ if marks == [mark.as_str()] => old.to_owned(),
-        note => format!("{mark} {note}"),
+        "" => format!("{ownership_text} {configured}")
+            .trim_end()
+            .to_owned(),
+        _ if ownership_words == [ownership_text.as_str()] => old.to_owned(),
+        note => format!("{ownership_text} {note}"),
     }
 }
 
 /// The items of a page, and the number of all.
-fn open(answer: Answer) -> Result<(Value, Option<u64>), Failure> {
+fn parse_page(answer: ApiResponse) -> Result<(Value, Option<u64>), PublishError> {
     let mut answer = answer.success()?;
     if *answer.at("/success") == false {
-        return Err(Failure::Status(answer.said));
+        return Err(PublishError::Status(answer.message));
     }
     let total = answer.at("/result_info/total_count").as_u64();
     let items = answer.body.as_mut().and_then(|body| body.get_mut("result"));
@@ -196,7 +206,7 @@ fn open(answer: Answer) -> Result<(Value, Option<u64>), Failure> {
 }
 
 /// Whether a zone is active; its name and its id, which becomes a part of paths.
-fn zone(item: &Value) -> Option<(bool, (Name, String))> {
+fn parse_zone(item: &Value) -> Option<(bool, (Name, String))> {
     let id = item["id"]
         .as_str()
         .filter(|id| id.bytes().all(|it| it.is_ascii_alphanumeric()))?;
@@ -208,18 +218,18 @@ fn zone(item: &Value) -> Option<(bool, (Name, String))> {
 }
 
 /// A record.
-fn record(item: &Value) -> Option<(Key, Record)> {
+fn record(item: &Value) -> Option<(RrsetKey, ListedRecord)> {
     let key = (
         listing::name(item["name"].as_str()?)?,
         listing::rtype(&item["type"]),
     );
-    let record = Record {
+    let record = ListedRecord {
         ttl: listing::ttl(&item["ttl"]),
         values: vec![listing::text(&item["content"])],
         is_proxied: item["proxied"] == true,
         comment: listing::text(&item["comment"]),
         handle: listing::text(&item["id"]),
-        ..Record::default()
+        ..ListedRecord::default()
     };
     Some((key, record))
 }

@@ -10,46 +10,51 @@ use portolan_text::percent_encoded;
 use serde_json::Value;
 use serde_json::json;
 
-use super::client::Answer;
-use super::client::Client;
+use super::client::ApiClient;
+use super::client::ApiResponse;
 use super::listing;
-use super::listing::Key;
-use super::listing::Record;
+use super::listing::ListedRecord;
+use super::listing::RrsetKey;
 use super::listing::bare;
-use super::step::Step;
-use crate::failure::Failure;
-use crate::provider::Outcome;
+use super::step::WriteStep;
+use crate::error::PublishError;
+use crate::provider::ChangeOutcome;
 
 /// An account at Gandi.
-pub struct Gandi {
+pub struct GandiApi {
     /// The organization that the zones belong to.
     pub sharing_id: Option<String>,
 }
 
 // === impl Gandi ===
 
-impl Gandi {
+impl GandiApi {
     /// All zones that the token shows.
-    pub(super) async fn zones(&self, client: &mut Client) -> Result<BTreeSet<Name>, Failure> {
+    pub(super) async fn zones(
+        &self,
+        client: &mut ApiClient,
+    ) -> Result<BTreeSet<Name>, PublishError> {
         let path = format!("/domains?per_page=500{}", self.sharing('&'));
-        let zones = client.pages(&path, open, |it| listing::name(it["fqdn"].as_str()?));
+        let zones = client.pages(&path, parse_page, |it| listing::name(it["fqdn"].as_str()?));
         Ok(zones.await?.into_iter().collect())
     }
 
     /// The records of a zone.
     pub(super) async fn list(
         &self,
-        client: &mut Client,
+        client: &mut ApiClient,
         apex: &Name,
-    ) -> Result<Vec<(Key, Record)>, Failure> {
+    ) -> Result<Vec<(RrsetKey, ListedRecord)>, PublishError> {
         let path = format!(
             "/domains/{}/records?per_page=500{}",
             bare(apex),
             self.sharing('&')
         );
-        let open = |answer: Answer| match answer.status {
-            StatusCode::NOT_FOUND if answer.body.is_some() => Err(Failure::UnknownZone(bare(apex))),
-            _ => open(answer),
+        let open = |answer: ApiResponse| match answer.status {
+            StatusCode::NOT_FOUND if answer.body.is_some() => {
+                Err(PublishError::UnknownZone(bare(apex)))
+            }
+            _ => parse_page(answer),
         };
         client.pages(&path, open, |item| record(item, apex)).await
     }
@@ -57,10 +62,10 @@ impl Gandi {
     /// Makes the steps of one name. If one is refused, those before it are undone.
     pub(super) async fn write(
         &self,
-        client: &mut Client,
+        client: &mut ApiClient,
         apex: &Name,
-        steps: &[Step],
-    ) -> Result<Outcome, Failure> {
+        steps: &[WriteStep],
+    ) -> Result<ChangeOutcome, PublishError> {
         for (index, step) in steps.iter().enumerate() {
             let outcome = self.set(client, apex, step, step.before.is_empty()).await;
             if outcome.is_err() && step.key.1 != Rtype::TXT {
@@ -70,7 +75,7 @@ impl Gandi {
                 }
             }
             let outcome = outcome?;
-            if outcome == Outcome::Done {
+            if outcome == ChangeOutcome::Done {
                 continue;
             }
             for made in steps.iter().take(index).rev() {
@@ -78,24 +83,24 @@ impl Gandi {
                 if self
                     .set(client, apex, &back, made.values.is_empty())
                     .await?
-                    != Outcome::Done
+                    != ChangeOutcome::Done
                 {
                     break;
                 }
             }
             return Ok(outcome);
         }
-        Ok(Outcome::Done)
+        Ok(ChangeOutcome::Done)
     }
 
     /// Writes or deletes an RRset.
     async fn set(
         &self,
-        client: &mut Client,
+        client: &mut ApiClient,
         apex: &Name,
-        step: &Step,
+        step: &WriteStep,
         is_new: bool,
-    ) -> Result<Outcome, Failure> {
+    ) -> Result<ChangeOutcome, PublishError> {
         let (name, rtype, zone) = (bare(&step.key.0), step.key.1, bare(apex));
         let name = name.strip_suffix(&format!(".{zone}")).unwrap_or("@");
         let values = step.values.iter().map(|value| match rtype {
@@ -117,10 +122,10 @@ impl Gandi {
         let path = format!("/domains/{zone}/records{rest}{}", self.sharing('?'));
         let answer = client.send(method, &path, body).await?;
         Ok(match answer.status {
-            status if status.is_success() => Outcome::Done,
-            StatusCode::NOT_FOUND if body.is_none() => Outcome::Done,
-            StatusCode::CONFLICT => Outcome::Outdated,
-            _ => Outcome::Refused(answer.said),
+            status if status.is_success() => ChangeOutcome::Done,
+            StatusCode::NOT_FOUND if body.is_none() => ChangeOutcome::Done,
+            StatusCode::CONFLICT => ChangeOutcome::Outdated,
+            _ => ChangeOutcome::Refused(answer.message),
         })
     }
 
@@ -139,7 +144,7 @@ fn escaped(name: &str) -> String {
 }
 
 /// The items of a page, and the number of all.
-fn open(answer: Answer) -> Result<(Value, Option<u64>), Failure> {
+fn parse_page(answer: ApiResponse) -> Result<(Value, Option<u64>), PublishError> {
     let answer = answer.success()?;
     // A page that is not full is all there is, unless a number says otherwise.
     let short = answer
@@ -152,7 +157,7 @@ fn open(answer: Answer) -> Result<(Value, Option<u64>), Failure> {
 }
 
 /// An RRset, with its names in full.
-fn record(item: &Value, apex: &Name) -> Option<(Key, Record)> {
+fn record(item: &Value, apex: &Name) -> Option<(RrsetKey, ListedRecord)> {
     let full = |name: &str| match name {
         "@" => apex.to_string(),
         _ if name.ends_with('.') => name.to_owned(),
@@ -164,10 +169,10 @@ fn record(item: &Value, apex: &Name) -> Option<(Key, Record)> {
     if matches!(rtype, Rtype::CNAME | Rtype::PTR) {
         values = values.iter().map(|value| full(value)).collect();
     }
-    let record = Record {
+    let record = ListedRecord {
         ttl: listing::ttl(&item["rrset_ttl"]),
         values,
-        ..Record::default()
+        ..ListedRecord::default()
     };
     Some(((name, rtype), record))
 }

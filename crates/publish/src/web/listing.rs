@@ -14,33 +14,33 @@ use portolan_proto::RrsetRef;
 use portolan_proto::Rtype;
 use serde_json::Value;
 
-use crate::mark;
-use crate::mark::Places;
-use crate::plan::Content;
-use crate::plan::Scope;
+use crate::ownership;
+use crate::ownership::OwnershipNames;
+use crate::plan::NameScope;
+use crate::plan::ZoneContent;
 
 /// A zone as the planner reads it. Whatever says whose a record is, it is a mark here.
-pub struct Listing {
+pub struct ZoneListing {
     /// The name of the zone.
     apex: Name,
     /// Its RRsets in wire form, and whether each is proxied. Types that are neither published
     /// nor marks have no data.
-    sets: BTreeMap<Key, (Vec<u8>, bool)>,
+    sets: BTreeMap<RrsetKey, (Vec<u8>, bool)>,
     /// The names that the provider takes care of.
-    pub(super) scope: Scope,
+    pub(super) scope: NameScope,
     /// The properties that sources have given to its RRsets.
-    pub(super) given: BTreeMap<Key, Arc<ProviderSpecific>>,
+    pub(super) given: BTreeMap<RrsetKey, Arc<ProviderSpecific>>,
 }
 
 /// A name and a type.
-pub(super) type Key = (Name, Rtype);
+pub(super) type RrsetKey = (Name, Rtype);
 
 /// What a provider lists.
-pub(super) type Records = BTreeMap<Key, Vec<Record>>;
+pub(super) type ListedRecords = BTreeMap<RrsetKey, Vec<ListedRecord>>;
 
 /// One item of a provider's list: an RRset, or a part of one.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Record {
+pub(super) struct ListedRecord {
     /// TTL in seconds.
     pub(super) ttl: u32,
     /// The values as they were listed.
@@ -56,43 +56,52 @@ pub(super) struct Record {
 }
 
 /// Stands for types that only a provider has, such as ALIAS (RFC 6895 §3.1: private use).
-const UNKNOWN: Rtype = Rtype(65_280);
+const UNKNOWN_TYPE: Rtype = Rtype(65_280);
 
 /// No mark is longer, in octets.
-const LONGEST_MARK: usize = 4_096;
+const MAX_OWNERSHIP_LENGTH: usize = 4_096;
 
 // === impl Listing ===
 
-impl Listing {
+impl ZoneListing {
     /// A zone with these records.
-    pub(super) fn new(apex: &Name, records: &Records) -> Self {
-        let set = |(key, records): (&Key, &Vec<Record>)| {
+    pub(super) fn new(apex: &Name, records: &ListedRecords) -> Self {
+        let set = |(key, records): (&RrsetKey, &Vec<ListedRecord>)| {
             let is_proxied = records.iter().all(|record| record.is_proxied);
             (key.clone(), (wire(key.1, records), is_proxied))
         };
         Self {
             apex: apex.clone(),
             sets: records.iter().map(set).collect(),
-            scope: Scope::default(),
+            scope: NameScope::default(),
             given: BTreeMap::new(),
         }
     }
 
     /// Says whose an RRset is, unless a TXT record does.
-    pub(super) fn mark(&mut self, (name, rtype): &Key, owner: &str, places: &Places) {
-        if let Some(place) = places.of(name, *rtype) {
-            let mark = Record {
-                values: vec![mark::text(owner)],
-                ..Record::default()
+    pub(super) fn record_owner(
+        &mut self,
+        (name, rtype): &RrsetKey,
+        owner: &str,
+        ownership_names: &OwnershipNames,
+    ) {
+        if let Some(ownership_name) = ownership_names.name_for(name, *rtype) {
+            let mark = ListedRecord {
+                values: vec![ownership::text(owner)],
+                ..ListedRecord::default()
             };
             self.sets
-                .entry((place, Rtype::TXT))
+                .entry((ownership_name, Rtype::TXT))
                 .or_insert_with(|| (wire(Rtype::TXT, &[mark]), false));
         }
     }
 
     /// Marks the RRsets whose records all name the same owner in their comments.
-    pub(super) fn mark_by_comments(&mut self, records: &Records, places: &Places) {
+    pub(super) fn record_owners_from_comments(
+        &mut self,
+        records: &ListedRecords,
+        ownership_names: &OwnershipNames,
+    ) {
         for (key, records) in records {
             let mut owners = records
                 .iter()
@@ -100,13 +109,13 @@ impl Listing {
             if let Some(owner) = owners.next().flatten()
                 && owners.all(|other| other.as_ref() == Some(&owner))
             {
-                self.mark(key, &owner, places);
+                self.record_owner(key, &owner, ownership_names);
             }
         }
     }
 }
 
-impl Content for Listing {
+impl ZoneContent for ZoneListing {
     fn apex(&self) -> &Name {
         &self.apex
     }
@@ -129,20 +138,20 @@ impl Content for Listing {
         self.given.get(&(name.clone(), rtype)).cloned()
     }
 
-    fn takes(&self, name: &Name) -> bool {
-        self.scope.has(name)
+    fn accepts(&self, name: &Name) -> bool {
+        self.scope.contains(name)
     }
 }
 
 /// Returns the owner that a word of a comment names, if the word is a mark.
 pub(super) fn comment_owner(word: &str) -> Option<String> {
-    mark::owner(word, "external-dns")
+    ownership::owner_id(word, "external-dns")
 }
 
 /// An RRset in wire form, with one record at least.
-fn wire(rtype: Rtype, records: &[Record]) -> Vec<u8> {
+fn wire(rtype: Rtype, records: &[ListedRecord]) -> Vec<u8> {
     let mut all = BTreeSet::new();
-    if mark::PUBLISHED.contains(&rtype) {
+    if ownership::PUBLISHED_TYPES.contains(&rtype) {
         for value in data(rtype, records) {
             let mut rdata = Vec::new();
             value.write_to(&mut rdata);
@@ -151,7 +160,7 @@ fn wire(rtype: Rtype, records: &[Record]) -> Vec<u8> {
     } else if rtype == Rtype::TXT {
         let texts = records.iter().flat_map(|record| &record.values);
         all.extend(texts.map(|text| match text.len() {
-            0..=LONGEST_MARK => mark::rdata(&unquoted(text)),
+            0..=MAX_OWNERSHIP_LENGTH => ownership::txt_rdata(&unquoted(text)),
             _ => Vec::new(),
         }));
     }
@@ -168,7 +177,7 @@ fn wire(rtype: Rtype, records: &[Record]) -> Vec<u8> {
 
 /// The values of a published type. What cannot be read is still there, as a value that nobody
 /// wants: else its name would look free.
-pub(super) fn data(rtype: Rtype, records: &[Record]) -> BTreeSet<Rdata> {
+pub(super) fn data(rtype: Rtype, records: &[ListedRecord]) -> BTreeSet<Rdata> {
     let value = |text: &str| match rtype {
         Rtype::A => Rdata::A(text.parse().unwrap_or(Ipv4Addr::UNSPECIFIED)),
         Rtype::AAAA => Rdata::Aaaa(text.parse().unwrap_or(Ipv6Addr::UNSPECIFIED)),
@@ -198,7 +207,7 @@ pub(super) fn bare(name: &Name) -> String {
 
 /// A type as a provider writes it.
 pub(super) fn rtype(value: &Value) -> Rtype {
-    text(value).parse().unwrap_or(UNKNOWN)
+    text(value).parse().unwrap_or(UNKNOWN_TYPE)
 }
 
 /// A TTL; 0 if there is none.

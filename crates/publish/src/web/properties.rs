@@ -10,20 +10,20 @@ use std::sync::Arc;
 use portolan_feed::ProviderSpecific;
 use serde_json::{Value, json};
 
-use super::listing::{Key, Record, Records, text};
-use crate::plan::{Change, Plan};
+use super::listing::{ListedRecord, ListedRecords, RrsetKey, text};
+use crate::plan::{NameChange, ZonePlan};
 
 /// The properties that sources have given to the RRsets of a zone.
 #[derive(Debug, Default)]
-pub(super) struct Given(pub(super) BTreeMap<Key, Arc<ProviderSpecific>>);
+pub(super) struct SourceProperties(pub(super) BTreeMap<RrsetKey, Arc<ProviderSpecific>>);
 
 const FIELD: &str = "providerSpecific";
 
 // === impl Given ===
 
-impl Given {
+impl SourceProperties {
     /// Counts properties as given where an RRset is listed with them, as it is after a restart.
-    pub(super) fn recognize(&mut self, plan: &mut Plan, records: &Records) {
+    pub(super) fn recognize(&mut self, plan: &mut ZonePlan, records: &ListedRecords) {
         for change in &mut plan.changes {
             for part in &mut change.parts {
                 let wanted = part.after.as_ref();
@@ -42,7 +42,7 @@ impl Given {
     }
 
     /// Notes the properties of a change that was made.
-    pub(super) fn note(&mut self, change: &Change) {
+    pub(super) fn note(&mut self, change: &NameChange) {
         for part in &change.parts {
             let key = (change.name.clone(), part.rtype);
             let after = part.after.as_ref();
@@ -77,14 +77,17 @@ pub(super) fn add(endpoint: &mut Value, properties: &ProviderSpecific) {
 }
 
 /// Returns the properties of listed records without those that a source has `given`.
-pub(super) fn not_given(listed: &[Record], given: Option<&ProviderSpecific>) -> ProviderSpecific {
+pub(super) fn not_given(
+    listed: &[ListedRecord],
+    given: Option<&ProviderSpecific>,
+) -> ProviderSpecific {
     let all = listed.iter().flat_map(|record| &record.provider_specific);
     all.filter(|(name, _)| given.is_none_or(|given| get(given, name).is_none()))
         .map(|(name, value)| (name.clone(), value.clone()))
         .collect()
 }
 
-fn has_all(record: &Record, wanted: &ProviderSpecific) -> bool {
+fn has_all(record: &ListedRecord, wanted: &ProviderSpecific) -> bool {
     let mut wanted = wanted.iter();
     wanted.all(|(name, value)| get(&record.provider_specific, name) == Some(value))
 }

@@ -7,26 +7,26 @@ use portolan_feed::ProviderSpecific;
 use portolan_proto::Name;
 use portolan_proto::Rtype;
 
-use super::listing::Key;
-use super::listing::Record;
-use super::listing::Records;
+use super::listing::ListedRecord;
+use super::listing::ListedRecords;
+use super::listing::RrsetKey;
 use super::listing::data;
 use super::listing::unquoted;
 use super::properties;
-use crate::mark;
-use crate::mark::Places;
-use crate::plan::Change;
-use crate::plan::Ownership;
-use crate::plan::Set;
-use crate::plan::Settings;
+use crate::ownership;
+use crate::ownership::OwnershipNames;
+use crate::plan::NameChange;
+use crate::plan::OwnershipMode;
+use crate::plan::PlanSettings;
+use crate::plan::RecordSet;
 
 /// What happens to one RRset.
 #[derive(Clone, Debug)]
-pub(super) struct Step {
+pub(super) struct WriteStep {
     /// Its name and type.
-    pub(super) key: Key,
+    pub(super) key: RrsetKey,
     /// What was listed.
-    pub(super) before: Vec<Record>,
+    pub(super) before: Vec<ListedRecord>,
     /// What is to be there: names without their final dot, texts in quotes. None deletes it.
     pub(super) values: Vec<String>,
     /// TTL in seconds.
@@ -38,72 +38,81 @@ pub(super) struct Step {
     /// The listed properties that it keeps, unless a source gives them another value.
     pub(super) kept_properties: ProviderSpecific,
     /// The name that it is the mark of.
-    pub(super) marked: Option<Name>,
+    pub(super) owned_name: Option<Name>,
 }
 
 /// How far a step has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Progress {
+pub(super) enum StepProgress {
     /// The RRset has the values that were listed.
     Untouched,
     /// Old values are gone, and not all new ones have come.
-    Half,
+    Partial,
     /// It is made.
-    Made,
+    Applied,
     /// Somebody else has written the RRset.
     Overtaken,
 }
 
 // === impl Step ===
 
-impl Step {
+impl WriteStep {
     /// The steps of a change. A mark comes before its record and goes after it, so that no
     /// record of ours is ever without one.
-    pub(super) fn all(change: &Change, records: &Records, settings: &Settings) -> Vec<Self> {
-        let [mut marks, mut deletions, mut writes, mut last] = [const { Vec::new() }; 4];
+    pub(super) fn for_change(
+        change: &NameChange,
+        records: &ListedRecords,
+        settings: &PlanSettings,
+    ) -> Vec<Self> {
+        let [mut ownership_steps, mut deletions, mut writes, mut last] = [const { Vec::new() }; 4];
         for part in &change.parts {
             let key = (change.name.clone(), part.rtype);
-            let mark = part
-                .place
+            let ownership_step = part
+                .ownership_name
                 .clone()
                 .map(|it| Self::deletion((it, Rtype::TXT), records));
             let Some(after) = &part.after else {
                 deletions.push(Self::deletion(key, records));
-                last.extend(mark.filter(|_| part.is_marked));
+                last.extend(ownership_step.filter(|_| part.is_owned));
                 continue;
             };
-            let needs = |ownership| !part.is_marked && settings.ownership == ownership;
-            marks.extend(mark.filter(|_| needs(Ownership::Txt)).map(|mark| Self {
-                values: vec![format!("\"{}\"", mark::text(&settings.owner))],
-                ttl: after.ttl,
-                marked: Some(change.name.clone()),
-                ..mark
-            }));
-            if part.before != part.after || needs(Ownership::Comment) {
-                let mut step = Self::deletion(key, records).with(after);
+            let needs = |ownership| !part.is_owned && settings.ownership == ownership;
+            ownership_steps.extend(ownership_step.filter(|_| needs(OwnershipMode::Txt)).map(
+                |ownership_step| Self {
+                    values: vec![format!("\"{}\"", ownership::text(&settings.owner))],
+                    ttl: after.ttl,
+                    owned_name: Some(change.name.clone()),
+                    ..ownership_step
+                },
+            ));
+            if part.before != part.after || needs(OwnershipMode::Comment) {
+                let mut step = Self::deletion(key, records).with_values(after);
                 let given = part.before.as_ref();
                 let given = given.and_then(|it| it.provider_specific.as_deref());
                 step.kept_properties = properties::not_given(&step.before, given);
                 writes.push(step);
             }
         }
-        for proof in change
-            .retired
-            .iter()
-            .filter(|proof| marks.iter().all(|mark| mark.key.0 != proof.name))
-        {
+        for proof in change.retired.iter().filter(|proof| {
+            ownership_steps
+                .iter()
+                .all(|ownership_step| ownership_step.key.0 != proof.name)
+        }) {
             let mut step = Self::deletion((proof.name.clone(), Rtype::TXT), records);
             let texts = step.before.iter().flat_map(|record| &record.values);
-            let others = texts.filter(|text| *mark::rdata(&unquoted(text)) != *proof.mark);
+            let others =
+                texts.filter(|text| *ownership::txt_rdata(&unquoted(text)) != *proof.record);
             step.values = others.cloned().collect();
             last.push(step);
         }
-        let steps = [marks, deletions, writes, last].into_iter().flatten();
+        let steps = [ownership_steps, deletions, writes, last]
+            .into_iter()
+            .flatten();
         steps.filter(|step| step.operations() > 0).collect()
     }
 
     /// Deletes what is listed of a name and type.
-    pub(super) fn deletion(key: Key, records: &Records) -> Self {
+    pub(super) fn deletion(key: RrsetKey, records: &ListedRecords) -> Self {
         let before = records.get(&key).cloned().unwrap_or_default();
         Self {
             key,
@@ -113,12 +122,12 @@ impl Step {
             is_proxied: false,
             provider_specific: None,
             kept_properties: ProviderSpecific::new(),
-            marked: None,
+            owned_name: None,
         }
     }
 
     /// Writes an RRset instead.
-    pub(super) fn with(self, set: &Set) -> Self {
+    pub(super) fn with_values(self, set: &RecordSet) -> Self {
         let values = set
             .texts()
             .into_iter()
@@ -133,39 +142,39 @@ impl Step {
     }
 
     /// How far it has come in a zone that has these records.
-    pub(super) fn progress(&self, records: &Records) -> Progress {
+    pub(super) fn progress(&self, records: &ListedRecords) -> StepProgress {
         let found = records.get(&self.key).map_or(&[][..], Vec::as_slice);
-        let texts = |records: &[Record]| -> BTreeSet<String> {
+        let texts = |records: &[ListedRecord]| -> BTreeSet<String> {
             records
                 .iter()
                 .flat_map(|it| &it.values)
                 .map(|it| unquoted(it))
                 .collect()
         };
-        let is_found = |records: &[Record]| match self.key.1 {
+        let is_found = |records: &[ListedRecord]| match self.key.1 {
             Rtype::TXT => texts(records) == texts(found),
             rtype => {
                 texts(records).is_empty() == found.is_empty()
                     && data(rtype, records) == data(rtype, found)
             }
         };
-        let after = [Record {
+        let after = [ListedRecord {
             values: self.values.clone(),
-            ..Record::default()
+            ..ListedRecord::default()
         }];
         // A router stores each value on its own, and may stop at any of them.
-        let is_part_of = |records: &[Record]| match self.key.1 {
+        let is_part_of = |records: &[ListedRecord]| match self.key.1 {
             Rtype::TXT => texts(found).is_subset(&texts(records)),
             rtype => data(rtype, found).is_subset(&data(rtype, records)),
         };
         if is_found(&self.before) {
-            Progress::Untouched
+            StepProgress::Untouched
         } else if is_found(&after) {
-            Progress::Made
+            StepProgress::Applied
         } else if found.is_empty() || is_part_of(&self.before) || is_part_of(&after) {
-            Progress::Half
+            StepProgress::Partial
         } else {
-            Progress::Overtaken
+            StepProgress::Overtaken
         }
     }
 
@@ -174,33 +183,40 @@ impl Step {
     pub(super) fn progress_among(
         &self,
         steps: &[Self],
-        records: &Records,
-        places: &Places,
-    ) -> Progress {
-        let is_missing = |mark: &Self| mark.progress(records) != Progress::Made;
+        records: &ListedRecords,
+        ownership_names: &OwnershipNames,
+    ) -> StepProgress {
+        let is_missing =
+            |ownership_step: &Self| ownership_step.progress(records) != StepProgress::Applied;
         match self.progress(records) {
-            Progress::Made | Progress::Half
-                if self.new_mark(steps, places).is_some_and(is_missing) =>
+            StepProgress::Applied | StepProgress::Partial
+                if self
+                    .new_ownership_step(steps, ownership_names)
+                    .is_some_and(is_missing) =>
             {
-                Progress::Overtaken
+                StepProgress::Overtaken
             }
             progress => progress,
         }
     }
 
     /// The one of some steps that writes its mark, if it makes a new record.
-    pub(super) fn new_mark<'s>(&self, steps: &'s [Self], places: &Places) -> Option<&'s Self> {
+    pub(super) fn new_ownership_step<'s>(
+        &self,
+        steps: &'s [Self],
+        ownership_names: &OwnershipNames,
+    ) -> Option<&'s Self> {
         if !self.before.is_empty() || self.key.1 == Rtype::TXT {
             return None;
         }
-        let place = places.of(&self.key.0, self.key.1)?;
+        let ownership_name = ownership_names.name_for(&self.key.0, self.key.1)?;
         steps
             .iter()
-            .find(|it| it.marked.is_some() && it.key.0 == place)
+            .find(|it| it.owned_name.is_some() && it.key.0 == ownership_name)
     }
 
     /// The same step from what a later listing has.
-    pub(super) fn rebased(&self, records: &Records) -> Self {
+    pub(super) fn rebased(&self, records: &ListedRecords) -> Self {
         Self {
             before: records.get(&self.key).cloned().unwrap_or_default(),
             ..self.clone()
@@ -229,36 +245,47 @@ impl Step {
 }
 
 /// What takes back the refused steps of one name, in a zone that has these records now.
-pub(super) fn rollback(steps: &[Step], records: &Records, places: &Places) -> Vec<Step> {
-    let progress = |step: &Step| step.progress_among(steps, records, places);
-    let undo = |step: &Step| step.undone().rebased(records);
-    if steps.iter().all(|it| progress(it) == Progress::Made) {
+pub(super) fn rollback(
+    steps: &[WriteStep],
+    records: &ListedRecords,
+    ownership_names: &OwnershipNames,
+) -> Vec<WriteStep> {
+    let progress = |step: &WriteStep| step.progress_among(steps, records, ownership_names);
+    let undo = |step: &WriteStep| step.undone().rebased(records);
+    if steps.iter().all(|it| progress(it) == StepProgress::Applied) {
         // Nothing is missing, so what was refused may be a record that was there already.
-        let marks = steps.iter().filter_map(|it| it.new_mark(steps, places));
-        return marks.map(undo).collect();
+        let ownership_steps = steps
+            .iter()
+            .filter_map(|it| it.new_ownership_step(steps, ownership_names));
+        return ownership_steps.map(undo).collect();
     }
-    let is_begun = |step: &&Step| matches!(progress(step), Progress::Half | Progress::Made);
+    let is_begun = |step: &&WriteStep| {
+        matches!(
+            progress(step),
+            StepProgress::Partial | StepProgress::Applied
+        )
+    };
     steps.iter().rev().filter(is_begun).map(undo).collect()
 }
 
 /// Returns whether steps both remove or overwrite something and write something.
-pub(super) fn replaces(steps: &[Step]) -> bool {
+pub(super) fn replaces(steps: &[WriteStep]) -> bool {
     steps.iter().any(|it| !it.before.is_empty()) && steps.iter().any(|it| !it.values.is_empty())
 }
 
 /// Divides changes into batches of `most` operations. All of one change stay together, and a
 /// change that `goes_alone` has a batch of its own.
 pub(super) fn batches<T>(
-    mut rest: &[(T, Vec<Step>)],
-    most: usize,
-    goes_alone: impl Fn(&T, &[Step]) -> bool,
-) -> Vec<&[(T, Vec<Step>)]> {
+    mut rest: &[(T, Vec<WriteStep>)],
+    max_operations: usize,
+    goes_alone: impl Fn(&T, &[WriteStep]) -> bool,
+) -> Vec<&[(T, Vec<WriteStep>)]> {
     let mut batches = Vec::new();
     while !rest.is_empty() {
         let mut sum = 0;
         let fitting = rest.iter().take_while(|(change, steps)| {
-            sum += steps.iter().map(Step::operations).sum::<usize>();
-            sum <= most && !goes_alone(change, steps)
+            sum += steps.iter().map(WriteStep::operations).sum::<usize>();
+            sum <= max_operations && !goes_alone(change, steps)
         });
         let (batch, more) = rest.split_at(fitting.count().max(1));
         batches.push(batch);

@@ -16,49 +16,49 @@ use serde_json::Value;
 use serde_json::json;
 use tokio::time::Instant;
 
-use super::client::Answer;
-use super::client::Client;
+use super::client::ApiClient;
+use super::client::ApiResponse;
 use super::listing;
-use super::listing::Key;
-use super::listing::Record;
-use super::listing::Records;
+use super::listing::ListedRecord;
+use super::listing::ListedRecords;
+use super::listing::RrsetKey;
 use super::listing::bare;
 use super::properties;
-use super::step::Step;
-use crate::failure::Failure;
-use crate::plan::Domain;
-use crate::plan::Kept;
-use crate::plan::Part;
-use crate::plan::Plan;
-use crate::plan::Scope;
-use crate::plan::State;
-use crate::provider::Outcome;
+use super::step::WriteStep;
+use crate::error::PublishError;
+use crate::plan::DomainFilter;
+use crate::plan::NameScope;
+use crate::plan::NameState;
+use crate::plan::RrsetChange;
+use crate::plan::SkipReason;
+use crate::plan::ZonePlan;
+use crate::provider::ChangeOutcome;
 
 /// A webhook.
-pub struct Webhook {
+pub struct WebhookApi {
     /// The zones that its list is divided into.
     zones: Vec<Name>,
     /// The names that it takes care of, and when it said so.
-    filter: Option<(Scope, Instant)>,
+    filter: Option<(NameScope, Instant)>,
     /// The endpoints of the last plan, as it would have them.
-    adjusted: BTreeMap<Key, Record>,
+    adjusted: BTreeMap<RrsetKey, ListedRecord>,
 }
 
 /// Most endpoints of a request.
-pub(super) const MOST_OPERATIONS: usize = 500;
+pub(super) const MAX_OPERATIONS: usize = 500;
 
 /// So often in a cycle is a list halved that it refuses to adjust.
-const MOST_HALVINGS: usize = 20;
+const MAX_BISECTIONS: usize = 20;
 
 /// The media type of the protocol.
 const MEDIA_TYPE: &str = "application/external.dns.webhook+json;version=1";
 
 /// How long its filter is believed.
-const RENEGOTIATE: Duration = Duration::from_hours(1);
+const RENEGOTIATE_INTERVAL: Duration = Duration::from_hours(1);
 
 // === impl Webhook ===
 
-impl Webhook {
+impl WebhookApi {
     /// A webhook that is used for these zones.
     pub fn new(zones: Vec<Name>) -> Self {
         Self {
@@ -69,7 +69,7 @@ impl Webhook {
     }
 
     /// The names that it takes care of.
-    pub(super) fn scope(&self) -> Scope {
+    pub(super) fn scope(&self) -> NameScope {
         self.filter
             .clone()
             .map(|(scope, _)| scope)
@@ -79,21 +79,21 @@ impl Webhook {
     /// The records of a zone.
     pub(super) async fn list(
         &mut self,
-        client: &mut Client,
+        client: &mut ApiClient,
         apex: &Name,
-    ) -> Result<Vec<(Key, Record)>, Failure> {
+    ) -> Result<Vec<(RrsetKey, ListedRecord)>, PublishError> {
         client.media_type = MEDIA_TYPE;
         client.refuses_with_500 = true;
         // After a failure it is asked again: it may have been restarted with another filter.
         let filter = match self
             .filter
             .take()
-            .filter(|(_, at)| at.elapsed() < RENEGOTIATE)
+            .filter(|(_, at)| at.elapsed() < RENEGOTIATE_INTERVAL)
         {
             Some(filter) => filter,
-            None => (scope(&client.get("/").await?)?, Instant::now()),
+            None => (parse_filter(&client.get("/").await?)?, Instant::now()),
         };
-        let mut records = endpoints(&client.get("/records").await?)?;
+        let mut records = parse_endpoints(&client.get("/records").await?)?;
         self.filter = Some(filter);
         records.retain(|((name, rtype), _)| {
             let zones = self.zones.iter().filter(|zone| name.is_within(zone));
@@ -108,19 +108,20 @@ impl Webhook {
     /// change nothing then.
     pub(super) async fn adjust(
         &mut self,
-        client: &mut Client,
-        plan: &mut Plan,
-    ) -> Result<(), Failure> {
+        client: &mut ApiClient,
+        plan: &mut ZonePlan,
+    ) -> Result<(), PublishError> {
         self.adjusted.clear();
-        drop_idle(plan);
+        drop_noop_changes(plan);
         let mut wanted = Vec::new();
         for change in &plan.changes {
             wanted.extend(change.parts.iter().filter_map(|part| {
-                let step = Step::deletion((change.name.clone(), part.rtype), &Records::new());
-                Some(step.with(part.after.as_ref()?))
+                let step =
+                    WriteStep::deletion((change.name.clone(), part.rtype), &ListedRecords::new());
+                Some(step.with_values(part.after.as_ref()?))
             }));
         }
-        let mut waiting: Vec<_> = wanted.chunks(MOST_OPERATIONS).collect();
+        let mut waiting: Vec<_> = wanted.chunks(MAX_OPERATIONS).collect();
         let (mut unadjusted, mut halvings) = (BTreeSet::new(), 0);
         while let Some(steps) = waiting.pop() {
             let body = steps.iter().map(endpoint).collect();
@@ -131,7 +132,7 @@ impl Webhook {
                 return Ok(());
             }
             if !answer.status.is_success() {
-                if steps.len() > 1 && halvings < MOST_HALVINGS {
+                if steps.len() > 1 && halvings < MAX_BISECTIONS {
                     halvings += 1;
                     waiting.extend(steps.chunks(steps.len().div_ceil(2)));
                 } else {
@@ -140,10 +141,12 @@ impl Webhook {
                 }
                 continue;
             }
-            let mut told: BTreeMap<_, _> = endpoints(&answer)?.into_iter().collect();
-            let asked = steps.iter().filter_map(|step| told.remove_entry(&step.key));
+            let mut returned: BTreeMap<_, _> = parse_endpoints(&answer)?.into_iter().collect();
+            let requested = steps
+                .iter()
+                .filter_map(|step| returned.remove_entry(&step.key));
             self.adjusted
-                .extend(asked.filter(|(_, record)| !record.values.is_empty()));
+                .extend(requested.filter(|(_, record)| !record.values.is_empty()));
         }
         let mut dropped = BTreeMap::new();
         for change in &mut plan.changes {
@@ -164,30 +167,30 @@ impl Webhook {
                     );
                     dropped.insert(
                         change.name.clone(),
-                        Kept {
-                            state: State::Refused,
+                        SkipReason {
+                            state: NameState::Refused,
                             why,
                         },
                     );
                 }
             }
         }
-        plan.keep(|change| dropped.remove(&change.name));
-        drop_idle(plan);
+        plan.skip_changes(|change| dropped.remove(&change.name));
+        drop_noop_changes(plan);
         Ok(())
     }
 
     /// Makes steps, or some of them. What `is_planned` is sent as it was adjusted.
     pub(super) async fn write(
         &self,
-        client: &mut Client,
-        steps: &[Step],
+        client: &mut ApiClient,
+        steps: &[WriteStep],
         owner: &str,
         is_planned: bool,
-    ) -> Result<Outcome, Failure> {
+    ) -> Result<ChangeOutcome, PublishError> {
         let mut lists: BTreeMap<&str, Vec<Value>> = BTreeMap::new();
         let mut add = |list, endpoint| lists.entry(list).or_default().push(endpoint);
-        let whole = |record: &Record| serde_json::from_str::<Value>(&record.handle).ok();
+        let whole = |record: &ListedRecord| serde_json::from_str::<Value>(&record.handle).ok();
         for step in steps {
             let mut listed = step.before.iter().filter_map(whole);
             if !step.values.is_empty() {
@@ -198,7 +201,7 @@ impl Webhook {
                     .and_then(whole)
                     .unwrap_or_else(|| endpoint(step));
                 properties::add(&mut new, &step.kept_properties);
-                new["labels"] = match &step.marked {
+                new["labels"] = match &step.owned_name {
                     Some(name) => json!({ "ownedRecord": bare(name) }),
                     None => json!({ "owner": owner }),
                 };
@@ -216,15 +219,15 @@ impl Webhook {
             .send(Method::POST, "/records", Some(&json!(lists)))
             .await?;
         Ok(match answer.status {
-            status if status.is_success() => Outcome::Done,
-            StatusCode::INTERNAL_SERVER_ERROR => Outcome::Error(answer.said),
-            _ => Outcome::Refused(answer.said),
+            status if status.is_success() => ChangeOutcome::Done,
+            StatusCode::INTERNAL_SERVER_ERROR => ChangeOutcome::Error(answer.message),
+            _ => ChangeOutcome::Refused(answer.message),
         })
     }
 }
 
 /// Drops changes that change nothing. A TTL of 0 is the server's own, and equals any.
-fn drop_idle(plan: &mut Plan) {
+fn drop_noop_changes(plan: &mut ZonePlan) {
     for part in plan.changes.iter_mut().flat_map(|change| &mut change.parts) {
         if let (Some(before), Some(after)) = (&mut part.before, &part.after)
             && (before.ttl == 0 || after.ttl == 0)
@@ -232,19 +235,20 @@ fn drop_idle(plan: &mut Plan) {
             before.ttl = after.ttl;
         }
     }
-    plan.changes
-        .retain(|change| !change.retired.is_empty() || !change.parts.iter().all(Part::stays));
+    plan.changes.retain(|change| {
+        !change.retired.is_empty() || !change.parts.iter().all(RrsetChange::is_unchanged)
+    });
 }
 
 /// The endpoint that a step writes.
-fn endpoint(step: &Step) -> Value {
+fn endpoint(step: &WriteStep) -> Value {
     let mut endpoint = json!({
         "dnsName": bare(&step.key.0),
         "recordType": step.key.1.to_string(),
         "targets": step.values,
     });
     // external-dns sends its ownership records without a TTL, and UniFi refuses one on TXT.
-    if step.ttl > 0 && step.marked.is_none() {
+    if step.ttl > 0 && step.owned_name.is_none() {
         endpoint["recordTTL"] = json!(step.ttl);
     }
     if let Some(given) = &step.provider_specific {
@@ -254,18 +258,18 @@ fn endpoint(step: &Step) -> Value {
 }
 
 /// The endpoints of an answer.
-fn endpoints(answer: &Answer) -> Result<Vec<(Key, Record)>, Failure> {
+fn parse_endpoints(answer: &ApiResponse) -> Result<Vec<(RrsetKey, ListedRecord)>, PublishError> {
     let read = |item: &Value| {
         let key = (
             listing::name(item["dnsName"].as_str()?)?,
             listing::rtype(&item["recordType"]),
         );
-        let record = Record {
+        let record = ListedRecord {
             ttl: listing::ttl(&item["recordTTL"]),
             values: listing::texts(&item["targets"]),
             handle: item.to_string(),
             provider_specific: properties::read(item),
-            ..Record::default()
+            ..ListedRecord::default()
         };
         Some((key, record))
     };
@@ -273,23 +277,23 @@ fn endpoints(answer: &Answer) -> Result<Vec<(Key, Record)>, Failure> {
         Some(Value::Array(items)) => Ok(items.iter().filter_map(read).collect()),
         // Go writes an empty list so.
         Some(Value::Null) => Ok(Vec::new()),
-        _ => Err(Failure::Malformed(
+        _ => Err(PublishError::Malformed(
             "it is not a list of endpoints, or the list is too long",
         )),
     }
 }
 
 /// The filter in the answer to the first request.
-fn scope(answer: &Answer) -> Result<Scope, Failure> {
+fn parse_filter(answer: &ApiResponse) -> Result<NameScope, PublishError> {
     let media_type = answer.header("content-type").unwrap_or_default();
     if !media_type.replace(' ', "").eq_ignore_ascii_case(MEDIA_TYPE) {
-        return Err(Failure::NoApi(format!(
+        return Err(PublishError::NoApi(format!(
             "with a content type other than {MEDIA_TYPE}"
         )));
     }
-    let domains = |pointer: &str| -> Vec<Domain> {
+    let domains = |pointer: &str| -> Vec<DomainFilter> {
         let domain = |text: &String| {
-            Some(Domain {
+            Some(DomainFilter {
                 name: listing::name(text.trim_start_matches('.'))?,
                 is_below: text.starts_with('.'),
             })
@@ -304,9 +308,9 @@ fn scope(answer: &Answer) -> Result<Scope, Failure> {
         let text = answer.at(pointer).as_str().filter(|text| !text.is_empty());
         text.map(Regex::new)
             .transpose()
-            .map_err(|_| Failure::Malformed("its filter is not a valid regular expression"))
+            .map_err(|_| PublishError::Malformed("its filter is not a valid regular expression"))
     };
-    Ok(Scope {
+    Ok(NameScope {
         domains: [domains("/include"), domains("/filters")].concat(),
         shared: Vec::new(),
         excluded: domains("/exclude"),

@@ -8,10 +8,10 @@
 
 use std::sync::Arc;
 
-use portolan_proto::{Flags, Message, Name, Qname, Query, Rcode, Reply, Rtype, Section};
+use portolan_proto::{DecodedReply, Flags, Message, Name, Qname, Query, Rcode, Rtype, Section};
 
-use super::{Block, Routes, of_query};
-use crate::Request;
+use super::{RuntimeBlock, ZoneRoutes, route_query};
+use crate::DnsRequest;
 use crate::aliases::covered_type;
 
 /// The access rules of all server blocks of a listener.
@@ -19,17 +19,17 @@ use crate::aliases::covered_type;
 pub(crate) struct AccessRules {
     /// Copies of the blocks that keep only their view and their rules. Unlike the blocks
     /// themselves, they can be shared by every block without a reference cycle.
-    routes: Box<Routes>,
+    routes: Box<ZoneRoutes>,
 }
 
 // === impl AccessRules ===
 
 impl AccessRules {
     /// Collects the rules of a listener, or returns `None` if it has none.
-    pub(crate) fn of(routes: &Routes) -> Option<Arc<Self>> {
+    pub(crate) fn from_routes(routes: &ZoneRoutes) -> Option<Arc<Self>> {
         let has_rules = routes.iter().any(|(_, block)| block.has_access_rules());
         has_rules.then(|| {
-            let strip = |(zone, block): &(Name, Arc<Block>)| {
+            let strip = |(zone, block): &(Name, Arc<RuntimeBlock>)| {
                 (zone.clone(), Arc::new(block.access_rules_only()))
             };
             let routes = routes.iter().map(strip).collect();
@@ -41,7 +41,7 @@ impl AccessRules {
     /// own question have been checked by the guards. Returns `None` if the rest cannot be written.
     pub(crate) fn filter(
         &self,
-        request: &Request<'_>,
+        request: &DnsRequest<'_>,
         is_signed: bool,
         response: Message,
     ) -> Option<Message> {
@@ -60,7 +60,7 @@ impl AccessRules {
         let permits = |name: &Name, rtype: Rtype| {
             (name, rtype) == (&qname, qtype) || self.permits(request, is_signed, name.into(), rtype)
         };
-        let mut reply = Reply::of(&response);
+        let mut reply = DecodedReply::from_message(&response);
         let before = (reply.records.len(), reply.rcode);
         cut_chain(&mut reply, &qname, |target| permits(target, qtype));
         reply
@@ -80,16 +80,22 @@ impl AccessRules {
     }
 
     /// Returns whether the client of `request` would get an answer for another name and type.
-    fn permits(&self, request: &Request<'_>, is_signed: bool, qname: Qname, qtype: Rtype) -> bool {
+    fn permits(
+        &self,
+        request: &DnsRequest<'_>,
+        is_signed: bool,
+        qname: Qname,
+        qtype: Rtype,
+    ) -> bool {
         let query = &Query {
             qname,
             qtype,
             ..*request.query
         };
-        let request = Request { query, ..*request };
-        of_query(&self.routes, &request).is_none_or(|(_, block)| {
-            let mut guards = block.guards().iter();
-            guards.all(|guard| guard.permits(&request))
+        let request = DnsRequest { query, ..*request };
+        route_query(&self.routes, &request).is_none_or(|(_, block)| {
+            let mut filters = block.query_filters().iter();
+            filters.all(|query_filter| query_filter.permits(&request))
                 && (is_signed || !block.tsig().is_some_and(|tsig| tsig.requires(query)))
         })
     }
@@ -97,9 +103,9 @@ impl AccessRules {
 
 /// Ends a chain of aliases at the first target that is not permitted. The alias stays. Everything
 /// about the target goes, including whether it exists.
-fn cut_chain(reply: &mut Reply, qname: &Name, permits: impl Fn(&Name) -> bool) {
+fn cut_chain(reply: &mut DecodedReply, qname: &Name, permits: impl Fn(&Name) -> bool) {
     let mut owners = vec![qname.clone()];
-    while let Some(target) = owners.last().and_then(|owner| target_of(reply, owner)) {
+    while let Some(target) = owners.last().and_then(|owner| cname_target(reply, owner)) {
         if owners.contains(&target) {
             return;
         }
@@ -117,7 +123,7 @@ fn cut_chain(reply: &mut Reply, qname: &Name, permits: impl Fn(&Name) -> bool) {
     }
 }
 
-fn target_of(reply: &Reply, owner: &Name) -> Option<Name> {
+fn cname_target(reply: &DecodedReply, owner: &Name) -> Option<Name> {
     let mut answers = reply
         .records
         .iter()

@@ -5,7 +5,7 @@ use crate::clock::now;
 use crate::testing;
 
 #[test]
-fn one_more_connection_closes_the_one_that_is_silent_longest() {
+fn a_connection_above_the_limit_evicts_the_longest_idle_one() {
     let connections = connections(3, 10);
     let start = now();
     let at = |seconds| start + Duration::from_secs(seconds);
@@ -59,14 +59,14 @@ fn a_client_with_too_many_connections_loses_its_own() {
 }
 
 /// Connections within bounds, and what counts them.
-fn connections(total: usize, per_client: usize) -> Connections {
-    let limits = Limits {
+fn connections(total: usize, per_client: usize) -> ConnectionRegistry {
+    let limits = ClientLimits {
         connections: total,
         connections_per_client: per_client,
-        ..Limits::default()
+        ..ClientLimits::default()
     };
     let families = testing::shared(testing::table(&[])).families;
-    Connections::new(limits, families)
+    ConnectionRegistry::new(limits, families)
 }
 
 /// A client by the last octet of its address.

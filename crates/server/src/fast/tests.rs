@@ -8,7 +8,7 @@ use portolan_proto::Class;
 use portolan_proto::Message;
 use portolan_proto::Query;
 use portolan_proto::Rdata;
-use portolan_table::Table;
+use portolan_table::RecordTable;
 use prometheus::Encoder as _;
 use prometheus::Registry;
 use prometheus::TextEncoder;
@@ -16,53 +16,53 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 
 use super::*;
+use crate::BlockHooks;
 use crate::Fallthrough;
 use crate::Families;
-use crate::Hooks;
 use crate::Transport;
-use crate::UnknownAction;
+use crate::UnknownNameAction;
 use crate::handle;
-use crate::handle::Step;
-use crate::heard::Heard;
-use crate::pipeline::tests::Part;
+use crate::handle::HandleResult;
+use crate::pipeline::tests::TestComponent;
 use crate::pipeline::tests::parts;
-use crate::pipeline::tests::with;
-use crate::received::Received;
-use crate::rotation::Rotation;
+use crate::pipeline::tests::with_components;
+use crate::received::ReceivedMessage;
+use crate::rotation::RotationCounters;
 use crate::testing::a;
 use crate::testing::block;
 use crate::testing::cname;
 use crate::testing::layer;
 use crate::testing::name;
-use crate::testing::query_of;
+use crate::testing::query_with;
 use crate::testing::received;
 use crate::testing::table;
+use crate::top_names::TopNames;
 
 proptest! {
     #[test]
-    fn both_ways_say_and_count_the_same(messages in vec(message(), 1..24), parts in parts()) {
-        let table = names();
-        let way = |is_short| Way::with(&table, is_short, &parts);
-        let (mut short, mut long) = (way(true), way(false));
+    fn both_paths_give_the_same_responses_and_metrics(messages in vec(message(), 1..24), parts in parts()) {
+        let table = test_table();
+        let responder = |is_fast| PathFixture::with_parts(&table, is_fast, &parts);
+        let (mut fast, mut general) = (responder(true), responder(false));
         let messages: Vec<&[u8]> = messages.iter().map(Vec::as_slice).collect();
-        let (by_short, by_long) = (short.ask_all(&messages), long.ask_all(&messages));
-        for ((message, short), long) in messages.iter().zip(by_short).zip(by_long) {
-            prop_assert_eq!(short.0, long.0, "{:?}", message);
+        let (fast_responses, general_responses) = (fast.query_batch(&messages), general.query_batch(&messages));
+        for ((message, fast), general) in messages.iter().zip(fast_responses).zip(general_responses) {
+            prop_assert_eq!(fast.0, general.0, "{:?}", message);
         }
         // What a query log is told has been timed.
-        if !parts.contains(&Part::Log) {
-            prop_assert_eq!(short.counts(), long.counts());
+        if !parts.contains(&TestComponent::Log) {
+            prop_assert_eq!(fast.metrics_text(), general.metrics_text());
         }
     }
 
     #[test]
-    fn no_query_passes_a_guard(messages in vec(message(), 1..24), parts in parts()) {
-        let parts = [&[Part::Guard][..], &parts].concat();
-        let mut way = Way::with(&names(), true, &parts);
+    fn no_query_bypasses_a_query_filter(messages in vec(message(), 1..24), parts in parts()) {
+        let parts = [&[TestComponent::QueryFilter][..], &parts].concat();
+        let mut responder = PathFixture::with_parts(&test_table(), true, &parts);
         let messages: Vec<&[u8]> = messages.iter().map(Vec::as_slice).collect();
-        for (message, (response, _)) in messages.iter().zip(way.ask_all(&messages)) {
-            let is_guarded = Query::read(message).is_ok_and(|query| query.qtype == Rtype::A);
-            let Some(response) = response.filter(|_| is_guarded) else {
+        for (message, (response, _)) in messages.iter().zip(responder.query_batch(&messages)) {
+            let is_filtered = Query::read(message).is_ok_and(|query| query.qtype == Rtype::A);
+            let Some(response) = response.filter(|_| is_filtered) else {
                 continue;
             };
             let response = Message::parse(response).unwrap();
@@ -72,22 +72,22 @@ proptest! {
 }
 
 #[test]
-fn the_ordinary_query_takes_the_short_way() {
-    let mut way = Way::new(&names(), true);
-    let small = Some(opt_of(512, 0x80, &[0, 10, 0, 2, 1, 2]));
+fn simple_queries_take_the_fast_path() {
+    let mut responder = PathFixture::new(&test_table(), true);
+    let small = Some(encode_opt(512, 0x80, &[0, 10, 0, 2, 1, 2]));
     for (what, owner, qtype, opt, counts) in [
         ("one address", "one.test", Rtype::A, None, [1, 0]),
         (
             "another spelling",
             "oNe.tEST",
             Rtype::A,
-            Some(usual()),
+            Some(typical_opt()),
             [1, 0],
         ),
         ("options", "one.test", Rtype::A, small, [1, 0]),
         ("two addresses", "two.test", Rtype::A, None, [2, 0]),
         ("IPv6", "two.test", Rtype::AAAA, None, [2, 0]),
-        ("many", "many.test", Rtype::A, Some(usual()), [59, 0]),
+        ("many", "many.test", Rtype::A, Some(typical_opt()), [59, 0]),
         ("wildcard", "x.wild.test", Rtype::A, None, [1, 0]),
         ("an alias itself", "alias.test", Rtype::CNAME, None, [1, 0]),
         ("the second layer", "second.test", Rtype::A, None, [1, 0]),
@@ -96,15 +96,21 @@ fn the_ordinary_query_takes_the_short_way() {
             "no such type",
             "one.test",
             Rtype::AAAA,
-            Some(usual()),
+            Some(typical_opt()),
             [0, 1],
         ),
         ("nor below", "x.wild.test", Rtype::AAAA, None, [0, 1]),
-        ("no such name", "none.test", Rtype::A, Some(usual()), [0, 1]),
+        (
+            "no such name",
+            "none.test",
+            Rtype::A,
+            Some(typical_opt()),
+            [0, 1],
+        ),
         ("nor there", "none.second.test", Rtype::A, None, [0, 1]),
         ("names below", "wild.test", Rtype::A, None, [0, 1]),
         ("not said", "none.other", Rtype::A, None, [0, 1]),
-        ("as much as fits", FITS, Rtype::A, None, [30, 0]),
+        ("as much as fits", FITTING_NAME, Rtype::A, None, [30, 0]),
         (
             "a service",
             "_8123._https.one.test",
@@ -113,8 +119,8 @@ fn the_ordinary_query_takes_the_short_way() {
             [0, 1],
         ),
     ] {
-        let message = query_of(owner, qtype, Class::IN, &opt.unwrap_or_default());
-        let (Some(response), true) = way.ask(&message) else {
+        let message = query_with(owner, qtype, Class::IN, &opt.unwrap_or_default());
+        let (Some(response), true) = responder.query(&message) else {
             panic!("{what}");
         };
         let [answers, authorities] = counts;
@@ -123,28 +129,28 @@ fn the_ordinary_query_takes_the_short_way() {
 }
 
 #[test]
-fn what_is_not_ordinary_takes_the_long_way() {
-    let mut way = Way::new(&names(), true);
+fn other_queries_take_the_general_path() {
+    let mut responder = PathFixture::new(&test_table(), true);
     let other = Some([&[0, 41, 4, 208, 0, 1, 0, 0, 0, 0][..]].concat());
     for (what, owner, qtype, class, opt) in [
         ("another class", "one.test", Rtype::A, Class::CH, None),
         ("another version", "one.test", Rtype::A, Class::IN, other),
         ("more than fits", "many.test", Rtype::A, Class::IN, None),
-        ("a little more", FITS_NOT, Rtype::A, Class::IN, None),
+        ("a little more", OVERSIZED_NAME, Rtype::A, Class::IN, None),
         ("an alias", "alias.test", Rtype::A, Class::IN, None),
         ("a transfer", "one.test", Rtype::AXFR, Class::IN, None),
         ("refused", "none.refused", Rtype::A, Class::IN, None),
     ] {
-        let message = query_of(owner, qtype, class, &opt.unwrap_or_default());
-        let (response, is_short) = way.ask(&message);
-        assert!(response.is_some() && !is_short, "{what}");
+        let message = query_with(owner, qtype, class, &opt.unwrap_or_default());
+        let (response, is_fast) = responder.query(&message);
+        assert!(response.is_some() && !is_fast, "{what}");
     }
 }
 
 #[test]
-fn what_trips_over_a_defect_is_left_out_and_nothing_else() {
+fn a_panic_skips_only_the_item_that_caused_it() {
     let mut seen = Vec::new();
-    for_each(0..6, |number| {
+    for_each_catching_panics(0..6, |number| {
         assert!(number % 2 == 0, "a defect");
         seen.push(number);
     });
@@ -152,37 +158,37 @@ fn what_trips_over_a_defect_is_left_out_and_nothing_else() {
 }
 
 /// A server that is asked by one of the two ways.
-struct Way {
+struct PathFixture {
     /// Whether the short way is tried.
-    is_short: bool,
+    is_fast: bool,
     /// What is counted.
     registry: Registry,
     /// What all listeners share.
-    shared: Shared,
+    shared: ServerState,
     /// Two blocks.
-    routing: Routing,
+    routing: ListenerRouting,
     /// What is at hand.
-    scratch: Scratch,
+    scratch: WorkerScratch,
     /// How many were asked.
-    asked: usize,
+    query_count: usize,
 }
 
-impl Way {
+impl PathFixture {
     /// A server of names.
-    fn new(table: &Arc<Table>, is_short: bool) -> Self {
-        Self::with(table, is_short, &[])
+    fn new(table: &Arc<RecordTable>, is_fast: bool) -> Self {
+        Self::with_parts(table, is_fast, &[])
     }
 
     /// The same, whose blocks have some more parts.
-    fn with(table: &Arc<Table>, is_short: bool, parts: &[Part]) -> Self {
+    fn with_parts(table: &Arc<RecordTable>, is_fast: bool, parts: &[TestComponent]) -> Self {
         let registry = Registry::new();
         let families = Families::register(&registry).unwrap();
         let zones = [
-            ("test", UnknownAction::NxDomain),
-            ("other", UnknownAction::NoData),
-            ("refused", UnknownAction::Refused),
-            ("failed", UnknownAction::ServFail),
-            ("dropped", UnknownAction::Drop),
+            ("test", UnknownNameAction::NxDomain),
+            ("other", UnknownNameAction::NoData),
+            ("refused", UnknownNameAction::Refused),
+            ("failed", UnknownNameAction::ServFail),
+            ("dropped", UnknownNameAction::Drop),
         ];
         let zones = zones.map(|(zone, unknown)| {
             let first = LocalLayer {
@@ -193,67 +199,70 @@ impl Way {
                 ..layer(0)
             };
             let mut block = block(vec![first, layer(1)]);
-            block.hooks = Hooks {
+            block.hooks = BlockHooks {
                 metrics: Some(families.block("dns://:53", zone, "")),
-                ..Hooks::default()
+                ..BlockHooks::default()
             };
-            (name(zone), Arc::new(Block::new(with(parts, block))))
+            (
+                name(zone),
+                Arc::new(RuntimeBlock::new(with_components(parts, block))),
+            )
         });
         let unrouted = families.block("dns://:53", "", "");
         Self {
-            is_short,
-            shared: Shared {
+            is_fast,
+            shared: ServerState {
                 table: Arc::clone(table),
                 families,
-                rotation: Rotation::default(),
-                heard: Heard::default(),
+                rotation: RotationCounters::default(),
+                top_names: TopNames::default(),
             },
-            routing: Routing::new(zones, Some(unrouted)),
+            routing: ListenerRouting::new(zones, Some(unrouted)),
             registry,
-            scratch: Scratch::default(),
-            asked: 0,
+            scratch: WorkerScratch::default(),
+            query_count: 0,
         }
     }
 
     /// The response to a message, and whether it came by the short way.
-    fn ask(&mut self, message: &[u8]) -> (Option<Vec<u8>>, bool) {
-        self.ask_all(&[message]).remove(0)
+    fn query(&mut self, message: &[u8]) -> (Option<Vec<u8>>, bool) {
+        self.query_batch(&[message]).remove(0)
     }
 
     /// The responses to messages that arrived together. Clients of both
     /// families take turns.
-    fn ask_all(&mut self, messages: &[&[u8]]) -> Vec<(Option<Vec<u8>>, bool)> {
+    fn query_batch(&mut self, messages: &[&[u8]]) -> Vec<(Option<Vec<u8>>, bool)> {
         let snapshot = self.shared.table.load();
-        let batch = Batch {
+        let batch = FastPathContext {
             shared: &self.shared,
             routing: &self.routing,
             snapshot: &snapshot,
         };
-        let Scratch {
+        let WorkerScratch {
             qnames,
             response,
             tallies,
             ..
         } = &mut self.scratch;
-        let mut ahead = Ahead::default();
-        batch.read(messages.iter().copied(), qnames, &mut ahead);
+        let mut parsed = ParsedBatch::default();
+        batch.read(messages.iter().copied(), qnames, &mut parsed);
         let mut responses = Vec::new();
-        for (message, read) in messages.iter().zip(ahead.queries(qnames)) {
+        for (message, read) in messages.iter().zip(parsed.queries(qnames)) {
             let ips = [Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()];
-            let client = SocketAddr::new(ips[self.asked % 2], 4000);
-            self.asked += 1;
+            let client = SocketAddr::new(ips[self.query_count % 2], 4000);
+            self.query_count += 1;
             // What is in the buffer already stays there.
             let mut out = b"before".to_vec();
-            let short_way = read
-                .filter(|_| self.is_short)
+            let fast_path = read
+                .filter(|_| self.is_fast)
                 .map(|read| batch.answer(read, message.len(), client.ip(), tallies, &mut out));
             assert_eq!(out[..6], *b"before");
-            if let Some(ShortWay::Response) = short_way {
+            if let Some(FastPathResult::Response) = fast_path {
                 responses.push((Some(out.split_off(6)), true));
                 continue;
             }
             assert_eq!(out, b"before");
-            let received = Received {
+            let received = ReceivedMessage {
                 client,
                 ..received(message, Transport::Udp)
             };
@@ -261,17 +270,17 @@ impl Way {
             match handle::handle(
                 shared, routing, &snapshot, &received, response, &mut None, tallies,
             ) {
-                Step::Respond => responses.push((Some(response.clone()), false)),
-                Step::Silent => responses.push((None, false)),
-                Step::Transfer(sending) => panic!("a transfer: {sending:?}"),
-                Step::Resolve(pending) => panic!("an upstream is to be asked: {pending:?}"),
+                HandleResult::Respond => responses.push((Some(response.clone()), false)),
+                HandleResult::NoResponse => responses.push((None, false)),
+                HandleResult::Transfer(sending) => panic!("a transfer: {sending:?}"),
+                HandleResult::Resolve(pending) => panic!("an upstream is to be asked: {pending:?}"),
             }
         }
         responses
     }
 
     /// All that is counted.
-    fn counts(&mut self) -> String {
+    fn metrics_text(&mut self) -> String {
         self.scratch
             .tallies
             .flush(std::time::Duration::from_micros(7));
@@ -283,13 +292,13 @@ impl Way {
 }
 
 /// A table of all that there is to answer with.
-fn names() -> Arc<Table> {
-    static NAMES: LazyLock<Arc<Table>> = LazyLock::new(build);
+fn test_table() -> Arc<RecordTable> {
+    static NAMES: LazyLock<Arc<RecordTable>> = LazyLock::new(build_table);
     Arc::clone(&NAMES)
 }
 
 /// Builds it.
-fn build() -> Arc<Table> {
+fn build_table() -> Arc<RecordTable> {
     let v6 = |last| Rdata::Aaaa(Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, last));
     let mut rows = vec![
         (0, "one.test", a(1)),
@@ -309,7 +318,7 @@ fn build() -> Arc<Table> {
     ];
     rows.extend((1..60).map(|last| (0, "many.test", a(last))));
     // Responses of 512 octets, and of one more.
-    for owner in [FITS, FITS_NOT] {
+    for owner in [FITTING_NAME, OVERSIZED_NAME] {
         rows.extend((1..31).map(|last| (0, owner, a(last))));
     }
     table(&rows)
@@ -321,8 +330,8 @@ fn message() -> impl Strategy<Value = Vec<u8>> {
         "one.test",
         "two.test",
         "many.test",
-        FITS,
-        FITS_NOT,
+        FITTING_NAME,
+        OVERSIZED_NAME,
         "x.wild.test",
         "_8123._https.one.test",
         "_acme-challenge.wild.test",
@@ -374,14 +383,14 @@ fn message() -> impl Strategy<Value = Vec<u8>> {
         ],
     );
     let opt = prop::option::of(opt.prop_map(|(payload, version, high, options)| {
-        let mut octets = opt_of(payload, high, &options);
+        let mut octets = encode_opt(payload, high, &options);
         octets[5] = version;
         octets
     }));
     let flags = prop_oneof![4 => Just(0x0100_u16), 1 => any::<u16>()];
     let query = (owner, qtype, class, opt, flags, any::<u64>(), any::<u16>()).prop_map(
         |(owner, qtype, class, opt, flags, case, id)| {
-            let mut message = query_of(owner, qtype, class, &opt.unwrap_or_default());
+            let mut message = query_with(owner, qtype, class, &opt.unwrap_or_default());
             message[..2].copy_from_slice(&id.to_be_bytes());
             message[2..4].copy_from_slice(&flags.to_be_bytes());
             for (index, octet) in message[12..=12 + owner.len()].iter_mut().enumerate() {
@@ -393,16 +402,16 @@ fn message() -> impl Strategy<Value = Vec<u8>> {
         },
     );
     let defect = prop_oneof![
-        6 => Just(Defect::None),
-        1 => (4_usize..12, 0_u8..3).prop_map(|(at, octet)| Defect::Octet(at, octet)),
-        1 => (12_usize..60, any::<u8>()).prop_map(|(at, octet)| Defect::Octet(at, octet)),
+        6 => Just(MessageDefect::None),
+        1 => (4_usize..12, 0_u8..3).prop_map(|(at, octet)| MessageDefect::Octet(at, octet)),
+        1 => (12_usize..60, any::<u8>()).prop_map(|(at, octet)| MessageDefect::Octet(at, octet)),
         // A pointer where a label should be.
-        1 => (12_usize..40, 0_u8..40).prop_map(|(at, to)| Defect::Pointer(at, to)),
-        1 => (0_usize..60).prop_map(Defect::Cut),
-        1 => (0_usize..4, prop::sample::select(more())).prop_map(|(section, octets)| {
-            Defect::More(section, octets)
+        1 => (12_usize..40, 0_u8..40).prop_map(|(at, to)| MessageDefect::Pointer(at, to)),
+        1 => (0_usize..60).prop_map(MessageDefect::Truncated),
+        1 => (0_usize..4, prop::sample::select(extra_entries())).prop_map(|(section, octets)| {
+            MessageDefect::ExtraEntry(section, octets)
         }),
-        1 => vec(any::<u8>(), 1..24).prop_map(Defect::Behind),
+        1 => vec(any::<u8>(), 1..24).prop_map(MessageDefect::TrailingBytes),
     ];
     (query, defect).prop_map(|(mut message, defect)| {
         defect.apply(&mut message);
@@ -411,8 +420,8 @@ fn message() -> impl Strategy<Value = Vec<u8>> {
 }
 
 /// The OPT that most clients send.
-fn usual() -> Vec<u8> {
-    opt_of(1232, 0, &[])
+fn typical_opt() -> Vec<u8> {
+    encode_opt(1232, 0, &[])
 }
 
 /// A name that leaves no room for a mailbox in its SOA.
@@ -424,7 +433,7 @@ const LONGEST: &str = concat!(
 );
 
 /// What may stand behind a question, and should perhaps not.
-fn more() -> Vec<Vec<u8>> {
+fn extra_entries() -> Vec<Vec<u8>> {
     let question = b"\x03one\x04test\0\0\x01\0\x01";
     let address = b"\xc0\x0c\0\x01\0\x01\0\0\0\x3c\0\x04\xc0\0\x02\x01";
     let signature = b"\0\0\xfa\0\xff\0\0\0\0\0\0";
@@ -434,7 +443,7 @@ fn more() -> Vec<Vec<u8>> {
         b"\xc0\x0c\0\x01\0\x01".to_vec(),
         address.to_vec(),
         signature.to_vec(),
-        [vec![0], opt_of(1232, 0x80, &[])].concat(),
+        [vec![0], encode_opt(1232, 0x80, &[])].concat(),
         // An OPT that finds its name, the root, at the end of another.
         root.to_vec(),
     ]
@@ -442,7 +451,7 @@ fn more() -> Vec<Vec<u8>> {
 
 /// What is wrong with a message.
 #[derive(Clone, Debug)]
-enum Defect {
+enum MessageDefect {
     /// Nothing.
     None,
     /// One octet, a count perhaps.
@@ -450,46 +459,46 @@ enum Defect {
     /// A name is compressed.
     Pointer(usize, u8),
     /// It breaks off.
-    Cut(usize),
+    Truncated(usize),
     /// A section has one entry more, which stands at the end.
-    More(usize, Vec<u8>),
+    ExtraEntry(usize, Vec<u8>),
     /// It has more octets than it should.
-    Behind(Vec<u8>),
+    TrailingBytes(Vec<u8>),
 }
 
-impl Defect {
+impl MessageDefect {
     /// Brings it about.
     fn apply(self, message: &mut Vec<u8>) {
         match self {
             Self::None => {}
             Self::Octet(at, octet) => {
-                if let Some(place) = message.get_mut(at) {
-                    *place = octet;
+                if let Some(slot) = message.get_mut(at) {
+                    *slot = octet;
                 }
             }
             Self::Pointer(at, to) => {
-                if let Some(place) = message.get_mut(at..at + 2) {
-                    place.copy_from_slice(&[0xc0, to]);
+                if let Some(slot) = message.get_mut(at..at + 2) {
+                    slot.copy_from_slice(&[0xc0, to]);
                 }
             }
-            Self::Cut(length) => message.truncate(length),
-            Self::More(section, octets) => {
+            Self::Truncated(length) => message.truncate(length),
+            Self::ExtraEntry(section, octets) => {
                 message[5 + section * 2] += 1;
                 message.extend_from_slice(&octets);
             }
-            Self::Behind(octets) => message.extend_from_slice(&octets),
+            Self::TrailingBytes(octets) => message.extend_from_slice(&octets),
         }
     }
 }
 
 /// The name of thirty addresses that take 512 octets in all.
-const FITS: &str = "just-fits.test";
+const FITTING_NAME: &str = "just-fits.test";
 
 /// The same of one octet more.
-const FITS_NOT: &str = "just-fits2.test";
+const OVERSIZED_NAME: &str = "just-fits2.test";
 
 /// An OPT from the type on.
-fn opt_of(payload: u16, high: u8, options: &[u8]) -> Vec<u8> {
+fn encode_opt(payload: u16, high: u8, options: &[u8]) -> Vec<u8> {
     let [p0, p1] = payload.to_be_bytes();
     let length = u8::try_from(options.len()).unwrap();
     [&[0, 41, p0, p1, 0, 0, high, 0, 0, length], options].concat()

@@ -3,41 +3,41 @@
 use portolan_proto::Query;
 use portolan_proto::Rcode;
 
-use crate::Routing;
-use crate::handle::Step;
+use crate::ListenerRouting;
+use crate::handle::HandleResult;
 use crate::handle::signed;
-use crate::outcome::Outcome;
-use crate::received::Received;
-use crate::received::frame;
+use crate::outcome::QueryOutcome;
+use crate::received::ReceivedMessage;
+use crate::received::response_params;
 use crate::writer;
 
 /// Answers a message that is a notice and for a block that takes some.
 pub(super) fn answer(
-    routing: &Routing,
-    received: &Received<'_>,
+    routing: &ListenerRouting,
+    received: &ReceivedMessage<'_>,
     out: &mut Vec<u8>,
-) -> Option<Step> {
+) -> Option<HandleResult> {
     let query = Query::read_notify(received.message).ok()?;
     let (_, block) = routing.find(&received.request(&query))?;
-    let notified = block.notified()?;
+    let notified = block.notify_handler()?;
     let (outcome, signing) = match signed::verify(block, &query, received, out) {
         Err(outcome) => (outcome, None),
         Ok(signing) => {
             let (apex, from) = (query.qname.to_name(), received.client.ip());
-            let is_taken = notified.notified(&apex, from);
-            let rcode = if is_taken {
+            let is_accepted = notified.on_notify(&apex, from);
+            let rcode = if is_accepted {
                 Rcode::NOERROR
             } else {
                 Rcode::REFUSED
             };
-            let frame = frame(Some(block), &query, received);
-            writer::empty(out, &query, &frame, rcode, is_taken);
-            (Outcome::answered("secondary", rcode), signing)
+            let frame = response_params(Some(block), &query, received);
+            writer::empty(out, &query, &frame, rcode, is_accepted);
+            (QueryOutcome::answered("secondary", rcode), signing)
         }
     };
     outcome.report(block.hooks(), None, &query, received, out);
     if let Some(mut signing) = signing {
         signing.sign(out);
     }
-    Some(Step::Respond)
+    Some(HandleResult::Respond)
 }

@@ -4,37 +4,37 @@ use portolan_proto::Query;
 use portolan_proto::Rcode;
 use portolan_tsig::unix_seconds;
 
-use crate::Block;
-use crate::outcome::Outcome;
-use crate::received::Received;
-use crate::received::frame;
-use crate::tsig::Signing;
-use crate::tsig::Unsigned;
+use crate::RuntimeBlock;
+use crate::outcome::QueryOutcome;
+use crate::received::ReceivedMessage;
+use crate::received::response_params;
+use crate::tsig::ResponseSigner;
+use crate::tsig::TsigRejection;
 use crate::writer;
 
 /// Verifies a message for a block. Gives what signs the response, if it was signed. The
 /// error is in the buffer, as the client is told.
 pub(super) fn verify(
-    block: &Block,
+    block: &RuntimeBlock,
     query: &Query<'_>,
-    received: &Received<'_>,
+    received: &ReceivedMessage<'_>,
     out: &mut Vec<u8>,
-) -> Result<Option<Signing>, Outcome> {
+) -> Result<Option<ResponseSigner>, QueryOutcome> {
     let Some(tsig) = block.tsig() else {
         return Ok(None);
     };
-    let frame = frame(Some(block), query, received);
+    let frame = response_params(Some(block), query, received);
     let unsigned = match tsig.verify(query, received.message, frame.limit) {
         Ok(signing) => return Ok(signing),
         Err(unsigned) => unsigned,
     };
     let (rcode, reason) = match &unsigned {
-        Unsigned::Missing => (Rcode::REFUSED, "the query is not signed"),
-        Unsigned::Refused(refusal) => (refusal.rcode(), refusal.reason()),
+        TsigRejection::Missing => (Rcode::REFUSED, "the query is not signed"),
+        TsigRejection::Refused(refusal) => (refusal.rcode(), refusal.reason()),
     };
     writer::empty(out, query, &frame, rcode, false);
-    if let Unsigned::Refused(refusal) = unsigned {
+    if let TsigRejection::Refused(refusal) = unsigned {
         refusal.append(out, unix_seconds());
     }
-    Err(Outcome::answered("tsig", rcode).because(reason))
+    Err(QueryOutcome::answered("tsig", rcode).with_error(reason))
 }

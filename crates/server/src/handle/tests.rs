@@ -13,39 +13,39 @@ use portolan_proto::Rtype;
 use portolan_proto::Section;
 
 use super::*;
-use crate::Block;
-use crate::BlockParts;
-use crate::Chaos;
-use crate::Event;
+use crate::BlockComponents;
+use crate::BlockHooks;
+use crate::ChaosStage;
 use crate::Fallthrough;
-use crate::Hooks;
 use crate::LocalLayer;
+use crate::QueryEvent;
 use crate::QueryLog;
-use crate::Startup;
+use crate::RuntimeBlock;
+use crate::StartupProgress;
 use crate::Transport;
-use crate::UnknownAction;
-use crate::Whoami;
-use crate::testing::Errors;
+use crate::UnknownNameAction;
+use crate::WhoamiStage;
+use crate::testing::RecordingErrorLog;
 use crate::testing::a;
 use crate::testing::answer;
-use crate::testing::ask;
 use crate::testing::block;
 use crate::testing::cname;
 use crate::testing::layer;
 use crate::testing::name;
 use crate::testing::query;
-use crate::testing::query_of;
+use crate::testing::query_with;
 use crate::testing::received;
 use crate::testing::routing;
+use crate::testing::run_query;
 use crate::testing::shared;
 use crate::testing::table;
 
 /// A query log that keeps who answered, with which code and size.
 #[derive(Default)]
-struct Log(Mutex<Vec<(String, Option<Rcode>, usize)>>);
+struct RecordingQueryLog(Mutex<Vec<(String, Option<Rcode>, usize)>>);
 
-impl QueryLog for Log {
-    fn log(&self, event: &Event<'_>) {
+impl QueryLog for RecordingQueryLog {
+    fn log(&self, event: &QueryEvent<'_>) {
         let entry = (event.plugin.to_owned(), event.rcode, event.response.len());
         self.0.lock().unwrap().push(entry);
     }
@@ -79,27 +79,27 @@ fn soa(message: &Message) -> (String, u32, Option<u32>) {
 }
 
 #[test]
-fn what_is_no_query_is_ignored_or_answered_with_a_header() {
+fn malformed_messages_are_ignored_or_get_a_bare_header() {
     let shared = shared(table(&[]));
     let routing = routing(block(vec![layer(0)]));
-    let sound = query("x.test", Rtype::A);
+    let valid = query("x.test", Rtype::A);
     let with = |at: usize, octet: u8| {
-        let mut message = sound.clone();
+        let mut message = valid.clone();
         message[at] = octet;
         message
     };
     for (message, flags) in [
         (Vec::new(), None),
-        (sound[..11].to_vec(), None),
+        (valid[..11].to_vec(), None),
         (with(2, 0x81), None),
         // NOTIMP, opcode and RD echoed.
         (with(2, 0x11), Some([0x91, 4])),
         (with(2, 0x29), Some([0xa9, 4])),
         // FORMERR.
-        (sound[..12].to_vec(), Some([0x81, 1])),
+        (valid[..12].to_vec(), Some([0x81, 1])),
         (with(5, 0), Some([0x81, 1])),
         (with(5, 2), Some([0x81, 1])),
-        (sound[..sound.len() - 1].to_vec(), Some([0x81, 1])),
+        (valid[..valid.len() - 1].to_vec(), Some([0x81, 1])),
     ] {
         let expected = flags.map(|[high, low]| vec![0, 7, high, low, 0, 0, 0, 0, 0, 0, 0, 0]);
         assert_eq!(
@@ -112,42 +112,45 @@ fn what_is_no_query_is_ignored_or_answered_with_a_header() {
 }
 
 #[test]
-fn a_name_of_no_zone_is_refused() {
+fn a_name_outside_all_zones_is_refused() {
     let shared = shared(table(&[]));
-    let zones = [(name("test"), Arc::new(Block::new(block(vec![layer(0)]))))];
+    let zones = [(
+        name("test"),
+        Arc::new(RuntimeBlock::new(block(vec![layer(0)]))),
+    )];
     let metrics = shared.families.block("dns://:54", "dropped", "");
-    let routing = Routing::new(zones, Some(metrics));
-    let response = ask(&shared, &routing, "x.example", Rtype::A).unwrap();
+    let routing = ListenerRouting::new(zones, Some(metrics));
+    let response = run_query(&shared, &routing, "x.example", Rtype::A).unwrap();
     assert_eq!(response.rcode(), Rcode::REFUSED);
     assert_eq!(response.records().count(), 0);
-    let response = ask(&shared, &routing, "x.test", Rtype::A).unwrap();
+    let response = run_query(&shared, &routing, "x.test", Rtype::A).unwrap();
     assert_eq!(response.rcode(), Rcode::NXDOMAIN);
 }
 
 #[test]
-fn a_block_that_answers_nothing_refuses() {
+fn a_block_without_handlers_refuses() {
     let shared = shared(table(&[]));
-    let response = ask(&shared, &routing(block(Vec::new())), "x.test", Rtype::A).unwrap();
+    let response = run_query(&shared, &routing(block(Vec::new())), "x.test", Rtype::A).unwrap();
     assert_eq!(response.rcode(), Rcode::REFUSED);
 }
 
 #[test]
-fn a_name_that_no_stage_answers_fails_and_says_so() {
+fn a_name_that_no_stage_answers_fails_and_is_logged() {
     let shared = shared(table(&[]));
-    let errors = Arc::new(Errors::default());
+    let errors = Arc::new(RecordingErrorLog::default());
     let passing = LocalLayer {
         fallthrough: Fallthrough::Within(vec![Name::root()]),
         ..layer(0)
     };
-    let hooks = Hooks {
+    let hooks = BlockHooks {
         errors: Some(Arc::clone(&errors) as Arc<_>),
-        ..Hooks::default()
+        ..BlockHooks::default()
     };
-    let routing = routing(BlockParts {
+    let routing = routing(BlockComponents {
         hooks,
         ..block(vec![passing])
     });
-    let response = ask(&shared, &routing, "X.test", Rtype::AAAA).unwrap();
+    let response = run_query(&shared, &routing, "X.test", Rtype::AAAA).unwrap();
     assert_eq!(response.rcode(), Rcode::SERVFAIL);
     assert_eq!(
         errors.lines(),
@@ -156,31 +159,37 @@ fn a_name_that_no_stage_answers_fails_and_says_so() {
 }
 
 #[test]
-fn an_address_without_a_name_is_decided_by_hosts_where_no_stage_follows() {
+fn hosts_decides_unknown_ptr_queries_when_no_stage_follows() {
     let reverse = "1.2.0.192.in-addr.arpa";
     let shared = shared(table(&[
         (0, "x.test", a(1)),
         (0, reverse, Rdata::Ptr(name("x.test"))),
     ]));
     let unknown = "99.2.0.192.in-addr.arpa";
-    for (action, asked_to_pass, qname, rcode, error) in [
+    for (action, has_fallthrough, qname, rcode, error) in [
         (
-            UnknownAction::NxDomain,
+            UnknownNameAction::NxDomain,
             false,
             reverse,
             Rcode::NOERROR,
             false,
         ),
         (
-            UnknownAction::NxDomain,
+            UnknownNameAction::NxDomain,
             false,
             unknown,
             Rcode::NXDOMAIN,
             false,
         ),
-        (UnknownAction::NoData, false, unknown, Rcode::NOERROR, false),
         (
-            UnknownAction::Refused,
+            UnknownNameAction::NoData,
+            false,
+            unknown,
+            Rcode::NOERROR,
+            false,
+        ),
+        (
+            UnknownNameAction::Refused,
             false,
             unknown,
             Rcode::REFUSED,
@@ -188,48 +197,48 @@ fn an_address_without_a_name_is_decided_by_hosts_where_no_stage_follows() {
         ),
         // RFC 8020 section 2: there are names below it.
         (
-            UnknownAction::NxDomain,
+            UnknownNameAction::NxDomain,
             false,
             "192.in-addr.arpa",
             Rcode::NOERROR,
             false,
         ),
         (
-            UnknownAction::ServFail,
+            UnknownNameAction::ServFail,
             false,
             unknown,
             Rcode::SERVFAIL,
             true,
         ),
         (
-            UnknownAction::NxDomain,
+            UnknownNameAction::NxDomain,
             true,
             unknown,
             Rcode::SERVFAIL,
             true,
         ),
     ] {
-        let errors = Arc::new(Errors::default());
+        let errors = Arc::new(RecordingErrorLog::default());
         let hosts = LocalLayer {
             // PTR queries come here whatever the zones.
             zones: vec![name("test")],
             unknown: action,
             is_hosts: true,
-            fallthrough: match asked_to_pass {
+            fallthrough: match has_fallthrough {
                 true => Fallthrough::Within(vec![Name::root()]),
                 false => Fallthrough::Never,
             },
             ..layer(0)
         };
-        let hooks = Hooks {
+        let hooks = BlockHooks {
             errors: Some(Arc::clone(&errors) as Arc<_>),
-            ..Hooks::default()
+            ..BlockHooks::default()
         };
-        let routing = routing(BlockParts {
+        let routing = routing(BlockComponents {
             hooks,
             ..block(vec![hosts])
         });
-        let response = ask(&shared, &routing, qname, Rtype::PTR).unwrap();
+        let response = run_query(&shared, &routing, qname, Rtype::PTR).unwrap();
         assert_eq!(response.rcode(), rcode, "{action:?} {qname}");
         assert_eq!(!errors.lines().is_empty(), error, "{action:?} {qname}");
     }
@@ -238,15 +247,15 @@ fn an_address_without_a_name_is_decided_by_hosts_where_no_stage_follows() {
 #[test]
 fn another_version_of_edns_is_refused_before_anything_else() {
     let shared = shared(table(&[(0, "x.test", a(1))]));
-    let block = Arc::new(Block::new(block(vec![layer(0)])));
-    let routing = Routing::new([(name("test"), block)], None);
+    let block = Arc::new(RuntimeBlock::new(block(vec![layer(0)])));
+    let routing = ListenerRouting::new([(name("test"), block)], None);
     for (qname, qtype, class) in [
         ("x.test", Rtype::A, Class::IN),
         ("x.test", Rtype::AXFR, Class::IN),
         ("x.test", Rtype::A, Class(3)),
         ("x.example", Rtype::A, Class::IN),
     ] {
-        let message = query_of(qname, qtype, class, &opt(1));
+        let message = query_with(qname, qtype, class, &opt(1));
         let response = Message::parse(answer(&shared, &routing, &message).unwrap()).unwrap();
         assert_eq!(response.rcode(), Rcode::BADVERS, "{qname} {qtype} {class}");
         assert!(response.has_edns());
@@ -260,9 +269,9 @@ fn a_response_has_an_opt_if_the_query_has_one() {
     let routing = routing(block(vec![layer(0)]));
     for (message, expected) in [
         (query("x.test", Rtype::A), false),
-        (query_of("x.test", Rtype::A, Class::IN, &opt(0)), true),
+        (query_with("x.test", Rtype::A, Class::IN, &opt(0)), true),
         (query("y.test", Rtype::A), false),
-        (query_of("y.test", Rtype::A, Class::IN, &opt(0)), true),
+        (query_with("y.test", Rtype::A, Class::IN, &opt(0)), true),
     ] {
         let response = Message::parse(answer(&shared, &routing, &message).unwrap()).unwrap();
         assert_eq!(response.has_edns(), expected);
@@ -279,10 +288,10 @@ fn the_question_is_echoed_octet_by_octet() {
 }
 
 #[test]
-fn what_chaos_does_not_know_fails_and_other_classes_are_refused() {
+fn unknown_chaos_names_fail_and_other_classes_are_refused() {
     let shared = shared(table(&[]));
-    let routing = routing(BlockParts {
-        first: vec![Arc::new(Chaos::new("v1", &[], "nas"))],
+    let routing = routing(BlockComponents {
+        early_stages: vec![Arc::new(ChaosStage::new("v1", &[], "nas"))],
         ..block(vec![])
     });
     for (name, class, expected) in [
@@ -290,7 +299,7 @@ fn what_chaos_does_not_know_fails_and_other_classes_are_refused() {
         ("other.bind", Class::CH, Rcode::SERVFAIL),
         ("other.bind", Class(4), Rcode::REFUSED),
     ] {
-        let message = query_of(name, Rtype::TXT, class, &[]);
+        let message = query_with(name, Rtype::TXT, class, &[]);
         let response = Message::parse(answer(&shared, &routing, &message).unwrap()).unwrap();
         assert_eq!(response.rcode(), expected, "{name} {class}");
     }
@@ -299,8 +308,8 @@ fn what_chaos_does_not_know_fails_and_other_classes_are_refused() {
 #[test]
 fn zone_transfers_and_other_classes_are_refused() {
     let shared = shared(table(&[(0, "x.test", a(1))]));
-    let routing = routing(BlockParts {
-        last: vec![Arc::new(Whoami)],
+    let routing = routing(BlockComponents {
+        late_stages: vec![Arc::new(WhoamiStage)],
         ..block(vec![layer(0)])
     });
     for (qtype, class) in [
@@ -310,7 +319,7 @@ fn zone_transfers_and_other_classes_are_refused() {
         (Rtype::TXT, Class(3)),
         (Rtype::A, Class(255)),
     ] {
-        let message = query_of("x.test", qtype, class, &[]);
+        let message = query_with("x.test", qtype, class, &[]);
         let response = Message::parse(answer(&shared, &routing, &message).unwrap()).unwrap();
         assert_eq!(response.rcode(), Rcode::REFUSED, "{qtype} {class}");
         assert_eq!(response.records().count(), 0);
@@ -318,7 +327,7 @@ fn zone_transfers_and_other_classes_are_refused() {
 }
 
 #[test]
-fn a_known_name_is_answered_with_authority_and_in_turn() {
+fn a_known_name_is_answered_authoritatively_with_rotation() {
     let rows = [
         (0, "x.test", a(1)),
         (0, "x.test", a(2)),
@@ -328,7 +337,7 @@ fn a_known_name_is_answered_with_authority_and_in_turn() {
     let routing = routing(block(vec![layer(0)]));
     let turns: Vec<Vec<u8>> = (0..4)
         .map(|_| {
-            let response = ask(&shared, &routing, "x.test", Rtype::A).unwrap();
+            let response = run_query(&shared, &routing, "x.test", Rtype::A).unwrap();
             assert!(
                 response
                     .flags()
@@ -341,7 +350,7 @@ fn a_known_name_is_answered_with_authority_and_in_turn() {
 }
 
 #[test]
-fn both_families_rotate_where_clients_ask_for_them_in_turn() {
+fn both_address_families_rotate_when_queried_alternately() {
     let v6 = |last: u16| Rdata::Aaaa([0x2001, 0xdb8, 0, 0, 0, 0, 0, last].into());
     let rows = [
         (0, "x.test", a(1)),
@@ -354,7 +363,7 @@ fn both_families_rotate_where_clients_ask_for_them_in_turn() {
     let mut first = [Vec::new(), Vec::new()];
     for _ in 0..4 {
         for (qtype, first) in [Rtype::A, Rtype::AAAA].into_iter().zip(&mut first) {
-            let response = ask(&shared, &routing, "x.test", qtype).unwrap();
+            let response = run_query(&shared, &routing, "x.test", qtype).unwrap();
             first.push(addresses(&response)[0]);
         }
     }
@@ -370,7 +379,7 @@ fn a_type_that_a_known_name_lacks_is_nodata_with_a_soa() {
     ] {
         let routing = routing(block(vec![LocalLayer { zones, ..layer(0) }]));
         for qtype in [Rtype::AAAA, Rtype::TXT, Rtype::SOA, Rtype(65280)] {
-            let response = ask(&shared, &routing, "x.test", qtype).unwrap();
+            let response = run_query(&shared, &routing, "x.test", qtype).unwrap();
             assert_eq!(response.rcode(), Rcode::NOERROR);
             assert!(response.flags().has(Flags::AUTHORITATIVE));
             assert_eq!(soa(&response), (apex.to_owned(), 30, Some(30)));
@@ -383,7 +392,7 @@ fn a_type_that_a_known_name_lacks_is_nodata_with_a_soa() {
 fn any_is_answered_with_one_hinfo() {
     let shared = shared(table(&[(0, "x.test", a(1)), (0, "x.test", a(2))]));
     let routing = routing(block(vec![layer(0)]));
-    let response = ask(&shared, &routing, "x.test", Rtype::ANY).unwrap();
+    let response = run_query(&shared, &routing, "x.test", Rtype::ANY).unwrap();
     let types: Vec<Rtype> = response.records().map(|record| record.rtype).collect();
     assert_eq!(types, [Rtype::HINFO]);
 }
@@ -391,31 +400,31 @@ fn any_is_answered_with_one_hinfo() {
 #[test]
 fn an_unknown_name_is_treated_as_configured() {
     let shared = shared(table(&[(0, "a.b.test", a(1))]));
-    let log = Arc::new(Log::default());
+    let log = Arc::new(RecordingQueryLog::default());
     for (action, qname, expected) in [
-        (UnknownAction::Drop, "x.test", None),
+        (UnknownNameAction::Drop, "x.test", None),
         (
-            UnknownAction::NxDomain,
+            UnknownNameAction::NxDomain,
             "x.test",
             Some((Rcode::NXDOMAIN, true)),
         ),
         (
-            UnknownAction::NxDomain,
+            UnknownNameAction::NxDomain,
             "b.test",
             Some((Rcode::NOERROR, true)),
         ),
         (
-            UnknownAction::NoData,
+            UnknownNameAction::NoData,
             "x.test",
             Some((Rcode::NOERROR, true)),
         ),
         (
-            UnknownAction::Refused,
+            UnknownNameAction::Refused,
             "x.test",
             Some((Rcode::REFUSED, false)),
         ),
         (
-            UnknownAction::ServFail,
+            UnknownNameAction::ServFail,
             "x.test",
             Some((Rcode::SERVFAIL, false)),
         ),
@@ -424,15 +433,15 @@ fn an_unknown_name_is_treated_as_configured() {
             unknown: action,
             ..layer(0)
         }];
-        let hooks = Hooks {
+        let hooks = BlockHooks {
             log: Some(Arc::clone(&log) as Arc<_>),
-            ..Hooks::default()
+            ..BlockHooks::default()
         };
-        let routing = routing(BlockParts {
+        let routing = routing(BlockComponents {
             hooks,
             ..block(local)
         });
-        let response = ask(&shared, &routing, qname, Rtype::A);
+        let response = run_query(&shared, &routing, qname, Rtype::A);
         let found = response.as_ref().map(|response| {
             assert_eq!(
                 response.flags().has(Flags::AUTHORITATIVE),
@@ -451,7 +460,7 @@ fn an_unknown_name_is_treated_as_configured() {
 }
 
 #[test]
-fn an_alias_comes_with_what_it_leads_to() {
+fn a_cname_answer_includes_its_target_records() {
     let rows = [
         (0, "www.test", cname("host.test")),
         (0, "host.test", a(7)),
@@ -459,7 +468,7 @@ fn an_alias_comes_with_what_it_leads_to() {
     ];
     let shared = shared(table(&rows));
     let routing = routing(block(vec![layer(0)]));
-    let response = ask(&shared, &routing, "www.test", Rtype::A).unwrap();
+    let response = run_query(&shared, &routing, "www.test", Rtype::A).unwrap();
     let answers: Vec<(String, Rtype)> = response
         .records()
         .map(|record| (record.owner().unwrap().to_string(), record.rtype))
@@ -474,7 +483,7 @@ fn an_alias_comes_with_what_it_leads_to() {
     );
 
     // Nobody can be asked about the target: the alias alone is the answer.
-    let response = ask(&shared, &routing, "out.test", Rtype::A).unwrap();
+    let response = run_query(&shared, &routing, "out.test", Rtype::A).unwrap();
     let types: Vec<Rtype> = response.records().map(|record| record.rtype).collect();
     assert_eq!(
         (response.rcode(), types),
@@ -483,7 +492,7 @@ fn an_alias_comes_with_what_it_leads_to() {
 }
 
 #[test]
-fn the_soa_after_an_alias_is_about_its_target() {
+fn the_soa_after_a_cname_belongs_to_its_target() {
     let rows = [
         (0, "www.test", cname("host.b.example")),
         (0, "host.b.example", a(7)),
@@ -497,21 +506,21 @@ fn the_soa_after_an_alias_is_about_its_target() {
         ),
     ] {
         let routing = routing(block(vec![LocalLayer { zones, ..layer(0) }]));
-        let response = ask(&shared, &routing, "www.test", Rtype::AAAA).unwrap();
+        let response = run_query(&shared, &routing, "www.test", Rtype::AAAA).unwrap();
         assert_eq!(soa(&response), (apex.to_owned(), 30, Some(30)));
         assert_eq!(response.records().count(), 2);
     }
 }
 
 #[test]
-fn a_chain_that_does_not_end_fails_and_is_counted() {
+fn a_cname_loop_fails_and_is_counted() {
     let rows = [
         (0, "a.test", cname("b.test")),
         (0, "b.test", cname("a.test")),
     ];
     let shared = shared(table(&rows));
     let routing = routing(block(vec![layer(0)]));
-    let response = ask(&shared, &routing, "a.test", Rtype::A).unwrap();
+    let response = run_query(&shared, &routing, "a.test", Rtype::A).unwrap();
     assert_eq!(response.rcode(), Rcode::SERVFAIL);
     assert_eq!(shared.families.cname_loops.get(), 1);
 }
@@ -525,12 +534,12 @@ fn responses_fit_the_transport() {
     for (message, transport, limit) in [
         (query("x.test", Rtype::A), Transport::Udp, 512),
         (
-            query_of("x.test", Rtype::A, Class::IN, &opt(0)),
+            query_with("x.test", Rtype::A, Class::IN, &opt(0)),
             Transport::Udp,
             1232,
         ),
         (
-            query_of("x.test", Rtype::A, Class::IN, &large),
+            query_with("x.test", Rtype::A, Class::IN, &large),
             Transport::Udp,
             1232,
         ),
@@ -546,7 +555,7 @@ fn responses_fit_the_transport() {
             &mut None,
             None,
         );
-        assert!(matches!(step, Step::Respond));
+        assert!(matches!(step, HandleResult::Respond));
         let whole = transport == Transport::Tcp;
         assert!(
             out.len() <= limit && (whole || out.len() + 16 > limit),
@@ -560,7 +569,7 @@ fn responses_fit_the_transport() {
 }
 
 #[test]
-fn keepalive_is_answered_over_tcp_to_those_who_ask() {
+fn keepalive_is_returned_only_over_tcp_and_on_request() {
     let shared = shared(table(&[(0, "x.test", a(1))]));
     let routing = routing(block(vec![layer(0)]));
     let asking = [0, 41, 4, 208, 0, 0, 0, 0, 0, 4, 0, 11, 0, 0];
@@ -570,7 +579,7 @@ fn keepalive_is_answered_over_tcp_to_those_who_ask() {
         (&asking[..], Transport::Udp, false),
         (&opt(0)[..], Transport::Tcp, false),
     ] {
-        let message = query_of("x.test", Rtype::A, Class::IN, opt);
+        let message = query_with("x.test", Rtype::A, Class::IN, opt);
         let mut out = Vec::new();
         handle(
             &shared,
@@ -590,11 +599,11 @@ fn keepalive_is_answered_over_tcp_to_those_who_ask() {
 }
 
 #[test]
-fn a_name_that_turned_up_behind_the_snapshot_is_looked_for_again() {
+fn a_query_with_a_snapshot_older_than_startup_is_retried() {
     let shared = shared(table(&[]));
     let now = tokio::time::Instant::now();
-    let startup = Startup::begin(now + Duration::from_mins(1));
-    let routing = routing(BlockParts {
+    let startup = StartupProgress::begin(now + Duration::from_mins(1));
+    let routing = routing(BlockComponents {
         startup: startup.clone(),
         ..block(vec![layer(0)])
     });
@@ -608,16 +617,16 @@ fn a_name_that_turned_up_behind_the_snapshot_is_looked_for_again() {
     let before = received(&message, Transport::Udp);
     // All have reported, and what they know is not in the snapshot of this query.
     startup.finish();
-    assert!(matches!(ask(before), Step::Resolve(_)));
+    assert!(matches!(ask(before), HandleResult::Resolve(_)));
     let after = received(&message, Transport::Udp);
-    assert!(matches!(ask(after), Step::Respond));
+    assert!(matches!(ask(after), HandleResult::Respond));
 }
 
 #[test]
-fn whoami_says_who_the_client_is() {
+fn whoami_returns_the_client_address_and_port() {
     let shared = shared(table(&[]));
-    let routing = routing(BlockParts {
-        last: vec![Arc::new(Whoami)],
+    let routing = routing(BlockComponents {
+        late_stages: vec![Arc::new(WhoamiStage)],
         ..block(Vec::new())
     });
     for (transport, service) in [
@@ -662,8 +671,8 @@ fn whoami_says_who_the_client_is() {
 #[test]
 fn whoami_leaves_out_a_service_name_that_is_too_long() {
     let shared = shared(table(&[]));
-    let routing = routing(BlockParts {
-        last: vec![Arc::new(Whoami)],
+    let routing = routing(BlockComponents {
+        late_stages: vec![Arc::new(WhoamiStage)],
         ..block(Vec::new())
     });
     let longest = [
@@ -673,6 +682,6 @@ fn whoami_leaves_out_a_service_name_that_is_too_long() {
         &"a".repeat(62),
     ];
     let longest = longest.map(String::as_str).join(".");
-    let response = ask(&shared, &routing, &longest, Rtype::A).unwrap();
+    let response = run_query(&shared, &routing, &longest, Rtype::A).unwrap();
     assert_eq!(response.records().count(), 1);
 }

@@ -2,15 +2,15 @@
 
 use std::time::Instant;
 
-use crate::Limits;
+use crate::ClientLimits;
 
 /// What has happened on a connection.
 #[derive(Debug)]
-pub(super) struct Activity {
+pub(super) struct HttpActivity {
     /// When it was opened, or a request was answered last.
     last: Instant,
     /// When the head of an HTTP/1.1 request began that is not whole yet.
-    begun: Option<Instant>,
+    head_started: Option<Instant>,
     /// Requests that are being answered.
     open: usize,
     /// Whether it speaks HTTP/2, which has frames between requests; `None` before it speaks.
@@ -19,12 +19,12 @@ pub(super) struct Activity {
 
 // === impl Activity ===
 
-impl Activity {
+impl HttpActivity {
     /// Nothing so far.
     pub(super) fn new(now: Instant) -> Self {
         Self {
             last: now,
-            begun: None,
+            head_started: None,
             open: 0,
             is_h2: None,
         }
@@ -35,13 +35,13 @@ impl Activity {
         // RFC 9113 §3.4: the preface.
         let is_h2 = *self.is_h2.get_or_insert_with(|| octets.starts_with(b"PRI"));
         if !is_h2 && !self.is_answering() {
-            self.begun.get_or_insert(now);
+            self.head_started.get_or_insert(now);
         }
     }
 
     /// The head of a request is whole.
     pub(super) fn begin(&mut self) {
-        self.begun = None;
+        self.head_started = None;
         self.open += 1;
     }
 
@@ -52,8 +52,8 @@ impl Activity {
     }
 
     /// Whether the client is in the middle of a head.
-    pub(super) fn has_begun(&self) -> bool {
-        self.begun.is_some()
+    pub(super) fn has_partial_head(&self) -> bool {
+        self.head_started.is_some()
     }
 
     /// Whether a request is being answered.
@@ -62,9 +62,14 @@ impl Activity {
     }
 
     /// When the connection is closed unless something happens.
-    pub(super) fn deadline(&self, limits: &Limits, has_unsent: bool, now: Instant) -> Instant {
-        match self.begun {
-            Some(begun) => begun + limits.read,
+    pub(super) fn deadline(
+        &self,
+        limits: &ClientLimits,
+        has_unsent: bool,
+        now: Instant,
+    ) -> Instant {
+        match self.head_started {
+            Some(head_started) => head_started + limits.read,
             None if self.is_answering() => now + limits.idle,
             None if has_unsent => self.last + limits.write,
             None => self.last + limits.idle,
@@ -80,11 +85,11 @@ mod tests {
     use crate::clock::now;
 
     #[test]
-    fn octets_alone_put_no_deadline_off() {
-        let (limits, start) = (Limits::default(), now());
+    fn bytes_without_a_complete_request_do_not_extend_the_deadline() {
+        let (limits, start) = (ClientLimits::default(), now());
         let later = start + Duration::from_secs(2);
         for (first, limit) in [(b"GET", limits.read), (b"PRI", limits.idle)] {
-            let mut activity = Activity::new(start);
+            let mut activity = HttpActivity::new(start);
             activity.read(first, start);
             activity.read(b" ", later);
             assert_eq!(activity.deadline(&limits, false, later), start + limit);

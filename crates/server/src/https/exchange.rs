@@ -16,37 +16,37 @@ use hyper::header::CONTENT_TYPE;
 use hyper::header::HeaderValue;
 use portolan_proto::Message;
 use portolan_proto::Query;
+use portolan_proto::QueryReadError;
 use portolan_proto::Rcode;
-use portolan_proto::ReadError;
 use portolan_proto::Section;
 use tokio::time::timeout;
 
 use super::request;
-use crate::connection::Connection;
-use crate::connection::Listening;
+use crate::connection::ClientConnection;
+use crate::connection::ListenerContext;
 use crate::connection::padded;
-use crate::connections::Kind;
-use crate::connections::Share;
-use crate::handle::Step;
+use crate::connections::BufferKind;
+use crate::connections::BufferReservation;
+use crate::handle::HandleResult;
 
 /// A response that counts as unsent until hyper lets go of it.
-struct Unsent {
+struct UnsentBody {
     /// The message.
     octets: Vec<u8>,
     /// Counts it.
-    _share: Share,
+    _reservation: BufferReservation,
 }
 
 /// Answers a request.
 pub(super) async fn respond(
-    connection: &Connection,
+    connection: &ClientConnection,
     request: Request<Incoming>,
 ) -> Response<Full<Bytes>> {
     let response = match answer(connection, request).await {
         Ok(octets) => success(connection, octets),
         Err(status) => failure(connection, status),
     };
-    let Listening { shared, label, .. } = &*connection.listening;
+    let ListenerContext { shared, label, .. } = &*connection.listener;
     let responses = &shared.families.listeners.https;
     responses
         .with_label_values(&[label, response.status().as_str()])
@@ -56,7 +56,7 @@ pub(super) async fn respond(
 
 // === impl Unsent ===
 
-impl AsRef<[u8]> for Unsent {
+impl AsRef<[u8]> for UnsentBody {
     fn as_ref(&self) -> &[u8] {
         &self.octets
     }
@@ -64,7 +64,7 @@ impl AsRef<[u8]> for Unsent {
 
 /// The response to the query in a request.
 async fn answer(
-    connection: &Connection,
+    connection: &ClientConnection,
     request: Request<Incoming>,
 ) -> Result<Vec<u8>, StatusCode> {
     let (head, body) = request.into_parts();
@@ -73,48 +73,48 @@ async fn answer(
     // No bound counts it while the body or an upstream is waited for.
     drop(head);
     let in_url_octets = in_url.iter().flatten().map(Vec::len).sum();
-    let share = connection.hold(Kind::Unfinished, in_url_octets);
+    let reservation = connection.reserve(BufferKind::Unfinished, in_url_octets);
     // Read before any refusal: some clients take a stream that is reset for a failure.
     let body = timeout(connection.limits.read, read_body(connection, body)).await;
     let body = body.map_err(|_| StatusCode::REQUEST_TIMEOUT)??;
     let message = in_url?.unwrap_or(body);
     if let Err(
-        ReadError::Ignore
-        | ReadError::Answer {
+        QueryReadError::Ignore
+        | QueryReadError::Answer {
             rcode: Rcode::FORMERR,
             ..
         },
     ) = Query::read(&message)
     {
-        connection.listening.shared.families.malformed.inc();
+        connection.listener.shared.families.malformed.inc();
         return Err(StatusCode::BAD_REQUEST);
     }
-    connection.room().await;
-    let is_padded = connection.pads(&message);
+    connection.wait_for_buffer_space().await;
+    let is_padded = connection.should_pad(&message);
     let handled = connection.handle(&message, client);
-    drop((message, share));
+    drop((message, reservation));
     let response = match handled {
-        (Step::Respond, response) => Some(response),
-        (Step::Resolve(pending), _) => connection.resolve(pending).await,
-        (Step::Silent | Step::Transfer(_), _) => None,
+        (HandleResult::Respond, response) => Some(response),
+        (HandleResult::Resolve(pending), _) => connection.resolve(pending).await,
+        (HandleResult::NoResponse | HandleResult::Transfer(_), _) => None,
     };
     let response = response.ok_or(StatusCode::INTERNAL_SERVER_ERROR)?;
     Ok(padded(response, is_padded))
 }
 
 /// Who asks: the sender, or whom it tells of if it is a proxy.
-fn client(connection: &Connection, headers: &HeaderMap) -> Result<SocketAddr, StatusCode> {
+fn client(connection: &ClientConnection, headers: &HeaderMap) -> Result<SocketAddr, StatusCode> {
     let sender = connection.client;
     let Some(proxies) = &connection.settings.proxies else {
         return Ok(sender);
     };
-    let told = request::forwarded_for(headers);
-    if proxies.allowed.contain(sender.ip()) {
-        return Ok(told?.unwrap_or(sender));
+    let forwarded = request::forwarded_for(headers);
+    if proxies.allowed.contains(sender.ip()) {
+        return Ok(forwarded?.unwrap_or(sender));
     }
-    if told != Ok(None) {
+    if forwarded != Ok(None) {
         connection
-            .listening
+            .listener
             .shared
             .families
             .listeners
@@ -126,8 +126,11 @@ fn client(connection: &Connection, headers: &HeaderMap) -> Result<SocketAddr, St
 }
 
 /// Reads a body as long as a message at most.
-async fn read_body(connection: &Connection, mut body: Incoming) -> Result<Vec<u8>, StatusCode> {
-    let mut share = connection.hold(Kind::Unfinished, STREAM_OCTETS);
+async fn read_body(
+    connection: &ClientConnection,
+    mut body: Incoming,
+) -> Result<Vec<u8>, StatusCode> {
+    let mut reservation = connection.reserve(BufferKind::Unfinished, STREAM_OVERHEAD);
     let mut message = Vec::new();
     while let Some(frame) = body.frame().await {
         let frame = frame.map_err(|_| StatusCode::BAD_REQUEST)?;
@@ -136,15 +139,15 @@ async fn read_body(connection: &Connection, mut body: Incoming) -> Result<Vec<u8
             return Err(StatusCode::PAYLOAD_TOO_LARGE);
         }
         message.extend_from_slice(&data);
-        share.set(STREAM_OCTETS + message.capacity());
+        reservation.set(STREAM_OVERHEAD + message.capacity());
     }
     Ok(message)
 }
 
 /// A response with a message, whatever its code (RFC 8484 §4.2.1).
-fn success(connection: &Connection, octets: Vec<u8>) -> Response<Full<Bytes>> {
+fn success(connection: &ClientConnection, octets: Vec<u8>) -> Response<Full<Bytes>> {
     let max_age = HeaderValue::try_from(format!("max-age={}", freshness(&octets)));
-    let mut response = unsent(connection, octets);
+    let mut response = tracked_response(connection, octets);
     let headers = response.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(request::DNS_MESSAGE));
     headers.insert(
@@ -155,13 +158,13 @@ fn success(connection: &Connection, octets: Vec<u8>) -> Response<Full<Bytes>> {
 }
 
 /// A response that says what is wrong, also to whoever has typed the URL into a browser.
-fn failure(connection: &Connection, status: StatusCode) -> Response<Full<Bytes>> {
+fn failure(connection: &ClientConnection, status: StatusCode) -> Response<Full<Bytes>> {
     let text = match status {
         StatusCode::NOT_FOUND => "send DNS queries to /dns-query\n",
         StatusCode::INTERNAL_SERVER_ERROR => "the server gives no response to this query\n",
         _ => "expected a DNS query: GET with ?dns=BASE64URL, or POST of application/dns-message\n",
     };
-    let mut response = unsent(connection, text.into());
+    let mut response = tracked_response(connection, text.into());
     *response.status_mut() = status;
     let headers = response.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("text/plain"));
@@ -172,9 +175,12 @@ fn failure(connection: &Connection, status: StatusCode) -> Response<Full<Bytes>>
 }
 
 /// A response with a body that is counted.
-fn unsent(connection: &Connection, octets: Vec<u8>) -> Response<Full<Bytes>> {
-    let _share = connection.hold(Kind::Unsent, STREAM_OCTETS + octets.capacity());
-    Response::new(Full::new(Bytes::from_owner(Unsent { octets, _share })))
+fn tracked_response(connection: &ClientConnection, octets: Vec<u8>) -> Response<Full<Bytes>> {
+    let _reservation = connection.reserve(BufferKind::Unsent, STREAM_OVERHEAD + octets.capacity());
+    Response::new(Full::new(Bytes::from_owner(UnsentBody {
+        octets,
+        _reservation,
+    })))
 }
 
 /// Seconds for which a response may be kept: its lowest TTL, and for a denial no more than
@@ -191,4 +197,4 @@ fn freshness(response: &[u8]) -> u32 {
 }
 
 /// What a stream takes beside its message.
-const STREAM_OCTETS: usize = 2 << 10;
+const STREAM_OVERHEAD: usize = 2 << 10;

@@ -9,11 +9,11 @@ use hyper_util::rt::TokioExecutor;
 /// Runs a request at once, and gives it a task only if it has to wait. Most do not: their answer
 /// is local or in the cache.
 #[derive(Clone, Copy)]
-pub(super) struct Eager;
+pub(super) struct EagerExecutor;
 
 // === impl Eager ===
 
-impl<F: Future<Output = ()> + Send + 'static> Executor<F> for Eager {
+impl<F: Future<Output = ()> + Send + 'static> Executor<F> for EagerExecutor {
     fn execute(&self, request: F) {
         let mut request = Box::pin(request);
         // No wake-up is lost: a new task polls again, with a waker of its own.

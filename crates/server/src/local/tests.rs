@@ -11,35 +11,40 @@ use crate::testing::name;
 use crate::testing::table;
 
 /// What is found, in words: layer and end, or who decides.
-fn found(layers: &[LocalLayer], rows: &[(u16, &str, Rdata)], qname: &str, qtype: Rtype) -> String {
+fn describe_lookup(
+    layers: &[LocalLayer],
+    rows: &[(u16, &str, Rdata)],
+    qname: &str,
+    qtype: Rtype,
+) -> String {
     let snapshot = table(rows).load_full();
     let qname = Qname::from(&name(qname));
     let find = || snapshot.find(qname.as_wire());
     match look_up(layers, &snapshot, find, &qname, qtype) {
-        Local::Known { layer, chain, end } => {
+        LocalLookup::Known { layer, chain, end } => {
             let end = match end {
-                End::Answer(set) => format!("{} {}", set.len(), set.rtype()),
-                End::NoData => "nodata".to_owned(),
-                End::Any => "any".to_owned(),
-                End::Outside(target) => format!("outside {target}"),
-                End::Loop => "loop".to_owned(),
+                ChainEnd::Answer(set) => format!("{} {}", set.len(), set.rtype()),
+                ChainEnd::NoData => "nodata".to_owned(),
+                ChainEnd::Any => "any".to_owned(),
+                ChainEnd::External(target) => format!("outside {target}"),
+                ChainEnd::Loop => "loop".to_owned(),
             };
             format!("{}: {} cnames, {end}", layer.layer.0, chain.len())
         }
-        Local::Unknown {
+        LocalLookup::Unknown {
             layer,
             exists: true,
         } => format!("{} exists", layer.layer.0),
-        Local::Unknown {
+        LocalLookup::Unknown {
             layer,
             exists: false,
         } => format!("{} unknown", layer.layer.0),
-        Local::Next => "next".to_owned(),
+        LocalLookup::Next => "next".to_owned(),
     }
 }
 
 /// A layer that lets unknown names of a zone pass.
-fn passing(id: u16, zone: &str) -> LocalLayer {
+fn fallthrough_layer(id: u16, zone: &str) -> LocalLayer {
     LocalLayer {
         fallthrough: Fallthrough::Within(vec![name(zone)]),
         ..layer(id)
@@ -47,7 +52,7 @@ fn passing(id: u16, zone: &str) -> LocalLayer {
 }
 
 #[test]
-fn a_derived_name_gives_way_to_written_ones_and_not_to_wildcards() {
+fn a_derived_name_yields_to_explicit_names_but_not_to_wildcards() {
     let rows = [
         (0, "*.test", a(1)),
         (1, "x.test", a(2)),
@@ -74,9 +79,13 @@ fn a_derived_name_gives_way_to_written_ones_and_not_to_wildcards() {
         ("n.test", "0: 0 cnames, 1 A"),
         ("alias.example", "1: 1 cnames, 2 A"),
     ] {
-        assert_eq!(found(&layers, &rows, qname, Rtype::A), expected, "{qname}");
+        assert_eq!(
+            describe_lookup(&layers, &rows, qname, Rtype::A),
+            expected,
+            "{qname}"
+        );
     }
-    let type_of = |qname| found(&layers, &rows, qname, Rtype::AAAA);
+    let type_of = |qname| describe_lookup(&layers, &rows, qname, Rtype::AAAA);
     assert_eq!(type_of("z.test"), "2: 0 cnames, nodata");
     assert_eq!(type_of("x.test"), "1: 0 cnames, nodata");
 }
@@ -91,19 +100,19 @@ fn the_first_layer_that_has_the_name_answers_for_all_its_types() {
     ];
     let layers = [layer(0), layer(1)];
     assert_eq!(
-        found(&layers, &rows, "x.test", Rtype::A),
+        describe_lookup(&layers, &rows, "x.test", Rtype::A),
         "0: 0 cnames, 1 A"
     );
     assert_eq!(
-        found(&layers, &rows, "x.test", Rtype::AAAA),
+        describe_lookup(&layers, &rows, "x.test", Rtype::AAAA),
         "0: 0 cnames, nodata"
     );
     assert_eq!(
-        found(&layers, &rows, "y.test", Rtype::A),
+        describe_lookup(&layers, &rows, "y.test", Rtype::A),
         "1: 0 cnames, 1 A"
     );
     assert_eq!(
-        found(&layers, &rows, "y.test", Rtype::ANY),
+        describe_lookup(&layers, &rows, "y.test", Rtype::ANY),
         "1: 0 cnames, any"
     );
 }
@@ -113,33 +122,41 @@ fn a_layer_without_fallthrough_does_not_hide_the_names_of_later_ones() {
     let rows = [(0, "x.test", a(1)), (1, "y.test", a(2))];
     let layers = [layer(0), layer(1)];
     assert_eq!(
-        found(&layers, &rows, "y.test", Rtype::A),
+        describe_lookup(&layers, &rows, "y.test", Rtype::A),
         "1: 0 cnames, 1 A"
     );
 }
 
 #[test]
-fn an_unknown_name_is_decided_by_the_first_layer_that_does_not_let_it_pass() {
+fn an_unknown_name_is_decided_by_the_first_layer_without_fallthrough() {
     let rows = [(0, "x.test", a(1)), (1, "y.test", a(2))];
     for (layers, qname, decision) in [
         ([layer(0), layer(1)], "z.test", "0 unknown"),
-        ([passing(0, "."), layer(1)], "z.test", "1 unknown"),
-        ([layer(0), passing(1, ".")], "z.test", "0 unknown"),
-        ([passing(0, "."), passing(1, ".")], "z.test", "next"),
-        ([passing(0, "test"), passing(1, "test")], "z.TEST", "next"),
+        ([fallthrough_layer(0, "."), layer(1)], "z.test", "1 unknown"),
+        ([layer(0), fallthrough_layer(1, ".")], "z.test", "0 unknown"),
         (
-            [passing(0, "test"), passing(1, "test")],
+            [fallthrough_layer(0, "."), fallthrough_layer(1, ".")],
+            "z.test",
+            "next",
+        ),
+        (
+            [fallthrough_layer(0, "test"), fallthrough_layer(1, "test")],
+            "z.TEST",
+            "next",
+        ),
+        (
+            [fallthrough_layer(0, "test"), fallthrough_layer(1, "test")],
             "z.example",
             "0 unknown",
         ),
         (
-            [passing(0, "."), passing(1, "test")],
+            [fallthrough_layer(0, "."), fallthrough_layer(1, "test")],
             "z.example",
             "1 unknown",
         ),
     ] {
         assert_eq!(
-            found(&layers, &rows, qname, Rtype::A),
+            describe_lookup(&layers, &rows, qname, Rtype::A),
             decision,
             "{layers:?} {qname}"
         );
@@ -147,41 +164,47 @@ fn an_unknown_name_is_decided_by_the_first_layer_that_does_not_let_it_pass() {
 }
 
 #[test]
-fn a_layer_is_asked_for_names_in_its_zones_only() {
+fn a_layer_is_consulted_only_for_names_in_its_zones() {
     let rows = [(0, "x.test", a(1)), (0, "x.example", a(2))];
     let layers = [LocalLayer {
         zones: vec![name("example")],
         ..layer(0)
     }];
     assert_eq!(
-        found(&layers, &rows, "x.example", Rtype::A),
+        describe_lookup(&layers, &rows, "x.example", Rtype::A),
         "0: 0 cnames, 1 A"
     );
-    assert_eq!(found(&layers, &rows, "x.test", Rtype::A), "next");
-    assert_eq!(found(&layers, &rows, "y.example", Rtype::A), "0 unknown");
-    assert_eq!(found(&[], &rows, "x.test", Rtype::A), "next");
+    assert_eq!(describe_lookup(&layers, &rows, "x.test", Rtype::A), "next");
+    assert_eq!(
+        describe_lookup(&layers, &rows, "y.example", Rtype::A),
+        "0 unknown"
+    );
+    assert_eq!(describe_lookup(&[], &rows, "x.test", Rtype::A), "next");
 }
 
 #[test]
-fn a_name_above_known_ones_is_empty_or_goes_on() {
+fn an_empty_non_terminal_exists_or_falls_through() {
     let rows = [(0, "a.b.test", a(1))];
     for qname in ["b.test", "test", "."] {
         assert_eq!(
-            found(&[layer(0)], &rows, qname, Rtype::A),
+            describe_lookup(&[layer(0)], &rows, qname, Rtype::A),
             "0 exists",
             "{qname}"
         );
         assert_eq!(
-            found(&[passing(0, ".")], &rows, qname, Rtype::A),
+            describe_lookup(&[fallthrough_layer(0, ".")], &rows, qname, Rtype::A),
             "next",
             "{qname}"
         );
     }
-    assert_eq!(found(&[layer(0)], &rows, "c.test", Rtype::A), "0 unknown");
+    assert_eq!(
+        describe_lookup(&[layer(0)], &rows, "c.test", Rtype::A),
+        "0 unknown"
+    );
     // Known in the second layer, so what is below it in the first is moot.
     let rows = [(0, "a.b.test", a(1)), (1, "b.test", a(2))];
     assert_eq!(
-        found(&[layer(0), layer(1)], &rows, "b.test", Rtype::A),
+        describe_lookup(&[layer(0), layer(1)], &rows, "b.test", Rtype::A),
         "1: 0 cnames, 1 A"
     );
 }
@@ -189,15 +212,15 @@ fn a_name_above_known_ones_is_empty_or_goes_on() {
 #[test]
 fn a_deeper_name_leaves_no_gap_in_a_wildcard() {
     let rows = [(0, "*.test", a(1)), (0, "a.b.test", a(2))];
-    let layers = [passing(0, ".")];
+    let layers = [fallthrough_layer(0, ".")];
     for qname in ["b.test", "c.b.test", "c.test"] {
-        let found = found(&layers, &rows, qname, Rtype::A);
+        let found = describe_lookup(&layers, &rows, qname, Rtype::A);
         assert_eq!(found, "0: 0 cnames, 1 A", "{qname}");
     }
 }
 
 #[test]
-fn unknown_ptr_names_go_on_where_the_layer_says_so() {
+fn unknown_ptr_names_fall_through_the_hosts_layer() {
     let rows = [(0, "1.2.0.192.in-addr.arpa", Rdata::Ptr(name("x.test")))];
     let hosts = [LocalLayer {
         is_hosts: true,
@@ -206,13 +229,22 @@ fn unknown_ptr_names_go_on_where_the_layer_says_so() {
     let known = "1.2.0.192.in-addr.arpa";
     let unknown = "2.2.0.192.in-addr.arpa";
     assert_eq!(
-        found(&hosts, &rows, known, Rtype::PTR),
+        describe_lookup(&hosts, &rows, known, Rtype::PTR),
         "0: 0 cnames, 1 PTR"
     );
-    assert_eq!(found(&hosts, &rows, known, Rtype::A), "0: 0 cnames, nodata");
-    assert_eq!(found(&hosts, &rows, unknown, Rtype::PTR), "next");
-    assert_eq!(found(&hosts, &rows, unknown, Rtype::A), "0 unknown");
-    assert_eq!(found(&[layer(0)], &rows, unknown, Rtype::PTR), "0 unknown");
+    assert_eq!(
+        describe_lookup(&hosts, &rows, known, Rtype::A),
+        "0: 0 cnames, nodata"
+    );
+    assert_eq!(describe_lookup(&hosts, &rows, unknown, Rtype::PTR), "next");
+    assert_eq!(
+        describe_lookup(&hosts, &rows, unknown, Rtype::A),
+        "0 unknown"
+    );
+    assert_eq!(
+        describe_lookup(&[layer(0)], &rows, unknown, Rtype::PTR),
+        "0 unknown"
+    );
 }
 
 #[test]
@@ -228,16 +260,16 @@ fn hosts_answer_for_addresses_outside_their_zones() {
         ..layer(0)
     }];
     assert_eq!(
-        found(&hosts, &rows, reverse, Rtype::PTR),
+        describe_lookup(&hosts, &rows, reverse, Rtype::PTR),
         "0: 0 cnames, 1 PTR"
     );
-    assert_eq!(found(&hosts, &rows, reverse, Rtype::A), "next");
+    assert_eq!(describe_lookup(&hosts, &rows, reverse, Rtype::A), "next");
     let unknown = "2.2.0.192.in-addr.arpa";
-    assert_eq!(found(&hosts, &rows, unknown, Rtype::PTR), "next");
+    assert_eq!(describe_lookup(&hosts, &rows, unknown, Rtype::PTR), "next");
 }
 
 #[test]
-fn what_browsers_ask_beside_a_known_name_is_absent() {
+fn service_queries_for_a_known_host_get_nodata() {
     let rows = [
         (0, "nas.home.test", a(1)),
         (0, "www.home.test", cname("host.example")),
@@ -245,7 +277,10 @@ fn what_browsers_ask_beside_a_known_name_is_absent() {
     ];
     for (layers, unknown) in [
         ([layer(0), layer(1)], "0 unknown"),
-        ([passing(0, "."), passing(1, ".")], "next"),
+        (
+            [fallthrough_layer(0, "."), fallthrough_layer(1, ".")],
+            "next",
+        ),
     ] {
         for (qname, qtype, is_known) in [
             ("_8123._https.nas.home.test", Rtype::HTTPS, true),
@@ -265,18 +300,18 @@ fn what_browsers_ask_beside_a_known_name_is_absent() {
             } else {
                 unknown
             };
-            let found = found(&layers, &rows, qname, qtype);
+            let found = describe_lookup(&layers, &rows, qname, qtype);
             assert_eq!(found, expected, "{qname} {qtype}");
         }
     }
 }
 
 #[test]
-fn a_wildcard_that_lets_other_types_pass_keeps_those_of_services() {
+fn a_wildcard_with_type_fallthrough_still_answers_service_queries() {
     let rows = [(0, "*.home.test", a(1))];
     let layer = LocalLayer {
         fallthrough_unsupported: true,
-        ..passing(0, ".")
+        ..fallthrough_layer(0, ".")
     };
     let hosts = LocalLayer {
         is_hosts: true,
@@ -301,39 +336,52 @@ fn a_wildcard_that_lets_other_types_pass_keeps_those_of_services() {
     ] {
         let layers = [layer.clone()];
         assert_eq!(
-            found(&layers, &rows, qname, qtype),
+            describe_lookup(&layers, &rows, qname, qtype),
             of_containers,
             "{qname}"
         );
         let layers = [hosts.clone()];
-        assert_eq!(found(&layers, &rows, qname, qtype), of_hosts, "{qname}");
+        assert_eq!(
+            describe_lookup(&layers, &rows, qname, qtype),
+            of_hosts,
+            "{qname}"
+        );
     }
 }
 
 #[test]
-fn unsupported_types_of_known_names_go_on_where_the_layer_says_so() {
+fn unsupported_types_of_known_names_fall_through_if_configured() {
     let rows = [(0, "x.test", a(1)), (0, "x.example", a(2))];
     let layers = [LocalLayer {
         fallthrough_unsupported: true,
-        ..passing(0, "test")
+        ..fallthrough_layer(0, "test")
     }];
-    assert_eq!(found(&layers, &rows, "x.test", Rtype::TXT), "next");
     assert_eq!(
-        found(&layers, &rows, "x.test", Rtype::AAAA),
+        describe_lookup(&layers, &rows, "x.test", Rtype::TXT),
+        "next"
+    );
+    assert_eq!(
+        describe_lookup(&layers, &rows, "x.test", Rtype::AAAA),
         "0: 0 cnames, nodata"
     );
     assert_eq!(
-        found(&layers, &rows, "x.test", Rtype::PTR),
+        describe_lookup(&layers, &rows, "x.test", Rtype::PTR),
         "0: 0 cnames, nodata"
     );
     assert_eq!(
-        found(&layers, &rows, "x.example", Rtype::TXT),
+        describe_lookup(&layers, &rows, "x.example", Rtype::TXT),
         "0: 0 cnames, nodata"
     );
     // A name that goes on exists all the same, whoever decides about it.
     let layers = [layers[0].clone(), layer(1)];
-    assert_eq!(found(&layers, &rows, "x.test", Rtype::TXT), "1 exists");
-    assert_eq!(found(&layers, &rows, "y.test", Rtype::TXT), "1 unknown");
+    assert_eq!(
+        describe_lookup(&layers, &rows, "x.test", Rtype::TXT),
+        "1 exists"
+    );
+    assert_eq!(
+        describe_lookup(&layers, &rows, "y.test", Rtype::TXT),
+        "1 unknown"
+    );
 }
 
 #[test]
@@ -366,7 +414,7 @@ fn aliases_are_followed_through_all_layers() {
         ("up.test", Rtype::A, "0: 1 cnames, outside deep.test."),
     ] {
         assert_eq!(
-            found(&layers, &rows, qname, qtype),
+            describe_lookup(&layers, &rows, qname, qtype),
             expected,
             "{qname} {qtype}"
         );
@@ -374,13 +422,16 @@ fn aliases_are_followed_through_all_layers() {
 }
 
 #[test]
-fn a_chain_that_does_not_end_is_cut() {
+fn looping_and_overlong_cname_chains_are_cut() {
     let rows = [
         (0, "a.test", cname("b.test")),
         (0, "b.test", cname("a.test")),
     ];
     let expected = format!("0: {} cnames, loop", MAX_CHAIN + 1);
-    assert_eq!(found(&[layer(0)], &rows, "a.test", Rtype::A), expected);
+    assert_eq!(
+        describe_lookup(&[layer(0)], &rows, "a.test", Rtype::A),
+        expected
+    );
 
     let links: Vec<(String, Rdata)> = (0..=MAX_CHAIN)
         .map(|n| (format!("n{n}.test"), cname(&format!("n{}.test", n + 1))))
@@ -392,13 +443,16 @@ fn a_chain_that_does_not_end_is_cut() {
     rows.push((0, "n9.test", a(1)));
     // From the second on, there are as many as are followed.
     let expected = format!("0: {MAX_CHAIN} cnames, 1 A");
-    assert_eq!(found(&[layer(0)], &rows, "n1.test", Rtype::A), expected);
-    assert!(found(&[layer(0)], &rows, "n0.test", Rtype::A).ends_with("loop"));
+    assert_eq!(
+        describe_lookup(&[layer(0)], &rows, "n1.test", Rtype::A),
+        expected
+    );
+    assert!(describe_lookup(&[layer(0)], &rows, "n0.test", Rtype::A).ends_with("loop"));
 }
 
 #[test]
-fn a_layer_that_the_table_does_not_have_knows_nothing() {
-    let snapshot = Arc::new(portolan_table::Table::new()).load_full();
+fn a_layer_missing_from_the_table_is_empty() {
+    let snapshot = Arc::new(portolan_table::RecordTable::new()).load_full();
     let layers = [LocalLayer {
         layer: LayerId(9),
         ..layer(0)
@@ -407,7 +461,7 @@ fn a_layer_that_the_table_does_not_have_knows_nothing() {
     let find = || snapshot.find(qname.as_wire());
     let found = look_up(&layers, &snapshot, find, &qname, Rtype::A);
     assert!(
-        matches!(found, Local::Unknown { exists: false, .. }),
+        matches!(found, LocalLookup::Unknown { exists: false, .. }),
         "{found:?}"
     );
 }

@@ -7,7 +7,7 @@ use super::Families;
 
 /// What became of all queries since the start.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Totals {
+pub struct QueryTotals {
     /// Queries about names that are known here.
     pub known: u64,
     /// Those that were answered from the cache.
@@ -28,16 +28,16 @@ pub struct Totals {
 
 impl Families {
     /// What became of all queries that these families count.
-    pub fn totals(&self) -> Totals {
-        self.added_to(Totals::default())
+    pub fn totals(&self) -> QueryTotals {
+        self.added_to(QueryTotals::default())
     }
 
     /// The same, added to the totals of other families.
-    pub fn added_to(&self, mut totals: Totals) -> Totals {
+    pub fn added_to(&self, mut totals: QueryTotals) -> QueryTotals {
         totals.rejected += self.pending_rejected.get();
         for family in self.responses.collect() {
             for metric in family.get_metric() {
-                let count = whole(metric.get_counter().get_value());
+                let count = to_count(metric.get_counter().get_value());
                 let sum = match (label(metric, "rcode"), label(metric, "plugin")) {
                     ("SERVFAIL", _) => &mut totals.failed,
                     (_, "cache") => &mut totals.cached,
@@ -66,7 +66,7 @@ impl Families {
 
 // === impl Totals ===
 
-impl Totals {
+impl QueryTotals {
     /// How many queries there were.
     pub fn all(&self) -> u64 {
         self.known + self.cached + self.upstream + self.failed
@@ -113,7 +113,7 @@ fn label<'m>(metric: &'m Metric, name: &str) -> &'m str {
     clippy::cast_sign_loss,
     reason = "a count is whole, and less than 2^53"
 )]
-fn whole(count: f64) -> u64 {
+fn to_count(count: f64) -> u64 {
     count as u64
 }
 
@@ -124,7 +124,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_became_of_queries_is_told_by_who_answered() {
+    fn totals_are_grouped_by_the_answering_directive() {
         let families = Families::register(&Registry::new()).unwrap();
         let block = families.block("dns://:53", ".", "");
         for (rcode, plugin, count) in [

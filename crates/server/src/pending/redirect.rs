@@ -2,36 +2,36 @@
 
 use std::sync::Arc;
 
-use portolan_forward::Answer;
-use portolan_forward::Failure;
+use portolan_forward::ForwardAnswer;
+use portolan_forward::ForwardError;
+use portolan_proto::DecodedReply;
 use portolan_proto::Message;
 use portolan_proto::Query;
 use portolan_proto::Rcode;
-use portolan_proto::Reply;
 
-use super::Pending;
-use super::Sent;
-use crate::Onward;
-use crate::Revert;
+use super::OriginalQuery;
+use super::PendingQuery;
+use crate::Chase;
+use crate::ResponseRewriter;
 use crate::aliases;
-use crate::aliases::Lead;
+use crate::aliases::CnameChain;
 use crate::aliases::MAX_ALIASES;
 use crate::clock::now;
 use crate::pipeline;
-use crate::received::Received;
-use crate::received::Shared;
-use crate::stages::onward::is_nobodys;
+use crate::received::ReceivedMessage;
+use crate::received::ServerState;
+use crate::stages::chase::is_unanswered;
 
 // === impl Pending ===
 
-impl Pending {
+impl PendingQuery {
     /// Whether an answer may have to be changed before it is passed on.
     pub(super) fn may_redirect(&self) -> bool {
         aliases::may_redirect(self.reverts())
     }
 
     /// Whether this answer has to be changed.
-    pub(crate) fn redirects(&self, answer: &Answer) -> bool {
+    pub(crate) fn redirects(&self, answer: &ForwardAnswer) -> bool {
         aliases::redirected(self.reverts(), &answer.message).is_some()
     }
 
@@ -39,67 +39,77 @@ impl Pending {
     /// had to be asked for that: then the response is written.
     pub(super) async fn redirect(
         &self,
-        shared: &Shared,
-        answer: Answer,
+        shared: &ServerState,
+        answer: ForwardAnswer,
         out: &mut Vec<u8>,
-    ) -> Option<Result<Answer, Failure>> {
-        let Some(Onward { reply, target, .. }) =
+    ) -> Option<Result<ForwardAnswer, ForwardError>> {
+        let Some(Chase { reply, target, .. }) =
             aliases::redirected(self.reverts(), &answer.message)
         else {
             return Some(Ok(answer));
         };
         let query = Query::read(&self.message).ok()?;
-        let with = |reply: &Reply| {
+        let with = |reply: &DecodedReply| {
             let message = reply.to_message(query.question);
             let message = message.unwrap_or_else(|| answer.message.clone());
-            Some(Ok(Answer {
+            Some(Ok(ForwardAnswer {
                 message,
                 ..answer.clone()
             }))
         };
-        if aliases::is_about_aliases(query.qtype) {
+        if aliases::is_answered_by_cname(query.qtype) {
             return with(&reply);
         }
         if self.aliases >= MAX_ALIASES {
-            return Some(Err(Failure {
+            return Some(Err(ForwardError {
                 rcode: Rcode::SERVFAIL,
                 ede: None,
                 message: "the CNAME chain loops or is too long".to_owned(),
             }));
         }
-        let message = aliases::query_about(&target, &self.message, &query);
-        let asked = Query::read(&message).ok();
+        let message = aliases::query_for_target(&target, &self.message, &query);
+        let target_query = Query::read(&message).ok();
         let received = self.received();
-        let of_target = |query| self.block.of_target(&received.request(query));
-        let (Some(block), Some(asked)) = (asked.as_ref().and_then(of_target), &asked) else {
+        let block_for = |query| self.block.block_for_target(&received.request(query));
+        let (Some(block), Some(target_query)) =
+            (target_query.as_ref().and_then(block_for), &target_query)
+        else {
             return with(&reply);
         };
         loop {
-            let received = Received {
+            let received = ReceivedMessage {
                 message: &message,
                 aliases: self.aliases + 1,
-                looked_at: now(),
+                snapshot_time: now(),
                 ..self.received()
             };
             let result = {
                 let snapshot = shared.table.load();
                 let missed = &mut None;
-                pipeline::run(shared, &snapshot, &block, asked, &received, out, missed)
+                pipeline::run(
+                    shared,
+                    &snapshot,
+                    &block,
+                    target_query,
+                    &received,
+                    out,
+                    missed,
+                )
             };
             match result {
                 Ok(outcome) => {
                     let found = Message::parse(std::mem::take(out)).ok();
-                    let Some(found) = found.filter(|_| !is_nobodys(&outcome)) else {
+                    let Some(found) = found.filter(|_| !is_unanswered(&outcome)) else {
                         return with(&reply);
                     };
-                    let mut whole = Reply::of(&found);
-                    Lead::of(reply).revert(&mut whole);
+                    let mut whole = DecodedReply::from_message(&found);
+                    CnameChain::from_reply(reply).revert(&mut whole);
                     return with(&whole);
                 }
-                Err(pending) => match pending.awaited() {
-                    Some(awaited) => awaited.progress().await,
+                Err(pending) => match pending.wait_condition() {
+                    Some(condition) => condition.progress().await,
                     None => {
-                        let pending = self.led_to(pending, reply);
+                        let pending = self.hand_over_to(pending, reply);
                         Box::pin(pending.finish(shared, None, out)).await;
                         return None;
                     }
@@ -109,26 +119,26 @@ impl Pending {
     }
 
     /// What makes the response one to the question that is asked in place of this one.
-    fn reverts(&self) -> &[Arc<dyn Revert>] {
-        self.sent.first().map_or(&[], |sent| &sent.reverts)
+    fn reverts(&self) -> &[Arc<dyn ResponseRewriter>] {
+        self.originals.first().map_or(&[], |sent| &sent.reverts)
     }
 
     /// A query that aliases have led to, in the place of this one.
-    fn led_to(&self, pending: Box<Self>, reply: Reply) -> Box<Self> {
-        let mut pending = pending.led_by(
+    fn hand_over_to(&self, pending: Box<Self>, reply: DecodedReply) -> Box<Self> {
+        let mut pending = pending.chased_from(
             self.plugin,
-            Sent {
+            OriginalQuery {
                 block: Arc::clone(&self.block),
                 message: self.message.to_vec(),
-                reverts: vec![Arc::new(Lead::of(reply))],
+                reverts: vec![Arc::new(CnameChain::from_reply(reply))],
             },
         );
-        let mut sent = self.sent.iter().cloned();
+        let mut sent = self.originals.iter().cloned();
         if let Some(first) = sent.next() {
             pending = pending.in_place_of(first);
         }
-        pending.sent.extend(sent);
-        pending.leads_on = self.leads_on;
+        pending.originals.extend(sent);
+        pending.may_follow_up = self.may_follow_up;
         pending
     }
 }

@@ -4,11 +4,11 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Instant;
 
-use portolan_forward::Answer;
-use portolan_forward::Asker;
-use portolan_forward::Failure;
+use portolan_forward::ForwardAnswer;
+use portolan_forward::ForwardError;
+use portolan_forward::QueryOrigin;
 use portolan_forward::Question;
-use portolan_forward::Unfinished;
+use portolan_forward::UnfinishedQuery;
 use portolan_proto::Flags;
 use portolan_proto::Message;
 use portolan_proto::Query;
@@ -16,29 +16,29 @@ use portolan_proto::Rcode;
 use portolan_proto::Rrset;
 use tokio::time::sleep;
 
-use crate::Block;
-use crate::Event;
-use crate::Revert;
+use crate::QueryEvent;
+use crate::ResponseRewriter;
+use crate::RuntimeBlock;
 use crate::clock::now;
 use crate::handle;
-use crate::handle::Step;
+use crate::handle::HandleResult;
 use crate::outcome;
 use crate::pipeline;
 use crate::received;
-use crate::received::Received;
-use crate::received::Shared;
+use crate::received::ReceivedMessage;
+use crate::received::ServerState;
 use crate::relay;
 use crate::stages;
-use crate::tally::Tallies;
+use crate::tally::WorkerMetrics;
 use crate::ttl_limit::ttl_limit;
 use crate::writer;
-use crate::writer::Frame;
-use crate::writer::UNCUT;
+use crate::writer::NO_SIZE_LIMIT;
+use crate::writer::ResponseParams;
 
-use super::Pending;
+use super::PendingQuery;
 
 /// What there is to tell of a response.
-struct Done<'a> {
+struct ResponseSummary<'a> {
     /// Its code.
     rcode: Rcode,
     /// Who gave the answer.
@@ -51,31 +51,37 @@ struct Done<'a> {
 
 // === impl Pending ===
 
-impl Pending {
+impl PendingQuery {
     /// Waits for what it takes to answer, and writes the response.
     pub(crate) async fn finish(
         &self,
-        shared: &Shared,
-        begun: Option<Box<Unfinished>>,
+        shared: &ServerState,
+        started: Option<Box<UnfinishedQuery>>,
         out: &mut Vec<u8>,
     ) {
-        let Some(mut awaited) = self.awaited() else {
-            return self.ask(shared, begun, out).await;
+        let Some(mut condition) = self.wait_condition() else {
+            return self.resolve_and_respond(shared, started, out).await;
         };
         loop {
-            awaited.progress().await;
-            match handle::again(shared, &self.block, &self.received(), out) {
-                Step::Respond | Step::Silent | Step::Transfer(_) => return,
-                Step::Resolve(pending) if let Some(next) = pending.awaited() => awaited = next,
-                Step::Resolve(pending) => return pending.ask(shared, None, out).await,
+            condition.progress().await;
+            match handle::retry(shared, &self.block, &self.received(), out) {
+                HandleResult::Respond | HandleResult::NoResponse | HandleResult::Transfer(_) => {
+                    return;
+                }
+                HandleResult::Resolve(pending) if let Some(next) = pending.wait_condition() => {
+                    condition = next
+                }
+                HandleResult::Resolve(pending) => {
+                    return pending.resolve_and_respond(shared, None, out).await;
+                }
             }
         }
     }
 
     /// The same within the response to another query, which this one was led to by.
-    fn finish_inside<'a>(
+    fn finish_boxed<'a>(
         self: Box<Self>,
-        shared: &'a Shared,
+        shared: &'a ServerState,
         out: &'a mut Vec<u8>,
     ) -> Pin<Box<dyn Future<Output = ()> + Send + 'a>> {
         Box::pin(async move { self.finish(shared, None, out).await })
@@ -84,13 +90,18 @@ impl Pending {
     /// Asks the upstreams, or goes on with what a lane has begun, and writes the
     /// response. Thousands may wait here: what can be made anew afterwards is
     /// not kept.
-    async fn ask(&self, shared: &Shared, begun: Option<Box<Unfinished>>, out: &mut Vec<u8>) {
-        let result = match (begun, &self.late) {
-            (Some(begun), _) => begun.finish().await,
+    async fn resolve_and_respond(
+        &self,
+        shared: &ServerState,
+        started: Option<Box<UnfinishedQuery>>,
+        out: &mut Vec<u8>,
+    ) {
+        let result = match (started, &self.delayed) {
+            (Some(started), _) => started.finish().await,
             (None, Some(late)) => {
                 let (message, after) = &**late;
                 sleep(*after).await;
-                Ok(Answer {
+                Ok(ForwardAnswer {
                     message: message.clone(),
                     ede: None,
                     upstream: None,
@@ -111,102 +122,106 @@ impl Pending {
             }
             result => result,
         };
-        if let Some(next) = self.lead_on(shared, &result, out) {
+        if let Some(next) = self.follow_up(shared, &result, out) {
             if let Some(next) = next {
-                next.finish_inside(shared, out).await;
+                next.finish_boxed(shared, out).await;
             }
             return;
         }
-        out.reserve(RESPONSE);
+        out.reserve(RESPONSE_CAPACITY);
         self.respond(shared, result, now(), None, out);
     }
 
     /// Asks what a finisher wants to know after what upstreams have said, as
     /// [`pipeline::after`] has it.
-    pub(crate) fn lead_on(
+    pub(crate) fn follow_up(
         &self,
-        shared: &Shared,
-        result: &Result<Answer, Failure>,
+        shared: &ServerState,
+        result: &Result<ForwardAnswer, ForwardError>,
         out: &mut Vec<u8>,
     ) -> Option<Option<Box<Self>>> {
-        if !self.leads_on {
+        if !self.may_follow_up {
             return None;
         }
         let (block, message) = self.origin();
-        let received = Received {
+        let received = ReceivedMessage {
             message,
             ..self.received()
         };
         let response = result.as_ref().ok().map(|answer| &answer.message);
         let snapshot = shared.table.load();
-        pipeline::after(shared, &snapshot, block, &received, response, out)
+        pipeline::follow_up_after_upstream(shared, &snapshot, block, &received, response, out)
     }
 
     /// What the cache or the upstreams say; `None` if there is nothing to ask.
-    async fn resolve(&self) -> Option<Result<Answer, Failure>> {
+    async fn resolve(&self) -> Option<Result<ForwardAnswer, ForwardError>> {
         let resolver = self.block.resolver()?;
         let question = Arc::new(self.question()?);
         Some(match resolver.cached(&question, self.received_at) {
             Some(answer) => Ok(answer),
-            None => resolver.resolve(&question, self.asker()).await,
+            None => resolver.resolve(&question, self.query_origin()).await,
         })
     }
 
     /// Writes the response. `at` is when there was all that it says.
     pub(crate) fn respond(
         &self,
-        shared: &Shared,
-        result: Result<Answer, Failure>,
+        shared: &ServerState,
+        result: Result<ForwardAnswer, ForwardError>,
         at: Instant,
-        tallies: Option<&mut Tallies>,
+        tallies: Option<&mut WorkerMetrics>,
         out: &mut Vec<u8>,
     ) {
         let Ok(query) = &Query::read(&self.message) else {
             return;
         };
-        let frame = self.frame(query);
+        let params = self.response_params(query);
         match result {
             _ if self.leaves_target_to_client(query, &result) => {
                 let chain: Vec<_> = self.chain.iter().map(Rrset::borrowed).collect();
-                writer::positive(out, query, &frame, &chain, None, 0);
-                let done = Done {
+                writer::positive(out, query, &params, &chain, None, 0);
+                let summary = ResponseSummary {
                     rcode: Rcode::NOERROR,
                     upstream: None,
                     error: None,
                     at,
                 };
-                self.leave(query, done, tallies, out);
+                self.finalize(query, summary, tallies, out);
             }
             Ok(mut answer) => {
                 self.limit_ttls(shared, query, &mut answer.message);
-                let (rcode, upstream) = self.answered(query, &frame, answer, out);
+                let (rcode, upstream) = self.write_answer(query, &params, answer, out);
                 self.block.startup().shorten_ttls(out);
-                let done = Done {
+                let summary = ResponseSummary {
                     rcode,
                     upstream: upstream.as_deref(),
                     error: None,
                     at,
                 };
-                self.leave(query, done, tallies, out);
+                self.finalize(query, summary, tallies, out);
             }
-            Err(failure) => self.failed(query, &frame, &failure, at, out),
+            Err(failure) => self.write_failure(query, &params, &failure, at, out),
         }
     }
 
     /// Returns whether the aliases are the whole response: upstreams did not answer about their
     /// target, and the client did not ask for recursion.
-    fn leaves_target_to_client(&self, query: &Query<'_>, result: &Result<Answer, Failure>) -> bool {
+    fn leaves_target_to_client(
+        &self,
+        query: &Query<'_>,
+        result: &Result<ForwardAnswer, ForwardError>,
+    ) -> bool {
         let is_answer =
-            |it: &Answer| matches!(it.message.rcode(), Rcode::NOERROR | Rcode::NXDOMAIN);
+            |it: &ForwardAnswer| matches!(it.message.rcode(), Rcode::NOERROR | Rcode::NXDOMAIN);
         !self.chain.is_empty()
             && !query.flags.has(Flags::RECURSION_DESIRED)
             && !result.as_ref().is_ok_and(is_answer)
     }
 
     /// Shortens the TTLs of an upstream's response if its name may soon be local.
-    fn limit_ttls(&self, shared: &Shared, query: &Query<'_>, response: &mut Message) {
+    fn limit_ttls(&self, shared: &ServerState, query: &Query<'_>, response: &mut Message) {
         let layers = self.block.local();
-        if layers.is_empty() || self.late.is_some() {
+        if layers.is_empty() || self.delayed.is_some() {
             return;
         }
         let qname = self.target.as_ref().map_or(query.qname, Into::into);
@@ -220,8 +235,8 @@ impl Pending {
     }
 
     /// Who asks, and where.
-    fn asker(&self) -> Asker {
-        Asker {
+    fn query_origin(&self) -> QueryOrigin {
+        QueryOrigin {
             client: self.client,
             local: self.local.ip(),
         }
@@ -232,13 +247,13 @@ impl Pending {
         let Ok(query) = Query::read(&self.message) else {
             return;
         };
-        let frame = self.frame(&query);
-        let failure = Failure {
+        let params = self.response_params(&query);
+        let failure = ForwardError {
             rcode: Rcode::SERVFAIL,
             ede: None,
             message: reason.to_owned(),
         };
-        self.failed(&query, &frame, &failure, now(), out);
+        self.write_failure(&query, &params, &failure, now(), out);
     }
 
     /// The question for the upstreams.
@@ -252,119 +267,126 @@ impl Pending {
     }
 
     /// What the response has beyond its records.
-    fn frame(&self, query: &Query<'_>) -> Frame<'_> {
-        let frame = received::frame(Some(&self.block), query, &self.received());
-        let limit = if self.is_finished_last() {
-            UNCUT
+    fn response_params(&self, query: &Query<'_>) -> ResponseParams<'_> {
+        let params = received::response_params(Some(&self.block), query, &self.received());
+        let limit = if self.needs_postprocessing() {
+            NO_SIZE_LIMIT
         } else {
-            frame.limit
+            params.limit
         };
-        Frame { limit, ..frame }
+        ResponseParams { limit, ..params }
     }
 
     /// Whether the response is changed once it is written.
-    fn is_finished_last(&self) -> bool {
-        !self.sent.is_empty() || self.block.changes_responses()
+    fn needs_postprocessing(&self) -> bool {
+        !self.originals.is_empty() || self.block.changes_responses()
     }
 
     /// Passes an answer on. Gives the code of the response, and who gave the
     /// answer.
-    fn answered(
+    fn write_answer(
         &self,
         query: &Query<'_>,
-        frame: &Frame<'_>,
-        answer: Answer,
+        params: &ResponseParams<'_>,
+        answer: ForwardAnswer,
         out: &mut Vec<u8>,
     ) -> (Rcode, Option<Arc<str>>) {
-        let Answer {
+        let ForwardAnswer {
             message,
             ede,
             upstream,
         } = answer;
         let rcode = if self.chain.is_empty() {
-            relay::write(out, query, frame, &message, ede)
+            relay::write(out, query, params, &message, ede)
         } else {
-            relay::write_after(out, query, frame, &self.chain, &message, ede)
+            relay::write_after_cnames(out, query, params, &self.chain, &message, ede)
         };
         (rcode, upstream)
     }
 
     /// Tells the client that there is no answer.
-    fn failed(
+    fn write_failure(
         &self,
         query: &Query<'_>,
-        frame: &Frame<'_>,
-        failure: &Failure,
+        params: &ResponseParams<'_>,
+        failure: &ForwardError,
         at: Instant,
         out: &mut Vec<u8>,
     ) {
-        let frame = failure.ede.map_or(*frame, |ede| frame.with_ede(ede, ""));
-        writer::empty(out, query, &frame, failure.rcode, false);
-        let done = Done {
+        let params = failure.ede.map_or(*params, |ede| params.with_ede(ede, ""));
+        writer::empty(out, query, &params, failure.rcode, false);
+        let summary = ResponseSummary {
             rcode: failure.rcode,
             upstream: None,
             error: Some(&failure.message),
             at,
         };
-        self.leave(query, done, None, out);
+        self.finalize(query, summary, None, out);
     }
 
     /// Finishes the response to `query` in `out`, and tells metrics and logs.
-    fn leave(
+    fn finalize(
         &self,
         query: &Query<'_>,
-        mut done: Done<'_>,
-        tallies: Option<&mut Tallies>,
+        mut summary: ResponseSummary<'_>,
+        tallies: Option<&mut WorkerMetrics>,
         out: &mut Vec<u8>,
     ) {
-        if self.sent.is_empty() {
+        if self.originals.is_empty() {
             if self.block.changes_responses() {
-                done.rcode = self.put_back(&self.block, &[], query, out);
+                summary.rcode = self.restore_response(&self.block, &[], query, out);
             }
-            return self.report(&self.block, query, &done, tallies, out);
+            return self.report(&self.block, query, &summary, tallies, out);
         }
-        for (index, sent) in self.sent.iter().enumerate() {
+        for (index, sent) in self.originals.iter().enumerate() {
             let Ok(query) = &Query::read(&sent.message) else {
                 return out.clear();
             };
-            done.rcode = self.put_back(&sent.block, &sent.reverts, query, out);
-            if index + 1 == self.sent.len() {
-                return self.report(&sent.block, query, &done, tallies, out);
+            summary.rcode = self.restore_response(&sent.block, &sent.reverts, query, out);
+            if index + 1 == self.originals.len() {
+                return self.report(&sent.block, query, &summary, tallies, out);
             }
         }
     }
 
     /// Makes the response in `out` one to what a block was sent.
-    fn put_back(
+    fn restore_response(
         &self,
-        block: &Block,
-        reverts: &[Arc<dyn Revert>],
+        block: &RuntimeBlock,
+        reverts: &[Arc<dyn ResponseRewriter>],
         query: &Query<'_>,
         out: &mut Vec<u8>,
     ) -> Rcode {
         let received = self.received();
-        let frame = received::frame(Some(block), query, &received);
-        pipeline::finish(block, reverts, query, &received, &frame, out)
+        let params = received::response_params(Some(block), query, &received);
+        pipeline::finish(block, reverts, query, &received, &params, out)
     }
 
     /// Tells metrics and logs of a query and its response.
     fn report(
         &self,
-        block: &Block,
+        block: &RuntimeBlock,
         query: &Query<'_>,
-        done: &Done<'_>,
-        tallies: Option<&mut Tallies>,
+        summary: &ResponseSummary<'_>,
+        tallies: Option<&mut WorkerMetrics>,
         out: &[u8],
     ) {
-        let (plugin, rcode) = (self.plugin, Some(done.rcode));
-        let event = outcome::event(query, &self.received(), plugin, rcode, out, done.upstream);
-        let event = Event {
-            duration: done.at.saturating_duration_since(self.received_at),
+        let (plugin, rcode) = (self.plugin, Some(summary.rcode));
+        let event = outcome::event(
+            query,
+            &self.received(),
+            plugin,
+            rcode,
+            out,
+            summary.upstream,
+        );
+        let event = QueryEvent {
+            duration: summary.at.saturating_duration_since(self.received_at),
             ..event
         };
-        outcome::observe(block.hooks(), &event, done.error, tallies);
+        outcome::observe(block.hooks(), &event, summary.error, tallies);
     }
 }
 
 /// Octets that most responses fit.
-const RESPONSE: usize = 512;
+const RESPONSE_CAPACITY: usize = 512;

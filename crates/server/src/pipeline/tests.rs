@@ -7,66 +7,66 @@ use portolan_proto::Section;
 use proptest::prelude::*;
 
 use super::*;
-use crate::Any;
-use crate::BlockParts;
-use crate::Event;
+use crate::BlockComponents;
 use crate::Fallthrough;
-use crate::Finisher;
-use crate::LoadBalance;
+use crate::LoadBalanceFilter;
 use crate::LocalLayer;
+use crate::MinimalAnyStage;
+use crate::QueryEvent;
 use crate::QueryLog;
-use crate::Said;
+use crate::ResponseFilter;
 use crate::Stage;
-use crate::Whoami;
+use crate::StageResult;
+use crate::WhoamiStage;
 use crate::testing::a;
 use crate::testing::answer;
-use crate::testing::ask;
 use crate::testing::block;
 use crate::testing::layer;
 use crate::testing::name;
 use crate::testing::query;
-use crate::testing::query_of;
+use crate::testing::query_with;
 use crate::testing::routing;
+use crate::testing::run_query;
 use crate::testing::shared;
 use crate::testing::table;
 
 /// Refuses all questions about a type.
 #[derive(Debug)]
-struct Refuses(Rtype);
+struct RefuseTypeFilter(Rtype);
 
-impl Guard for Refuses {
+impl QueryFilter for RefuseTypeFilter {
     fn plugin(&self) -> &'static str {
         "refuses"
     }
 
-    fn judge(&self, request: &Request<'_>) -> Verdict {
+    fn check(&self, request: &DnsRequest<'_>) -> FilterVerdict {
         if request.query.qtype != self.0 {
-            return Verdict::Pass;
+            return FilterVerdict::Pass;
         }
         let (rcode, ede) = (Rcode::REFUSED, Ede::BLOCKED);
-        Verdict::Deny { rcode, ede }
+        FilterVerdict::Deny { rcode, ede }
     }
 }
 
 /// Asks for another name, and says that the answer is about the first.
 #[derive(Clone, Debug)]
-struct Renames {
+struct RenameFilter {
     /// The name that is asked for.
     from: Name,
     /// The name in its place.
     to: Name,
 }
 
-impl Guard for Renames {
+impl QueryFilter for RenameFilter {
     fn plugin(&self) -> &'static str {
         "renames"
     }
 
-    fn judge(&self, request: &Request<'_>) -> Verdict {
+    fn check(&self, request: &DnsRequest<'_>) -> FilterVerdict {
         if request.query.qname.to_name() != self.from {
-            return Verdict::Pass;
+            return FilterVerdict::Pass;
         }
-        Verdict::Ask(Rewritten {
+        FilterVerdict::Rewrite(RewrittenQuery {
             options: None,
             flags: request.query.flags,
             question: query(&self.to.to_string(), request.query.qtype)[12..].to_vec(),
@@ -75,8 +75,8 @@ impl Guard for Renames {
     }
 }
 
-impl Revert for Renames {
-    fn revert(&self, reply: &mut Reply) {
+impl ResponseRewriter for RenameFilter {
+    fn revert(&self, reply: &mut DecodedReply) {
         for record in &mut reply.records {
             if record.owner == self.to {
                 record.owner = self.from.clone();
@@ -87,17 +87,17 @@ impl Revert for Renames {
 
 /// Says something about one name.
 #[derive(Clone, Debug)]
-struct Knows(Name, Rdata);
+struct SingleRecordStage(Name, Rdata);
 
-impl Stage for Knows {
+impl Stage for SingleRecordStage {
     fn plugin(&self) -> &'static str {
         "knows"
     }
 
-    fn answer(&self, request: &Request<'_>) -> Said {
+    fn answer(&self, request: &DnsRequest<'_>) -> StageResult {
         let Self(owner, rdata) = self;
         if request.query.qname.to_name() != *owner {
-            return Said::Next;
+            return StageResult::Next;
         }
         let mut octets = Vec::new();
         rdata.write_to(&mut octets);
@@ -109,12 +109,12 @@ impl Stage for Knows {
             ttl: 7,
             rdata: octets,
         };
-        let reply = Reply {
+        let reply = DecodedReply {
             flags: Flags(Flags::AUTHORITATIVE),
             records: vec![record],
-            ..Reply::default()
+            ..DecodedReply::default()
         };
-        Said::Reply(reply, Some((Ede(0), "as asked".to_owned())))
+        StageResult::Reply(reply, Some((Ede(0), "as asked".to_owned())))
     }
 }
 
@@ -136,31 +136,31 @@ fn answers(message: &Message) -> Vec<(String, u8)> {
 }
 
 #[test]
-fn a_guard_is_asked_before_anything_answers() {
+fn query_filters_run_before_all_stages() {
     let shared = shared(table(&[(0, "x.test", a(1))]));
-    let routing = routing(BlockParts {
-        guards: vec![Arc::new(Refuses(Rtype::A))],
-        first: vec![Arc::new(Knows(name("y.test"), a(2)))],
+    let routing = routing(BlockComponents {
+        query_filters: vec![Arc::new(RefuseTypeFilter(Rtype::A))],
+        early_stages: vec![Arc::new(SingleRecordStage(name("y.test"), a(2)))],
         ..block(vec![layer(0)])
     });
     for qname in ["x.test", "y.test", "z.test"] {
-        let response = ask(&shared, &routing, qname, Rtype::A).unwrap();
+        let response = run_query(&shared, &routing, qname, Rtype::A).unwrap();
         assert_eq!(response.rcode(), Rcode::REFUSED);
         assert_eq!(response.records().count(), 0);
     }
-    let response = ask(&shared, &routing, "x.test", Rtype::AAAA).unwrap();
+    let response = run_query(&shared, &routing, "x.test", Rtype::AAAA).unwrap();
     assert_eq!(response.rcode(), Rcode::NOERROR);
 }
 
 #[test]
-fn the_response_is_to_the_question_of_the_client() {
+fn the_response_to_a_rewritten_query_has_the_original_question() {
     let shared = shared(table(&[(0, "b.test", a(1)), (0, "b.test", a(2))]));
-    let renames = Renames {
+    let renames = RenameFilter {
         from: name("a-longer-one.test"),
         to: name("b.test"),
     };
-    let routing = routing(BlockParts {
-        guards: vec![Arc::new(Refuses(Rtype::TXT)), Arc::new(renames)],
+    let routing = routing(BlockComponents {
+        query_filters: vec![Arc::new(RefuseTypeFilter(Rtype::TXT)), Arc::new(renames)],
         ..block(vec![layer(0)])
     });
     let message = query("A-longer-ONE.test", Rtype::A);
@@ -172,19 +172,19 @@ fn the_response_is_to_the_question_of_the_client() {
     let owner = || "a-longer-one.test.".to_owned();
     assert_eq!(found, [(owner(), 1), (owner(), 2)]);
     // The guards see what those before them have made of the question.
-    let response = ask(&shared, &routing, "a-longer-one.test", Rtype::TXT).unwrap();
+    let response = run_query(&shared, &routing, "a-longer-one.test", Rtype::TXT).unwrap();
     assert_eq!(response.rcode(), Rcode::REFUSED);
 }
 
 #[test]
-fn a_query_that_cannot_take_another_question_fails() {
+fn a_query_that_cannot_be_rewritten_fails() {
     let shared = shared(table(&[(0, "b.test", a(1))]));
-    let renames = Renames {
+    let renames = RenameFilter {
         from: name("a-longer-one.test"),
         to: name("b.test"),
     };
-    let routing = routing(BlockParts {
-        guards: vec![Arc::new(renames)],
+    let routing = routing(BlockComponents {
+        query_filters: vec![Arc::new(renames)],
         ..block(vec![layer(0)])
     });
     let mut message = query("a-longer-one.test", Rtype::A);
@@ -197,15 +197,15 @@ fn a_query_that_cannot_take_another_question_fails() {
 }
 
 #[test]
-fn a_response_is_cut_after_it_was_changed() {
+fn a_response_is_truncated_after_it_is_rewritten() {
     let rows: Vec<_> = (1..60).map(|last| (0, "b.test", a(last))).collect();
     let shared = shared(table(&rows));
-    let renames = Renames {
+    let renames = RenameFilter {
         from: name("a.test"),
         to: name("b.test"),
     };
-    let routing = routing(BlockParts {
-        guards: vec![Arc::new(renames)],
+    let routing = routing(BlockComponents {
+        query_filters: vec![Arc::new(renames)],
         ..block(vec![layer(0)])
     });
     let octets = answer(&shared, &routing, &query("a.test", Rtype::A)).unwrap();
@@ -215,21 +215,21 @@ fn a_response_is_cut_after_it_was_changed() {
 }
 
 #[test]
-fn a_stage_answers_with_its_error_and_follows_its_alias() {
+fn a_stage_response_keeps_its_extended_error_and_its_cname_is_followed() {
     let shared = shared(table(&[(0, "b.test", a(1))]));
     let alias = Rdata::Cname(name("b.test"));
-    let routing = routing(BlockParts {
-        first: vec![
-            Arc::new(Knows(name("a.test"), alias)),
-            Arc::new(Knows(name("c.test"), a(3))),
+    let routing = routing(BlockComponents {
+        early_stages: vec![
+            Arc::new(SingleRecordStage(name("a.test"), alias)),
+            Arc::new(SingleRecordStage(name("c.test"), a(3))),
         ],
         ..block(vec![open_layer()])
     });
-    let response = ask(&shared, &routing, "a.test", Rtype::A).unwrap();
+    let response = run_query(&shared, &routing, "a.test", Rtype::A).unwrap();
     let types: Vec<Rtype> = response.records().map(|record| record.rtype).collect();
     assert_eq!(types, [Rtype::CNAME, Rtype::A]);
     let opt = [0, 41, 4, 208, 0, 0, 0, 0, 0, 0];
-    let message = query_of("c.test", Rtype::A, Class::IN, &opt);
+    let message = query_with("c.test", Rtype::A, Class::IN, &opt);
     let octets = answer(&shared, &routing, &message).unwrap();
     assert!(octets.ends_with(b"as asked"));
     let response = Message::parse(octets).unwrap();
@@ -238,65 +238,72 @@ fn a_stage_answers_with_its_error_and_follows_its_alias() {
 
 proptest! {
     #[test]
-    fn what_a_block_has_keeps_queries_off_the_short_way(parts in parts()) {
-        let is_open = |part: &Part| matches!(part, Part::Any | Part::Last);
+    fn block_components_disable_the_fast_path(parts in parts()) {
+        let is_open = |part: &TestComponent| matches!(part, TestComponent::Any | TestComponent::LateStage);
         let is_open = parts.iter().all(is_open);
-        let block = with(&parts, block(vec![open_layer()]));
-        prop_assert_eq!(Block::new(block).has_short_way(&Default::default()), is_open);
+        let block = with_components(&parts, block(vec![open_layer()]));
+        prop_assert_eq!(RuntimeBlock::new(block).allows_fast_path(&Default::default()), is_open);
     }
 }
 
 /// What a block may have besides its layers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Part {
+pub(crate) enum TestComponent {
     /// A guard that refuses questions about addresses.
-    Guard,
+    QueryFilter,
     /// A stage that knows `one.test`.
-    First,
+    EarlyStage,
     /// A stage that has nothing to say to ordinary questions.
     Any,
     /// A stage that answers everything.
-    Last,
+    LateStage,
     /// Something that changes responses.
-    Finisher,
+    ResponseFilter,
     /// A query log.
     Log,
 }
 
 /// Any parts.
-pub(crate) fn parts() -> impl Strategy<Value = Vec<Part>> {
+pub(crate) fn parts() -> impl Strategy<Value = Vec<TestComponent>> {
     let all = [
-        Part::Guard,
-        Part::First,
-        Part::Any,
-        Part::Last,
-        Part::Finisher,
-        Part::Log,
+        TestComponent::QueryFilter,
+        TestComponent::EarlyStage,
+        TestComponent::Any,
+        TestComponent::LateStage,
+        TestComponent::ResponseFilter,
+        TestComponent::Log,
     ];
     prop::collection::vec(prop::sample::select(all.to_vec()), 0..3)
 }
 
 /// A block that has these parts as well.
-pub(crate) fn with(parts: &[Part], mut block: BlockParts) -> BlockParts {
+pub(crate) fn with_components(
+    parts: &[TestComponent],
+    mut block: BlockComponents,
+) -> BlockComponents {
     for part in parts {
         match part {
-            Part::Guard => block.guards.push(Arc::new(Refuses(Rtype::A))),
-            Part::First => block.first.push(Arc::new(Knows(name("one.test"), a(9)))),
-            Part::Any => block.first.push(Arc::new(Any)),
-            Part::Last => block.last.push(Arc::new(Whoami)),
-            Part::Finisher => {
-                let order: Arc<dyn Finisher> = Arc::<LoadBalance>::default();
-                block.finishers.push(order);
+            TestComponent::QueryFilter => block
+                .query_filters
+                .push(Arc::new(RefuseTypeFilter(Rtype::A))),
+            TestComponent::EarlyStage => block
+                .early_stages
+                .push(Arc::new(SingleRecordStage(name("one.test"), a(9)))),
+            TestComponent::Any => block.early_stages.push(Arc::new(MinimalAnyStage)),
+            TestComponent::LateStage => block.late_stages.push(Arc::new(WhoamiStage)),
+            TestComponent::ResponseFilter => {
+                let order: Arc<dyn ResponseFilter> = Arc::<LoadBalanceFilter>::default();
+                block.response_filters.push(order);
             }
-            Part::Log => block.hooks.log = Some(Arc::new(Silent)),
+            TestComponent::Log => block.hooks.log = Some(Arc::new(NullQueryLog)),
         }
     }
     block
 }
 
 /// A query log that keeps nothing.
-struct Silent;
+struct NullQueryLog;
 
-impl QueryLog for Silent {
-    fn log(&self, _: &Event<'_>) {}
+impl QueryLog for NullQueryLog {
+    fn log(&self, _: &QueryEvent<'_>) {}
 }

@@ -8,7 +8,7 @@ use proxy_header::ProxyHeader;
 
 /// What some octets begin with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Header {
+pub(crate) enum ParsedProxyHeader {
     /// Something else.
     Absent,
     /// What may become a header.
@@ -16,7 +16,7 @@ pub(crate) enum Header {
     /// The signature of a header, and then none, or one that is too long.
     Malformed,
     /// A header.
-    Whole {
+    Complete {
         /// Its octets.
         length: usize,
         /// The client; `None` where the proxy speaks for itself.
@@ -26,7 +26,7 @@ pub(crate) enum Header {
 
 // === impl Header ===
 
-impl Header {
+impl ParsedProxyHeader {
     /// Reads the beginning of a connection or a datagram.
     pub(crate) fn read(octets: &[u8]) -> Self {
         if !SIGNATURES.iter().any(|it| octets.starts_with(it)) {
@@ -39,9 +39,9 @@ impl Header {
         }
         match ProxyHeader::parse(octets, ParseConfig::default()) {
             Ok((header, length)) => {
-                let client = header.proxied_address().map(|told| told.source);
+                let client = header.proxied_address().map(|addresses| addresses.source);
                 let client = client.map(|it| SocketAddr::new(it.ip().to_canonical(), it.port()));
-                Self::Whole { length, client }
+                Self::Complete { length, client }
             }
             Err(Error::BufferTooShort) if octets.len() < MAX_LENGTH => Self::Incomplete,
             Err(_) => Self::Malformed,
@@ -81,21 +81,33 @@ mod tests {
             let (length, client) = (header.len(), client.map(|it| it.parse().unwrap()));
             for cut in 0..length {
                 assert_eq!(
-                    Header::read(&header[..cut]),
-                    Header::Incomplete,
+                    ParsedProxyHeader::read(&header[..cut]),
+                    ParsedProxyHeader::Incomplete,
                     "{cut} of {header:?}"
                 );
             }
             let followed = [&header[..], b"query"].concat();
-            assert_eq!(Header::read(&followed), Header::Whole { length, client });
+            assert_eq!(
+                ParsedProxyHeader::read(&followed),
+                ParsedProxyHeader::Complete { length, client }
+            );
         }
     }
 
     #[test]
     fn only_a_signature_makes_octets_a_malformed_header() {
-        assert_eq!(Header::read(b"PRI * HTTP/2.0"), Header::Absent);
-        assert_eq!(Header::read(b"PROXY TCP4 a b c d\r\n"), Header::Malformed);
+        assert_eq!(
+            ParsedProxyHeader::read(b"PRI * HTTP/2.0"),
+            ParsedProxyHeader::Absent
+        );
+        assert_eq!(
+            ParsedProxyHeader::read(b"PROXY TCP4 a b c d\r\n"),
+            ParsedProxyHeader::Malformed
+        );
         let endless = [SIGNATURES[1], b"\x21\x11\xff\xff", &[0; MAX_LENGTH]].concat();
-        assert_eq!(Header::read(&endless), Header::Malformed);
+        assert_eq!(
+            ParsedProxyHeader::read(&endless),
+            ParsedProxyHeader::Malformed
+        );
     }
 }

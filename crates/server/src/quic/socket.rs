@@ -25,70 +25,70 @@ use quinn::UdpPoller;
 use quinn::udp::RecvMeta;
 use quinn::udp::Transmit;
 
-use crate::Proxies;
-use crate::connection::Listening;
-use crate::proxyproto::Opening;
+use crate::TrustedProxies;
+use crate::connection::ListenerContext;
+use crate::proxyproto::ProxyCheck;
 
 /// The socket of a listener.
-pub(super) struct Socket {
+pub(super) struct ProxyAwareSocket {
     /// As quinn has it.
     inner: Arc<dyn AsyncUdpSocket>,
     /// The listener.
-    listening: Arc<Listening>,
+    listener: Arc<ListenerContext>,
     /// The clients that proxies have told of, by sender: lately, and before that.
-    told: Mutex<[BTreeMap<SocketAddr, SocketAddr>; 2]>,
+    clients: Mutex<[BTreeMap<SocketAddr, SocketAddr>; 2]>,
 }
 
 // === impl Socket ===
 
-impl Socket {
+impl ProxyAwareSocket {
     /// Makes a socket one for QUIC.
-    pub(super) fn new(socket: &UdpSocket, listening: Arc<Listening>) -> io::Result<Self> {
+    pub(super) fn new(socket: &UdpSocket, listener: Arc<ListenerContext>) -> io::Result<Self> {
         let inner = TokioRuntime.wrap_udp_socket(socket.try_clone()?)?;
         // Room for coalesced datagrams takes 3 MB, and each may have a header. A kernel that
         // lacks the option coalesces none.
         let _ = setsockopt(socket, sockopt::UdpGroSegment, &false);
         Ok(Self {
             inner,
-            listening,
-            told: Mutex::default(),
+            listener,
+            clients: Mutex::default(),
         })
     }
 
     /// The client that a sender has told of.
     pub(super) fn client_of(&self, sender: SocketAddr) -> Option<SocketAddr> {
-        self.told()
+        self.lock_clients()
             .iter()
-            .find_map(|told| told.get(&sender).copied())
+            .find_map(|generation| generation.get(&sender).copied())
     }
 
     /// Takes the header off a datagram. Gives how many octets are left.
-    fn strip(&self, proxies: &Proxies, sender: SocketAddr, datagram: &mut [u8]) -> usize {
-        let opening = proxies.open(sender.ip(), datagram, &self.listening.shared.families);
-        let Opening::Accepted { length, client } = opening else {
+    fn strip(&self, proxies: &TrustedProxies, sender: SocketAddr, datagram: &mut [u8]) -> usize {
+        let checked = proxies.check(sender.ip(), datagram, &self.listener.shared.families);
+        let ProxyCheck::Accepted { length, client } = checked else {
             return 0;
         };
-        let [lately, before] = &mut *self.told();
+        let [current, previous] = &mut *self.lock_clients();
         if let Some(client) = client {
-            if lately.len() >= MAX_SENDERS {
-                *before = mem::take(lately);
+            if current.len() >= MAX_SENDERS {
+                *previous = mem::take(current);
             }
-            lately.insert(sender, client);
+            current.insert(sender, client);
         } else {
-            lately.remove(&sender);
-            before.remove(&sender);
+            current.remove(&sender);
+            previous.remove(&sender);
         }
         datagram.copy_within(length.., 0);
         datagram.len() - length
     }
 
     /// The clients. A panic elsewhere leaves them as good as they were.
-    fn told(&self) -> MutexGuard<'_, [BTreeMap<SocketAddr, SocketAddr>; 2]> {
-        self.told.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock_clients(&self) -> MutexGuard<'_, [BTreeMap<SocketAddr, SocketAddr>; 2]> {
+        self.clients.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl AsyncUdpSocket for Socket {
+impl AsyncUdpSocket for ProxyAwareSocket {
     fn poll_recv(
         &self,
         context: &mut Context<'_>,
@@ -96,7 +96,7 @@ impl AsyncUdpSocket for Socket {
         metas: &mut [RecvMeta],
     ) -> Poll<io::Result<usize>> {
         let count = ready!(self.inner.poll_recv(context, buffers, metas))?;
-        if let Some(proxies) = &self.listening.routing.load().settings().proxies {
+        if let Some(proxies) = &self.listener.routing.load().settings().proxies {
             for (buffer, meta) in buffers.iter_mut().zip(metas).take(count) {
                 let datagram = buffer.get_mut(..meta.len).unwrap_or_default();
                 meta.len = self.strip(proxies, meta.addr, datagram);
@@ -118,7 +118,7 @@ impl AsyncUdpSocket for Socket {
     }
 }
 
-impl fmt::Debug for Socket {
+impl fmt::Debug for ProxyAwareSocket {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.inner.fmt(f)
     }

@@ -2,18 +2,18 @@
 
 use std::str::FromStr as _;
 
+use portolan_proto::DecodedReply;
 use portolan_proto::Name;
-use portolan_proto::Reply;
 use portolan_proto::Rtype;
 
 /// Changes owners and targets.
-pub(super) fn change_all(reply: &mut Reply, change: impl Fn(&str) -> Option<String>) {
+pub(super) fn change_all(reply: &mut DecodedReply, change: impl Fn(&str) -> Option<String>) {
     change_owners(reply, &change);
     change_targets(reply, &change);
 }
 
 /// Changes the owners of records. What comes out as no name is not changed.
-pub(super) fn change_owners(reply: &mut Reply, change: impl Fn(&str) -> Option<String>) {
+pub(super) fn change_owners(reply: &mut DecodedReply, change: impl Fn(&str) -> Option<String>) {
     for record in &mut reply.records {
         if let Some(name) = changed(&record.owner, &change) {
             record.owner = name;
@@ -22,7 +22,7 @@ pub(super) fn change_owners(reply: &mut Reply, change: impl Fn(&str) -> Option<S
 }
 
 /// Changes the names that records point to.
-pub(super) fn change_targets(reply: &mut Reply, change: impl Fn(&str) -> Option<String>) {
+pub(super) fn change_targets(reply: &mut DecodedReply, change: impl Fn(&str) -> Option<String>) {
     for record in &mut reply.records {
         if let Some(rdata) = with_targets(record.rtype, &record.rdata, &change) {
             record.rdata = rdata;

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use portolan_proto::write_option;
 
-use crate::Request;
+use crate::DnsRequest;
 use crate::Transport;
 
 /// Puts an option into the query, or takes it out.
@@ -57,24 +57,24 @@ pub enum OptionData {
 
 /// The options of a query: code and data.
 #[derive(Debug, Default)]
-pub(super) struct Options(Vec<(u16, Vec<u8>)>);
+pub(super) struct EdnsOptionList(Vec<(u16, Vec<u8>)>);
 
 // === impl Options ===
 
-impl Options {
+impl EdnsOptionList {
     /// Those that a client has sent.
-    pub(super) fn of(request: &Request<'_>) -> Self {
+    pub(super) fn from_request(request: &DnsRequest<'_>) -> Self {
         let edns = request.query.edns.iter();
         let options = edns.flat_map(|edns| edns.options.iter());
         Self(options.map(|(code, data)| (code, data.to_vec())).collect())
     }
 
     /// Follows a rule about a question for `qname`. Says whether it applies.
-    pub(super) fn change(
+    pub(super) fn apply(
         &mut self,
         rule: &OptionRewrite,
         qname: &str,
-        request: &Request<'_>,
+        request: &DnsRequest<'_>,
     ) -> bool {
         let found = self.0.iter().position(|(code, _)| *code == rule.code);
         match (rule.action, found) {
@@ -106,7 +106,7 @@ impl Options {
 
 impl OptionData {
     /// What the option says about a query.
-    fn octets(&self, qname: &str, request: &Request<'_>) -> Vec<u8> {
+    fn octets(&self, qname: &str, request: &DnsRequest<'_>) -> Vec<u8> {
         match self {
             Self::Octets(octets) => octets.clone(),
             Self::Qname => qname.as_bytes().to_vec(),
@@ -131,8 +131,8 @@ impl OptionData {
 }
 
 /// The octets of an address.
-fn address(of: SocketAddr) -> Vec<u8> {
-    match of.ip().to_canonical() {
+fn address(addr: SocketAddr) -> Vec<u8> {
+    match addr.ip().to_canonical() {
         IpAddr::V4(v4) => v4.octets().to_vec(),
         IpAddr::V6(v6) => v6.octets().to_vec(),
     }
@@ -155,27 +155,27 @@ mod tests {
     use portolan_proto::Rtype;
 
     use super::*;
-    use crate::testing::query_of;
+    use crate::testing::query_with;
     use crate::testing::received;
 
     /// What rules make of a query with option 65001 that says `x`.
     fn changed(rules: &[(u16, OptionAction, OptionData)]) -> Vec<(u16, Vec<u8>)> {
         let opt = [0, 41, 4, 208, 0, 0, 0, 0, 0, 5, 0xfd, 0xe9, 0, 1, b'x'];
-        let octets = query_of("a.test", Rtype::TXT, portolan_proto::Class::IN, &opt);
+        let octets = query_with("a.test", Rtype::TXT, portolan_proto::Class::IN, &opt);
         let received = received(&octets, Transport::Udp);
         let query = Query::read(&octets).unwrap();
         let request = received.request(&query);
-        let mut options = Options::of(&request);
+        let mut options = EdnsOptionList::from_request(&request);
         for (code, action, data) in rules {
             let (code, action, data) = (*code, *action, data.clone());
             let rule = OptionRewrite { code, action, data };
-            options.change(&rule, "a.test.", &request);
+            options.apply(&rule, "a.test.", &request);
         }
         options.0
     }
 
     #[test]
-    fn an_option_is_set_added_replaced_and_taken_out() {
+    fn an_option_is_set_appended_replaced_and_removed() {
         use OptionAction::{Append, Replace, Set, Unset};
         let y = || OptionData::Octets(b"y".to_vec());
         for (code, action, expected) in [
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn an_option_says_what_is_known_of_the_query() {
+    fn options_can_contain_details_of_the_query() {
         for (data, expected) in [
             (OptionData::Qname, &b"a.test."[..]),
             (OptionData::Qtype, &[0, 16]),
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn a_subnet_has_no_bit_of_the_host() {
+    fn a_subnet_option_contains_no_host_bits() {
         let v4 = subnet(1, 20, vec![192, 0, 255, 255]);
         assert_eq!(v4, [0, 1, 20, 0, 192, 0, 0xf0]);
         assert_eq!(subnet(1, 24, vec![192, 0, 2, 9]), [0, 1, 24, 0, 192, 0, 2]);

@@ -31,18 +31,18 @@ fn pattern(text: &str) -> Regex {
 }
 
 /// What rules make of a question about addresses.
-fn judge(rules: Vec<RewriteRule>, qname: &str) -> Verdict {
+fn check(rules: Vec<RewriteRule>, qname: &str) -> FilterVerdict {
     let octets = query(qname, Rtype::A);
     let received = received(&octets, Transport::Udp);
     let query = Query::read(&octets).unwrap();
-    Rewrite { rules }.judge(&received.request(&query))
+    RewriteFilter { rules }.check(&received.request(&query))
 }
 
 /// The name that is asked for in place of another, and what puts the answer right.
-fn asked(rules: Vec<RewriteRule>, qname: &str) -> Option<(String, Arc<dyn Revert>)> {
-    match judge(rules, qname) {
-        Verdict::Pass => None,
-        Verdict::Ask(Rewritten {
+fn rewritten(rules: Vec<RewriteRule>, qname: &str) -> Option<(String, Arc<dyn ResponseRewriter>)> {
+    match check(rules, qname) {
+        FilterVerdict::Pass => None,
+        FilterVerdict::Rewrite(RewrittenQuery {
             question, revert, ..
         }) => {
             let (name, _) = question.split_at(question.len() - 4);
@@ -54,7 +54,7 @@ fn asked(rules: Vec<RewriteRule>, qname: &str) -> Option<(String, Arc<dyn Revert
 }
 
 /// A reply of records: owner, data.
-fn reply(records: &[(&str, Rdata)]) -> Reply {
+fn reply(records: &[(&str, Rdata)]) -> DecodedReply {
     let records = records.iter().map(|(owner, rdata)| {
         let mut octets = Vec::new();
         rdata.write_to(&mut octets);
@@ -67,14 +67,14 @@ fn reply(records: &[(&str, Rdata)]) -> Reply {
             rdata: octets,
         }
     });
-    Reply {
+    DecodedReply {
         records: records.collect(),
-        ..Reply::default()
+        ..DecodedReply::default()
     }
 }
 
 #[test]
-fn another_name_is_asked_for() {
+fn matching_names_are_rewritten() {
     let exact = || NameMatch::Exact("old.test.".to_owned());
     let suffix = || NameMatch::Suffix(".a.test.".to_owned());
     for (from, to, qname, expected) in [
@@ -101,33 +101,33 @@ fn another_name_is_asked_for() {
             Some("7.web.test."),
         ),
     ] {
-        let found = asked(vec![rule(from, to, false)], qname);
+        let found = rewritten(vec![rule(from, to, false)], qname);
         assert_eq!(found.map(|found| found.0).as_deref(), expected, "{qname}");
     }
 }
 
 #[test]
-fn a_name_that_is_none_is_not_asked_for() {
+fn a_rewrite_to_an_invalid_name_fails() {
     for to in ["a..b", "{1}{1}{1}{1}{1}{1}{1}{1}"] {
         let rules = vec![rule(NameMatch::Pattern(pattern(r"^(\w+)\.")), to, false)];
-        let verdict = judge(rules, "abcdefghijklmno.test");
+        let verdict = check(rules, "abcdefghijklmno.test");
         assert!(
-            matches!(&verdict, Verdict::Fail(why) if why.contains("invalid name")),
+            matches!(&verdict, FilterVerdict::Fail(why) if why.contains("invalid name")),
             "{verdict:?}"
         );
     }
 }
 
 #[test]
-fn rules_are_followed_up_to_the_first_that_does_not_continue() {
+fn rules_apply_up_to_the_first_that_does_not_continue() {
     let chain = |continues| {
         let mut first = rule(NameMatch::Exact("a.".to_owned()), "b.", true);
         first.continues = continues;
         vec![first, rule(NameMatch::Exact("b.".to_owned()), "c.", true)]
     };
-    let (name, _) = asked(chain(false), "a").unwrap();
+    let (name, _) = rewritten(chain(false), "a").unwrap();
     assert_eq!(name, "b.");
-    let (name, revert) = asked(chain(true), "a").unwrap();
+    let (name, revert) = rewritten(chain(true), "a").unwrap();
     assert_eq!(name, "c.");
     let mut reply = reply(&[("c", a(1))]);
     revert.revert(&mut reply);
@@ -135,10 +135,10 @@ fn rules_are_followed_up_to_the_first_that_does_not_continue() {
 }
 
 #[test]
-fn answers_are_about_the_name_that_was_asked_for() {
+fn the_original_name_is_restored_in_answers() {
     let suffix = NameMatch::Suffix(".home.test.".to_owned());
     let rules = vec![rule(suffix, ".lan.", true)];
-    let (_, revert) = asked(rules, "x.home.test").unwrap();
+    let (_, revert) = rewritten(rules, "x.home.test").unwrap();
     let mut changed = reply(&[("x.lan", cname("y.lan")), ("y.lan", a(1)), ("lan", a(2))]);
     revert.revert(&mut changed);
     let expected = reply(&[
@@ -151,7 +151,7 @@ fn answers_are_about_the_name_that_was_asked_for() {
 
 #[test]
 fn owners_and_targets_are_changed_by_patterns() {
-    let substitution = |text, to: &str| Substitution {
+    let substitution = |text, to: &str| NameSubstitution {
         pattern: pattern(text),
         to: to.to_owned(),
     };
@@ -165,7 +165,7 @@ fn owners_and_targets_are_changed_by_patterns() {
             targets: vec![substitution(r"^(.+)\.int\.$", "{1}.public")],
         }),
     }];
-    let (_, revert) = asked(rules, "a.test").unwrap();
+    let (_, revert) = rewritten(rules, "a.test").unwrap();
     let mut changed = reply(&[("b.test", cname("c.int")), ("c.int", a(1))]);
     revert.revert(&mut changed);
     let expected = reply(&[("a.test", cname("c.public")), ("c.ext", a(1))]);
@@ -183,12 +183,12 @@ fn ttls_and_codes_are_changed() {
             continues: true,
             step,
         };
-        let (_, revert) = asked(vec![rule(ttl), rule(rcode)], "a.test").unwrap();
+        let (_, revert) = rewritten(vec![rule(ttl), rule(rcode)], "a.test").unwrap();
         for (before, after) in [
             (Rcode::SERVFAIL, Rcode::NOERROR),
             (Rcode::NXDOMAIN, Rcode::NXDOMAIN),
         ] {
-            let mut changed = Reply {
+            let mut changed = DecodedReply {
                 rcode: before,
                 ..reply(&[("a.test", a(1))])
             };

@@ -13,7 +13,7 @@ const BURST: Duration = Duration::from_secs(1);
 /// Each is the time, in nanoseconds since `epoch`, at which its debt is paid off. Keys with the
 /// same hash share an account, so a flood of new keys cannot evict one that is in debt.
 #[derive(Debug)]
-pub(super) struct Accounts {
+pub(super) struct RateAccounts {
     hasher: RandomState,
     epoch: Instant,
     size: usize,
@@ -23,7 +23,7 @@ pub(super) struct Accounts {
 
 // === impl Accounts ===
 
-impl Accounts {
+impl RateAccounts {
     pub(super) fn new(size: usize, epoch: Instant) -> Self {
         Self {
             hasher: RandomState::new(),
@@ -71,7 +71,7 @@ mod tests {
     const WINDOW: Duration = Duration::from_secs(15);
 
     /// Sends `count` responses, `every` milliseconds from `start` on. Returns how many pass.
-    fn passed(accounts: &Accounts, cost: u64, (start, every, count): (u64, u64, u64)) -> usize {
+    fn passed(accounts: &RateAccounts, cost: u64, (start, every, count): (u64, u64, u64)) -> usize {
         let passes = |number: &u64| {
             let now = accounts.epoch + Duration::from_millis(start + number * every);
             accounts.debit(&"key", Duration::from_millis(cost), WINDOW, now)
@@ -79,8 +79,8 @@ mod tests {
         (0..count).filter(passes).count()
     }
 
-    fn accounts() -> Accounts {
-        Accounts::new(1_000, crate::clock::now())
+    fn accounts() -> RateAccounts {
+        RateAccounts::new(1_000, crate::clock::now())
     }
 
     #[test]

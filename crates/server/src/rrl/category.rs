@@ -9,7 +9,7 @@ use super::RateLimits;
 
 /// The kinds of response that have a rate of their own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) enum Category {
+pub(super) enum ResponseCategory {
     Answer,
     NoData,
     NxDomain,
@@ -19,7 +19,7 @@ pub(super) enum Category {
 
 /// What identifies an account, together with the client's network and the category.
 #[derive(Debug, Hash)]
-pub(super) enum Key<'a> {
+pub(super) enum AccountKey<'a> {
     Zone(Option<&'a Name>),
     Question(Name, u16),
     /// A digest of the data in the answer section.
@@ -28,8 +28,8 @@ pub(super) enum Key<'a> {
 
 // === impl Category ===
 
-impl Category {
-    pub(super) fn of(response: &Message) -> Self {
+impl ResponseCategory {
+    pub(super) fn from_response(response: &Message) -> Self {
         let first = response.records().next().map(|it| (it.section, it.rtype));
         match (response.rcode(), first) {
             (Rcode::NXDOMAIN, _) => Self::NxDomain,
@@ -59,16 +59,16 @@ impl Category {
         self,
         response: Option<&Message>,
         zone: Option<&'a Name>,
-    ) -> impl Iterator<Item = Key<'a>> {
+    ) -> impl Iterator<Item = AccountKey<'a>> {
         let keys = match (self, response) {
             (Self::Answer, Some(response)) => {
                 let question = response.question();
                 let question =
-                    question.map(|(name, qtype, _)| Key::Question(name.to_name(), qtype.0));
-                [question, Some(Key::Data(digest(response)))]
+                    question.map(|(name, qtype, _)| AccountKey::Question(name.to_name(), qtype.0));
+                [question, Some(AccountKey::Data(digest(response)))]
             }
-            (Self::Error, _) => [Some(Key::Zone(None)), None],
-            _ => [Some(Key::Zone(zone)), None],
+            (Self::Error, _) => [Some(AccountKey::Zone(None)), None],
+            _ => [Some(AccountKey::Zone(zone)), None],
         };
         keys.into_iter().flatten()
     }

@@ -18,11 +18,11 @@ const VALID_AGE: std::ops::RangeInclusive<i32> = -300..=3_600;
 const VERSION: [u8; 4] = [1, 0, 0, 0];
 
 /// The key of the hash in server cookies.
-pub(super) struct Secret(SipHasher24);
+pub(super) struct CookieSecret(SipHasher24);
 
 /// The option for a response.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Cookie {
+pub(super) struct ResponseCookie {
     /// The client cookie, the version, the timestamp and the hash.
     option: [u8; 24],
     /// Whether the query had a valid server cookie.
@@ -31,14 +31,19 @@ pub(super) struct Cookie {
 
 // === impl Secret ===
 
-impl Secret {
+impl CookieSecret {
     pub(super) fn new(key: [u8; 16]) -> Self {
         Self(SipHasher24::new_with_key(&key))
     }
 
     /// Verifies the option of a query and makes a fresh cookie. Returns `None` if the option has
     /// an invalid length (RFC 7873 §4).
-    pub(super) fn respond(&self, option: &[u8], client: IpAddr, unix_time: u64) -> Option<Cookie> {
+    pub(super) fn respond(
+        &self,
+        option: &[u8],
+        client: IpAddr,
+        unix_time: u64,
+    ) -> Option<ResponseCookie> {
         let (client_cookie, server_cookie) = option.split_first_chunk::<8>()?;
         if !matches!(server_cookie.len(), 0 | 8..=32) {
             return None;
@@ -53,7 +58,7 @@ impl Secret {
         let mut fresh = [0; 24];
         fresh[..16].copy_from_slice(&head);
         fresh[16..].copy_from_slice(&self.hash(&head, client).to_le_bytes());
-        Some(Cookie {
+        Some(ResponseCookie {
             option: fresh,
             was_valid: self.is_valid(option, client, i32::from_be_bytes(now)),
         })
@@ -80,7 +85,7 @@ impl Secret {
 
 // === impl Cookie ===
 
-impl Cookie {
+impl ResponseCookie {
     /// Adds the option to an OPT record.
     pub(super) fn append_to(&self, opt: &mut Vec<u8>) {
         write_option(opt, OPTION, &self.option);
@@ -102,8 +107,8 @@ mod tests {
     const CLIENT_COOKIE: [u8; 8] = 0x2464_c4ab_cf10_c957_u64.to_be_bytes();
     const SERVER_COOKIE: [u8; 16] = 0x0100_0000_5cf7_9f11_1f81_30c3_eee2_9480_u128.to_be_bytes();
 
-    fn secret() -> Secret {
-        Secret::new(0xe5e9_73e5_a6b2_a43f_48e7_dc84_9e37_bfcf_u128.to_be_bytes())
+    fn secret() -> CookieSecret {
+        CookieSecret::new(0xe5e9_73e5_a6b2_a43f_48e7_dc84_9e37_bfcf_u128.to_be_bytes())
     }
 
     fn option() -> Vec<u8> {
@@ -111,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn the_cookie_is_that_of_the_rfc() {
+    fn the_cookie_matches_the_rfc_example() {
         let cookie = secret().respond(&CLIENT_COOKIE, CLIENT, TIME).unwrap();
         assert_eq!(cookie.option[..], option());
         assert!(!cookie.was_valid);

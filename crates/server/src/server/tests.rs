@@ -21,7 +21,7 @@ use prometheus::Registry;
 use tokio_util::task::TaskTracker;
 
 use super::*;
-use crate::BlockParts;
+use crate::BlockComponents;
 use crate::testing::a;
 use crate::testing::block;
 use crate::testing::layer;
@@ -31,11 +31,11 @@ use crate::testing::table;
 
 /// A server that knows x.test, and the runtime its queries wait on.
 fn server() -> (Server, tokio::runtime::Runtime) {
-    server_of(table(&[(0, "x.test", a(1))]), Limits::default())
+    server_with(table(&[(0, "x.test", a(1))]), ClientLimits::default())
 }
 
 /// A server around a table, within limits.
-fn server_of(table: Arc<Table>, limits: Limits) -> (Server, tokio::runtime::Runtime) {
+fn server_with(table: Arc<RecordTable>, limits: ClientLimits) -> (Server, tokio::runtime::Runtime) {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(1)
         .enable_all()
@@ -48,28 +48,35 @@ fn server_of(table: Arc<Table>, limits: Limits) -> (Server, tokio::runtime::Runt
 
 /// A block that asks an upstream which says nothing, over UDP whatever the
 /// client has, and that upstream.
-fn waiting(runtime: &tokio::runtime::Runtime) -> (BlockParts, UdpSocket) {
-    waiting_with(runtime, true)
+fn silent_upstream_block(runtime: &tokio::runtime::Runtime) -> (BlockComponents, UdpSocket) {
+    silent_upstream_block_with(runtime, true)
 }
 
 /// The same, over UDP whatever the client has or only for its sake.
-fn waiting_with(runtime: &tokio::runtime::Runtime, prefer_udp: bool) -> (BlockParts, UdpSocket) {
+fn silent_upstream_block_with(
+    runtime: &tokio::runtime::Runtime,
+    prefer_udp: bool,
+) -> (BlockComponents, UdpSocket) {
     let upstream = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
-    let families = portolan_forward::Families::register(&Registry::new()).unwrap();
+    let families = portolan_forward::ForwardFamilies::register(&Registry::new()).unwrap();
     let context = {
         let _runtime = runtime.enter();
-        portolan_forward::Context::new(TaskTracker::new(), CancellationToken::new(), families)
+        portolan_forward::ForwardContext::new(
+            TaskTracker::new(),
+            CancellationToken::new(),
+            families,
+        )
     };
-    let config = portolan_forward::Config {
+    let config = portolan_forward::ForwardConfig {
         from: vec![Name::root()],
         upstreams: vec![UpstreamConfig::Addr(upstream.local_addr().unwrap())],
         prefer_udp,
         ..Default::default()
     };
-    let forward = portolan_forward::Forward::build(config, &context);
+    let forward = portolan_forward::ForwardStanza::build(config, &context);
     let forward = runtime.block_on(forward).unwrap();
     let resolver = portolan_forward::Resolver::new(None, vec![forward], &context);
-    let block = BlockParts {
+    let block = BlockComponents {
         resolver: Some(resolver),
         ..block(Vec::new())
     };
@@ -82,7 +89,7 @@ fn loopback(port: u16) -> ListenAddr {
         ip: Some(IpAddr::V4(Ipv4Addr::LOCALHOST)),
         scope: 0,
         port,
-        scheme: Scheme::Dns,
+        scheme: ListenScheme::Dns,
     }
 }
 
@@ -96,7 +103,7 @@ fn serve(server: &Server, ports: &[u16]) {
 }
 
 /// The response to a query for x.test, from a new client port.
-fn ask(port: u16) -> Option<Message> {
+fn query_port(port: u16) -> Option<Message> {
     let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     socket.connect((Ipv4Addr::LOCALHOST, port)).unwrap();
     socket
@@ -114,24 +121,24 @@ fn accepts(port: u16) -> bool {
 }
 
 #[test]
-fn a_change_keeps_adds_and_ends_listeners() {
+fn reconfiguration_keeps_adds_and_stops_listeners() {
     let (server, runtime) = server();
     let [stays, ends, begins] = [free_port(), free_port(), free_port()];
     serve(&server, &[stays, ends]);
-    assert_eq!(ask(stays).unwrap().rcode(), Rcode::NOERROR);
-    assert_eq!(ask(ends).unwrap().rcode(), Rcode::NOERROR);
+    assert_eq!(query_port(stays).unwrap().rcode(), Rcode::NOERROR);
+    assert_eq!(query_port(ends).unwrap().rcode(), Rcode::NOERROR);
 
     serve(&server, &[stays, begins]);
-    assert_eq!(ask(stays).unwrap().rcode(), Rcode::NOERROR);
-    assert_eq!(ask(begins).unwrap().rcode(), Rcode::NOERROR);
-    wait_for(|| (ask(ends).is_none() && !accepts(ends)).then_some(())).expect("it ends");
+    assert_eq!(query_port(stays).unwrap().rcode(), Rcode::NOERROR);
+    assert_eq!(query_port(begins).unwrap().rcode(), Rcode::NOERROR);
+    wait_for(|| (query_port(ends).is_none() && !accepts(ends)).then_some(())).expect("it ends");
 
     assert!(runtime.block_on(server.shut_down(Duration::from_secs(5))));
-    assert!(ask(stays).is_none());
+    assert!(query_port(stays).is_none());
 }
 
 #[test]
-fn a_listener_ends_though_queries_keep_coming() {
+fn a_listener_stops_although_queries_keep_coming() {
     let (server, _runtime) = server();
     let [stays, ends] = [free_port(), free_port()];
     serve(&server, &[stays, ends]);
@@ -158,10 +165,10 @@ fn a_listener_ends_though_queries_keep_coming() {
 }
 
 #[test]
-fn a_listener_ends_though_questions_wait_for_an_upstream() {
+fn a_listener_stops_although_queries_wait_for_an_upstream() {
     let (server, runtime) = server();
     // An ordinary question: the worker asks.
-    let (block, upstream) = waiting_with(&runtime, false);
+    let (block, upstream) = silent_upstream_block_with(&runtime, false);
     let port = free_port();
     let routings = BTreeMap::from([(loopback(port), routing(block))]);
     server.commit(server.prepare(routings).unwrap());
@@ -212,19 +219,19 @@ fn a_port_that_is_taken_is_refused_and_nothing_changes() {
 }
 
 #[test]
-fn a_connection_that_makes_room_does_not_wait_for_its_client() {
+fn an_evicted_connection_does_not_wait_for_its_client() {
     // Responses are a hundred times as large as their queries.
     let rows: Vec<_> = (0..128).map(|last| (0, "x.test", a(last))).collect();
     let long = Duration::from_mins(10);
-    let limits = Limits {
+    let limits = ClientLimits {
         connections: 1,
         idle: long,
         read: long,
         write: long,
         finish: long,
-        ..Limits::default()
+        ..ClientLimits::default()
     };
-    let (server, _runtime) = server_of(table(&rows), limits);
+    let (server, _runtime) = server_with(table(&rows), limits);
     let port = free_port();
     serve(&server, &[port]);
     let connect = || TcpStream::connect((Ipv4Addr::LOCALHOST, port)).unwrap();
@@ -234,8 +241,8 @@ fn a_connection_that_makes_room_does_not_wait_for_its_client() {
     let query = query("x.test", Rtype::A);
     let length = u16::try_from(query.len()).unwrap().to_be_bytes();
     let framed = [&length[..], &query].concat().repeat(1000);
-    let patience = Some(Duration::from_millis(300));
-    greedy.set_write_timeout(patience).unwrap();
+    let timeout = Some(Duration::from_millis(300));
+    greedy.set_write_timeout(timeout).unwrap();
     while greedy.write_all(&framed).is_ok() {}
 
     let _other = connect();
@@ -247,14 +254,14 @@ fn a_connection_that_makes_room_does_not_wait_for_its_client() {
 }
 
 #[test]
-fn a_client_with_too_many_queries_that_wait_is_told_at_once() {
-    let limits = Limits {
+fn a_client_with_too_many_pending_queries_gets_servfail_at_once() {
+    let limits = ClientLimits {
         pending_per_client: 1,
         pending_grace: Duration::from_mins(1),
-        ..Limits::default()
+        ..ClientLimits::default()
     };
-    let (server, runtime) = server_of(table(&[]), limits);
-    let (block, _upstream) = waiting(&runtime);
+    let (server, runtime) = server_with(table(&[]), limits);
+    let (block, _upstream) = silent_upstream_block(&runtime);
     let port = free_port();
     let routings = BTreeMap::from([(loopback(port), routing(block))]);
     server.commit(server.prepare(routings).unwrap());
@@ -279,7 +286,7 @@ fn a_client_with_too_many_queries_that_wait_is_told_at_once() {
         assert_eq!((response.id(), response.rcode()), (id, Rcode::SERVFAIL));
     }
     // Over UDP, and from another address, whose query waits.
-    assert_eq!(ask(port).unwrap().rcode(), Rcode::SERVFAIL);
+    assert_eq!(query_port(port).unwrap().rcode(), Rcode::SERVFAIL);
     let other = UdpSocket::bind(("127.0.0.2", 0)).unwrap();
     let target = (Ipv4Addr::LOCALHOST, port);
     other.send_to(&query("x.test", Rtype::A), target).unwrap();
@@ -289,14 +296,14 @@ fn a_client_with_too_many_queries_that_wait_is_told_at_once() {
 }
 
 #[test]
-fn a_query_that_has_waited_long_leaves_its_place_to_another() {
-    let limits = Limits {
+fn a_long_waiting_query_is_evicted_by_a_new_one() {
+    let limits = ClientLimits {
         pending: 1,
         pending_grace: Duration::ZERO,
-        ..Limits::default()
+        ..ClientLimits::default()
     };
-    let (server, runtime) = server_of(table(&[]), limits);
-    let (block, _upstream) = waiting(&runtime);
+    let (server, runtime) = server_with(table(&[]), limits);
+    let (block, _upstream) = silent_upstream_block(&runtime);
     let port = free_port();
     let routings = BTreeMap::from([(loopback(port), routing(block))]);
     server.commit(server.prepare(routings).unwrap());
@@ -328,7 +335,7 @@ fn a_query_that_has_waited_long_leaves_its_place_to_another() {
 }
 
 #[test]
-fn a_connection_that_asks_no_more_still_makes_room() {
+fn a_half_closed_connection_can_still_be_evicted() {
     let target = |n: usize| {
         let labels = [format!("{n:063}"), "a".repeat(63), "b".repeat(63)];
         Rdata::Ptr(labels.join(".").parse().unwrap())
@@ -338,25 +345,25 @@ fn a_connection_that_asks_no_more_still_makes_room() {
         .collect();
     // More than the kernel holds for a client that reads nothing.
     let count = 1000;
-    let limits = Limits {
+    let limits = ClientLimits {
         connections: 1,
         pipelined: count + 1,
         unsent: usize::MAX,
         write: Duration::from_mins(1),
         finish: Duration::from_mins(1),
-        ..Limits::default()
+        ..ClientLimits::default()
     };
-    let (server, runtime) = server_of(table(&rows), limits);
+    let (server, runtime) = server_with(table(&rows), limits);
     let port = free_port();
     serve(&server, &[port]);
 
     let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).unwrap();
-    let patience = Some(Duration::from_secs(30));
-    stream.set_read_timeout(patience).unwrap();
+    let timeout = Some(Duration::from_secs(30));
+    stream.set_read_timeout(timeout).unwrap();
     let message = query("x.test", Rtype::PTR);
     let length = u16::try_from(message.len()).unwrap().to_be_bytes();
-    let asked = [&length, &message[..]].concat().repeat(count);
-    stream.write_all(&asked).unwrap();
+    let queries = [&length, &message[..]].concat().repeat(count);
+    stream.write_all(&queries).unwrap();
     stream.shutdown(std::net::Shutdown::Write).unwrap();
     let mut length = [0; 2];
     stream.read_exact(&mut length).unwrap();

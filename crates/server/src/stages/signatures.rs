@@ -4,34 +4,34 @@ use std::time::Duration;
 
 use portolan_proto::Rcode;
 
-use super::Stages;
+use super::StageRunner;
 use crate::SigningJob;
-use crate::awaited::Awaited;
-use crate::outcome::Outcome;
-use crate::pending::Pending;
+use crate::outcome::QueryOutcome;
+use crate::pending::PendingQuery;
+use crate::wait_condition::WaitCondition;
 
 // === impl Stages ===
 
-impl Stages<'_> {
+impl StageRunner<'_> {
     /// Has signatures made, and the query begin anew then.
     pub(super) fn await_signatures(
         &self,
         job: SigningJob,
         out: &mut Vec<u8>,
-    ) -> Result<Outcome, Box<Pending>> {
+    ) -> Result<QueryOutcome, Box<PendingQuery>> {
         let waited = self
             .received
-            .looked_at
+            .snapshot_time
             .saturating_duration_since(self.received.now);
         let why = if waited > MAX_WAIT {
             "signing timed out"
-        } else if let Some(made) = job.submit() {
+        } else if let Some(ready) = job.submit() {
             let pending = self.pending("dnssec", Vec::new(), None);
-            return Err(pending.early(Awaited::Signatures(made)));
+            return Err(pending.retry_after(WaitCondition::Signatures(ready)));
         } else {
             "too many queries are waiting for signatures"
         };
-        Ok(self.empty(out, "dnssec", Rcode::SERVFAIL).because(why))
+        Ok(self.empty(out, "dnssec", Rcode::SERVFAIL).with_error(why))
     }
 }
 

@@ -15,50 +15,50 @@ use tokio::sync::mpsc;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
-use super::frames::Frames;
-use crate::connection::Connection;
-use crate::connection::Listening;
+use super::frames::FrameReader;
+use crate::connection::ClientConnection;
+use crate::connection::ListenerContext;
 use crate::connection::framed;
 use crate::connection::padded;
-use crate::connections::Connections;
-use crate::connections::Held;
-use crate::connections::Kind;
-use crate::connections::Share;
-use crate::handle::Step;
-use crate::transfer::Sending;
+use crate::connections::BufferKind;
+use crate::connections::BufferReservation;
+use crate::connections::BufferedBytes;
+use crate::connections::ConnectionRegistry;
+use crate::handle::HandleResult;
+use crate::transfer::OutgoingTransfer;
 
 /// Where the responses of one connection go.
 #[derive(Clone)]
-struct Outlet {
+struct ResponseSender {
     /// To be written. Boxed, as the channel has room for many from the start.
-    responses: mpsc::Sender<Box<Outgoing>>,
+    responses: mpsc::Sender<Box<QueuedResponse>>,
     /// What is held for the connection.
-    held: Arc<Held>,
+    buffered: Arc<BufferedBytes>,
     /// All connections.
-    connections: Arc<Connections>,
+    connections: Arc<ConnectionRegistry>,
 }
 
 /// A response to be written.
-struct Outgoing {
+struct QueuedResponse {
     /// The message behind its length.
     framed: Vec<u8>,
     /// The place it holds in the pipeline until it is written.
     permit: OwnedSemaphorePermit,
     /// Who wants the place back, as there is another message to come.
-    back: Option<oneshot::Sender<OwnedSemaphorePermit>>,
+    permit_tx: Option<oneshot::Sender<OwnedSemaphorePermit>>,
     /// Its octets, which are counted until it is written.
-    _share: Share,
+    _reservation: BufferReservation,
 }
 
 /// Reads messages and answers them until the client is done or silent.
-pub(super) async fn serve(connection: &Connection, stream: impl AsyncRead + AsyncWrite) {
+pub(super) async fn serve(connection: &ClientConnection, stream: impl AsyncRead + AsyncWrite) {
     let (reader, writer) = tokio::io::split(stream);
     let limits = connection.limits;
     let (responses, outgoing) = mpsc::channel(limits.pipelined);
-    let outlet = Outlet {
+    let sender = ResponseSender {
         responses,
-        held: Arc::clone(&connection.held),
-        connections: Arc::clone(&connection.listening.connections),
+        buffered: Arc::clone(&connection.buffered),
+        connections: Arc::clone(&connection.listener.connections),
     };
     // The writer ends when the reader and all that wait for upstreams
     // have let go of the channel, or when the client does not take what
@@ -68,7 +68,7 @@ pub(super) async fn serve(connection: &Connection, stream: impl AsyncRead + Asyn
         // What was answered at once is written in the same turn: were it
         // left for the next, those of a thousand connections would wait.
         biased;
-        () = read_all(connection, reader, outlet) => {}
+        () = read_all(connection, reader, sender) => {}
         () = &mut writing => return,
     }
     connection.finish(writing).await;
@@ -76,32 +76,33 @@ pub(super) async fn serve(connection: &Connection, stream: impl AsyncRead + Asyn
 
 // === impl Outlet ===
 
-impl Outlet {
+impl ResponseSender {
     /// Has a response written. If more wait than may, the connection for which
     /// most wait is closed.
-    fn put(&self, response: &[u8], is_padded: bool, permit: OwnedSemaphorePermit) {
+    fn send(&self, response: &[u8], is_padded: bool, permit: OwnedSemaphorePermit) {
         if is_padded {
-            self.write(&padded(response.to_vec(), true), permit, None);
+            self.enqueue(&padded(response.to_vec(), true), permit, None);
         } else {
-            self.write(response, permit, None);
+            self.enqueue(response, permit, None);
         }
     }
 
     /// Has a message written, and `back` told.
-    fn write(
+    fn enqueue(
         &self,
         response: &[u8],
         permit: OwnedSemaphorePermit,
-        back: Option<oneshot::Sender<OwnedSemaphorePermit>>,
+        permit_tx: Option<oneshot::Sender<OwnedSemaphorePermit>>,
     ) {
         let framed = framed(response);
-        let mut share = Share::new(Kind::Unsent, &self.held, &self.connections);
-        share.set(framed.len());
-        let outgoing = Box::new(Outgoing {
+        let mut reservation =
+            BufferReservation::new(BufferKind::Unsent, &self.buffered, &self.connections);
+        reservation.set(framed.len());
+        let outgoing = Box::new(QueuedResponse {
             framed,
             permit,
-            back,
-            _share: share,
+            permit_tx,
+            _reservation: reservation,
         });
         // The channel has a place for each permit.
         drop(self.responses.try_send(outgoing));
@@ -111,13 +112,13 @@ impl Outlet {
     /// pipeline; `None` if it breaks off.
     async fn transfer(
         self,
-        sending: Box<Sending>,
+        sending: Box<OutgoingTransfer>,
         first: Vec<u8>,
         mut permit: OwnedSemaphorePermit,
     ) -> Option<()> {
         for message in sending.begin(first).await? {
-            let (back, written) = oneshot::channel();
-            self.write(&message, permit, Some(back));
+            let (permit_tx, written) = oneshot::channel();
+            self.enqueue(&message, permit, Some(permit_tx));
             permit = written.await.ok()?;
         }
         Some(())
@@ -125,8 +126,12 @@ impl Outlet {
 }
 
 /// Reads messages and starts to answer them.
-async fn read_all(connection: &Connection, stream: impl AsyncRead + Unpin, outlet: Outlet) {
-    let mut frames = Frames::new(stream, connection.hold(Kind::Unfinished, 0));
+async fn read_all(
+    connection: &ClientConnection,
+    stream: impl AsyncRead + Unpin,
+    sender: ResponseSender,
+) {
+    let mut frames = FrameReader::new(stream, connection.reserve(BufferKind::Unfinished, 0));
     let limits = connection.limits;
     let permits = Arc::new(Semaphore::new(limits.pipelined));
     let mut closed = pin!(connection.close.cancelled());
@@ -140,7 +145,7 @@ async fn read_all(connection: &Connection, stream: impl AsyncRead + Unpin, outle
                     // RFC 7766 §6.2.3: idle means nothing outstanding.
                     Err(error)
                         if error.kind() == io::ErrorKind::TimedOut
-                            && !frames.has_begun()
+                            && !frames.has_partial_message()
                             && permits.available_permits() + 1 < limits.pipelined => {}
                     Err(_) => return None,
                 }
@@ -154,9 +159,9 @@ async fn read_all(connection: &Connection, stream: impl AsyncRead + Unpin, outle
             return;
         };
         connection.await_first_version(&message).await;
-        connection.room().await;
-        answer(connection, &message, &outlet, permit);
-        if connection.unsent() > AHEAD {
+        connection.wait_for_buffer_space().await;
+        answer(connection, &message, &sender, permit);
+        if connection.unsent() > YIELD_THRESHOLD {
             // Let it be written before there is more.
             tokio::task::yield_now().await;
         }
@@ -164,24 +169,29 @@ async fn read_all(connection: &Connection, stream: impl AsyncRead + Unpin, outle
 }
 
 /// Answers one message, or lets it wait for an upstream.
-fn answer(connection: &Connection, message: &[u8], outlet: &Outlet, permit: OwnedSemaphorePermit) {
-    let Listening {
+fn answer(
+    connection: &ClientConnection,
+    message: &[u8],
+    sender: &ResponseSender,
+    permit: OwnedSemaphorePermit,
+) {
+    let ListenerContext {
         queries, shared, ..
-    } = &*connection.listening;
-    let is_padded = connection.pads(message);
+    } = &*connection.listener;
+    let is_padded = connection.should_pad(message);
     let (step, out) = connection.handle(message, connection.client);
     match step {
-        Step::Silent => {}
-        Step::Respond => outlet.put(&out, is_padded, permit),
-        Step::Transfer(sending) => {
+        HandleResult::NoResponse => {}
+        HandleResult::Respond => sender.send(&out, is_padded, permit),
+        HandleResult::Transfer(sending) => {
             queries
                 .tasks()
-                .spawn(outlet.clone().transfer(sending, out, permit));
+                .spawn(sender.clone().transfer(sending, out, permit));
         }
-        Step::Resolve(pending) => {
-            let later = outlet.clone();
+        HandleResult::Resolve(pending) => {
+            let later = sender.clone();
             queries.spawn(shared, pending, None, move |response| {
-                later.put(response, is_padded, permit);
+                later.send(response, is_padded, permit);
             });
         }
     }
@@ -190,7 +200,7 @@ fn answer(connection: &Connection, message: &[u8], outlet: &Outlet, permit: Owne
 /// Writes responses as they come.
 async fn write_all(
     mut writer: impl AsyncWrite + Unpin,
-    mut outgoing: mpsc::Receiver<Box<Outgoing>>,
+    mut outgoing: mpsc::Receiver<Box<QueuedResponse>>,
     limit: Duration,
 ) {
     while let Some(next) = outgoing.recv().await {
@@ -200,9 +210,9 @@ async fn write_all(
         };
         match timeout(limit, written).await {
             Ok(Ok(())) => {
-                if let Some(back) = next.back {
+                if let Some(permit_tx) = next.permit_tx {
                     // Who wanted it may have ended.
-                    drop(back.send(next.permit));
+                    drop(permit_tx.send(next.permit));
                 }
             }
             Ok(Err(_)) | Err(_) => return,
@@ -214,7 +224,7 @@ async fn write_all(
 
 /// Octets of responses of one connection from which on its next query waits for
 /// a turn of the writer.
-const AHEAD: usize = 16 * 1024;
+const YIELD_THRESHOLD: usize = 16 * 1024;
 
 #[cfg(test)]
 mod tests;

@@ -1,7 +1,7 @@
 use super::*;
 use crate::Transport;
 use crate::testing::name;
-use crate::testing::query_of;
+use crate::testing::query_with;
 use crate::testing::received;
 
 /// A template with patterns and answers.
@@ -21,30 +21,30 @@ fn template(patterns: &[&str], answers: &[&str]) -> TemplateStage {
 }
 
 /// What a template says to a question.
-fn answer(template: &TemplateStage, qname: &str, qtype: Rtype, class: Class) -> Said {
-    let octets = query_of(qname, qtype, class, &[]);
+fn answer(template: &TemplateStage, qname: &str, qtype: Rtype, class: Class) -> StageResult {
+    let octets = query_with(qname, qtype, class, &[]);
     let received = received(&octets, Transport::Udp);
     template.answer(&received.request(&Query::read(&octets).unwrap()))
 }
 
 /// Owner, TTL, type and data of the first record.
-fn record_of(
+fn first_record(
     template: &TemplateStage,
     qname: &str,
 ) -> Result<(String, u32, Rtype, Vec<u8>), String> {
     match answer(template, qname, Rtype::A, Class::IN) {
-        Said::Reply(reply, _) => {
+        StageResult::Reply(reply, _) => {
             let record = reply.records.first().unwrap();
             let data = record.rdata.clone();
             Ok((record.owner.to_string(), record.ttl, record.rtype, data))
         }
-        Said::Failed(why) => Err(why),
+        StageResult::Failed(why) => Err(why),
         other => Err(format!("{other:?}").to_lowercase()),
     }
 }
 
 #[test]
-fn a_record_is_made_of_the_question() {
+fn a_record_is_rendered_from_the_question() {
     for (patterns, text, owner, ttl, rtype, data) in [
         (
             &[r"^vm(?P<net>[0-9a-f]{2})(?P<host>[0-9a-f]{2})\."][..],
@@ -98,25 +98,25 @@ fn a_record_is_made_of_the_question() {
             ],
         ),
     ] {
-        let found = record_of(&template(patterns, &[text]), "VM0aff.b.test");
+        let found = first_record(&template(patterns, &[text]), "VM0aff.b.test");
         let expected = (owner.to_owned(), ttl, rtype, data.to_vec());
         assert_eq!(found, Ok(expected), "{text}");
     }
 }
 
 #[test]
-fn a_template_has_the_types_of_a_zone_file() {
+fn templates_support_all_zone_file_types() {
     for (data, expected) in [
         ("LOC 52 22 23 N 4 53 32 E 10m", Rtype::LOC),
         ("URI 10 1 \"https://example.org/\"", Rtype::URI),
     ] {
-        let found = record_of(&template(&[], &[&format!("x.test. {data}")]), "x.test");
+        let found = first_record(&template(&[], &[&format!("x.test. {data}")]), "x.test");
         assert_eq!(found.map(|(_, _, rtype, _)| rtype), Ok(expected));
     }
 }
 
 #[test]
-fn what_is_no_record_is_a_failure_with_its_text() {
+fn an_invalid_record_is_a_failure() {
     for text in [
         "{{ .Name }} 60 IN A not-an-address",
         "{{ .Name }} 60 IN A 10.0.0.700",
@@ -124,7 +124,7 @@ fn what_is_no_record_is_a_failure_with_its_text() {
         "{{ .Name }} 60 IN A {{ nobody .Name }}",
         "",
     ] {
-        let failed = record_of(&template(&[], &[text]), "x.test");
+        let failed = first_record(&template(&[], &[text]), "x.test");
         assert!(
             failed.as_ref().is_err_and(|why| why != "next"),
             "{text}: {failed:?}"
@@ -133,7 +133,7 @@ fn what_is_no_record_is_a_failure_with_its_text() {
 }
 
 #[test]
-fn what_a_template_is_not_for_goes_on() {
+fn queries_that_do_not_match_fall_through() {
     let mut template = template(&["^a"], &["{{ .Name }} 1 IN A 192.0.2.1"]);
     template.qtype = Some(Rtype::A);
     for (qname, qtype, class, is_next) in [
@@ -144,15 +144,15 @@ fn what_a_template_is_not_for_goes_on() {
         ("b.open.test", Rtype::A, Class::IN, true),
         ("b.test", Rtype::A, Class::IN, false),
     ] {
-        let said = answer(&template, qname, qtype, class);
+        let result = answer(&template, qname, qtype, class);
         assert_eq!(
-            matches!(said, Said::Next),
+            matches!(result, StageResult::Next),
             is_next,
-            "{qname} {qtype}: {said:?}"
+            "{qname} {qtype}: {result:?}"
         );
     }
-    let said = answer(&template, "b.test", Rtype::A, Class::IN);
-    assert!(matches!(said, Said::Failed(_)));
+    let result = answer(&template, "b.test", Rtype::A, Class::IN);
+    assert!(matches!(result, StageResult::Failed(_)));
 }
 
 #[test]
@@ -167,7 +167,7 @@ fn a_ttl_may_have_units() {
         ("99999999w", None),
     ] {
         let text = format!("x.test. {word} IN A 192.0.2.1");
-        let found = record_of(&template(&[], &[&text]), "x.test");
+        let found = first_record(&template(&[], &[&text]), "x.test");
         assert_eq!(found.ok().map(|(_, ttl, ..)| ttl), expected, "{word}");
     }
 }

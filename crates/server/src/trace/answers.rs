@@ -1,12 +1,12 @@
 //! The records of a response, as a zone file has them.
 
-use portolan_proto::Reply;
+use portolan_proto::DecodedReply;
 use portolan_proto::Rtype;
 use portolan_proto::Section;
 use portolan_zone::value_text;
 
-use super::Ending;
-use super::Trace;
+use super::QueryTrace;
+use super::TraceResult;
 
 /// A record of an answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,14 +23,14 @@ pub struct AnswerRecord {
 
 // === impl Trace ===
 
-impl Trace {
+impl QueryTrace {
     /// The records of the answer, if there is a response already. What cannot be read is
     /// left out.
     pub fn answers(&self) -> Vec<AnswerRecord> {
-        let Ending::Response(message) = &self.ending else {
+        let TraceResult::Response(message) = &self.result else {
             return Vec::new();
         };
-        let records = Reply::of(message).records.into_iter();
+        let records = DecodedReply::from_message(message).records.into_iter();
         let records = records.filter(|record| record.section == Section::Answer);
         let records = records.map(|record| AnswerRecord {
             owner: record.owner.to_string(),

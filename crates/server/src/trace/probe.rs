@@ -6,23 +6,25 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use portolan_proto::{Name, Qname, Query, RrsetRef, Rtype};
-use portolan_table::{LayerId, Snapshot};
+use portolan_table::{LayerId, TableSnapshot};
 
-use super::copies::name_of;
+use super::blocks::question_name;
 use super::{CLIENT_PORT, LOCALHOST, query};
-use crate::local::{self, End, Local};
-use crate::{Block, Request, Said, Stage, Transport, Verdict};
+use crate::local::{self, ChainEnd, LocalLookup};
+use crate::{DnsRequest, FilterVerdict, RuntimeBlock, Stage, StageResult, Transport};
 
 // === impl Block ===
 
-impl Block {
+impl RuntimeBlock {
     /// Returns the name that the stages look up for a query, after `rewrite`.
     pub fn rewritten(&self, name: &Name, qtype: Rtype) -> Name {
         let rewritten = with_request(name, qtype, |request| {
-            self.guards().iter().find_map(|guard| {
-                let uncounted = guard.uncounted();
-                match uncounted.as_ref().unwrap_or(guard).judge(request) {
-                    Verdict::Ask(asked) => name_of(&asked.question).filter(|other| other != name),
+            self.query_filters().iter().find_map(|guard| {
+                let uncounted = guard.without_metrics();
+                match uncounted.as_ref().unwrap_or(guard).check(request) {
+                    FilterVerdict::Rewrite(rewrite) => {
+                        question_name(&rewrite.question).filter(|other| other != name)
+                    }
                     _ => None,
                 }
             })
@@ -32,7 +34,7 @@ impl Block {
 
     /// Returns whether a stage such as `template` answers before zones and local names.
     pub fn intercepts(&self, name: &Name, qtype: Rtype) -> bool {
-        any_answers(self.first(), name, qtype)
+        any_answers(self.early_stages(), name, qtype)
     }
 
     /// Returns whether a zone answers, so that the record table is not searched.
@@ -49,35 +51,35 @@ impl Block {
     /// Returns the layer that answers for a name, and its records if it has the type.
     pub fn local_answer<'a>(
         &'a self,
-        snapshot: &'a Snapshot,
+        snapshot: &'a TableSnapshot,
         name: &Name,
         qtype: Rtype,
     ) -> Option<(LayerId, Option<RrsetRef<'a>>)> {
         let find = || snapshot.find(name.as_wire());
         match local::look_up(self.local(), snapshot, find, &Qname::from(name), qtype) {
-            Local::Known { layer, chain, end } => Some(match end {
-                End::Answer(set) if chain.is_empty() => (layer.layer, Some(set)),
+            LocalLookup::Known { layer, chain, end } => Some(match end {
+                ChainEnd::Answer(set) if chain.is_empty() => (layer.layer, Some(set)),
                 _ => (layer.layer, None),
             }),
-            Local::Unknown { .. } | Local::Next => None,
+            LocalLookup::Unknown { .. } | LocalLookup::Next => None,
         }
     }
 }
 
 fn any_answers(stages: &[Arc<dyn Stage>], name: &Name, qtype: Rtype) -> bool {
-    let answers = |request: &Request<'_>| {
+    let answers = |request: &DnsRequest<'_>| {
         let mut results = stages.iter().map(|stage| stage.answer(request));
-        results.any(|said| !matches!(said, Said::Next | Said::Denied(_)))
+        results.any(|result| !matches!(result, StageResult::Next | StageResult::Denied(_)))
     };
     !stages.is_empty() && with_request(name, qtype, answers) == Some(true)
 }
 
 /// Calls `f` with a query from this host.
-fn with_request<T>(name: &Name, qtype: Rtype, f: impl FnOnce(&Request<'_>) -> T) -> Option<T> {
+fn with_request<T>(name: &Name, qtype: Rtype, f: impl FnOnce(&DnsRequest<'_>) -> T) -> Option<T> {
     let message = query(name, qtype);
     let query = Query::read(&message).ok()?;
     let address = SocketAddr::new(LOCALHOST, CLIENT_PORT);
-    Some(f(&Request {
+    Some(f(&DnsRequest {
         query: &query,
         client: address,
         local: address,

@@ -3,7 +3,7 @@ use proptest::prelude::*;
 use super::*;
 use crate::Fallthrough;
 use crate::LocalLayer;
-use crate::UnknownAction;
+use crate::UnknownNameAction;
 use crate::testing;
 use crate::testing::a;
 use crate::testing::block;
@@ -13,7 +13,7 @@ use crate::testing::name;
 use crate::testing::routing;
 
 /// Some names in two layers, the first of which lets those of a zone pass.
-fn world() -> (Arc<Table>, Routing) {
+fn fixture() -> (Arc<RecordTable>, ListenerRouting) {
     let table = testing::table(&[
         (0, "a.x", a(1)),
         (0, "b.x", cname("a.x")),
@@ -28,36 +28,41 @@ fn world() -> (Arc<Table>, Routing) {
         ..layer(0)
     };
     let second = LocalLayer {
-        unknown: UnknownAction::Drop,
+        unknown: UnknownNameAction::Drop,
         ..layer(1)
     };
     (table, routing(block(vec![first, second])))
 }
 
 /// What is traced of a question.
-fn traced(table: &Arc<Table>, routing: &Routing, qname: &str, qtype: Rtype) -> Trace {
+fn traced(
+    table: &Arc<RecordTable>,
+    routing: &ListenerRouting,
+    qname: &str,
+    qtype: Rtype,
+) -> QueryTrace {
     let listener = ListenAddr {
         ip: None,
         scope: 0,
         port: 54,
-        scheme: crate::Scheme::Dns,
+        scheme: crate::ListenScheme::Dns,
     };
-    let inquiry = Inquiry {
+    let request = TraceRequest {
         qname: name(qname),
         qtype,
         client: Ipv4Addr::LOCALHOST.into(),
     };
-    trace(table, routing, listener, &inquiry)
+    trace(table, routing, listener, &request)
 }
 
 #[test]
-fn who_decides_is_told() {
-    let (table, routing) = world();
+fn a_trace_names_the_deciding_layer() {
+    let (table, routing) = fixture();
     for (qname, decider, end, aliases) in [
-        ("a.x", Some(0), Some(LocalEnd::Answer), 0),
-        ("b.x", Some(0), Some(LocalEnd::Answer), 1),
-        ("c.x", Some(0), Some(LocalEnd::Loop), 9),
-        ("z.y", Some(1), Some(LocalEnd::Answer), 0),
+        ("a.x", Some(0), Some(LocalTraceResult::Answer), 0),
+        ("b.x", Some(0), Some(LocalTraceResult::Answer), 1),
+        ("c.x", Some(0), Some(LocalTraceResult::Loop), 9),
+        ("z.y", Some(1), Some(LocalTraceResult::Answer), 0),
         ("nobody.x", Some(0), None, 0),
     ] {
         let trace = traced(&table, &routing, qname, Rtype::A);
@@ -68,8 +73,8 @@ fn who_decides_is_told() {
 }
 
 #[test]
-fn records_are_told_as_a_zone_file_has_them() {
-    let (table, routing) = world();
+fn records_are_formatted_as_in_a_zone_file() {
+    let (table, routing) = fixture();
     let records = traced(&table, &routing, "b.x", Rtype::A).answers();
     let texts = records.iter().map(|record| {
         let AnswerRecord {
@@ -86,23 +91,23 @@ fn records_are_told_as_a_zone_file_has_them() {
 
 proptest! {
     #[test]
-    fn a_trace_ends_as_the_answer_does(
+    fn a_trace_gives_the_same_response_as_a_real_query(
         first in "[a-d]|z", second in "[xyz]", qtype in prop_oneof![
             Just(Rtype::A), Just(Rtype::AAAA), Just(Rtype::CNAME), Just(Rtype::ANY), Just(Rtype::AXFR)
         ],
     ) {
-        let (table, routing) = world();
+        let (table, routing) = fixture();
         let qname = format!("{first}.{second}");
         let trace = traced(&table, &routing, &qname, qtype);
         let shared = testing::shared(Arc::clone(&table));
-        let answer = testing::ask(&shared, &routing, &qname, qtype);
+        let answer = testing::run_query(&shared, &routing, &qname, qtype);
         let records = |message: &Message| -> Vec<_> {
             message.records().map(|record| (record.rtype, record.ttl, record.rdata().to_vec())).collect()
         };
-        let told = match &trace.ending {
-            Ending::Response(message) => Some((message.rcode(), records(message))),
+        let traced_response = match &trace.result {
+            TraceResult::Response(message) => Some((message.rcode(), records(message))),
             _ => None,
         };
-        prop_assert_eq!(told, answer.map(|message| (message.rcode(), records(&message))));
+        prop_assert_eq!(traced_response, answer.map(|message| (message.rcode(), records(&message))));
     }
 }

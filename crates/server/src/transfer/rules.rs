@@ -25,7 +25,7 @@ pub struct TransferClient {
 
 /// Whether a client gets a zone. The rule with the closest zone decides, of several the
 /// first.
-pub(super) fn admit(
+pub(super) fn is_allowed(
     rules: &[TransferRule],
     apex: &Name,
     client: IpAddr,
@@ -85,12 +85,12 @@ mod tests {
             let key = key.parse().ok();
             let (apex, client) = (apex.parse().unwrap(), client.parse().unwrap());
             assert_eq!(
-                admit(&rules, &apex, client, key.as_ref()),
+                is_allowed(&rules, &apex, client, key.as_ref()),
                 expected,
                 "{apex} {client}"
             );
         }
-        assert!(!admit(
+        assert!(!is_allowed(
             &rules[1..],
             &"b".parse().unwrap(),
             [192, 0, 2, 2].into(),

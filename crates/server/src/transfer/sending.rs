@@ -4,64 +4,64 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use portolan_proto::Query;
-use portolan_zone::Outgoing;
+use portolan_zone::TransferEncoder;
 
-use crate::transfer::Grant;
-use crate::transfer::Transfers;
-use crate::transfer::places::Place;
-use crate::tsig::Signing;
+use crate::transfer::TransferGrant;
+use crate::transfer::TransferHandler;
+use crate::transfer::limiter::TransferPermit;
+use crate::tsig::ResponseSigner;
 
 /// The messages of a transfer that are still to be sent.
 #[derive(Debug)]
-pub(crate) struct Sending {
+pub(crate) struct OutgoingTransfer {
     /// What counts it.
-    transfers: Arc<Transfers>,
+    transfers: Arc<TransferHandler>,
     /// Apex and kind, for that.
     labels: (portolan_proto::Name, &'static str),
     /// Who gets it.
     client: IpAddr,
     /// The messages.
-    messages: Outgoing,
+    messages: TransferEncoder,
     /// Signs them.
-    signing: Option<Signing>,
+    signing: Option<ResponseSigner>,
 }
 
 /// The messages of a transfer that has a place. It is counted when it is dropped.
-pub(crate) struct Messages {
+pub(crate) struct TransferMessages {
     /// Writes them.
-    sending: Box<Sending>,
+    transfer: Box<OutgoingTransfer>,
     /// The first, until it is taken.
     first: Option<Vec<u8>>,
     /// Whether all were taken.
-    is_whole: bool,
+    is_complete: bool,
     /// Its place.
-    _place: Place,
+    _permit: TransferPermit,
 }
 
 // === impl Sending ===
 
-impl Sending {
+impl OutgoingTransfer {
     /// Begins to answer a query.
     pub(crate) fn new(
-        transfers: &Arc<Transfers>,
+        transfers: &Arc<TransferHandler>,
         query: &Query<'_>,
-        grant: Grant,
+        grant: TransferGrant,
         client: IpAddr,
-        signing: Option<Signing>,
+        signing: Option<ResponseSigner>,
     ) -> Self {
         Self {
             transfers: Arc::clone(transfers),
             labels: (grant.apex, grant.kind),
             client,
-            messages: Outgoing::new(query, grant.content),
+            messages: TransferEncoder::new(query, grant.content),
             signing,
         }
     }
 
     /// Writes the next message; `false` if there is none.
     pub(crate) fn next(&mut self, out: &mut Vec<u8>) -> bool {
-        let room = self.signing.as_ref().map_or(0, Signing::room);
-        let Some(mut message) = self.messages.message(room) else {
+        let room = self.signing.as_ref().map_or(0, ResponseSigner::room);
+        let Some(mut message) = self.messages.next_message(room) else {
             return false;
         };
         if let Some(signing) = &mut self.signing {
@@ -73,35 +73,35 @@ impl Sending {
 
     /// All messages, the first of which is at hand, as soon as there is a place; `None` if
     /// there will be none.
-    pub(crate) async fn begin(self: Box<Self>, first: Vec<u8>) -> Option<Messages> {
-        Some(Messages {
-            _place: self.transfers.places.enter(self.client).await?,
-            sending: self,
+    pub(crate) async fn begin(self: Box<Self>, first: Vec<u8>) -> Option<TransferMessages> {
+        Some(TransferMessages {
+            _permit: self.transfers.limiter.acquire(self.client).await?,
+            transfer: self,
             first: Some(first),
-            is_whole: false,
+            is_complete: false,
         })
     }
 }
 
 // === impl Messages ===
 
-impl Iterator for Messages {
+impl Iterator for TransferMessages {
     type Item = Vec<u8>;
 
     fn next(&mut self) -> Option<Vec<u8>> {
         self.first.take().or_else(|| {
             let mut message = Vec::new();
-            self.is_whole = !self.sending.next(&mut message);
-            (!self.is_whole).then_some(message)
+            self.is_complete = !self.transfer.next(&mut message);
+            (!self.is_complete).then_some(message)
         })
     }
 }
 
-impl Drop for Messages {
+impl Drop for TransferMessages {
     fn drop(&mut self) {
-        let result = if self.is_whole { "ok" } else { "aborted" };
-        let ((zone, kind), client) = (&self.sending.labels, self.sending.client);
-        self.sending.transfers.count(zone, kind, result);
+        let result = if self.is_complete { "ok" } else { "aborted" };
+        let ((zone, kind), client) = (&self.transfer.labels, self.transfer.client);
+        self.transfer.transfers.count(zone, kind, result);
         tracing::debug!(%zone, %client, kind, result, "zone transfer sent");
     }
 }

@@ -6,25 +6,25 @@
 use std::net::UdpSocket;
 
 use nix::errno::Errno;
-use portolan_datagram::Local;
-use portolan_datagram::MOST_RECEIVED;
-use portolan_datagram::Received;
-use portolan_datagram::Receiver;
+use portolan_datagram::BatchReceiver;
+use portolan_datagram::LocalAddress;
+use portolan_datagram::MAX_RECEIVE_BATCH;
+use portolan_datagram::ReceivedDatagram;
 use portolan_proto::HEADER_LEN;
 
-use super::peer::Peer;
+use super::peer::PeerAddr;
 
 /// Queries that have been received together.
-pub(super) struct Inbox<P> {
+pub(super) struct ReceiveBatch<P> {
     /// Receives them.
-    receiver: Receiver<P>,
+    receiver: BatchReceiver<P>,
     /// Where each of them is.
-    queries: Vec<Query<P>>,
+    queries: Vec<QueryDatagram<P>>,
 }
 
 /// Where a query is, and where it came from.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Query<P> {
+pub(super) struct QueryDatagram<P> {
     /// Where it begins.
     start: usize,
     /// How many octets it has.
@@ -32,39 +32,43 @@ pub(super) struct Query<P> {
     /// Who sent it.
     pub(super) peer: P,
     /// The address it was sent to; `None` if the socket has just that one.
-    pub(super) local: Option<Local>,
+    pub(super) local: Option<LocalAddress>,
 }
 
 // === impl Inbox ===
 
-impl<P: Peer> Inbox<P> {
+impl<P: PeerAddr> ReceiveBatch<P> {
     /// Room for a batch. With `coalesced`, the kernel may hand over several
     /// datagrams of one client as one.
     pub(super) fn new(coalesced: bool) -> Self {
         Self {
-            receiver: Receiver::new(if coalesced { COALESCED } else { LONGEST }),
-            queries: Vec::with_capacity(MOST_RECEIVED + MAX_SEGMENTS),
+            receiver: BatchReceiver::new(if coalesced {
+                MAX_COALESCED_SIZE
+            } else {
+                MAX_QUERY_SIZE
+            }),
+            queries: Vec::with_capacity(MAX_RECEIVE_BATCH + MAX_SEGMENTS),
         }
     }
 
-    /// Receives what there is, [`MOST_RECEIVED`] datagrams at most; if it
+    /// Receives what there is, [`MAX_RECEIVE_BATCH`] datagrams at most; if it
     /// `waits`, it does so for the first.
-    pub(super) fn receive(&mut self, socket: &UdpSocket, waits: bool) -> Result<(), Errno> {
+    pub(super) fn receive(&mut self, socket: &UdpSocket, may_block: bool) -> Result<(), Errno> {
         self.queries.clear();
-        for received in self.receiver.receive(socket, waits)? {
-            note(&mut self.queries, received);
+        for received in self.receiver.receive(socket, may_block)? {
+            push_segments(&mut self.queries, received);
         }
         Ok(())
     }
 
     /// The queries.
-    pub(super) fn queries(&self) -> &[Query<P>] {
+    pub(super) fn queries(&self) -> &[QueryDatagram<P>] {
         &self.queries
     }
 
     /// The octets of one of them.
     #[inline]
-    pub(super) fn octets(&self, query: &Query<P>) -> &[u8] {
+    pub(super) fn octets(&self, query: &QueryDatagram<P>) -> &[u8] {
         let octets = self.receiver.octets();
         let octets = octets.get(query.start..query.start + query.length);
         octets.unwrap_or_default()
@@ -72,7 +76,7 @@ impl<P: Peer> Inbox<P> {
 }
 
 /// Notes the datagrams that were received as one.
-fn note<P: Peer>(queries: &mut Vec<Query<P>>, received: Received<P>) {
+fn push_segments<P: PeerAddr>(queries: &mut Vec<QueryDatagram<P>>, received: ReceivedDatagram<P>) {
     let mut start = received.start;
     let end = start + received.length;
     let segment = received.segment.unwrap_or(received.length);
@@ -80,8 +84,8 @@ fn note<P: Peer>(queries: &mut Vec<Query<P>>, received: Received<P>) {
         let length = segment.max(1).min(end - start);
         // Of one that is too long the header is left, so that the client hears
         // FORMERR.
-        let is_long = received.is_cut || length > LONGEST;
-        queries.push(Query {
+        let is_long = received.is_truncated || length > MAX_QUERY_SIZE;
+        queries.push(QueryDatagram {
             start,
             length: if is_long {
                 length.min(HEADER_LEN)
@@ -99,10 +103,10 @@ fn note<P: Peer>(queries: &mut Vec<Query<P>>, received: Received<P>) {
 }
 
 /// Longest query taken, in octets; a longer one is malformed.
-const LONGEST: usize = 4096;
+const MAX_QUERY_SIZE: usize = 4096;
 
 /// Most octets that the kernel hands over as one.
-const COALESCED: usize = 65_535;
+const MAX_COALESCED_SIZE: usize = 65_535;
 
 /// Most datagrams among them (`UDP_MAX_SEGMENTS`).
 const MAX_SEGMENTS: usize = 128;
@@ -119,12 +123,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_has_arrived_is_received_together() {
+    fn queued_datagrams_are_received_as_one_batch() {
         let (server, client) = pair();
         for octets in [&b"first"[..], b"", b"third"] {
             client.send(octets).unwrap();
         }
-        let mut inbox = Inbox::<SockaddrIn>::new(false);
+        let mut inbox = ReceiveBatch::<SockaddrIn>::new(false);
         inbox.receive(&server, true).unwrap();
         assert_eq!(texts(&inbox), ["first", "", "third"]);
         client.send(b"later").unwrap();
@@ -137,30 +141,30 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_has_a_bound() {
+    fn the_batch_size_is_limited() {
         let (server, client) = pair();
-        for _ in 0..MOST_RECEIVED + 1 {
+        for _ in 0..MAX_RECEIVE_BATCH + 1 {
             client.send(b"q").unwrap();
         }
-        let mut inbox = Inbox::<SockaddrIn>::new(true);
+        let mut inbox = ReceiveBatch::<SockaddrIn>::new(true);
         inbox.receive(&server, true).unwrap();
-        assert_eq!(inbox.queries().len(), MOST_RECEIVED);
+        assert_eq!(inbox.queries().len(), MAX_RECEIVE_BATCH);
         inbox.receive(&server, true).unwrap();
         assert_eq!(inbox.queries().len(), 1);
     }
 
     #[test]
-    fn long_datagrams_leave_room_for_each_other() {
+    fn long_datagrams_do_not_overwrite_each_other() {
         let (server, client) = pair();
         setsockopt(&server, sockopt::RcvBuf, &(1 << 20)).unwrap();
         let mut expected = Vec::new();
         for last in 0..20 {
-            let mut octets = vec![b'a'; LONGEST];
-            octets[LONGEST - 1] = last;
+            let mut octets = vec![b'a'; MAX_QUERY_SIZE];
+            octets[MAX_QUERY_SIZE - 1] = last;
             client.send(&octets).unwrap();
             expected.push(octets);
         }
-        let mut inbox = Inbox::<SockaddrIn>::new(true);
+        let mut inbox = ReceiveBatch::<SockaddrIn>::new(true);
         let mut received = Vec::new();
         while received.len() < expected.len() {
             inbox.receive(&server, true).unwrap();
@@ -171,26 +175,26 @@ mod tests {
     }
 
     #[test]
-    fn of_a_datagram_that_is_too_long_the_header_is_left() {
+    fn an_oversized_datagram_is_truncated_to_its_header() {
         for coalesced in [false, true] {
             let (server, client) = pair();
-            client.send(&[b'a'; LONGEST + 1]).unwrap();
+            client.send(&[b'a'; MAX_QUERY_SIZE + 1]).unwrap();
             client.send(b"next").unwrap();
-            let mut inbox = Inbox::<SockaddrIn>::new(coalesced);
+            let mut inbox = ReceiveBatch::<SockaddrIn>::new(coalesced);
             inbox.receive(&server, true).unwrap();
             assert_eq!(texts(&inbox), ["aaaaaaaaaaaa", "next"]);
         }
     }
 
     #[test]
-    fn what_the_kernel_has_put_together_is_taken_apart() {
+    fn coalesced_datagrams_are_split() {
         let (server, client) = pair();
         setsockopt(&server, sockopt::UdpGroSegment, &true).unwrap();
         setsockopt(&client, sockopt::UdpGsoSegment, &4).unwrap();
         client.send(b"abcdefghij").unwrap();
         setsockopt(&client, sockopt::UdpGsoSegment, &0).unwrap();
         client.send(b"alone").unwrap();
-        let mut inbox = Inbox::<SockaddrIn>::new(true);
+        let mut inbox = ReceiveBatch::<SockaddrIn>::new(true);
         inbox.receive(&server, true).unwrap();
         assert_eq!(texts(&inbox), ["abcd", "efgh", "ij", "alone"]);
     }
@@ -206,7 +210,7 @@ mod tests {
     }
 
     /// What was received.
-    fn texts(inbox: &Inbox<SockaddrIn>) -> Vec<&str> {
+    fn texts(inbox: &ReceiveBatch<SockaddrIn>) -> Vec<&str> {
         let octets = inbox.queries().iter().map(|query| inbox.octets(query));
         octets.map(|o| std::str::from_utf8(o).unwrap()).collect()
     }

@@ -10,23 +10,23 @@ use std::net::UdpSocket;
 use std::ops::Range;
 
 use nix::errno::Errno;
-use portolan_datagram::Control;
-use portolan_datagram::Local;
-use portolan_datagram::Sender;
+use portolan_datagram::BatchSender;
+use portolan_datagram::LocalAddress;
+use portolan_datagram::SendControl;
 
-use super::peer::Peer;
+use super::peer::PeerAddr;
 use crate::writer::UDP_PAYLOAD;
 
 /// Responses that are sent together.
-pub(super) struct Outbox<P> {
+pub(super) struct SendBatch<P> {
     /// Their octets.
     octets: Vec<u8>,
     /// Where each of them is.
-    responses: Vec<Response<P>>,
+    responses: Vec<OutgoingDatagram<P>>,
     /// The messages that are sent together.
-    messages: Vec<Response<P>>,
+    messages: Vec<OutgoingDatagram<P>>,
     /// Sends them.
-    sender: Sender<P>,
+    sender: BatchSender<P>,
     /// Most responses in one message that the kernel cuts up; 1 where it is
     /// not to be asked.
     segments: usize,
@@ -36,34 +36,34 @@ pub(super) struct Outbox<P> {
 
 /// Where a response is, and where it goes to. Also a run of responses.
 #[derive(Clone, Debug)]
-struct Response<P> {
+struct OutgoingDatagram<P> {
     /// Where its octets are.
     range: Range<usize>,
     /// Who gets it.
     peer: P,
     /// Where it is sent from; `None` if the socket has just one address.
-    local: Option<Local>,
+    local: Option<LocalAddress>,
     /// Octets of each response but the last, where there are several; else 0.
     segment: u16,
 }
 
 // === impl Outbox ===
 
-impl<P: Peer> Outbox<P> {
+impl<P: PeerAddr> SendBatch<P> {
     /// Room for responses. With `segments`, the kernel cuts up runs of them.
     pub(super) fn new(segments: bool) -> Self {
         Self {
-            octets: Vec::with_capacity(ROOM),
-            responses: Vec::with_capacity(FULL),
-            messages: Vec::with_capacity(FULL),
-            sender: Sender::new(),
+            octets: Vec::with_capacity(BUFFER_SIZE),
+            responses: Vec::with_capacity(MAX_RESPONSES),
+            messages: Vec::with_capacity(MAX_RESPONSES),
+            sender: BatchSender::new(),
             segments: if segments { MAX_SEGMENTS } else { 1 },
             lost: 0,
         }
     }
 
     /// Takes a response. Call [`Self::flush`] once it is full.
-    pub(super) fn push(&mut self, octets: &[u8], peer: P, local: Option<Local>) {
+    pub(super) fn push(&mut self, octets: &[u8], peer: P, local: Option<LocalAddress>) {
         self.write(peer, local, |out| {
             out.extend_from_slice(octets);
             true
@@ -74,7 +74,7 @@ impl<P: Peer> Outbox<P> {
     pub(super) fn write(
         &mut self,
         peer: P,
-        local: Option<Local>,
+        local: Option<LocalAddress>,
         write: impl FnOnce(&mut Vec<u8>) -> bool,
     ) -> bool {
         // Responses stand one behind the other, without what was begun and
@@ -83,7 +83,7 @@ impl<P: Peer> Outbox<P> {
         self.octets.truncate(start);
         let is_written = write(&mut self.octets);
         if is_written {
-            self.responses.push(Response {
+            self.responses.push(OutgoingDatagram {
                 range: start..self.octets.len(),
                 peer,
                 local,
@@ -95,7 +95,7 @@ impl<P: Peer> Outbox<P> {
 
     /// Whether there is no room for another response.
     pub(super) fn is_full(&self) -> bool {
-        self.responses.len() >= FULL || self.octets.len() >= ROOM - MAX_RUN
+        self.responses.len() >= MAX_RESPONSES || self.octets.len() >= BUFFER_SIZE - MAX_RUN_SIZE
     }
 
     /// Sends all responses. Gives how many the kernel did not take.
@@ -105,8 +105,8 @@ impl<P: Peer> Outbox<P> {
         let mut at = 0;
         while let Some(first) = self.responses.get(at) {
             let rest = self.responses.get(at..).unwrap_or_default();
-            let count = run(rest, self.segments);
-            let message = whole(first, rest.get(..count).unwrap_or_default());
+            let count = run_length(rest, self.segments);
+            let message = merge_run(first, rest.get(..count).unwrap_or_default());
             // What goes by one call has one kind of control message.
             if let Some(last) = self.messages.last()
                 && (last.local, last.segment) != (message.local, message.segment)
@@ -127,7 +127,7 @@ impl<P: Peer> Outbox<P> {
         let mut at = 0;
         while let Some(message) = self.messages.get(at) {
             let rest = self.messages.get(at..).unwrap_or_default();
-            let control = Control {
+            let control = SendControl {
                 local: message.local,
                 segment: message.segment,
             };
@@ -138,7 +138,7 @@ impl<P: Peer> Outbox<P> {
                         self.lost += 1;
                     } else {
                         let message = message.clone();
-                        self.send_apart(socket, &message, error);
+                        self.send_separately(socket, &message, error);
                     }
                     at += 1;
                 }
@@ -148,15 +148,15 @@ impl<P: Peer> Outbox<P> {
     }
 
     /// Sends the responses of a run one by one.
-    fn send_apart(&mut self, socket: &UdpSocket, run: &Response<P>, error: Errno) {
-        let control = Control {
+    fn send_separately(&mut self, socket: &UdpSocket, run: &OutgoingDatagram<P>, error: Errno) {
+        let control = SendControl {
             local: run.local,
             segment: 0,
         };
         let mut start = run.range.start;
         while start < run.range.end {
             let end = run.range.end.min(start + usize::from(run.segment));
-            let one = Response {
+            let one = OutgoingDatagram {
                 range: start..end,
                 segment: 0,
                 ..*run
@@ -175,12 +175,12 @@ impl<P: Peer> Outbox<P> {
 }
 
 /// Hands messages to the kernel. Gives how many it took.
-fn submit<P: Peer>(
+fn submit<P: PeerAddr>(
     socket: &UdpSocket,
-    sender: &mut Sender<P>,
+    sender: &mut BatchSender<P>,
     octets: &[u8],
-    messages: &[Response<P>],
-    control: Control,
+    messages: &[OutgoingDatagram<P>],
+    control: SendControl,
 ) -> Result<usize, Errno> {
     let messages = messages.iter().map(|message| {
         let octets = octets.get(message.range.clone());
@@ -192,7 +192,7 @@ fn submit<P: Peer>(
 /// How many of the responses, the first included, can be one message: those
 /// to one client from one address that are equally long, and one that is
 /// shorter behind them.
-fn run<P: Peer>(responses: &[Response<P>], most: usize) -> usize {
+fn run_length<P: PeerAddr>(responses: &[OutgoingDatagram<P>], max: usize) -> usize {
     let Some(first) = responses.first() else {
         return 0;
     };
@@ -202,9 +202,9 @@ fn run<P: Peer>(responses: &[Response<P>], most: usize) -> usize {
         return 1;
     }
     let mut count = 1;
-    for next in responses.iter().skip(1).take(most.saturating_sub(1)) {
+    for next in responses.iter().skip(1).take(max.saturating_sub(1)) {
         let length = next.range.len();
-        let fits = next.range.end - first.range.start <= MAX_RUN;
+        let fits = next.range.end - first.range.start <= MAX_RUN_SIZE;
         if next.peer != first.peer || next.local != first.local || length > segment || !fits {
             break;
         }
@@ -217,14 +217,17 @@ fn run<P: Peer>(responses: &[Response<P>], most: usize) -> usize {
 }
 
 /// A run as one message.
-fn whole<P: Peer>(first: &Response<P>, run: &[Response<P>]) -> Response<P> {
+fn merge_run<P: PeerAddr>(
+    first: &OutgoingDatagram<P>,
+    run: &[OutgoingDatagram<P>],
+) -> OutgoingDatagram<P> {
     let end = run.last().map_or(first.range.end, |last| last.range.end);
     let segment = if run.len() > 1 {
         u16::try_from(first.range.len()).unwrap_or(0)
     } else {
         0
     };
-    Response {
+    OutgoingDatagram {
         range: first.range.start..end,
         segment,
         ..*first
@@ -232,16 +235,16 @@ fn whole<P: Peer>(first: &Response<P>, run: &[Response<P>]) -> Response<P> {
 }
 
 /// Responses that are sent together at most.
-const FULL: usize = portolan_datagram::MOST_SENT;
+const MAX_RESPONSES: usize = portolan_datagram::MAX_SEND_BATCH;
 
 /// Octets of them.
-const ROOM: usize = 128 * 1024;
+const BUFFER_SIZE: usize = 128 * 1024;
 
 /// Most responses in one message (`UDP_MAX_SEGMENTS`, before Linux 6.9).
 const MAX_SEGMENTS: usize = 64;
 
 /// Most octets in one message: what an IPv4 datagram holds, and a bit less.
-const MAX_RUN: usize = 65_000;
+const MAX_RUN_SIZE: usize = 65_000;
 
 #[cfg(test)]
 mod tests {
@@ -263,7 +266,7 @@ mod tests {
     fn responses_of_all_lengths_reach_their_clients() {
         for segments in [false, true] {
             let (server, clients) = (bind(), [bind(), bind()]);
-            let mut outbox = Outbox::<SockaddrIn>::new(segments);
+            let mut outbox = SendBatch::<SockaddrIn>::new(segments);
             let plan: [(usize, &[u8]); 9] = [
                 (0, b"aaaa"),
                 (0, b"bbbb"),
@@ -291,7 +294,7 @@ mod tests {
     fn a_run_is_one_message() {
         let (server, client) = (bind(), bind());
         setsockopt(&client, sockopt::UdpGroSegment, &true).unwrap();
-        let mut outbox = Outbox::<SockaddrIn>::new(true);
+        let mut outbox = SendBatch::<SockaddrIn>::new(true);
         for octets in [&b"aaaa"[..], b"bbbb", b"cc", b"dddd"] {
             outbox.push(octets, peer(&client), None);
         }
@@ -301,19 +304,19 @@ mod tests {
     }
 
     #[test]
-    fn a_run_that_is_refused_is_sent_apart() {
+    fn a_rejected_run_is_sent_as_separate_datagrams() {
         let (server, client) = (bind(), bind());
         setsockopt(&client, sockopt::RcvBuf, &(4 << 20)).unwrap();
-        let mut outbox = Outbox::<SockaddrIn>::new(true);
+        let mut outbox = SendBatch::<SockaddrIn>::new(true);
         // More than any kernel takes.
         outbox.segments = 1000;
         let count = 600;
         for round in 0..2 {
             for number in 0..count {
-                outbox.push(&number_of(number), peer(&client), None);
+                outbox.push(&encode_number(number), peer(&client), None);
             }
             assert_eq!(outbox.flush(&server), 0);
-            let expected: Vec<_> = (0..count).map(number_of).collect();
+            let expected: Vec<_> = (0..count).map(encode_number).collect();
             assert_eq!(read(&client), expected, "{round}");
             assert_eq!(outbox.segments, 1);
         }
@@ -323,7 +326,7 @@ mod tests {
     fn a_client_that_cannot_be_reached_does_not_stop_the_others() {
         let (server, client) = (bind(), bind());
         let nowhere = SockaddrIn::new(127, 0, 0, 1, 0);
-        let mut outbox = Outbox::<SockaddrIn>::new(true);
+        let mut outbox = SendBatch::<SockaddrIn>::new(true);
         for to in [nowhere, nowhere, peer(&client), nowhere, peer(&client)] {
             outbox.push(b"text", to, None);
         }
@@ -333,12 +336,12 @@ mod tests {
     }
 
     #[test]
-    fn responses_leave_from_where_queries_came_to() {
+    fn responses_are_sent_from_the_address_that_was_queried() {
         let server = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).unwrap();
         let client = bind();
-        let mut outbox = Outbox::<SockaddrIn>::new(true);
+        let mut outbox = SendBatch::<SockaddrIn>::new(true);
         let local = |last| {
-            Some(Local {
+            Some(LocalAddress {
                 ip: Ipv4Addr::new(127, 0, 0, last).into(),
                 interface: 0,
             })
@@ -368,9 +371,9 @@ mod tests {
             };
             SockaddrIn6::from(SocketAddrV6::new(ip, address.port(), 0, 0))
         };
-        let mut outbox = Outbox::<SockaddrIn6>::new(true);
+        let mut outbox = SendBatch::<SockaddrIn6>::new(true);
         let local = |ip: Ipv6Addr| {
-            Some(Local {
+            Some(LocalAddress {
                 ip: ip.into(),
                 interface: 0,
             })
@@ -391,7 +394,7 @@ mod tests {
         let (server, client) = (bind(), bind());
         setsockopt(&client, sockopt::RcvBuf, &(4 << 20)).unwrap();
         setsockopt(&server, sockopt::SndBuf, &(4 << 20)).unwrap();
-        let mut outbox = Outbox::<SockaddrIn>::new(true);
+        let mut outbox = SendBatch::<SockaddrIn>::new(true);
         let mut count = 0;
         while !outbox.is_full() {
             outbox.push(&[7; 1232], peer(&client), None);
@@ -435,7 +438,7 @@ mod tests {
     }
 
     /// A number as two octets.
-    fn number_of(number: u16) -> Vec<u8> {
+    fn encode_number(number: u16) -> Vec<u8> {
         number.to_be_bytes().to_vec()
     }
 }

@@ -11,7 +11,7 @@ use nix::sys::socket::SockaddrLike;
 
 /// The address of a client on a socket of one family: no larger than it has
 /// to be, because a batch holds many.
-pub(super) trait Peer: SockaddrLike + Copy + Eq + Debug + 'static {
+pub(super) trait PeerAddr: SockaddrLike + Copy + Eq + Debug + 'static {
     /// As std has it.
     fn to_std(self) -> SocketAddr;
 
@@ -22,7 +22,7 @@ pub(super) trait Peer: SockaddrLike + Copy + Eq + Debug + 'static {
 
 // === impl Peer ===
 
-impl Peer for SockaddrIn {
+impl PeerAddr for SockaddrIn {
     fn to_std(self) -> SocketAddr {
         SocketAddr::from((Self::ip(&self), self.port()))
     }
@@ -32,7 +32,7 @@ impl Peer for SockaddrIn {
     }
 }
 
-impl Peer for SockaddrIn6 {
+impl PeerAddr for SockaddrIn6 {
     fn to_std(self) -> SocketAddr {
         let ip = Self::ip(&self);
         SocketAddrV6::new(ip, self.port(), self.flowinfo(), self.scope_id()).into()

@@ -4,37 +4,37 @@ use std::sync::Arc;
 
 use portolan_proto::{Query as DnsQuery, Rcode, ResponseWriter};
 
-use super::inbox::Query;
-use super::peer::Peer;
-use super::{Outgoing, Worker};
+use super::inbox::QueryDatagram;
+use super::peer::PeerAddr;
+use super::{UdpWorker, WorkerOutput};
 use crate::clock::now;
-use crate::fast::{Batch, Read, ShortWay};
-use crate::handle::{self, Step};
-use crate::received::Received;
+use crate::fast::{FastPathContext, FastPathResult, ParsedQuery};
+use crate::handle::{self, HandleResult};
+use crate::received::ReceivedMessage;
 use crate::rrl::RateLimiter;
-use crate::tally::Tallies;
+use crate::tally::WorkerMetrics;
 
 /// One query of a remote client.
 pub(super) struct RemoteQuery<'a, 'm, 's, P> {
     /// The datagram, whose sender gets the response. Behind a proxy that is not the client.
-    pub(super) datagram: &'a Query<P>,
-    pub(super) received: Received<'a>,
+    pub(super) datagram: &'a QueryDatagram<P>,
+    pub(super) received: ReceivedMessage<'a>,
     /// The query as the fast path has read it, if it may take that path.
-    pub(super) read: Option<Read<'a, 'm, 's>>,
+    pub(super) read: Option<ParsedQuery<'a, 'm, 's>>,
 }
 
 // === impl Worker ===
 
-impl Worker {
+impl UdpWorker {
     /// Answers a remote query. `response` is a scratch buffer.
     #[inline(never)]
-    pub(super) fn answer_remote<P: Peer>(
+    pub(super) fn answer_remote<P: PeerAddr>(
         &self,
-        batch: &Batch<'_>,
+        batch: &FastPathContext<'_>,
         limiter: &Arc<RateLimiter>,
         query: RemoteQuery<'_, '_, '_, P>,
-        (response, tallies): (&mut Vec<u8>, &mut Tallies),
-        outgoing: &mut Outgoing<P>,
+        (response, tallies): (&mut Vec<u8>, &mut WorkerMetrics),
+        outgoing: &mut WorkerOutput<P>,
     ) {
         let RemoteQuery {
             datagram,
@@ -50,22 +50,29 @@ impl Worker {
             && let Ok(query) = DnsQuery::read(received.message)
         {
             self.shared.families.malformed.inc();
-            ResponseWriter::bare(response, query.id, query.flags, Rcode::FORMERR);
-            Step::Respond
+            ResponseWriter::header_only(response, query.id, query.flags, Rcode::FORMERR);
+            HandleResult::Respond
         } else {
             let (size, client) = (received.message.len(), received.client.ip());
-            let short_way = read.map_or(ShortWay::None, |read| {
+            let fast_path = read.map_or(FastPathResult::Fallback, |read| {
                 batch.answer(read, size, client, tallies, response)
             });
-            handle::go_on(batch, short_way, || received, response, &mut None, tallies)
+            handle::continue_after_fast_path(
+                batch,
+                fast_path,
+                || received,
+                response,
+                &mut None,
+                tallies,
+            )
         };
         match step {
-            Step::Respond => {
+            HandleResult::Respond => {
                 if admission.finish(response, received.now) {
                     outgoing.outbox.push(response, peer, local);
                 }
             }
-            Step::Resolve(pending) => {
+            HandleResult::Resolve(pending) => {
                 let send = self.sender(peer.to_std(), local);
                 self.queries
                     .spawn(&self.shared, pending, None, move |response| {
@@ -75,7 +82,7 @@ impl Worker {
                         }
                     });
             }
-            Step::Silent | Step::Transfer(_) => {}
+            HandleResult::NoResponse | HandleResult::Transfer(_) => {}
         }
     }
 }

@@ -6,20 +6,20 @@ use std::sync::Arc;
 use foldhash::quality::RandomState;
 use portolan_proto::Name;
 
-use crate::History;
-use crate::LayerFigures;
 use crate::LayerId;
 use crate::LayerOptions;
-use crate::census::is_reverse;
-use crate::snapshot::LayerView;
+use crate::LayerStats;
+use crate::NameHistory;
+use crate::counts::is_reverse;
+use crate::snapshot::LayerLookupParams;
 use crate::wire;
 
 /// What the builder counts in one layer.
-pub(super) struct Layer {
+pub(super) struct LayerState {
     /// How its names are read.
     pub(super) options: LayerOptions,
     /// The recent names, which are shared with the snapshots.
-    pub(super) history: Arc<History>,
+    pub(super) history: Arc<NameHistory>,
     /// Rows of all its sources.
     rows: usize,
     /// Owners.
@@ -37,7 +37,7 @@ pub(super) struct Layer {
 
 // === impl Layer ===
 
-impl Layer {
+impl LayerState {
     /// A layer without rows.
     pub(super) fn new(options: LayerOptions) -> Self {
         Self {
@@ -54,8 +54,8 @@ impl Layer {
 
     /// Counts a name that becomes an owner; names above it that begin to exist
     /// are added to `stale`.
-    pub(super) fn own(&mut self, owner: &Name, stale: &mut Vec<Name>) {
-        self.history.note_added(owner);
+    pub(super) fn add_owner(&mut self, owner: &Name, stale: &mut Vec<Name>) {
+        self.history.record_added(owner);
         self.names += 1;
         self.reverse_names += usize::from(is_reverse(owner.as_wire()));
         if let Some(length) = wildcard_parent_length(owner) {
@@ -74,8 +74,8 @@ impl Layer {
 
     /// Counts a name that is no owner any more; names above it that may cease
     /// to exist are added to `stale`.
-    pub(super) fn disown(&mut self, owner: &Name, stale: &mut Vec<Name>) {
-        self.history.note_removed(owner);
+    pub(super) fn remove_owner(&mut self, owner: &Name, stale: &mut Vec<Name>) {
+        self.history.record_removed(owner);
         self.names -= 1;
         self.reverse_names -= usize::from(is_reverse(owner.as_wire()));
         if let Some(length) = wildcard_parent_length(owner) {
@@ -117,8 +117,8 @@ impl Layer {
     }
 
     /// How the layer is read.
-    pub(super) fn view(&self, id: LayerId) -> LayerView {
-        LayerView {
+    pub(super) fn view(&self, id: LayerId) -> LayerLookupParams {
+        LayerLookupParams {
             id,
             wildcard_depth: self.options.wildcard_depth,
             shortest_wildcard_parent: self.wildcards.keys().next().copied(),
@@ -126,8 +126,8 @@ impl Layer {
     }
 
     /// How large the layer is.
-    pub(super) fn figures(&self, layer: LayerId) -> LayerFigures {
-        LayerFigures {
+    pub(super) fn stats(&self, layer: LayerId) -> LayerStats {
+        LayerStats {
             layer,
             names: self.names,
             reverse_names: self.reverse_names,

@@ -19,29 +19,29 @@ use proptest::sample::select;
 use proptest::test_runner::TestCaseError;
 
 use super::*;
-use crate::Holdings;
-use crate::Lookup;
-use crate::Row;
+use crate::LayerLookup;
+use crate::NameEntries;
+use crate::RecordRow;
 use crate::WildcardDepth;
 use crate::row::{DOWN, STANDBY, seconds};
 
 proptest! {
     #[test]
     fn the_table_answers_as_the_model_does(actions in vec(action(), 1..40)) {
-        let mut pair = Pair::new();
+        let mut pair = TableAndModel::new();
         for action in actions {
             pair.act(action)?;
         }
-        pair.act(Action::Publish)?;
+        pair.act(TableAction::Publish)?;
         pair.check_held()?;
     }
 }
 
 /// Something that happens to a table.
 #[derive(Clone, Debug)]
-enum Action {
+enum TableAction {
     /// A source says something else.
-    Apply(Change),
+    Apply(SourceChange),
     /// A layer comes, or reads its names differently.
     Add(LayerId, WildcardDepth),
     /// A layer goes.
@@ -52,7 +52,7 @@ enum Action {
 
 /// What a lookup gives, owned.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Found {
+enum OwnedLookup {
     /// `Lookup::Answer`.
     Answer(Rrset),
     /// `Lookup::Cname`.
@@ -69,36 +69,36 @@ enum Found {
 
 /// All there is to know.
 #[derive(Default)]
-struct Model {
+struct ReferenceModel {
     /// The layers.
     layers: BTreeMap<LayerId, WildcardDepth>,
     /// The rows of each source.
-    rows: BTreeMap<(LayerId, Source), Vec<Row>>,
+    rows: BTreeMap<(LayerId, RecordSource), Vec<RecordRow>>,
 }
 
 /// The rows of one layer by the labels of their owner, last label first.
-type Zone<'a> = BTreeMap<Vec<Vec<u8>>, Vec<&'a Row>>;
+type RowsByOwner<'a> = BTreeMap<Vec<Vec<u8>>, Vec<&'a RecordRow>>;
 
 /// A table and its model.
-struct Pair {
+struct TableAndModel {
     /// The table.
-    table: Arc<Table>,
+    table: Arc<RecordTable>,
     /// Its builder.
-    builder: Builder,
+    builder: TableBuilder,
     /// The model.
-    model: Model,
+    model: ReferenceModel,
     /// Every snapshot so far and what it said when it was new.
-    held: Vec<(Arc<Snapshot>, Vec<Found>)>,
+    held: Vec<(Arc<TableSnapshot>, Vec<OwnedLookup>)>,
 }
 
 // === impl Pair ===
 
-impl Pair {
+impl TableAndModel {
     /// Both empty.
     fn new() -> Self {
-        let table = Arc::new(Table::new());
-        let mut builder = Builder::new(Arc::clone(&table));
-        let mut model = Model::default();
+        let table = Arc::new(RecordTable::new());
+        let mut builder = TableBuilder::new(Arc::clone(&table));
+        let mut model = ReferenceModel::default();
         builder.add_layer(LayerId(0), LayerOptions::default());
         model.layers.insert(LayerId(0), WildcardDepth::Any);
         let held = vec![(table.load_full(), dump(&table.load()))];
@@ -111,9 +111,9 @@ impl Pair {
     }
 
     /// Does something to both.
-    fn act(&mut self, action: Action) -> Result<(), TestCaseError> {
+    fn act(&mut self, action: TableAction) -> Result<(), TestCaseError> {
         match action {
-            Action::Apply(change) => {
+            TableAction::Apply(change) => {
                 let is_known = self.model.layers.contains_key(&change.layer);
                 prop_assert_eq!(self.builder.apply(change.clone()), is_known);
                 if is_known {
@@ -121,17 +121,17 @@ impl Pair {
                     self.model.rows.insert(key, change.rows);
                 }
             }
-            Action::Add(layer, wildcard_depth) => {
+            TableAction::Add(layer, wildcard_depth) => {
                 self.builder
                     .add_layer(layer, LayerOptions { wildcard_depth });
                 self.model.layers.insert(layer, wildcard_depth);
             }
-            Action::Remove(layer) => {
+            TableAction::Remove(layer) => {
                 self.builder.remove_layer(layer);
                 self.model.layers.remove(&layer);
                 self.model.rows.retain(|(of, _), _| *of != layer);
             }
-            Action::Publish => self.publish()?,
+            TableAction::Publish => self.publish()?,
         }
         Ok(())
     }
@@ -156,19 +156,19 @@ impl Pair {
         for (index, (found, expected)) in found.iter().zip(&expected).enumerate() {
             prop_assert_eq!(found, expected, "{}", question(index));
         }
-        self.check_figures()?;
+        self.check_stats()?;
         self.held.push((after, found));
         Ok(())
     }
 
     /// Compares figures and explanations.
-    fn check_figures(&self) -> Result<(), TestCaseError> {
-        let figures = self.builder.figures();
-        let zones: Vec<Zone<'_>> = LAYERS.iter().map(|&id| self.model.zone(id)).collect();
+    fn check_stats(&self) -> Result<(), TestCaseError> {
+        let stats = self.builder.stats();
+        let zones: Vec<RowsByOwner<'_>> = LAYERS.iter().map(|&id| self.model.zone(id)).collect();
         let names: usize = zones.iter().map(BTreeMap::len).sum();
-        prop_assert_eq!(figures.names, names);
+        prop_assert_eq!(stats.names, names);
         let sources = self.model.rows.values().filter(|rows| !rows.is_empty());
-        prop_assert_eq!(figures.sources, sources.count());
+        prop_assert_eq!(stats.sources, sources.count());
         let mut rows = 0;
         let mut hidden = 0;
         for name in qnames() {
@@ -183,30 +183,35 @@ impl Pair {
             rows += explanations.len();
             hidden += explanations.iter().filter(|e| e.hidden.is_some()).count();
         }
-        prop_assert_eq!(figures.rows, rows);
-        prop_assert_eq!(figures.hidden, hidden);
-        self.check_census()
+        prop_assert_eq!(stats.rows, rows);
+        prop_assert_eq!(stats.hidden, hidden);
+        self.check_name_counts()
     }
 
     /// Compares the census with a count from scratch, and the survey with explanations.
-    fn check_census(&self) -> Result<(), TestCaseError> {
+    fn check_name_counts(&self) -> Result<(), TestCaseError> {
         let (mut names, mut origins) = (BTreeSet::new(), BTreeMap::new());
         for ((_, source), rows) in &self.model.rows {
             for owner in rows.iter().map(|row| &row.owner).collect::<BTreeSet<_>>() {
                 names.insert(owner);
-                *origins.entry(crate::Origin::of(source)).or_default() += 1;
+                *origins
+                    .entry(crate::SourceGroup::from_source(source))
+                    .or_default() += 1;
             }
         }
-        let census = self.builder.census();
-        prop_assert_eq!((census.names, &census.origins), (names.len(), &origins));
-        let mut surveyed = BTreeMap::new();
-        self.builder.survey().for_each(|name, rows| {
-            surveyed.insert(name.to_vec(), rows.explain());
+        let name_counts = self.builder.name_counts();
+        prop_assert_eq!(
+            (name_counts.names, &name_counts.origins),
+            (names.len(), &origins)
+        );
+        let mut listed = BTreeMap::new();
+        self.builder.listing().for_each(|name, rows| {
+            listed.insert(name.to_vec(), rows.explain());
         });
         let explained = names
             .iter()
             .map(|name| (name.as_wire().to_vec(), self.builder.explain(name)));
-        prop_assert_eq!(surveyed, explained.collect());
+        prop_assert_eq!(listed, explained.collect());
         Ok(())
     }
 
@@ -221,10 +226,10 @@ impl Pair {
 
 // === impl Model ===
 
-impl Model {
+impl ReferenceModel {
     /// The rows of one layer by owner.
-    fn zone(&self, layer: LayerId) -> Zone<'_> {
-        let mut zone = Zone::new();
+    fn zone(&self, layer: LayerId) -> RowsByOwner<'_> {
+        let mut zone = RowsByOwner::new();
         for ((of, _), rows) in &self.rows {
             for row in rows.iter().filter(|_| *of == layer) {
                 zone.entry(labels(&row.owner)).or_default().push(row);
@@ -234,9 +239,15 @@ impl Model {
     }
 
     /// Looks a name up.
-    fn lookup(&self, zone: &Zone<'_>, layer: LayerId, qname: &Name, qtype: Rtype) -> Found {
+    fn lookup(
+        &self,
+        zone: &RowsByOwner<'_>,
+        layer: LayerId,
+        qname: &Name,
+        qtype: Rtype,
+    ) -> OwnedLookup {
         let Some(&depth) = self.layers.get(&layer) else {
-            return Found::Unknown;
+            return OwnedLookup::Unknown;
         };
         let qname = labels(qname);
         if let Some(rows) = zone.get(&qname) {
@@ -259,23 +270,23 @@ impl Model {
         };
         match encloser.and_then(wildcard) {
             Some(rows) => answer(rows, qtype),
-            None if exists(&qname) => Found::EmptyNonTerminal,
-            None => Found::Unknown,
+            None if exists(&qname) => OwnedLookup::EmptyNonTerminal,
+            None => OwnedLookup::Unknown,
         }
     }
 }
 
 /// What the rows of one owner say about a type.
-fn answer(rows: &[&Row], qtype: Rtype) -> Found {
+fn answer(rows: &[&RecordRow], qtype: Rtype) -> OwnedLookup {
     if qtype == Rtype::ANY {
-        return Found::Any;
+        return OwnedLookup::Any;
     }
-    let rank = |row: &Row| (row.is_standby(), !row.is_down());
+    let rank = |row: &RecordRow| (row.is_standby(), !row.is_down());
     let real = || rows.iter().copied().filter(|row| !row.is_placeholder());
     let Some(best) = real().map(rank).min() else {
-        return Found::NoData;
+        return OwnedLookup::NoData;
     };
-    let rows: Vec<&Row> = real().filter(|row| rank(row) == best).collect();
+    let rows: Vec<&RecordRow> = real().filter(|row| rank(row) == best).collect();
     let of_type = |rtype: Rtype| -> BTreeMap<&Rdata, u32> {
         let mut values = BTreeMap::new();
         for row in rows.iter().filter(|row| row.rdata.rtype() == rtype) {
@@ -293,37 +304,37 @@ fn answer(rows: &[&Row], qtype: Rtype) -> Found {
     if rows.iter().all(|row| row.rdata.rtype() == Rtype::CNAME) {
         let alias = encode(aliases.into_iter().take(1).collect());
         return match qtype {
-            Rtype::CNAME => Found::Answer(alias),
-            _ => Found::Cname(alias),
+            Rtype::CNAME => OwnedLookup::Answer(alias),
+            _ => OwnedLookup::Cname(alias),
         };
     }
     let values = of_type(qtype);
     if values.is_empty() || qtype == Rtype::CNAME {
-        return Found::NoData;
+        return OwnedLookup::NoData;
     }
-    Found::Answer(encode(values))
+    OwnedLookup::Answer(encode(values))
 }
 
 /// All that a snapshot says.
-fn dump(snapshot: &Snapshot) -> Vec<Found> {
+fn dump(snapshot: &TableSnapshot) -> Vec<OwnedLookup> {
     let qnames = qnames();
     let wires: Vec<&[u8]> = qnames.iter().map(|qname| qname.as_wire()).collect();
-    let mut holdings = vec![Holdings::default(); wires.len()];
-    snapshot.find_all(&wires, &mut holdings);
+    let mut entries = vec![NameEntries::default(); wires.len()];
+    snapshot.find_all(&wires, &mut entries);
     let mut found = Vec::new();
     for layer in LAYERS {
-        for (qname, holdings) in qnames.iter().zip(&holdings) {
+        for (qname, entries) in qnames.iter().zip(&entries) {
             for qtype in QTYPES {
-                let together = snapshot.lookup_in(*holdings, layer, qname.as_wire(), qtype);
+                let together = snapshot.lookup_in(*entries, layer, qname.as_wire(), qtype);
                 let by_name = snapshot.lookup(layer, qname.as_wire(), qtype);
                 assert_eq!(together, by_name, "{qname} {qtype}");
                 found.push(match by_name {
-                    Lookup::Answer(rrset) => Found::Answer(rrset.to_rrset()),
-                    Lookup::Cname(rrset) => Found::Cname(rrset.to_rrset()),
-                    Lookup::Any => Found::Any,
-                    Lookup::NoData => Found::NoData,
-                    Lookup::EmptyNonTerminal => Found::EmptyNonTerminal,
-                    Lookup::Unknown => Found::Unknown,
+                    LayerLookup::Answer(rrset) => OwnedLookup::Answer(rrset.to_rrset()),
+                    LayerLookup::Cname(rrset) => OwnedLookup::Cname(rrset.to_rrset()),
+                    LayerLookup::Any => OwnedLookup::Any,
+                    LayerLookup::NoData => OwnedLookup::NoData,
+                    LayerLookup::EmptyNonTerminal => OwnedLookup::EmptyNonTerminal,
+                    LayerLookup::Unknown => OwnedLookup::Unknown,
                 });
             }
         }
@@ -368,7 +379,7 @@ fn qnames() -> Vec<Name> {
 }
 
 /// Anything that can happen.
-fn action() -> impl Strategy<Value = Action> {
+fn action() -> impl Strategy<Value = TableAction> {
     let layer = || select(&LAYERS[..]);
     let depth = select(&[WildcardDepth::Any, WildcardDepth::One][..]);
     prop_oneof![
@@ -376,20 +387,20 @@ fn action() -> impl Strategy<Value = Action> {
             // A source that contradicts itself about a TTL is tested apart.
             rows.sort();
             rows.dedup_by(|a, b| a.owner == b.owner && a.rdata == b.rdata);
-            Action::Apply(Change { layer, source, rows })
+            TableAction::Apply(SourceChange { layer, source, rows })
         }),
-        1 => (layer(), depth).prop_map(|(layer, depth)| Action::Add(layer, depth)),
-        1 => layer().prop_map(Action::Remove),
-        4 => Just(Action::Publish),
+        1 => (layer(), depth).prop_map(|(layer, depth)| TableAction::Add(layer, depth)),
+        1 => layer().prop_map(TableAction::Remove),
+        4 => Just(TableAction::Publish),
     ]
 }
 
 /// Some source.
-fn source() -> impl Strategy<Value = Source> {
+fn source() -> impl Strategy<Value = RecordSource> {
     select(vec![
-        Source::Inline,
-        Source::HostsFile("hosts".into()),
-        Source::Container {
+        RecordSource::Inline,
+        RecordSource::HostsFile("hosts".into()),
+        RecordSource::Container {
             member: "local".into(),
             id: "1".into(),
             name: "web".into(),
@@ -398,7 +409,7 @@ fn source() -> impl Strategy<Value = Source> {
 }
 
 /// Some row.
-fn row() -> impl Strategy<Value = Row> {
+fn row() -> impl Strategy<Value = RecordRow> {
     let alias = |target: &str| Rdata::Cname(target.parse().unwrap());
     let values = vec![
         Rdata::A([192, 0, 2, 1].into()),
@@ -409,12 +420,12 @@ fn row() -> impl Strategy<Value = Row> {
         alias("b.x"),
     ];
     let ttl = select(&[5, 60, 5 | STANDBY, 30 | STANDBY | DOWN][..]);
-    let real = (select(qnames()), select(values), ttl).prop_map(|(owner, rdata, ttl)| Row {
+    let real = (select(qnames()), select(values), ttl).prop_map(|(owner, rdata, ttl)| RecordRow {
         owner,
         rdata,
         ttl,
     });
-    prop_oneof![6 => real, 1 => select(qnames()).prop_map(Row::placeholder)]
+    prop_oneof![6 => real, 1 => select(qnames()).prop_map(RecordRow::placeholder)]
 }
 
 /// The layers; the second one is not there at first.

@@ -3,40 +3,40 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::Census;
 use crate::LayerId;
-use crate::Source;
-use crate::packed::Packed;
-use crate::snapshot::Place;
-use crate::survey::Numbered;
+use crate::NameCounts;
+use crate::RecordSource;
+use crate::listing::SourcesByNumber;
+use crate::packed::PackedRows;
+use crate::snapshot::HashSlot;
 
 /// The sources.
 #[derive(Default)]
-pub(super) struct Sources {
+pub(super) struct SourceRegistry {
     /// Number of each source.
-    numbers: BTreeMap<Arc<Key>, u32>,
+    numbers: BTreeMap<Arc<SourceKey>, u32>,
     /// The sources by number.
-    slots: Vec<Option<Slot>>,
+    slots: Vec<Option<SourceState>>,
     /// Numbers that are free.
     free: Vec<u32>,
 }
 
 /// What tells a source from all others.
-type Key = (LayerId, Source);
+type SourceKey = (LayerId, RecordSource);
 
 /// One source.
-struct Slot {
+struct SourceState {
     /// Which.
-    key: Arc<Key>,
+    key: Arc<SourceKey>,
     /// Where its owners belong, sorted; two owners may belong to one place.
-    places: Box<[Place]>,
+    hash_slots: Box<[HashSlot]>,
     /// How many of its owners are not reverse names.
     names: usize,
 }
 
 // === impl Sources ===
 
-impl Sources {
+impl SourceRegistry {
     /// How many sources there are.
     pub(super) fn len(&self) -> usize {
         self.numbers.len()
@@ -47,8 +47,8 @@ impl Sources {
     pub(super) fn find_or_open(
         &mut self,
         layer: LayerId,
-        source: Source,
-        rows: &Packed,
+        source: RecordSource,
+        rows: &PackedRows,
     ) -> Option<u32> {
         match self.find(layer, &source) {
             None if rows.is_empty() => None,
@@ -58,24 +58,24 @@ impl Sources {
     }
 
     /// The number of a source.
-    fn find(&self, layer: LayerId, source: &Source) -> Option<u32> {
+    fn find(&self, layer: LayerId, source: &RecordSource) -> Option<u32> {
         self.numbers.get(&(layer, source.clone())).copied()
     }
 
     /// Adds a source, without owners, and gives its number.
-    fn open(&mut self, layer: LayerId, source: Source) -> u32 {
+    fn open(&mut self, layer: LayerId, source: RecordSource) -> u32 {
         let key = Arc::new((layer, source));
-        let slot = Slot {
+        let slot = SourceState {
             key: Arc::clone(&key),
-            places: Box::default(),
+            hash_slots: Box::default(),
             names: 0,
         };
         let number = self.free.pop().unwrap_or_else(|| {
             self.slots.push(None);
             u32::try_from(self.slots.len() - 1).expect("memory ends before the numbers do")
         });
-        if let Some(place) = self.slots.get_mut(index(number)) {
-            *place = Some(slot);
+        if let Some(entry) = self.slots.get_mut(index(number)) {
+            *entry = Some(slot);
         }
         self.numbers.insert(key, number);
         number
@@ -91,10 +91,10 @@ impl Sources {
     }
 
     /// The sources of a layer.
-    pub(super) fn of_layer(&self, layer: LayerId) -> Vec<Source> {
+    pub(super) fn of_layer(&self, layer: LayerId) -> Vec<RecordSource> {
         // The smallest source there is begins the range.
         self.numbers
-            .range((layer, Source::Inline)..)
+            .range((layer, RecordSource::Inline)..)
             .map(|(key, _)| &**key)
             .take_while(|(of, _)| *of == layer)
             .map(|(_, source)| source.clone())
@@ -102,12 +102,12 @@ impl Sources {
     }
 
     /// A source by number.
-    pub(super) fn source(&self, number: u32) -> Option<&Source> {
+    pub(super) fn source(&self, number: u32) -> Option<&RecordSource> {
         self.slot(number).map(|slot| &slot.key.1)
     }
 
     /// The sources by number.
-    pub(super) fn all(&self) -> Numbered {
+    pub(super) fn all(&self) -> SourcesByNumber {
         let slots = self.slots.iter();
         slots
             .map(|slot| slot.as_ref().map(|slot| Arc::clone(&slot.key)))
@@ -115,23 +115,23 @@ impl Sources {
     }
 
     /// Notes where the owners of a source belong; gives where they did.
-    pub(super) fn replace(&mut self, number: u32, places: Box<[Place]>) -> Box<[Place]> {
+    pub(super) fn replace(&mut self, number: u32, hash_slots: Box<[HashSlot]>) -> Box<[HashSlot]> {
         match self.slots.get_mut(index(number)) {
-            Some(Some(slot)) => std::mem::replace(&mut slot.places, places),
+            Some(Some(slot)) => std::mem::replace(&mut slot.hash_slots, hash_slots),
             _ => Box::default(),
         }
     }
 
     /// Notes how many names a source has, here and in the census.
-    pub(super) fn recount(&mut self, number: u32, names: usize, census: &mut Census) {
+    pub(super) fn recount(&mut self, number: u32, names: usize, name_counts: &mut NameCounts) {
         if let Some(Some(slot)) = self.slots.get_mut(index(number)) {
             let before = std::mem::replace(&mut slot.names, names);
-            census.recount(&slot.key.1, before, names);
+            name_counts.recount(&slot.key.1, before, names);
         }
     }
 
     /// A source by number.
-    fn slot(&self, number: u32) -> Option<&Slot> {
+    fn slot(&self, number: u32) -> Option<&SourceState> {
         self.slots.get(index(number))?.as_ref()
     }
 }
@@ -146,14 +146,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_number_that_is_free_is_given_again() {
-        let mut sources = Sources::default();
-        let first = sources.open(LayerId(0), Source::Inline);
-        let second = sources.open(LayerId(1), Source::Inline);
+    fn a_freed_number_is_reused() {
+        let mut sources = SourceRegistry::default();
+        let first = sources.open(LayerId(0), RecordSource::Inline);
+        let second = sources.open(LayerId(1), RecordSource::Inline);
         sources.close(first);
-        assert_eq!(sources.find(LayerId(0), &Source::Inline), None);
-        assert_eq!(sources.open(LayerId(2), Source::Inline), first);
-        assert_eq!(sources.find(LayerId(1), &Source::Inline), Some(second));
-        assert_eq!(sources.of_layer(LayerId(1)), [Source::Inline]);
+        assert_eq!(sources.find(LayerId(0), &RecordSource::Inline), None);
+        assert_eq!(sources.open(LayerId(2), RecordSource::Inline), first);
+        assert_eq!(
+            sources.find(LayerId(1), &RecordSource::Inline),
+            Some(second)
+        );
+        assert_eq!(sources.of_layer(LayerId(1)), [RecordSource::Inline]);
     }
 }

@@ -8,10 +8,10 @@ use portolan_proto::Rdata;
 use portolan_proto::Rtype;
 
 use super::*;
-use crate::Lookup;
+use crate::HiddenReason;
+use crate::LayerLookup;
 use crate::MAX_VALUES;
-use crate::Reason;
-use crate::Row;
+use crate::RecordRow;
 
 #[test]
 fn the_union_of_all_sources_is_answered_under_the_smallest_ttl() {
@@ -43,7 +43,7 @@ fn the_union_of_all_sources_is_answered_under_the_smallest_ttl() {
 }
 
 #[test]
-fn a_value_that_a_source_gives_twice_stands_once_under_its_smallest_ttl() {
+fn a_duplicate_value_is_stored_once_with_its_smallest_ttl() {
     let (_, mut builder) = table();
     builder.apply(container(
         "one",
@@ -74,22 +74,22 @@ fn an_alias_beside_an_address_is_hidden_until_the_address_goes() {
             ("container two (two) on local".to_owned(), None),
             (
                 "container one (one) on local".to_owned(),
-                Some(Reason::CnameBesideOtherData)
+                Some(HiddenReason::CnameBesideOtherData)
             ),
         ]
     );
-    assert_eq!(builder.figures().hidden, 1);
+    assert_eq!(builder.stats().hidden, 1);
 
     builder.apply(container("two", &[]));
     builder.publish();
     let snapshot = table.load();
     let found = snapshot.lookup(LAYER, name("a.example").as_wire(), Rtype::A);
-    assert!(matches!(found, Lookup::Cname(_)), "{found:?}");
-    assert_eq!(builder.figures().hidden, 0);
+    assert!(matches!(found, LayerLookup::Cname(_)), "{found:?}");
+    assert_eq!(builder.stats().hidden, 0);
 }
 
 #[test]
-fn a_record_on_standby_counts_only_while_nobody_else_has_the_name() {
+fn a_standby_record_is_served_only_while_no_other_source_has_the_name() {
     let (table, mut builder) = table();
     let mut waiting = container(
         "one",
@@ -98,7 +98,7 @@ fn a_record_on_standby_counts_only_while_nobody_else_has_the_name() {
             ("b.example", "192.0.2.1", 60),
         ],
     );
-    waiting.rows = waiting.rows.into_iter().map(Row::standby).collect();
+    waiting.rows = waiting.rows.into_iter().map(RecordRow::standby).collect();
     builder.apply(waiting);
     builder.publish();
     assert_eq!(addresses(&table, "a.example"), (vec![1], 60));
@@ -110,7 +110,7 @@ fn a_record_on_standby_counts_only_while_nobody_else_has_the_name() {
     let reasons = explained(&builder, "a.example");
     let standby = (
         "container one (one) on local".to_owned(),
-        Some(Reason::Standby),
+        Some(HiddenReason::Standby),
     );
     assert_eq!(reasons.first(), Some(&standby));
 
@@ -119,7 +119,7 @@ fn a_record_on_standby_counts_only_while_nobody_else_has_the_name() {
     builder.publish();
     let hidden = explained(&builder, "a.example").into_iter();
     let hidden: Vec<_> = hidden.map(|(_, hidden)| hidden).collect();
-    assert_eq!(hidden, [Some(Reason::Standby), None]);
+    assert_eq!(hidden, [Some(HiddenReason::Standby), None]);
 
     builder.apply(container("two", &[]));
     builder.publish();
@@ -133,23 +133,24 @@ fn the_smallest_of_several_aliases_is_answered() {
     builder.apply(container("two", &[("a.example", "x.example.", 60)]));
     builder.publish();
     let snapshot = table.load();
-    let Lookup::Cname(rrset) = snapshot.lookup(LAYER, name("a.example").as_wire(), Rtype::A) else {
+    let LayerLookup::Cname(rrset) = snapshot.lookup(LAYER, name("a.example").as_wire(), Rtype::A)
+    else {
         panic!("no alias");
     };
     assert_eq!(rrset.target(), Some((&name("x.example")).into()));
     assert_eq!((rrset.len(), rrset.ttl()), (1, 60));
     let reasons: Vec<_> = explained(&builder, "a.example");
-    assert_eq!(reasons[1].1, Some(Reason::SeveralCnames));
+    assert_eq!(reasons[1].1, Some(HiddenReason::SeveralCnames));
 }
 
 #[test]
 fn an_rrset_is_bounded_and_the_rest_is_counted() {
     let (table, mut builder) = table();
-    let rows: Vec<Row> = (0..200u8)
+    let rows: Vec<RecordRow> = (0..200u8)
         .rev()
         .map(|last| row("a.example", &format!("192.0.2.{last}"), 60))
         .collect();
-    builder.apply(Change {
+    builder.apply(SourceChange {
         rows,
         ..container("one", &[])
     });
@@ -158,11 +159,11 @@ fn an_rrset_is_bounded_and_the_rest_is_counted() {
     assert_eq!(values.len(), MAX_VALUES);
     assert!(values.is_sorted());
     assert_eq!(values.first(), Some(&0));
-    assert_eq!(builder.figures().hidden, 200 - MAX_VALUES);
+    assert_eq!(builder.stats().hidden, 200 - MAX_VALUES);
     let hidden = builder.explain(&name("a.example"));
     let hidden = hidden
         .iter()
-        .filter(|row| row.hidden == Some(Reason::RrsetFull));
+        .filter(|row| row.hidden == Some(HiddenReason::RrsetFull));
     assert_eq!(hidden.count(), 200 - MAX_VALUES);
 }
 
@@ -176,7 +177,7 @@ fn ten_thousand_changes_are_one_swap() {
     let before = table.load().serial();
     assert!(builder.publish());
     assert_eq!(table.load().serial(), before + 1);
-    assert_eq!(builder.figures().names, 10_000);
+    assert_eq!(builder.stats().names, 10_000);
     assert_eq!(addresses(&table, "host9999.example"), (vec![1], 60));
 }
 
@@ -223,7 +224,7 @@ fn one_row_of_many_changed_copies_one_shard() {
 }
 
 #[test]
-fn changes_that_amount_to_nothing_are_no_swap() {
+fn changes_without_effect_publish_no_snapshot() {
     let (table, mut builder) = table();
     let one = container("one", &[("a.example", "192.0.2.1", 60)]);
     builder.apply(one.clone());
@@ -245,7 +246,7 @@ fn changes_that_amount_to_nothing_are_no_swap() {
 }
 
 #[test]
-fn a_removed_layer_takes_its_rows_with_it_and_stays_away() {
+fn a_removed_layer_loses_its_rows_and_rejects_changes() {
     let (table, mut builder) = table();
     let other = LayerId(7);
     builder.add_layer(other, LayerOptions::default());
@@ -257,7 +258,7 @@ fn a_removed_layer_takes_its_rows_with_it_and_stays_away() {
         ],
     );
     builder.apply(one.clone());
-    builder.apply(Change {
+    builder.apply(SourceChange {
         layer: other,
         ..one.clone()
     });
@@ -268,11 +269,11 @@ fn a_removed_layer_takes_its_rows_with_it_and_stays_away() {
     let snapshot = table.load();
     for owner in ["a.example", "x.b.example", "example", "."] {
         let found = snapshot.lookup(LAYER, name(owner).as_wire(), Rtype::A);
-        assert_eq!(found, Lookup::Unknown, "{owner}");
+        assert_eq!(found, LayerLookup::Unknown, "{owner}");
     }
     let found = snapshot.lookup(other, name("x.b.example").as_wire(), Rtype::A);
-    assert!(matches!(found, Lookup::Answer(_)), "{found:?}");
-    assert_eq!(builder.figures().rows, 2);
+    assert!(matches!(found, LayerLookup::Answer(_)), "{found:?}");
+    assert_eq!(builder.stats().rows, 2);
 
     builder.add_layer(LAYER, LayerOptions::default());
     assert!(builder.apply(one));
@@ -294,7 +295,7 @@ fn the_options_of_a_layer_can_change() {
 }
 
 #[test]
-fn figures_tell_names_rows_and_sources() {
+fn stats_count_names_rows_and_sources() {
     let (_table, mut builder) = table();
     builder.apply(container(
         "one",
@@ -305,21 +306,21 @@ fn figures_tell_names_rows_and_sources() {
     ));
     builder.apply(container("two", &[("a.example", "192.0.2.1", 60)]));
     builder.publish();
-    let figures = builder.figures();
-    assert_eq!((figures.names, figures.rows, figures.sources), (2, 3, 2));
-    let layer = figures.layers.first().unwrap();
+    let stats = builder.stats();
+    assert_eq!((stats.names, stats.rows, stats.sources), (2, 3, 2));
+    let layer = stats.layers.first().unwrap();
     assert_eq!((layer.layer, layer.names, layer.rows), (LAYER, 2, 3));
     builder.apply(container("one", &[]));
     builder.apply(container("two", &[]));
     builder.publish();
-    let figures = builder.figures();
-    assert_eq!((figures.names, figures.rows, figures.sources), (0, 0, 0));
+    let stats = builder.stats();
+    assert_eq!((stats.names, stats.rows, stats.sources), (0, 0, 0));
 }
 
 #[test]
-fn names_of_one_place_are_told_apart() {
+fn names_with_the_same_hash_slot_are_kept_separate() {
     let (table, mut builder) = table();
-    let [left, right] = names_of_one_place(&table.load());
+    let [left, right] = colliding_names(&table.load());
     let (left, right) = (left.as_str(), right.as_str());
     builder.apply(container(
         "one",
@@ -345,7 +346,7 @@ fn names_of_one_place_are_told_apart() {
     builder.publish();
     assert_eq!(addresses(&table, left), (vec![], 0));
     assert_eq!(addresses(&table, right), (vec![], 0));
-    assert_eq!(builder.figures().names, 0);
+    assert_eq!(builder.stats().names, 0);
 }
 
 #[test]
@@ -364,7 +365,7 @@ fn a_name_that_thousands_assert_is_written_once_for_all_of_them() {
     }
     builder.publish();
     assert_eq!(addresses(&table, "a.example"), (vec![1], 60));
-    assert_eq!(builder.figures().rows, 20_000);
+    assert_eq!(builder.stats().rows, 20_000);
     // What is applied last counts, also of one source.
     for number in 0..9_999 {
         builder.apply(shared(number));
@@ -372,8 +373,8 @@ fn a_name_that_thousands_assert_is_written_once_for_all_of_them() {
     }
     builder.publish();
     assert_eq!(addresses(&table, "b.example"), (vec![1], 60));
-    assert_eq!(builder.figures().rows, 2);
-    assert_eq!(builder.figures().sources, 1);
+    assert_eq!(builder.stats().rows, 2);
+    assert_eq!(builder.stats().sources, 1);
 }
 
 #[test]
@@ -390,7 +391,7 @@ fn rows_are_explained_as_they_were_asserted() {
             ("a.example", "192.0.2.2", 60),
         ],
     );
-    let ttls = |builder: &Builder| -> Vec<(String, u32)> {
+    let ttls = |builder: &TableBuilder| -> Vec<(String, u32)> {
         let rows = builder.explain(&name("a.example")).into_iter();
         rows.map(|row| (row.source.to_string(), row.ttl)).collect()
     };
@@ -418,7 +419,7 @@ fn rows_are_explained_as_they_were_asserted() {
 }
 
 #[test]
-fn snapshots_that_nobody_reads_are_freed() {
+fn snapshots_without_readers_are_freed() {
     let (table, mut builder) = table();
     let held = table.load_full();
     for last in 0..10 {
@@ -435,7 +436,7 @@ fn snapshots_that_nobody_reads_are_freed() {
 }
 
 #[test]
-fn snapshots_that_readers_do_not_let_go_of_are_bounded() {
+fn retired_snapshots_are_bounded() {
     let (table, mut builder) = table();
     let mut held = Vec::new();
     for last in 0..200 {
@@ -460,7 +461,7 @@ fn readers_see_all_of_a_change_or_nothing() {
             let value = format!("192.0.2.{last}");
             ["a.example", "b.other.example"].map(|owner| row(owner, &value, 60))
         });
-        Change {
+        SourceChange {
             rows: rows.collect(),
             ..container("one", &[])
         }
@@ -496,12 +497,12 @@ fn readers_see_all_of_a_change_or_nothing() {
 }
 
 /// Two names that a table keeps in one place.
-fn names_of_one_place(snapshot: &Snapshot) -> [String; 2] {
+fn colliding_names(snapshot: &TableSnapshot) -> [String; 2] {
     let mut names = BTreeMap::new();
     for number in 0..1_000_000 {
         let text = format!("host{number}.example");
-        let place = snapshot.place(name(&text).as_wire());
-        if let Some(other) = names.insert(place, text.clone()) {
+        let hash_slot = snapshot.hash_slot(name(&text).as_wire());
+        if let Some(other) = names.insert(hash_slot, text.clone()) {
             return [other, text];
         }
     }
@@ -512,18 +513,18 @@ fn names_of_one_place(snapshot: &Snapshot) -> [String; 2] {
 const LAYER: LayerId = LayerId(3);
 
 /// A table of one layer, and its builder.
-fn table() -> (Arc<Table>, Builder) {
-    let table = Arc::new(Table::new());
-    let mut builder = Builder::new(Arc::clone(&table));
+fn table() -> (Arc<RecordTable>, TableBuilder) {
+    let table = Arc::new(RecordTable::new());
+    let mut builder = TableBuilder::new(Arc::clone(&table));
     builder.add_layer(LAYER, LayerOptions::default());
     (table, builder)
 }
 
 /// What a container asserts.
-fn container(id: &str, rows: &[(&str, &str, u32)]) -> Change {
-    Change {
+fn container(id: &str, rows: &[(&str, &str, u32)]) -> SourceChange {
+    SourceChange {
         layer: LAYER,
-        source: Source::Container {
+        source: RecordSource::Container {
             member: "local".into(),
             id: id.into(),
             name: id.into(),
@@ -536,8 +537,8 @@ fn container(id: &str, rows: &[(&str, &str, u32)]) -> Change {
 }
 
 /// A row with an address or an alias.
-fn row(owner: &str, value: &str, ttl: u32) -> Row {
-    Row {
+fn row(owner: &str, value: &str, ttl: u32) -> RecordRow {
+    RecordRow {
         owner: name(owner),
         rdata: match value.parse() {
             Ok(address) => Rdata::A(address),
@@ -553,21 +554,21 @@ fn name(text: &str) -> Name {
 }
 
 /// Who asserts the values of a name, and why they are hidden.
-fn explained(builder: &Builder, owner: &str) -> Vec<(String, Option<Reason>)> {
+fn explained(builder: &TableBuilder, owner: &str) -> Vec<(String, Option<HiddenReason>)> {
     let rows = builder.explain(&name(owner)).into_iter();
     rows.map(|row| (row.source.to_string(), row.hidden))
         .collect()
 }
 
 /// The last octets of a name's addresses, and their TTL.
-fn addresses(table: &Table, owner: &str) -> (Vec<u8>, u32) {
+fn addresses(table: &RecordTable, owner: &str) -> (Vec<u8>, u32) {
     octets(&table.load(), owner)
 }
 
 /// The last octets of a name's addresses in a snapshot, and their TTL.
-fn octets(snapshot: &Snapshot, owner: &str) -> (Vec<u8>, u32) {
+fn octets(snapshot: &TableSnapshot, owner: &str) -> (Vec<u8>, u32) {
     match snapshot.lookup(LAYER, name(owner).as_wire(), Rtype::A) {
-        Lookup::Answer(rrset) => {
+        LayerLookup::Answer(rrset) => {
             let records = (0..rrset.len()).map(|index| rrset.record(index));
             let last = records.map(|record| *record.last().unwrap());
             (last.collect(), rrset.ttl())

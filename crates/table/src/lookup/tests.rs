@@ -6,15 +6,15 @@ use portolan_proto::Name;
 use portolan_proto::Rdata;
 
 use super::*;
-use crate::Builder;
-use crate::Change;
 use crate::LayerOptions;
-use crate::Row;
-use crate::Source;
-use crate::Table;
+use crate::RecordRow;
+use crate::RecordSource;
+use crate::RecordTable;
+use crate::SourceChange;
+use crate::TableBuilder;
 
 #[test]
-fn the_example_of_rfc_4592_is_answered_as_it_says_except_at_empty_non_terminals() {
+fn the_rfc_4592_example_matches_except_at_empty_non_terminals() {
     // RFC 4592 §2.2.1, with the types that sources can assert.
     let snapshot = snapshot(
         WildcardDepth::Any,
@@ -118,46 +118,46 @@ fn names_of_many_labels_find_their_wildcard() {
 }
 
 #[test]
-fn octets_that_are_no_name_are_unknown() {
+fn malformed_names_are_unknown() {
     let rows = [("*.example", "192.0.2.1"), ("*", "192.0.2.1")];
     let snapshot = snapshot(WildcardDepth::Any, &rows);
     let long = [1u8; 600];
     for octets in [&b""[..], b"\x09a", b"\x01", b"\xff\xff", &long] {
         let found = snapshot.lookup(LayerId(0), octets, Rtype::A);
-        assert_eq!(found, Lookup::Unknown, "{octets:?}");
+        assert_eq!(found, LayerLookup::Unknown, "{octets:?}");
     }
 }
 
 #[test]
-fn a_layer_that_is_not_there_has_no_names() {
+fn a_missing_layer_has_no_names() {
     let snapshot = snapshot(WildcardDepth::Any, &[("a.example", "192.0.2.1")]);
     let found = snapshot.lookup(LayerId(1), b"\x01a\x07example\x00", Rtype::A);
-    assert_eq!(found, Lookup::Unknown);
+    assert_eq!(found, LayerLookup::Unknown);
 }
 
 /// What is found, in words.
-fn found(snapshot: &Snapshot, qname: &str, qtype: Rtype) -> String {
+fn found(snapshot: &TableSnapshot, qname: &str, qtype: Rtype) -> String {
     let qname: Name = qname.parse().unwrap();
     match snapshot.lookup(LayerId(0), qname.as_wire(), qtype) {
-        Lookup::Answer(rrset) if rrset.rtype() == Rtype::A => {
+        LayerLookup::Answer(rrset) if rrset.rtype() == Rtype::A => {
             let octets = rrset.record(0).last_chunk::<4>().copied().unwrap();
             std::net::Ipv4Addr::from(octets).to_string()
         }
-        Lookup::Answer(rrset) => format!("answer {}", rrset.rtype()),
-        Lookup::Cname(rrset) => format!("alias {}", rrset.target().unwrap()),
-        Lookup::Any => "any".into(),
-        Lookup::NoData => "nodata".into(),
-        Lookup::EmptyNonTerminal => "empty".into(),
-        Lookup::Unknown => "unknown".into(),
+        LayerLookup::Answer(rrset) => format!("answer {}", rrset.rtype()),
+        LayerLookup::Cname(rrset) => format!("alias {}", rrset.target().unwrap()),
+        LayerLookup::Any => "any".into(),
+        LayerLookup::NoData => "nodata".into(),
+        LayerLookup::EmptyNonTerminal => "empty".into(),
+        LayerLookup::Unknown => "unknown".into(),
     }
 }
 
 /// A snapshot of one layer with addresses and aliases.
-fn snapshot(wildcard_depth: WildcardDepth, rows: &[(&str, &str)]) -> Arc<Snapshot> {
-    let table = Arc::new(Table::new());
-    let mut builder = Builder::new(Arc::clone(&table));
+fn snapshot(wildcard_depth: WildcardDepth, rows: &[(&str, &str)]) -> Arc<TableSnapshot> {
+    let table = Arc::new(RecordTable::new());
+    let mut builder = TableBuilder::new(Arc::clone(&table));
     builder.add_layer(LayerId(0), LayerOptions { wildcard_depth });
-    let row = |&(owner, value): &(&str, &str)| Row {
+    let row = |&(owner, value): &(&str, &str)| RecordRow {
         owner: owner.parse().unwrap(),
         rdata: match value.parse() {
             Ok(address) => Rdata::A(address),
@@ -165,9 +165,9 @@ fn snapshot(wildcard_depth: WildcardDepth, rows: &[(&str, &str)]) -> Arc<Snapsho
         },
         ttl: 60,
     };
-    builder.apply(Change {
+    builder.apply(SourceChange {
         layer: LayerId(0),
-        source: Source::Inline,
+        source: RecordSource::Inline,
         rows: rows.iter().map(row).collect(),
     });
     assert!(builder.publish());

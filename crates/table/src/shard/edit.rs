@@ -5,19 +5,19 @@ use std::sync::Arc;
 
 use portolan_proto::Name;
 
-use super::HEAD;
-use super::SLOT;
-use super::Shard;
-use super::WORD;
-use super::Word;
+use super::HEADER_LEN;
+use super::INDEX_SLOT_LEN;
+use super::Provenance;
+use super::ShardView;
+use super::U32_LEN;
 use super::number;
 use super::offset_of;
-use super::read;
+use super::read_provenance;
 use super::tag_of;
 
 /// What takes the place of one record.
 #[derive(Debug)]
-pub(crate) struct Edit {
+pub(crate) struct ShardEdit {
     /// Part of the owner's hash.
     pub(crate) tag: u16,
     /// Whose record.
@@ -25,34 +25,38 @@ pub(crate) struct Edit {
     /// Its entries from now on; none if the name exists no more.
     pub(crate) entries: Vec<u8>,
     /// Who asserts them.
-    pub(crate) word: Word,
+    pub(crate) provenance: Provenance,
     /// What its chunk says, if the word is [`Word::Told`].
     pub(crate) chunk: Vec<u8>,
 }
 
 /// A shard in the making.
 #[derive(Default)]
-struct Draft {
+struct ShardBuilder {
     /// The index; records begin at zero.
     index: Vec<u8>,
     /// The records.
     records: Vec<u8>,
     /// The words.
-    words: Vec<u8>,
+    provenances: Vec<u8>,
     /// The chunks.
     chunks: Vec<u8>,
 }
 
 // === impl Shard ===
 
-impl Shard<'_> {
+impl ShardView<'_> {
     /// The shard with some records replaced; `edits` are sorted by tag and
     /// owner, and have each owner once. A shard without records is none.
-    pub(crate) fn rebuilt(self, edits: &[Edit]) -> Option<Arc<[u8]>> {
-        let mut draft = Draft::default();
+    pub(crate) fn rebuilt(self, edits: &[ShardEdit]) -> Option<Arc<[u8]>> {
+        let mut draft = ShardBuilder::default();
         draft.records.reserve(self.0.len());
-        draft.index.reserve(SLOT * (self.count() + edits.len()));
-        draft.words.reserve(WORD * (self.count() + edits.len()));
+        draft
+            .index
+            .reserve(INDEX_SLOT_LEN * (self.count() + edits.len()));
+        draft
+            .provenances
+            .reserve(U32_LEN * (self.count() + edits.len()));
         let mut copied = 0;
         let mut chunks = self.chunks();
         for edit in edits {
@@ -71,11 +75,13 @@ impl Shard<'_> {
 
     /// Splits chunks behind those of some records, which come first.
     fn split_chunks(self, records: Range<usize>, chunks: &[u8]) -> (&[u8], &[u8]) {
-        let words = self.words().get(records).unwrap_or_default();
-        let told = words.iter().filter(|word| read(**word) == Word::Told);
-        let end = told.fold(0, |end, _| {
+        let provenances = self.provenances().get(records).unwrap_or_default();
+        let per_row = provenances
+            .iter()
+            .filter(|word| read_provenance(**word) == Provenance::PerRow);
+        let end = per_row.fold(0, |end, _| {
             let length = chunks.get(end..).and_then(<[u8]>::first_chunk);
-            end + WORD + length.copied().map_or(0, number)
+            end + U32_LEN + length.copied().map_or(0, number)
         });
         chunks.split_at_checked(end).unwrap_or_default()
     }
@@ -83,10 +89,10 @@ impl Shard<'_> {
 
 // === impl Draft ===
 
-impl Draft {
+impl ShardBuilder {
     /// Copies records of a shard, whose chunks come first in `chunks`; gives
     /// the chunks that follow.
-    fn copy<'a>(&mut self, from: Shard<'_>, range: Range<usize>, chunks: &'a [u8]) -> &'a [u8] {
+    fn copy<'a>(&mut self, from: ShardView<'_>, range: Range<usize>, chunks: &'a [u8]) -> &'a [u8] {
         let slots = from.index().get(range.clone()).unwrap_or_default();
         let Some(start) = slots.first().map(offset_of) else {
             return chunks;
@@ -99,15 +105,16 @@ impl Draft {
         }
         let records = from.0.get(start..stop).unwrap_or_default();
         self.records.extend_from_slice(records);
-        let words = from.words().get(range.clone()).unwrap_or_default();
-        self.words.extend_from_slice(words.as_flattened());
+        let provenances = from.provenances().get(range.clone()).unwrap_or_default();
+        self.provenances
+            .extend_from_slice(provenances.as_flattened());
         let (passed, rest) = from.split_chunks(range, chunks);
         self.chunks.extend_from_slice(passed);
         rest
     }
 
     /// Appends a record, unless it holds nothing.
-    fn push(&mut self, edit: &Edit) {
+    fn push(&mut self, edit: &ShardEdit) {
         if edit.entries.is_empty() {
             return;
         }
@@ -117,8 +124,9 @@ impl Draft {
             .push(u8::try_from(owner.len()).expect("a name has 255 octets at most"));
         self.records.extend_from_slice(owner);
         self.records.extend_from_slice(&edit.entries);
-        self.words.extend_from_slice(&edit.word.octets());
-        if edit.word == Word::Told {
+        self.provenances
+            .extend_from_slice(&edit.provenance.octets());
+        if edit.provenance == Provenance::PerRow {
             self.chunks.extend_from_slice(&as_number(edit.chunk.len()));
             self.chunks.extend_from_slice(&edit.chunk);
         }
@@ -135,12 +143,12 @@ impl Draft {
         if self.index.is_empty() {
             return None;
         }
-        let start = HEAD + self.index.len();
-        let (slots, _) = self.index.as_chunks_mut::<SLOT>();
+        let start = HEADER_LEN + self.index.len();
+        let (slots, _) = self.index.as_chunks_mut::<INDEX_SLOT_LEN>();
         for slot in slots.iter_mut() {
             let offset = as_number(start + offset_of(slot));
-            let [_, _, place @ ..] = slot;
-            *place = offset;
+            let [_, _, offset_field @ ..] = slot;
+            *offset_field = offset;
         }
         let count = slots.len();
         let end = start + self.records.len();
@@ -149,7 +157,7 @@ impl Draft {
             &as_number(end),
             &self.index,
             &self.records,
-            &self.words,
+            &self.provenances,
             &self.chunks,
         ];
         Some(parts.concat().into())
@@ -157,7 +165,7 @@ impl Draft {
 }
 
 /// A number as octets.
-fn as_number(number: usize) -> [u8; WORD] {
+fn as_number(number: usize) -> [u8; U32_LEN] {
     let number = u32::try_from(number).expect("memory ends before a shard does");
     number.to_le_bytes()
 }

@@ -17,20 +17,20 @@ use super::*;
 
 proptest! {
     #[test]
-    fn a_shard_holds_what_a_map_holds(rounds in vec(btree_map(key(), held(), 0..6), 1..12)) {
-        let mut model: BTreeMap<Key, Held> = BTreeMap::new();
+    fn a_shard_behaves_like_a_map(rounds in vec(btree_map(key(), held(), 0..6), 1..12)) {
+        let mut model: BTreeMap<RecordKey, ExpectedRecord> = BTreeMap::new();
         let mut octets: Option<Arc<[u8]>> = None;
         for round in rounds {
-            let edits: Vec<Edit> = round.iter().map(|((tag, owner), held)| Edit {
-                word: held.word,
+            let edits: Vec<ShardEdit> = round.iter().map(|((tag, owner), held)| ShardEdit {
+                provenance: held.provenance,
                 chunk: held.chunk.clone(),
                 ..edit(*tag, owner, &held.layers)
             }).collect();
-            octets = Shard::new(octets.as_deref().unwrap_or_default()).rebuilt(&edits);
+            octets = ShardView::new(octets.as_deref().unwrap_or_default()).rebuilt(&edits);
             model.extend(round);
             model.retain(|_, held| !held.layers.is_empty());
 
-            let shard = Shard::new(octets.as_deref().unwrap_or_default());
+            let shard = ShardView::new(octets.as_deref().unwrap_or_default());
             prop_assert_eq!(shard.count(), model.len());
             for tag in TAGS {
                 let of_tag = model.keys().filter(|(of, _)| *of == tag).count();
@@ -39,15 +39,15 @@ proptest! {
                     let wire = name(owner);
                     let run = shard.find(tag, wire.as_wire());
                     let Some(held) = model.get(&(tag, owner)) else {
-                        prop_assert_eq!(run, Run::default());
+                        prop_assert_eq!(run, EntrySlice::default());
                         continue;
                     };
                     let layers: Vec<u16> = run.entries().map(|entry| entry.layer.0).collect();
                     prop_assert_eq!(&layers, &held.layers);
                     let at = shard.position(tag, wire.as_wire()).unwrap();
                     prop_assert_eq!(shard.owner(at), wire.as_wire());
-                    prop_assert_eq!(shard.word(at), held.word);
-                    let chunk = if held.word == Word::Told { &held.chunk[..] } else { &[] };
+                    prop_assert_eq!(shard.provenance(at), held.provenance);
+                    let chunk = if held.provenance == Provenance::PerRow { &held.chunk[..] } else { &[] };
                     prop_assert_eq!(shard.chunk(at), chunk);
                 }
             }
@@ -56,15 +56,15 @@ proptest! {
 }
 
 /// Tag and owner of a record.
-type Key = (u16, &'static str);
+type RecordKey = (u16, &'static str);
 
 /// What a record holds.
 #[derive(Clone, Debug)]
-struct Held {
+struct ExpectedRecord {
     /// Layers of its entries.
     layers: Vec<u16>,
     /// Who asserts it.
-    word: Word,
+    provenance: Provenance,
     /// Its chunk.
     chunk: Vec<u8>,
 }
@@ -76,8 +76,8 @@ fn names_of_one_tag_are_kept_apart() {
         edit(7, "b", &[1]),
         edit(9, "a", &[2]),
     ];
-    let octets = Shard::default().rebuilt(&edits).unwrap();
-    let shard = Shard::new(&octets);
+    let octets = ShardView::default().rebuilt(&edits).unwrap();
+    let shard = ShardView::new(&octets);
     for (tag, owner, expected) in [
         (7, "a", &[0, 3][..]),
         (7, "b", &[1]),
@@ -104,21 +104,21 @@ fn names_of_one_tag_are_kept_apart() {
 }
 
 #[test]
-fn an_edit_replaces_its_own_record_alone() {
+fn an_edit_replaces_only_its_own_record() {
     let owners: Vec<String> = (b'a'..=b'z').map(|c| char::from(c).into()).collect();
-    let told = |owner: &str| Edit {
-        word: Word::Told,
+    let per_row = |owner: &str| ShardEdit {
+        provenance: Provenance::PerRow,
         chunk: owner.repeat(3).into_bytes(),
         ..edit(u16::from(owner.as_bytes()[0] % 5), owner, &[0])
     };
-    let by = |owner: &str| Edit {
-        word: Word::By(u32::from(owner.as_bytes()[0])),
+    let by = |owner: &str| ShardEdit {
+        provenance: Provenance::SingleSource(u32::from(owner.as_bytes()[0])),
         ..edit(u16::from(owner.as_bytes()[0] % 5), owner, &[1])
     };
     // Every other record has a chunk.
     let first = |index: usize, owner: &str| {
         if index.is_multiple_of(2) {
-            told(owner)
+            per_row(owner)
         } else {
             by(owner)
         }
@@ -127,20 +127,22 @@ fn an_edit_replaces_its_own_record_alone() {
         .iter()
         .enumerate()
         .map(|(index, owner)| first(index, owner));
-    let octets = Shard::default().rebuilt(&sorted(all.collect())).unwrap();
+    let octets = ShardView::default()
+        .rebuilt(&sorted(all.collect()))
+        .unwrap();
     for (index, owner) in owners.iter().enumerate() {
         let changed = if index.is_multiple_of(2) {
             by(owner)
         } else {
-            told(owner)
+            per_row(owner)
         };
-        let gone = Edit {
+        let gone = ShardEdit {
             entries: Vec::new(),
             ..edit(changed.tag, owner, &[])
         };
         for (edit, is_gone) in [(changed, false), (gone, true)] {
-            let octets = Shard::new(&octets).rebuilt(&[edit]).unwrap();
-            let shard = Shard::new(&octets);
+            let octets = ShardView::new(&octets).rebuilt(&[edit]).unwrap();
+            let shard = ShardView::new(&octets);
             assert_eq!(shard.count(), owners.len() - usize::from(is_gone));
             for (other, text) in owners.iter().enumerate() {
                 let tag = u16::from(text.as_bytes()[0] % 5);
@@ -157,12 +159,12 @@ fn an_edit_replaces_its_own_record_alone() {
                 assert_eq!(shard.chunk(at), chunk.as_bytes(), "{owner} {text}");
                 let layer = LayerId(u16::from(!has_chunk));
                 assert_eq!(
-                    shard.run(at).of_layer(layer),
-                    shard.run(at),
+                    shard.entries_at(at).of_layer(layer),
+                    shard.entries_at(at),
                     "{owner} {text}"
                 );
                 assert_eq!(shard.owner(at), name(text).as_wire());
-                assert_eq!(shard.find(tag, name(text).as_wire()), shard.run(at));
+                assert_eq!(shard.find(tag, name(text).as_wire()), shard.entries_at(at));
             }
         }
     }
@@ -170,11 +172,11 @@ fn an_edit_replaces_its_own_record_alone() {
 
 #[test]
 fn a_shard_without_records_is_none() {
-    let octets = Shard::default().rebuilt(&[edit(7, "a", &[0])]).unwrap();
+    let octets = ShardView::default().rebuilt(&[edit(7, "a", &[0])]).unwrap();
     let gone = edit(7, "a", &[]);
-    assert_eq!(Shard::new(&octets).rebuilt(&[gone]), None);
-    assert_eq!(Shard::default().find(0, b"\0"), Run::default());
-    assert_eq!(Shard::default().of_tag_at(0, 7), None);
+    assert_eq!(ShardView::new(&octets).rebuilt(&[gone]), None);
+    assert_eq!(ShardView::default().find(0, b"\0"), EntrySlice::default());
+    assert_eq!(ShardView::default().of_tag_at(0, 7), None);
 }
 
 #[test]
@@ -189,13 +191,13 @@ fn a_layer_is_replaced_among_others() {
         (9, &[9, 9], &[1, 3, 3, 5, 9, 9]),
         (4, &[], &[1, 3, 3, 5]),
     ] {
-        let replaced = Run::new(&all).with_layer(LayerId(layer), &run(with));
+        let replaced = EntrySlice::new(&all).with_layer(LayerId(layer), &run(with));
         assert_eq!(replaced, run(expected), "{layer}");
     }
 }
 
 #[test]
-fn tags_are_found_wherever_they_stand() {
+fn tags_are_found_at_any_position() {
     let tags = [0, 0, 3, 7, 7, 7, 1 << 14, 1 << 15, u16::MAX, u16::MAX];
     let index = tags.map(|tag: u16| {
         let [low, high] = tag.to_le_bytes();
@@ -212,10 +214,10 @@ fn tags_are_found_wherever_they_stand() {
 }
 
 #[test]
-fn octets_that_are_no_shard_have_no_names() {
-    let octets = Shard::default().rebuilt(&[edit(7, "a", &[0])]).unwrap();
+fn a_truncated_shard_does_not_panic() {
+    let octets = ShardView::default().rebuilt(&[edit(7, "a", &[0])]).unwrap();
     for end in 0..octets.len() {
-        let shard = Shard::new(&octets[..end]);
+        let shard = ShardView::new(&octets[..end]);
         shard.find(7, name("a").as_wire());
         touch(shard.of_tag_at(shard.first(7), 7).unwrap_or_default());
         shard.chunk(0);
@@ -223,45 +225,52 @@ fn octets_that_are_no_shard_have_no_names() {
 }
 
 /// Some record's key.
-fn key() -> impl Strategy<Value = Key> {
+fn key() -> impl Strategy<Value = RecordKey> {
     (select(&TAGS[..]), select(&OWNERS[..]))
 }
 
 /// What some record holds; nothing at times.
-fn held() -> impl Strategy<Value = Held> {
+fn held() -> impl Strategy<Value = ExpectedRecord> {
     let layers = vec(0..3u16, 0..4).prop_map(|mut layers| {
         layers.sort_unstable();
         layers
     });
-    let word = select(&[Word::Nobody, Word::By(0), Word::By(7), Word::Told][..]);
+    let provenance = select(
+        &[
+            Provenance::NoSource,
+            Provenance::SingleSource(0),
+            Provenance::SingleSource(7),
+            Provenance::PerRow,
+        ][..],
+    );
     let chunk = vec(0..255u8, 0..9);
-    (layers, word, chunk).prop_map(|(layers, word, chunk)| Held {
+    (layers, provenance, chunk).prop_map(|(layers, provenance, chunk)| ExpectedRecord {
         layers,
-        word,
+        provenance,
         chunk,
     })
 }
 
 /// Edits in order.
-fn sorted(mut edits: Vec<Edit>) -> Vec<Edit> {
+fn sorted(mut edits: Vec<ShardEdit>) -> Vec<ShardEdit> {
     edits.sort_by(|l, r| (l.tag, &l.owner).cmp(&(r.tag, &r.owner)));
     edits
 }
 
 /// A record with an address in some layers.
-fn edit(tag: u16, owner: &str, layers: &[u16]) -> Edit {
+fn edit(tag: u16, owner: &str, layers: &[u16]) -> ShardEdit {
     let set = Rrset::encode([&Rdata::A([192, 0, 2, 1].into())], 60).unwrap();
     let mut entries = Vec::new();
     for layer in layers {
-        write_entry(&mut entries, LayerId(*layer), Slot::Own, |out| {
+        write_entry(&mut entries, LayerId(*layer), EntryKind::Own, |out| {
             out.extend_from_slice(set.borrowed().as_wire());
         });
     }
-    Edit {
+    ShardEdit {
         tag,
         owner: name(owner),
         entries,
-        word: Word::Nobody,
+        provenance: Provenance::NoSource,
         chunk: Vec::new(),
     }
 }

@@ -8,7 +8,7 @@ use thiserror::Error;
 
 /// An address to listen on; equal ones share a listener.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Listen {
+pub(super) enum ListenAddress {
     /// Every address of both families.
     Every(u16),
     /// This address.
@@ -18,7 +18,7 @@ pub(super) enum Listen {
 /// The text is no address to listen on.
 #[derive(Debug, Error)]
 #[error("address {addr}: {fault}")]
-pub struct AddressError {
+pub struct ListenAddressError {
     /// The text.
     addr: String,
     /// What is wrong with it.
@@ -27,7 +27,7 @@ pub struct AddressError {
 
 // === impl AddressError ===
 
-impl AddressError {
+impl ListenAddressError {
     /// The text.
     pub(super) fn addr(&self) -> &str {
         &self.addr
@@ -36,14 +36,14 @@ impl AddressError {
 
 // === impl Listen ===
 
-impl Listen {
+impl ListenAddress {
     /// Parses `host:port`, where host may be absent, an address, or a name.
-    pub(super) fn resolve(typed: &str) -> Result<Self, AddressError> {
-        let error = |fault: &str| AddressError {
-            addr: typed.to_owned(),
+    pub(super) fn resolve(text: &str) -> Result<Self, ListenAddressError> {
+        let error = |fault: &str| ListenAddressError {
+            addr: text.to_owned(),
             fault: fault.to_owned(),
         };
-        let (host, port) = split_host_port(typed).map_err(error)?;
+        let (host, port) = split_host_port(text).map_err(error)?;
         let port: u16 = port.parse().map_err(|_| error("invalid port"))?;
         let ip = match host {
             "" | "::" => return Ok(Self::Every(port)),
@@ -112,8 +112,8 @@ fn is_final(error: &io::Error) -> bool {
 }
 
 /// Splits as Go's `net.SplitHostPort` does, in its words.
-fn split_host_port(typed: &str) -> Result<(&str, &str), &'static str> {
-    let (host, port) = typed.rsplit_once(':').ok_or("missing port in address")?;
+fn split_host_port(text: &str) -> Result<(&str, &str), &'static str> {
+    let (host, port) = text.rsplit_once(':').ok_or("missing port in address")?;
     if let Some(inner) = host.strip_prefix('[') {
         let host = inner.strip_suffix(']').ok_or("missing port in address")?;
         return Ok((host, port));
@@ -125,7 +125,7 @@ fn split_host_port(typed: &str) -> Result<(&str, &str), &'static str> {
 }
 
 /// Looks up a name; an IPv4 address is preferred, as in Go.
-fn look_up(host: &str, port: u16) -> Result<Listen, String> {
+fn look_up(host: &str, port: u16) -> Result<ListenAddress, String> {
     let found = (host, port)
         .to_socket_addrs()
         .map_err(|error| error.to_string())?;
@@ -134,7 +134,7 @@ fn look_up(host: &str, port: u16) -> Result<Listen, String> {
     let chosen = ipv4
         .or_else(|| found.first())
         .ok_or("the name has no address")?;
-    Ok(Listen::One(*chosen))
+    Ok(ListenAddress::One(*chosen))
 }
 
 /// Connections that may wait to be accepted.
@@ -145,24 +145,28 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_are_read_as_typed() {
-        let one = |addr: &str| Listen::One(addr.parse().expect("a socket address"));
+    fn listen_addresses_are_parsed() {
+        let one = |addr: &str| ListenAddress::One(addr.parse().expect("a socket address"));
         let cases = [
-            (":8080", Listen::Every(8080)),
-            ("[::]:8080", Listen::Every(8080)),
+            (":8080", ListenAddress::Every(8080)),
+            ("[::]:8080", ListenAddress::Every(8080)),
             ("0.0.0.0:8080", one("0.0.0.0:8080")),
             ("127.0.0.1:9153", one("127.0.0.1:9153")),
             ("localhost:9153", one("127.0.0.1:9153")),
             ("[::1]:9153", one("[::1]:9153")),
             ("[2001:db8::1]:0", one("[2001:db8::1]:0")),
         ];
-        for (typed, expected) in cases {
-            assert_eq!(Listen::resolve(typed).expect(typed), expected, "{typed}");
+        for (text, expected) in cases {
+            assert_eq!(
+                ListenAddress::resolve(text).expect(text),
+                expected,
+                "{text}"
+            );
         }
     }
 
     #[test]
-    fn what_is_no_address_is_said_in_the_words_of_go() {
+    fn invalid_addresses_give_the_error_messages_of_go() {
         let cases = [
             ("8080", "address 8080: missing port in address"),
             ("", "address : missing port in address"),
@@ -172,8 +176,8 @@ mod tests {
             (":65536", "address :65536: invalid port"),
             (":", "address :: invalid port"),
         ];
-        for (typed, expected) in cases {
-            let error = Listen::resolve(typed).expect_err(typed);
+        for (text, expected) in cases {
+            let error = ListenAddress::resolve(text).expect_err(text);
             assert_eq!(error.to_string(), expected);
         }
     }
@@ -188,10 +192,10 @@ mod tests {
             ("127.0.0.1:1", "127.0.0.2:1", false),
             (":1", "127.0.0.1:2", false),
         ];
-        for (typed, other, expected) in cases {
+        for (text, other, expected) in cases {
             let other = other.parse().expect("a socket address");
-            let listen = Listen::resolve(typed).expect(typed);
-            assert_eq!(listen.overlaps(other), expected, "{typed} {other}");
+            let listen = ListenAddress::resolve(text).expect(text);
+            assert_eq!(listen.overlaps(other), expected, "{text} {other}");
         }
     }
 }

@@ -23,16 +23,16 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
 use super::CLOSE_GRACE;
-use super::streams::Streams;
+use super::streams::StreamLimiter;
 
 /// Accepts connections and serves them.
 ///
 /// At most [`MAX_CONNECTIONS`] are open: a further one takes the place of the
 /// oldest, so that clients that hold connections keep nobody out. Those with a stream
 /// are meant to last, and few: they stay.
-pub(super) struct Listener {
+pub(super) struct AcceptLoop {
     /// Where connections come from.
-    listener: Source,
+    listener: ListenSocket,
     /// What is served now.
     router: watch::Receiver<Router>,
     /// Ends the listener.
@@ -40,31 +40,31 @@ pub(super) struct Listener {
     /// The connections, to wait for.
     connections: JoinSet<()>,
     /// The connections, oldest first.
-    by_age: VecDeque<(AbortHandle, Streams)>,
+    by_age: VecDeque<(AbortHandle, StreamLimiter)>,
     /// The streams of all.
-    streams: Streams,
+    streams: StreamLimiter,
 }
 
 /// Where connections come from.
-pub(super) enum Source {
+pub(super) enum ListenSocket {
     /// A port.
-    Port(TcpListener),
+    Tcp(TcpListener),
     /// A socket of this host.
-    Socket(UnixListener),
+    Unix(UnixListener),
 }
 
 /// A connection.
-enum Stream {
+enum AcceptedStream {
     /// To a port.
-    Port(TcpStream),
+    Tcp(TcpStream),
     /// To a socket of this host.
-    Socket(UnixStream),
+    Unix(UnixStream),
 }
 
 /// The addresses of both ends of a connection, if it has any: one to a socket of this host
 /// has none.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Ends {
+pub(super) struct ConnectionInfo {
     /// That of the client.
     pub(super) peer: Option<IpAddr>,
     /// The one that it speaks to.
@@ -75,53 +75,53 @@ pub(super) struct Ends {
 
 /// Where a client is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Client {
+pub(super) enum ClientLocation {
     /// On this host.
-    Here,
+    Local,
     /// Anywhere else.
-    Elsewhere,
+    Remote,
 }
 
 // === impl Client ===
 
-impl Client {
+impl ClientLocation {
     /// Where the other end of a connection to a port is: here if it has a loopback
     /// address, or the address that it speaks to.
-    fn of(ends: Ends) -> Self {
-        match (ends.peer, ends.local) {
-            (Some(peer), Some(local)) => Self::at(peer, local),
-            _ => Self::Elsewhere,
+    fn from_connection(info: ConnectionInfo) -> Self {
+        match (info.peer, info.local) {
+            (Some(peer), Some(local)) => Self::from_addresses(peer, local),
+            _ => Self::Remote,
         }
     }
 
     /// Where it is by the addresses of both ends.
-    fn at(peer: IpAddr, local: IpAddr) -> Self {
+    fn from_addresses(peer: IpAddr, local: IpAddr) -> Self {
         let (peer, local) = (peer.to_canonical(), local.to_canonical());
         if peer.is_loopback() || peer == local {
-            Self::Here
+            Self::Local
         } else {
-            Self::Elsewhere
+            Self::Remote
         }
     }
 }
 
 // === impl Source ===
 
-impl Source {
+impl ListenSocket {
     /// The next connection. Cancel safe.
-    async fn accept(&self) -> io::Result<Stream> {
+    async fn accept(&self) -> io::Result<AcceptedStream> {
         Ok(match self {
-            Self::Port(listener) => Stream::Port(listener.accept().await?.0),
-            Self::Socket(listener) => Stream::Socket(listener.accept().await?.0),
+            Self::Tcp(listener) => AcceptedStream::Tcp(listener.accept().await?.0),
+            Self::Unix(listener) => AcceptedStream::Unix(listener.accept().await?.0),
         })
     }
 }
 
 // === impl Ends ===
 
-impl Ends {
+impl ConnectionInfo {
     /// Those of a connection to a port.
-    fn of(stream: &TcpStream) -> Self {
+    fn from_tcp(stream: &TcpStream) -> Self {
         let canonical = |addr: SocketAddr| addr.ip().to_canonical();
         Self {
             peer: stream.peer_addr().ok().map(canonical),
@@ -131,7 +131,7 @@ impl Ends {
     }
 
     /// Those of a connection to a socket of this host.
-    fn of_socket(stream: &UnixStream) -> Self {
+    fn from_unix(stream: &UnixStream) -> Self {
         Self {
             user: stream.peer_cred().ok().map(|credentials| credentials.uid()),
             ..Self::default()
@@ -147,16 +147,16 @@ impl Ends {
 
 // === impl Listener ===
 
-impl Listener {
+impl AcceptLoop {
     /// A listener that serves until `stop`.
     pub(super) fn new(
-        listener: Source,
+        listener: ListenSocket,
         router: watch::Receiver<Router>,
         stop: CancellationToken,
     ) -> Self {
         let (connections, by_age) = (JoinSet::new(), VecDeque::new());
         Self {
-            streams: Streams::new(stop.clone()),
+            streams: StreamLimiter::new(stop.clone()),
             listener,
             router,
             stop,
@@ -197,7 +197,7 @@ impl Listener {
     }
 
     /// Starts serving a connection.
-    fn open(&mut self, stream: Stream) {
+    fn open(&mut self, stream: AcceptedStream) {
         while self.by_age.len() >= MAX_CONNECTIONS {
             let oldest = self.by_age.iter().position(|(_, it)| !it.is_open());
             if let Some((oldest, _)) = self.by_age.remove(oldest.unwrap_or(0)) {
@@ -206,18 +206,23 @@ impl Listener {
         }
         let (router, stop) = (self.router.clone(), self.stop.clone());
         let connections = &mut self.connections;
-        let streams = self.streams.of_connection();
-        let known = |client, ends| (client, ends, streams.clone());
+        let streams = self.streams.for_connection();
+        let known = |client, info| (client, info, streams.clone());
         let connection = match stream {
-            Stream::Port(stream) => {
+            AcceptedStream::Tcp(stream) => {
                 // It may fail on a connection that has ended already.
-                let _ = SockRef::from(&stream).set_tcp_user_timeout(Some(DEAF));
-                let ends = Ends::of(&stream);
-                connections.spawn(serve(stream, known(Client::of(ends), ends), router, stop))
+                let _ = SockRef::from(&stream).set_tcp_user_timeout(Some(SEND_TIMEOUT));
+                let info = ConnectionInfo::from_tcp(&stream);
+                connections.spawn(serve(
+                    stream,
+                    known(ClientLocation::from_connection(info), info),
+                    router,
+                    stop,
+                ))
             }
             // Who reaches it is in the network of this very host.
-            Stream::Socket(stream) => {
-                let known = known(Client::Here, Ends::of_socket(&stream));
+            AcceptedStream::Unix(stream) => {
+                let known = known(ClientLocation::Local, ConnectionInfo::from_unix(&stream));
                 connections.spawn(serve(stream, known, router, stop))
             }
         };
@@ -235,14 +240,14 @@ impl Listener {
 /// is known of it.
 async fn serve(
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
-    (client, ends, streams): (Client, Ends, Streams),
+    (client, info, streams): (ClientLocation, ConnectionInfo, StreamLimiter),
     router: watch::Receiver<Router>,
     stop: CancellationToken,
 ) {
     // Each request sees the routes of its time, on a connection of any age.
     let service = service_fn(move |mut request: Request<Incoming>| {
         request.extensions_mut().insert(client);
-        request.extensions_mut().insert(ends);
+        request.extensions_mut().insert(info);
         request.extensions_mut().insert(streams.clone());
         let current = router.borrow().clone();
         TowerToHyperService::new(current).call(request)
@@ -274,7 +279,7 @@ pub(super) const MAX_CONNECTIONS: usize = 64;
 pub(super) const HEADER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long a client may leave what it is sent untouched, before it counts as gone.
-const DEAF: Duration = Duration::from_secs(30);
+const SEND_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Header fields of a request.
 const MAX_HEADERS: usize = 64;
@@ -291,21 +296,37 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_client_is_here_if_both_ends_have_one_address() {
+    fn a_client_is_local_on_loopback_or_the_same_address() {
         for (peer, local, expected) in [
-            ("127.0.0.1", "127.0.0.1", Client::Here),
-            ("127.0.0.9", "127.0.0.1", Client::Here),
-            ("::1", "::1", Client::Here),
-            ("::ffff:127.0.0.1", "::ffff:127.0.0.1", Client::Here),
-            ("192.0.2.1", "192.0.2.1", Client::Here),
-            ("::ffff:192.0.2.1", "::ffff:192.0.2.1", Client::Here),
-            ("192.0.2.2", "192.0.2.1", Client::Elsewhere),
-            ("172.17.0.1", "172.17.0.2", Client::Elsewhere),
-            ("::ffff:192.0.2.2", "::ffff:192.0.2.1", Client::Elsewhere),
-            ("2001:db8::2", "2001:db8::1", Client::Elsewhere),
+            ("127.0.0.1", "127.0.0.1", ClientLocation::Local),
+            ("127.0.0.9", "127.0.0.1", ClientLocation::Local),
+            ("::1", "::1", ClientLocation::Local),
+            (
+                "::ffff:127.0.0.1",
+                "::ffff:127.0.0.1",
+                ClientLocation::Local,
+            ),
+            ("192.0.2.1", "192.0.2.1", ClientLocation::Local),
+            (
+                "::ffff:192.0.2.1",
+                "::ffff:192.0.2.1",
+                ClientLocation::Local,
+            ),
+            ("192.0.2.2", "192.0.2.1", ClientLocation::Remote),
+            ("172.17.0.1", "172.17.0.2", ClientLocation::Remote),
+            (
+                "::ffff:192.0.2.2",
+                "::ffff:192.0.2.1",
+                ClientLocation::Remote,
+            ),
+            ("2001:db8::2", "2001:db8::1", ClientLocation::Remote),
         ] {
             let (peer, local) = (peer.parse().unwrap(), local.parse().unwrap());
-            assert_eq!(Client::at(peer, local), expected, "{peer} at {local}");
+            assert_eq!(
+                ClientLocation::from_addresses(peer, local),
+                expected,
+                "{peer} at {local}"
+            );
         }
     }
 }

@@ -12,7 +12,7 @@ use super::CLOSE_GRACE;
 
 /// The thread that serves, and its runtime.
 #[derive(Debug)]
-pub(super) struct Engine {
+pub(super) struct AdminThread {
     /// Spawns tasks on the thread.
     pub(super) runtime: Handle,
     /// The tasks there are.
@@ -25,7 +25,7 @@ pub(super) struct Engine {
 
 // === impl Engine ===
 
-impl Engine {
+impl AdminThread {
     /// Starts the thread.
     pub(super) fn start() -> io::Result<Self> {
         let runtime = Builder::new_current_thread()
@@ -59,7 +59,7 @@ impl Engine {
     }
 }
 
-impl Drop for Engine {
+impl Drop for AdminThread {
     /// Ends the thread, within twice [`CLOSE_GRACE`].
     fn drop(&mut self) {
         self.stop.cancel();

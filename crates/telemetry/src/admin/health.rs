@@ -7,7 +7,7 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
-use portolan_problems::{Kind, Problem, Reporter};
+use portolan_problems::{Problem, ProblemKind, ProblemReporter};
 use prometheus::{Histogram, HistogramOpts, IntCounter, Registry};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -20,7 +20,7 @@ use crate::metrics::prometheus;
 
 use super::routes::HEALTH;
 
-const HEALTH_CHECK_FAILS: Kind = Kind::warning("health_check_fails");
+const HEALTH_CHECK_FAILS: ProblemKind = ProblemKind::warning("health_check_fails");
 
 /// What the probe measures.
 #[derive(Debug, Clone)]
@@ -32,12 +32,12 @@ pub(super) struct HealthMetrics {
 }
 
 /// Probes `/health` at regular intervals.
-pub(super) struct SelfPoll {
+pub(super) struct HealthSelfCheck {
     /// What it measures.
     metrics: HealthMetrics,
     /// Where `/health` is served now.
     targets: watch::Receiver<Vec<SocketAddr>>,
-    problems: Reporter,
+    problems: ProblemReporter,
 }
 
 // === impl HealthMetrics ===
@@ -64,13 +64,13 @@ impl HealthMetrics {
 
 // === impl SelfPoll ===
 
-impl SelfPoll {
+impl HealthSelfCheck {
     /// A probe of whatever `targets` holds.
     pub(super) fn new(metrics: HealthMetrics, targets: watch::Receiver<Vec<SocketAddr>>) -> Self {
         Self {
             metrics,
             targets,
-            problems: Reporter::new(),
+            problems: ProblemReporter::new(),
         }
     }
 
@@ -124,7 +124,7 @@ impl SelfPoll {
                         );
                     });
             }
-            Ok(()) if elapsed > SLOW => warn!(
+            Ok(()) if elapsed > SLOW_THRESHOLD => warn!(
                 target: "plugin", plugin = "health", seconds = elapsed.as_secs_f64(),
                 "Local health request to \"http://{target}{HEALTH}\" took more than 1s"
             ),
@@ -187,4 +187,4 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const POLL_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// When a probe is worth a warning.
-const SLOW: Duration = Duration::from_secs(1);
+const SLOW_THRESHOLD: Duration = Duration::from_secs(1);

@@ -11,29 +11,29 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::IntoResponse;
 use tokio::sync::mpsc;
 
-use super::Serves;
+use super::EndpointKind;
 
 /// A path, who may ask for it, and what answers there.
 #[derive(Clone, Debug)]
-pub struct Route {
+pub struct AdminRoute {
     /// What an endpoint has to serve for the path to be found there.
-    pub serves: Serves,
+    pub serves: EndpointKind,
     /// The path. It may have several routes, one for each method.
     pub path: &'static str,
     /// The method that it takes.
-    pub method: Method,
+    pub method: RouteMethod,
     /// Who may ask.
-    pub access: Access,
+    pub access: RouteAccess,
     /// What whoever comes with another method is told beside status 405. At most
     /// one route of a path has this.
-    pub refusal: Option<&'static str>,
+    pub method_hint: Option<&'static str>,
     /// What answers.
-    pub handler: Handler,
+    pub handler: RouteHandler,
 }
 
 /// How a path is asked for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Method {
+pub enum RouteMethod {
     /// To be told something. HEAD is taken as well: the same without a body.
     Get,
     /// That something be done.
@@ -42,12 +42,12 @@ pub enum Method {
 
 /// Who may ask.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Access {
+pub enum RouteAccess {
     /// Whoever reaches the endpoint.
     Anyone,
     /// Whoever is in a network with this host, and calls it by a name that it has: see
     /// [`Readers`](super::Readers).
-    Neighbors,
+    AllowedNetworks,
     /// Programs on this host. A page in a browser is refused there too: it may ask
     /// without anybody's wish.
     Local,
@@ -57,11 +57,11 @@ pub enum Access {
 
 /// Makes the responses of a route.
 #[derive(Clone)]
-pub struct Handler(Arc<Respond>);
+pub struct RouteHandler(Arc<HandlerFn>);
 
 /// What a request says.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Request {
+pub struct AdminRequest {
     /// The query of the URL; empty if there is none.
     pub query: String,
     /// Address of the client; none if it came over a socket of this host.
@@ -77,7 +77,7 @@ pub struct Request {
 /// What a request gets.
 #[derive(Debug)]
 #[non_exhaustive]
-pub enum Response {
+pub enum AdminResponse {
     /// A JSON text.
     Json(String),
     /// The same with a tag, which is another one once the text is.
@@ -90,7 +90,7 @@ pub enum Response {
     /// That the client has the text with this tag.
     Unchanged(String),
     /// Events as they come.
-    Events(mpsc::Receiver<Event>),
+    Events(mpsc::Receiver<StreamEvent>),
     /// A text.
     Text(String),
     /// What is not ready yet, as a text.
@@ -112,7 +112,7 @@ pub enum Response {
 
 /// Something that has happened.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Event {
+pub struct StreamEvent {
     /// What kind of thing.
     pub kind: &'static str,
     /// Tells the client where to go on if the line breaks.
@@ -122,11 +122,12 @@ pub struct Event {
 }
 
 /// Makes the response to a request.
-type Respond = dyn Fn(Request) -> Pin<Box<dyn Future<Output = Response> + Send>> + Send + Sync;
+type HandlerFn =
+    dyn Fn(AdminRequest) -> Pin<Box<dyn Future<Output = AdminResponse> + Send>> + Send + Sync;
 
 // === impl Handler ===
 
-impl Handler {
+impl RouteHandler {
     /// A handler that gives the query of the URL to `respond`; the query is empty if
     /// the URL has none.
     ///
@@ -134,26 +135,26 @@ impl Handler {
     /// block: all endpoints share one thread.
     pub fn new<F>(respond: impl Fn(String) -> F + Send + Sync + 'static) -> Self
     where
-        F: Future<Output = Response> + Send + 'static,
+        F: Future<Output = AdminResponse> + Send + 'static,
     {
         Self::for_request(move |request| respond(request.query))
     }
 
     /// The same for one that wants to know more of the request.
-    pub fn for_request<F>(respond: impl Fn(Request) -> F + Send + Sync + 'static) -> Self
+    pub fn for_request<F>(respond: impl Fn(AdminRequest) -> F + Send + Sync + 'static) -> Self
     where
-        F: Future<Output = Response> + Send + 'static,
+        F: Future<Output = AdminResponse> + Send + 'static,
     {
         Self(Arc::new(move |request| Box::pin(respond(request))))
     }
 
     /// The response to a request.
-    pub(super) async fn respond(&self, request: Request) -> Response {
+    pub(super) async fn respond(&self, request: AdminRequest) -> AdminResponse {
         (self.0)(request).await
     }
 }
 
-impl fmt::Debug for Handler {
+impl fmt::Debug for RouteHandler {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Handler")
     }
@@ -161,7 +162,7 @@ impl fmt::Debug for Handler {
 
 // === impl Request ===
 
-impl Request {
+impl AdminRequest {
     /// What a client asks for with these fields.
     pub(super) fn new(query: String, client: Option<IpAddr>, fields: &HeaderMap) -> Self {
         let field = |name| {
@@ -178,7 +179,7 @@ impl Request {
     }
 
     /// Whether the client has the answer with a tag.
-    pub fn has(&self, tag: &str) -> bool {
+    pub fn matches_etag(&self, tag: &str) -> bool {
         let mut tags = self.tags.iter().flat_map(|tags| tags.split(','));
         tags.any(|known| {
             let known = known.trim();
@@ -190,7 +191,7 @@ impl Request {
 
 // === impl Response ===
 
-impl IntoResponse for Response {
+impl IntoResponse for AdminResponse {
     fn into_response(self) -> axum::response::Response {
         match self {
             Self::Json(text) => {
@@ -212,8 +213,8 @@ impl IntoResponse for Response {
             Self::Events(_) => StatusCode::SERVICE_UNAVAILABLE.into_response(),
             Self::Text(text) => text.into_response(),
             Self::Unavailable(text) => (StatusCode::SERVICE_UNAVAILABLE, text).into_response(),
-            Self::BadRequest(fault) => {
-                (StatusCode::BAD_REQUEST, format!("{fault}\n")).into_response()
+            Self::BadRequest(message) => {
+                (StatusCode::BAD_REQUEST, format!("{message}\n")).into_response()
             }
             Self::BadParameter { name, detail } => {
                 problem(StatusCode::BAD_REQUEST, &detail, name.as_deref())
@@ -237,17 +238,17 @@ pub(super) fn problem(
     detail: &str,
     parameter: Option<&str>,
 ) -> axum::response::Response {
-    let mut told = serde_json::json!({
+    let mut body = serde_json::json!({
         "type": "about:blank",
         "title": status.canonical_reason(),
         "status": status.as_u16(),
         "detail": detail,
     });
-    if let (Some(parameter), Some(told)) = (parameter, told.as_object_mut()) {
-        told.insert("parameter".to_owned(), parameter.into());
+    if let (Some(parameter), Some(body)) = (parameter, body.as_object_mut()) {
+        body.insert("parameter".to_owned(), parameter.into());
     }
     let kind = [(CONTENT_TYPE, "application/problem+json")];
-    let text = crate::escape::json(&told.to_string()).into_owned();
+    let text = crate::escape::json(&body.to_string()).into_owned();
     (status, kind, text).into_response()
 }
 
@@ -261,7 +262,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_client_says_which_answers_it_has() {
+    fn if_none_match_is_compared_with_the_etag() {
         for (tags, expected) in [
             ("\"a-1\"", true),
             ("W/\"b\", W/\"a-1\"", true),
@@ -270,9 +271,9 @@ mod tests {
             ("", false),
         ] {
             let fields = HeaderMap::from_iter([(IF_NONE_MATCH, HeaderValue::from_static(tags))]);
-            let request = Request::new(String::new(), None, &fields);
-            assert_eq!(request.has("a-1"), expected, "{tags}");
+            let request = AdminRequest::new(String::new(), None, &fields);
+            assert_eq!(request.matches_etag("a-1"), expected, "{tags}");
         }
-        assert!(!Request::default().has("a-1"));
+        assert!(!AdminRequest::default().matches_etag("a-1"));
     }
 }

@@ -14,77 +14,84 @@ use axum::{Extension, Router};
 use tower_http::compression::CompressionLayer;
 use tracing::error;
 
-use crate::metrics::{self, Metrics};
-use crate::readiness::{Readiness, Status};
+use crate::metrics::{self, MetricsRegistry};
+use crate::readiness::{Readiness, ReadinessStatus};
 
-use super::connection::{Client, Ends};
-use super::readers::{PRECAUTIONS, Readers, Refusal};
-use super::route::{Request, is_api, problem};
-use super::streams::Streams;
-use super::{Access, Method, Response as Told, Route, Serves, Services};
+use super::access::{AccessDenied, AccessPolicy, SECURITY_HEADERS};
+use super::connection::{ClientLocation, ConnectionInfo};
+use super::route::{AdminRequest, is_api, problem};
+use super::streams::StreamLimiter;
+use super::{AdminResponse, AdminRoute, AdminServices, EndpointKind, RouteAccess, RouteMethod};
 
 /// The routes of a listener that serves all of `serves`; all other paths are
 /// refused with 404, all other methods with 405.
-pub(super) fn router(serves: &BTreeSet<Serves>, services: &Services) -> Router {
-    let own = serves.iter().filter_map(|&serves| own(serves, services));
+pub(super) fn router(serves: &BTreeSet<EndpointKind>, services: &AdminServices) -> Router {
+    let own = serves
+        .iter()
+        .filter_map(|&serves| builtin_route(serves, services));
     let others = services.routes.iter();
     let others = others.filter(|route| serves.contains(&route.serves));
-    let has_console = serves.contains(&Serves::Console);
-    let others = others.filter(|route| !(has_console && route.serves == Serves::PublicAddressPage));
-    own.chain(others.map(|route| (route.path, handed_in(route, &services.readers))))
+    let has_console = serves.contains(&EndpointKind::Console);
+    let others =
+        others.filter(|route| !(has_console && route.serves == EndpointKind::PublicAddressPage));
+    own.chain(others.map(|route| (route.path, supplied_route(route, &services.access_policy))))
         .fold(Router::new(), |router, (path, methods)| {
             router.route(path, methods)
         })
-        .fallback(nothing)
+        .fallback(not_found)
 }
 
 /// The path of this crate's own that belongs to `serves`, and what answers there.
-fn own(serves: Serves, services: &Services) -> Option<(&'static str, MethodRouter)> {
+fn builtin_route(
+    serves: EndpointKind,
+    services: &AdminServices,
+) -> Option<(&'static str, MethodRouter)> {
     match serves {
-        Serves::Health => Some((HEALTH, get(async || "OK"))),
-        Serves::Ready => {
+        EndpointKind::Health => Some((HEALTH, get(async || "OK"))),
+        EndpointKind::Ready => {
             let readiness = services.readiness.clone();
             Some(("/ready", get(async move || ready(&readiness))))
         }
-        Serves::Metrics => {
+        EndpointKind::Metrics => {
             let metrics = services.metrics.clone();
             let methods = get(async move || exposition(&metrics)).layer(CompressionLayer::new());
             Some(("/metrics", methods))
         }
-        Serves::Console | Serves::PublicAddress | Serves::PublicAddressPage | Serves::Version => {
-            None
-        }
+        EndpointKind::Console
+        | EndpointKind::PublicAddress
+        | EndpointKind::PublicAddressPage
+        | EndpointKind::Version => None,
     }
 }
 
 /// Answers a route that was handed in, for those who may ask.
-fn handed_in(route: &Route, readers: &Readers) -> MethodRouter {
+fn supplied_route(route: &AdminRoute, policy: &AccessPolicy) -> MethodRouter {
     let (path, access) = (route.path, route.access);
-    let (handler, readers) = (route.handler.clone(), readers.clone());
+    let (handler, policy) = (route.handler.clone(), policy.clone());
     let respond = async move |Extension(client),
-                              ends: Option<Extension<Ends>>,
-                              streams: Option<Extension<Streams>>,
+                              info: Option<Extension<ConnectionInfo>>,
+                              streams: Option<Extension<StreamLimiter>>,
                               fields: HeaderMap,
                               RawQuery(query)| {
-        let Extension(ends) = ends.unwrap_or_default();
-        if let Err(refusal) = admit(access, client, ends, &readers, &fields) {
-            return refusal.at(path);
+        let Extension(info) = info.unwrap_or_default();
+        if let Err(refusal) = authorize(access, client, info, &policy, &fields) {
+            return refusal.into_response_for(path);
         }
-        let request = Request::new(query.unwrap_or_default(), ends.peer, &fields);
+        let request = AdminRequest::new(query.unwrap_or_default(), info.peer, &fields);
         let mut response = match (handler.respond(request).await, streams) {
-            (Told::Events(events), Some(Extension(streams))) => streams.open(events),
-            (told, _) => told.into_response(),
+            (AdminResponse::Events(events), Some(Extension(streams))) => streams.open(events),
+            (other, _) => other.into_response(),
         };
-        if access == Access::Neighbors {
-            response.headers_mut().extend(PRECAUTIONS.clone());
+        if access == RouteAccess::AllowedNetworks {
+            response.headers_mut().extend(SECURITY_HEADERS.clone());
         }
         response
     };
     let methods = match route.method {
-        Method::Get => get(respond),
-        Method::Post => post(respond),
+        RouteMethod::Get => get(respond),
+        RouteMethod::Post => post(respond),
     };
-    match route.refusal {
+    match route.method_hint {
         Some(refusal) => methods.fallback(async move || (StatusCode::METHOD_NOT_ALLOWED, refusal)),
         None if is_api(path) => methods.fallback(async move |method: axum::http::Method| {
             let detail = format!("the method {method} is not allowed for this path");
@@ -95,7 +102,7 @@ fn handed_in(route: &Route, readers: &Readers) -> MethodRouter {
 }
 
 /// Says that there is nothing at a path.
-async fn nothing(uri: Uri) -> Response {
+async fn not_found(uri: Uri) -> Response {
     match is_api(uri.path()) {
         true => problem(StatusCode::NOT_FOUND, "there is no such path", None),
         false => StatusCode::NOT_FOUND.into_response(),
@@ -103,33 +110,37 @@ async fn nothing(uri: Uri) -> Response {
 }
 
 /// Checks whether a client may ask, by where it is and by the fields of its request.
-fn admit(
-    access: Access,
-    client: Client,
-    ends: Ends,
-    readers: &Readers,
+fn authorize(
+    access: RouteAccess,
+    client: ClientLocation,
+    info: ConnectionInfo,
+    policy: &AccessPolicy,
     fields: &HeaderMap,
-) -> Result<(), Refusal> {
-    let forbidden = |detail| Err(Refusal::new(StatusCode::FORBIDDEN, detail));
+) -> Result<(), AccessDenied> {
+    let forbidden = |detail| Err(AccessDenied::new(StatusCode::FORBIDDEN, detail));
     match access {
-        Access::Anyone => Ok(()),
+        RouteAccess::Anyone => Ok(()),
         // Who has it need not be near.
-        Access::Neighbors | Access::Local if readers.know(fields)? => Ok(()),
-        Access::Neighbors => readers.admit(ends, fields),
-        Access::Local if client == Client::Elsewhere => {
+        RouteAccess::AllowedNetworks | RouteAccess::Local if policy.authenticate(fields)? => Ok(()),
+        RouteAccess::AllowedNetworks => policy.authorize(info, fields),
+        RouteAccess::Local if client == ClientLocation::Remote => {
             forbidden("this request is allowed only from the server's own host")
         }
         // A browser says which page asks.
-        Access::Local if fields.contains_key(ORIGIN) => {
+        RouteAccess::Local if fields.contains_key(ORIGIN) => {
             forbidden("this request is not allowed from a web page")
         }
         // One on this host speaks for whoever asks it.
-        Access::Local if PROXIES.iter().any(|field| fields.contains_key(*field)) => {
+        RouteAccess::Local
+            if PROXY_HEADERS
+                .iter()
+                .any(|field| fields.contains_key(*field)) =>
+        {
             forbidden("this request is not allowed through a proxy")
         }
-        Access::Local => Ok(()),
-        Access::Owner if ends.is_owner() => Ok(()),
-        Access::Owner => forbidden(
+        RouteAccess::Local => Ok(()),
+        RouteAccess::Owner if info.is_owner() => Ok(()),
+        RouteAccess::Owner => forbidden(
             "this request is allowed only for root and the server's user, over the server's socket",
         ),
     }
@@ -139,14 +150,14 @@ fn admit(
 fn ready(readiness: &Readiness) -> Response {
     let unavailable = StatusCode::SERVICE_UNAVAILABLE;
     match readiness.status() {
-        Status::Ready => "OK".into_response(),
-        Status::Unready(names) => (unavailable, names.join(",")).into_response(),
-        Status::ShuttingDown => (unavailable, "Shutting down").into_response(),
+        ReadinessStatus::Ready => "OK".into_response(),
+        ReadinessStatus::Unready(names) => (unavailable, names.join(",")).into_response(),
+        ReadinessStatus::ShuttingDown => (unavailable, "Shutting down").into_response(),
     }
 }
 
 /// All metrics as text.
-fn exposition(metrics: &Metrics) -> Response {
+fn exposition(metrics: &MetricsRegistry) -> Response {
     match metrics.encode() {
         Ok(text) => ([(CONTENT_TYPE, metrics::CONTENT_TYPE)], text).into_response(),
         Err(cause) => {
@@ -157,7 +168,7 @@ fn exposition(metrics: &Metrics) -> Response {
 }
 
 /// Fields that a proxy adds.
-const PROXIES: [&str; 3] = ["forwarded", "x-forwarded-for", "via"];
+const PROXY_HEADERS: [&str; 3] = ["forwarded", "x-forwarded-for", "via"];
 
 /// The path that tells that the process is alive.
 pub(super) const HEALTH: &str = "/health";

@@ -14,14 +14,14 @@ use socket2::Socket;
 
 /// Sockets whose port is meant to be shared until this is dropped.
 #[derive(Debug, Default)]
-pub(super) struct PortSharing {
+pub(super) struct ReusePortGuard {
     /// The sockets.
     sockets: Vec<Arc<Socket>>,
 }
 
 // === impl PortSharing ===
 
-impl PortSharing {
+impl ReusePortGuard {
     /// Lets other sockets join the ports of `sockets`.
     pub(super) fn open(&mut self, sockets: Vec<Arc<Socket>>) -> io::Result<()> {
         for socket in sockets {
@@ -37,7 +37,7 @@ impl PortSharing {
     }
 }
 
-impl Drop for PortSharing {
+impl Drop for ReusePortGuard {
     fn drop(&mut self) {
         for socket in &self.sockets {
             // A socket that is open takes this option.

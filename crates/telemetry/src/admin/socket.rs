@@ -9,7 +9,7 @@ use std::os::linux::net::SocketAddrExt as _;
 use std::os::unix::net::{SocketAddr, UnixListener};
 
 /// What the name of each begins with.
-pub const SOCKETS: &str = "portolan/";
+pub const SOCKET_PREFIX: &str = "portolan/";
 
 /// How many servers with one port there may be in one network namespace.
 const MAX_NAMES: u32 = 16;
@@ -17,12 +17,12 @@ const MAX_NAMES: u32 = 16;
 /// Listens on the socket of a server by its port: `portolan/54`, or `portolan/54.2` if that
 /// is taken. Gives its name as well.
 pub(super) fn listen(port: u16) -> io::Result<(UnixListener, String)> {
-    let mut name = format!("{SOCKETS}{port}");
+    let mut name = format!("{SOCKET_PREFIX}{port}");
     for number in 2..=MAX_NAMES + 1 {
         let address = SocketAddr::from_abstract_name(&name)?;
         match UnixListener::bind_addr(&address) {
             Err(error) if error.kind() == io::ErrorKind::AddrInUse && number <= MAX_NAMES => {
-                name = format!("{SOCKETS}{port}.{number}");
+                name = format!("{SOCKET_PREFIX}{port}.{number}");
             }
             bound => {
                 let listener = bound?;

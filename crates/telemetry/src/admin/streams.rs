@@ -13,13 +13,13 @@ use futures_util::stream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio_util::sync::CancellationToken;
 
-use super::route::{Event, problem};
+use super::route::{StreamEvent, problem};
 
 /// The streams of a listener, as one of its connections sees them.
 #[derive(Clone, Debug)]
-pub(super) struct Streams {
+pub(super) struct StreamLimiter {
     /// Places for further ones.
-    places: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
     /// Whether the connection has one just now.
     is_open: Arc<AtomicBool>,
     /// Ends them.
@@ -27,29 +27,29 @@ pub(super) struct Streams {
 }
 
 /// A stream that is open, until it is dropped.
-struct Line {
+struct EventStream {
     /// What there is to tell.
-    events: mpsc::Receiver<Event>,
+    events: mpsc::Receiver<StreamEvent>,
     /// Its connection has a stream.
-    streams: Streams,
+    streams: StreamLimiter,
     /// Its place.
-    _place: OwnedSemaphorePermit,
+    _permit: OwnedSemaphorePermit,
 }
 
 // === impl Streams ===
 
-impl Streams {
+impl StreamLimiter {
     /// None yet, for a listener that ends with `stop`.
     pub(super) fn new(stop: CancellationToken) -> Self {
         Self {
-            places: Arc::new(Semaphore::new(MAX_STREAMS)),
+            permits: Arc::new(Semaphore::new(MAX_STREAMS)),
             is_open: Arc::default(),
             stop,
         }
     }
 
     /// The same for another connection.
-    pub(super) fn of_connection(&self) -> Self {
+    pub(super) fn for_connection(&self) -> Self {
         Self {
             is_open: Arc::default(),
             ..self.clone()
@@ -62,8 +62,8 @@ impl Streams {
     }
 
     /// Sends events for as long as there are any and the client listens, if there is a place.
-    pub(super) fn open(&self, events: mpsc::Receiver<Event>) -> Response {
-        let Ok(place) = Arc::clone(&self.places).try_acquire_owned() else {
+    pub(super) fn open(&self, events: mpsc::Receiver<StreamEvent>) -> Response {
+        let Ok(permit) = Arc::clone(&self.permits).try_acquire_owned() else {
             let detail = format!("the limit of {MAX_STREAMS} streaming clients has been reached");
             let mut refused = problem(StatusCode::SERVICE_UNAVAILABLE, &detail, None);
             let fields = refused.headers_mut();
@@ -71,17 +71,17 @@ impl Streams {
             return refused;
         };
         self.is_open.store(true, Ordering::Relaxed);
-        let line = Line {
+        let open_stream = EventStream {
             events,
             streams: self.clone(),
-            _place: place,
+            _permit: permit,
         };
-        let events = stream::unfold(line, async |mut line| {
-            let event = line.next().await?;
-            Some((Ok::<_, Infallible>(event), line))
+        let events = stream::unfold(open_stream, async |mut open_stream| {
+            let event = open_stream.next().await?;
+            Some((Ok::<_, Infallible>(event), open_stream))
         });
-        let silence = KeepAlive::new().interval(SILENCE);
-        let mut response = Sse::new(events).keep_alive(silence).into_response();
+        let keep_alive = KeepAlive::new().interval(KEEP_ALIVE_INTERVAL);
+        let mut response = Sse::new(events).keep_alive(keep_alive).into_response();
         response.headers_mut().insert(UNBUFFERED.0, UNBUFFERED.1);
         response
     }
@@ -89,21 +89,21 @@ impl Streams {
 
 // === impl Line ===
 
-impl Line {
+impl EventStream {
     /// The next event; none at the end.
     async fn next(&mut self) -> Option<sse::Event> {
         let stop = &self.streams.stop;
         let event = stop.run_until_cancelled(self.events.recv()).await??;
-        let told = sse::Event::default().event(event.kind);
-        let told = match event.id {
-            Some(id) => told.id(id.to_string()),
-            None => told,
+        let message = sse::Event::default().event(event.kind);
+        let message = match event.id {
+            Some(id) => message.id(id.to_string()),
+            None => message,
         };
-        Some(told.data(crate::escape::json(&event.data)))
+        Some(message.data(crate::escape::json(&event.data)))
     }
 }
 
-impl Drop for Line {
+impl Drop for EventStream {
     fn drop(&mut self) {
         self.streams.is_open.store(false, Ordering::Relaxed);
     }
@@ -113,7 +113,7 @@ impl Drop for Line {
 pub(super) const MAX_STREAMS: usize = 16;
 
 /// How long nothing is sent at most: less than proxies wait.
-const SILENCE: Duration = Duration::from_secs(15);
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(15);
 
 /// Tells nginx to pass events on at once.
 const UNBUFFERED: (HeaderName, HeaderValue) = (

@@ -10,14 +10,14 @@ use axum::body::Body;
 use hyper::service::Service as _;
 use hyper_util::service::TowerToHyperService;
 
-use super::connection::{Client, HEADER_TIMEOUT, MAX_CONNECTIONS};
+use super::connection::{ClientLocation, HEADER_TIMEOUT, MAX_CONNECTIONS};
 use super::*;
-use crate::log::DroppedLines;
+use crate::log::DroppedLineCounter;
 use crate::metrics::BuildInfo;
 
 #[test]
 fn health_is_ok_without_a_line_end() {
-    let admin = admin(&[("127.0.0.1:0", Serves::Health)]);
+    let admin = admin(&[("127.0.0.1:0", EndpointKind::Health)]);
 
     let response = send(&admin, "GET", "/health", "");
 
@@ -30,8 +30,8 @@ fn health_is_ok_without_a_line_end() {
 }
 
 #[test]
-fn members_are_json_beside_health() {
-    let admin = admin(&[("127.0.0.1:0", Serves::Health)]);
+fn members_are_served_as_json_on_the_health_endpoint() {
+    let admin = admin(&[("127.0.0.1:0", EndpointKind::Health)]);
 
     let response = send(&admin, "GET", "/members", "");
 
@@ -42,7 +42,7 @@ fn members_are_json_beside_health() {
 
 #[test]
 fn names_are_flushed_by_post_with_a_query() {
-    let admin = admin(&[("127.0.0.1:0", Serves::Health)]);
+    let admin = admin(&[("127.0.0.1:0", EndpointKind::Health)]);
 
     let done = send(&admin, "POST", "/cache/flush?name=a", "");
     let wrong = send(&admin, "POST", "/cache/flush?x", "");
@@ -66,16 +66,17 @@ fn names_are_flushed_by_post_with_a_query() {
 }
 
 #[test]
-fn neighbors_read_if_they_call_the_server_by_its_name() {
-    let admin = admin(&[("127.0.0.1:0", Serves::Health)]);
+fn the_api_requires_an_allowed_host_name() {
+    let admin = admin(&[("127.0.0.1:0", EndpointKind::Health)]);
     let path = "/api/v1/asked?x";
 
-    let told = send(&admin, "GET", path, "");
-    let called = |host| request_of(address(&admin), "GET", path, &format!("Host: {host}\r\n"));
+    let allowed = send(&admin, "GET", path, "");
+    let called =
+        |host| request_with_fields(address(&admin), "GET", path, &format!("Host: {host}\r\n"));
     let (stray, known) = (called("evil.example"), called("dns.example"));
 
-    assert_eq!((told.status, told.text()), (200, "x Some(127.0.0.1)"));
-    assert_eq!(told.header("x-content-type-options"), Some("nosniff"));
+    assert_eq!((allowed.status, allowed.text()), (200, "x Some(127.0.0.1)"));
+    assert_eq!(allowed.header("x-content-type-options"), Some("nosniff"));
     assert_eq!(stray.status, 421);
     let kind = stray.header("content-type");
     assert_eq!(kind, Some("application/problem+json"));
@@ -83,7 +84,7 @@ fn neighbors_read_if_they_call_the_server_by_its_name() {
 }
 
 #[test]
-fn programs_beside_the_server_have_a_socket() {
+fn local_programs_can_use_the_unix_socket() {
     let admin = admin(&[]);
     // No port of a listener is this.
     let names = [1, 2].map(|_| admin.open_socket(0).expect("a socket"));
@@ -105,8 +106,8 @@ fn programs_beside_the_server_have_a_socket() {
 
 #[tokio::test]
 async fn names_are_flushed_for_clients_on_this_host_only() {
-    let router = routes::router(&BTreeSet::from([Serves::Health]), &services());
-    let told = async |client, method: &str, path: &str| {
+    let router = routes::router(&BTreeSet::from([EndpointKind::Health]), &services());
+    let call = async |client, method: &str, path: &str| {
         let request = hyper::Request::builder().method(method).uri(path);
         let mut request = request.body(Body::empty()).expect("a request");
         request.extensions_mut().insert(client);
@@ -118,45 +119,51 @@ async fn names_are_flushed_for_clients_on_this_host_only() {
         (status, String::from_utf8(body).expect("text"))
     };
     for (client, method, path, status, body) in [
-        (Client::Here, "POST", "/cache/flush?name=a", 200, "{}"),
         (
-            Client::Elsewhere,
+            ClientLocation::Local,
+            "POST",
+            "/cache/flush?name=a",
+            200,
+            "{}",
+        ),
+        (
+            ClientLocation::Remote,
             "POST",
             "/cache/flush?name=a",
             403,
             "this request is allowed only from the server's own host\n",
         ),
-        (Client::Elsewhere, "GET", "/cache/flush", 405, ""),
-        (Client::Elsewhere, "GET", "/members", 200, "[]"),
-        (Client::Elsewhere, "GET", "/health", 200, "OK"),
+        (ClientLocation::Remote, "GET", "/cache/flush", 405, ""),
+        (ClientLocation::Remote, "GET", "/members", 200, "[]"),
+        (ClientLocation::Remote, "GET", "/health", 200, "OK"),
     ] {
-        let answer = told(client, method, path).await;
+        let answer = call(client, method, path).await;
         assert_eq!(answer, (status, body.to_owned()), "{client:?} {path}");
     }
 }
 
 #[test]
-fn a_response_that_waits_holds_up_nobody_else() {
+fn a_slow_handler_does_not_block_other_requests() {
     let (begun, has_begun) = mpsc::channel();
     let (finish, finished) = watch::channel(false);
     let mut services = services();
-    services.routes.push(Route {
-        serves: Serves::Health,
+    services.routes.push(AdminRoute {
+        serves: EndpointKind::Health,
         path: "/slow",
-        method: Method::Get,
-        access: Access::Anyone,
-        refusal: None,
-        handler: Handler::new(move |query| {
+        method: RouteMethod::Get,
+        access: RouteAccess::Anyone,
+        method_hint: None,
+        handler: RouteHandler::new(move |query| {
             let (begun, mut finished) = (begun.clone(), finished.clone());
             async move {
                 begun.send(()).expect("the test waits");
                 finished.wait_for(|it| *it).await.expect("the test ends it");
-                Response::Json(query)
+                AdminResponse::Json(query)
             }
         }),
     });
-    let endpoints = [endpoint("127.0.0.1:0", Serves::Health)];
-    let admin = Admin::bind(services, &endpoints).expect("addresses are free");
+    let endpoints = [endpoint("127.0.0.1:0", EndpointKind::Health)];
+    let admin = AdminServer::bind(services, &endpoints).expect("addresses are free");
     let target = address(&admin);
 
     let slow = thread::spawn(move || get(target, "/slow?1"));
@@ -170,15 +177,15 @@ fn a_response_that_waits_holds_up_nobody_else() {
 }
 
 #[test]
-fn the_version_is_json_and_other_methods_are_refused_in_words() {
-    let admin = admin(&[("127.0.0.1:0", Serves::Version)]);
+fn the_version_is_json_and_other_methods_get_an_explanation() {
+    let admin = admin(&[("127.0.0.1:0", EndpointKind::Version)]);
 
-    let told = send(&admin, "GET", "/version", "");
+    let version = send(&admin, "GET", "/version", "");
     let refused = send(&admin, "POST", "/version", "");
     let elsewhere = send(&admin, "GET", "/", "");
 
-    assert_eq!((told.status, told.text()), (200, "{}\n"));
-    assert_eq!(told.header("content-type"), Some("application/json"));
+    assert_eq!((version.status, version.text()), (200, "{}\n"));
+    assert_eq!(version.header("content-type"), Some("application/json"));
     assert_eq!(
         (refused.status, refused.text()),
         (405, "Method not allowed\n")
@@ -187,11 +194,14 @@ fn the_version_is_json_and_other_methods_are_refused_in_words() {
 }
 
 #[test]
-fn a_version_that_cannot_be_told_keeps_nothing_else_from_being_served() {
+fn an_unavailable_version_endpoint_does_not_block_the_others() {
     let taken = net::TcpListener::bind("127.0.0.1:0").expect("a port");
     let taken = taken.local_addr().expect("bound").to_string();
     for addr in [taken.as_str(), ":http"] {
-        let admin = admin(&[(addr, Serves::Version), ("127.0.0.1:0", Serves::Health)]);
+        let admin = admin(&[
+            (addr, EndpointKind::Version),
+            ("127.0.0.1:0", EndpointKind::Health),
+        ]);
 
         assert_eq!(local_addrs(&admin).len(), 1, "{addr}");
         assert_eq!(send(&admin, "GET", "/health", "").status, 200, "{addr}");
@@ -199,14 +209,14 @@ fn a_version_that_cannot_be_told_keeps_nothing_else_from_being_served() {
 }
 
 #[test]
-fn the_version_yields_its_port_to_what_has_to_be_there() {
+fn required_endpoints_get_a_port_before_the_version_endpoint() {
     let free = net::TcpListener::bind("127.0.0.1:0").expect("a port");
     let port = free.local_addr().expect("bound").port();
     drop(free);
 
     let admin = admin(&[
-        (&format!(":{port}"), Serves::Version),
-        (&format!("127.0.0.1:{port}"), Serves::Health),
+        (&format!(":{port}"), EndpointKind::Version),
+        (&format!("127.0.0.1:{port}"), EndpointKind::Health),
     ]);
 
     assert_eq!(local_addrs(&admin).len(), 1);
@@ -215,7 +225,7 @@ fn the_version_yields_its_port_to_what_has_to_be_there() {
 
 #[test]
 fn ready_follows_the_latches() {
-    let admin = admin(&[("127.0.0.1:0", Serves::Ready)]);
+    let admin = admin(&[("127.0.0.1:0", EndpointKind::Ready)]);
     let readiness = admin.services.readiness.clone();
     let docker = readiness.latch("docker-cluster");
     let traefik = readiness.latch("traefik-externals");
@@ -238,8 +248,8 @@ fn ready_follows_the_latches() {
 }
 
 #[test]
-fn metrics_are_text_of_prometheus() {
-    let admin = admin(&[("127.0.0.1:0", Serves::Metrics)]);
+fn metrics_use_the_prometheus_text_format() {
+    let admin = admin(&[("127.0.0.1:0", EndpointKind::Metrics)]);
 
     let response = send(&admin, "GET", "/metrics", "");
 
@@ -266,8 +276,8 @@ fn metrics_are_text_of_prometheus() {
 }
 
 #[test]
-fn metrics_are_compressed_when_asked() {
-    let admin = admin(&[("127.0.0.1:0", Serves::Metrics)]);
+fn metrics_are_compressed_on_request() {
+    let admin = admin(&[("127.0.0.1:0", EndpointKind::Metrics)]);
 
     let plain = send(&admin, "GET", "/metrics", "");
     let zipped = send(&admin, "GET", "/metrics", "Accept-Encoding: gzip\r\n");
@@ -281,7 +291,11 @@ fn metrics_are_compressed_when_asked() {
 
 #[test]
 fn head_is_get_without_a_body() {
-    let endpoints = [Serves::Health, Serves::Ready, Serves::Metrics];
+    let endpoints = [
+        EndpointKind::Health,
+        EndpointKind::Ready,
+        EndpointKind::Metrics,
+    ];
     let admin = admin(&endpoints.map(|serves| ("127.0.0.1:0", serves)));
 
     for path in ["/health", "/ready", "/metrics"] {
@@ -292,7 +306,7 @@ fn head_is_get_without_a_body() {
 
 #[test]
 fn other_paths_and_methods_are_refused() {
-    let admin = admin(&[("127.0.0.1:0", Serves::Health)]);
+    let admin = admin(&[("127.0.0.1:0", EndpointKind::Health)]);
 
     for (method, path, status) in [
         ("GET", "/", 404),
@@ -317,8 +331,8 @@ fn other_paths_and_methods_are_refused() {
 #[test]
 fn equal_addresses_share_a_listener() {
     let admin = admin(&[
-        ("127.0.0.1:0", Serves::Health),
-        ("127.0.0.1:0", Serves::Metrics),
+        ("127.0.0.1:0", EndpointKind::Health),
+        ("127.0.0.1:0", EndpointKind::Metrics),
     ]);
 
     assert_eq!(local_addrs(&admin).len(), 1);
@@ -329,7 +343,7 @@ fn equal_addresses_share_a_listener() {
 
 #[test]
 fn no_host_means_every_address() {
-    let admin = admin(&[(":0", Serves::Health)]);
+    let admin = admin(&[(":0", EndpointKind::Health)]);
     let port = address(&admin).port();
 
     assert_eq!(get(([127, 0, 0, 1], port).into(), "/health").status, 200);
@@ -346,15 +360,15 @@ fn no_host_means_every_address() {
 #[test]
 fn a_reload_keeps_adds_and_closes() {
     let mut admin = admin(&[
-        ("127.0.0.1:0", Serves::Health),
-        ("127.0.0.2:0", Serves::Ready),
+        ("127.0.0.1:0", EndpointKind::Health),
+        ("127.0.0.2:0", EndpointKind::Ready),
     ]);
     let [kept, closed] = [0, 1].map(|index| local_addrs(&admin)[index]);
     let mut idle = TcpStream::connect(kept).expect("the listener accepts");
 
     let next = [
-        endpoint("127.0.0.1:0", Serves::Metrics),
-        endpoint("127.0.0.3:0", Serves::Ready),
+        endpoint("127.0.0.1:0", EndpointKind::Metrics),
+        endpoint("127.0.0.3:0", EndpointKind::Ready),
     ];
     let prepared = admin.prepare(&next).expect("addresses are free");
     assert_eq!(
@@ -391,40 +405,40 @@ fn a_reload_keeps_adds_and_closes() {
 
 #[test]
 fn a_failed_prepare_changes_nothing() {
-    let admin = admin(&[("127.0.0.1:0", Serves::Health)]);
+    let admin = admin(&[("127.0.0.1:0", EndpointKind::Health)]);
     // A link-local address without an interface can never be bound.
     let invalid = "[fe80::1]:8080";
 
     let wanted = [
-        endpoint("127.0.0.9:0", Serves::Ready),
-        endpoint(invalid, Serves::Metrics),
+        endpoint("127.0.0.9:0", EndpointKind::Ready),
+        endpoint(invalid, EndpointKind::Metrics),
     ];
     let error = admin.prepare(&wanted).expect_err("an invalid address");
 
     assert_eq!(error.to_string(), format!("cannot listen on {invalid}"));
-    assert!(matches!(error, BindError::Listen { source, .. }
+    assert!(matches!(error, AdminBindError::Listen { source, .. }
         if source.kind() == ErrorKind::InvalidInput));
     assert_eq!(local_addrs(&admin).len(), 1);
     assert_eq!(send(&admin, "GET", "/health", "").status, 200);
 }
 
 #[test]
-fn a_port_that_another_program_has_is_taken_once_it_is_free() {
-    let mut admin = admin(&[("127.0.0.1:0", Serves::Health)]);
+fn a_port_in_use_is_bound_once_it_is_free() {
+    let mut admin = admin(&[("127.0.0.1:0", EndpointKind::Health)]);
     let holder = net::TcpListener::bind("127.0.0.1:0").expect("a free port");
     let taken = holder.local_addr().expect("an address");
     let wanted = [
-        endpoint("127.0.0.1:0", Serves::Health),
-        endpoint(&taken.to_string(), Serves::Ready),
+        endpoint("127.0.0.1:0", EndpointKind::Health),
+        endpoint(&taken.to_string(), EndpointKind::Ready),
     ];
 
     let mut prepared = admin.prepare(&wanted).expect("that is no mistake");
-    let told = prepared.taken();
+    let errors = prepared.waiting_errors();
     admin.commit(prepared);
     admin.retry();
 
-    assert_eq!(told.len(), 1);
-    assert_eq!(told[0].addr(), Some(&*taken.to_string()));
+    assert_eq!(errors.len(), 1);
+    assert_eq!(errors[0].addr(), Some(&*taken.to_string()));
     assert!(admin.is_waiting());
     let metrics = admin.services.metrics.encode().expect("a text");
     assert!(
@@ -440,15 +454,15 @@ fn a_port_that_another_program_has_is_taken_once_it_is_free() {
 }
 
 #[test]
-fn two_endpoints_that_want_one_port_differently_are_a_mistake() {
-    let admin = admin(&[("127.0.0.1:0", Serves::Health)]);
+fn conflicting_addresses_on_one_port_are_an_error() {
+    let admin = admin(&[("127.0.0.1:0", EndpointKind::Health)]);
     let free = net::TcpListener::bind("127.0.0.1:0").expect("a free port");
     let port = free.local_addr().expect("an address").port();
     drop(free);
 
     let wanted = [
-        endpoint(&format!(":{port}"), Serves::Ready),
-        endpoint(&format!("127.0.0.1:{port}"), Serves::Metrics),
+        endpoint(&format!(":{port}"), EndpointKind::Ready),
+        endpoint(&format!("127.0.0.1:{port}"), EndpointKind::Metrics),
     ];
 
     assert!(admin.prepare(&wanted).is_err());
@@ -456,10 +470,10 @@ fn two_endpoints_that_want_one_port_differently_are_a_mistake() {
 
 #[test]
 fn an_address_can_widen_and_narrow_on_its_port() {
-    let mut admin = admin(&[("127.0.0.1:0", Serves::Metrics)]);
+    let mut admin = admin(&[("127.0.0.1:0", EndpointKind::Metrics)]);
     let port = address(&admin).port();
     let narrow = format!("127.0.0.1:{port}");
-    let start = admin.prepare(&[endpoint(&narrow, Serves::Metrics)]);
+    let start = admin.prepare(&[endpoint(&narrow, EndpointKind::Metrics)]);
     admin.commit(start.expect("the ephemeral listener gives way"));
 
     for typed in [
@@ -469,7 +483,7 @@ fn an_address_can_widen_and_narrow_on_its_port() {
         narrow,
     ] {
         let dropped = admin
-            .prepare(&[endpoint(&typed, Serves::Metrics)])
+            .prepare(&[endpoint(&typed, EndpointKind::Metrics)])
             .expect(&typed);
         drop(dropped);
         assert_eq!(
@@ -478,7 +492,7 @@ fn an_address_can_widen_and_narrow_on_its_port() {
             "before {typed}"
         );
         let prepared = admin
-            .prepare(&[endpoint(&typed, Serves::Metrics)])
+            .prepare(&[endpoint(&typed, EndpointKind::Metrics)])
             .expect(&typed);
         admin.commit(prepared);
         assert_eq!(local_addrs(&admin).len(), 1, "{typed}");
@@ -489,14 +503,14 @@ fn an_address_can_widen_and_narrow_on_its_port() {
         );
     }
 
-    let stranger = Listen::resolve(&format!("127.0.0.1:{port}")).expect("an address");
+    let stranger = ListenAddress::resolve(&format!("127.0.0.1:{port}")).expect("an address");
     let error = stranger.open(false).expect_err("the port is not free");
     assert_eq!(error.kind(), ErrorKind::AddrInUse);
 }
 
 #[test]
 fn idle_and_slow_clients_are_cut_off() {
-    let admin = admin(&[("127.0.0.1:0", Serves::Health)]);
+    let admin = admin(&[("127.0.0.1:0", EndpointKind::Health)]);
     let mut slow = TcpStream::connect(address(&admin)).expect("the listener accepts");
     slow.write_all(b"GET /health HT").expect("sent");
     let mut idle = TcpStream::connect(address(&admin)).expect("the listener accepts");
@@ -520,8 +534,8 @@ fn idle_and_slow_clients_are_cut_off() {
 }
 
 #[test]
-fn many_idle_clients_keep_nobody_out() {
-    let admin = admin(&[("127.0.0.1:0", Serves::Health)]);
+fn many_idle_clients_do_not_lock_others_out() {
+    let admin = admin(&[("127.0.0.1:0", EndpointKind::Health)]);
     let idle: Vec<TcpStream> = (0..3 * MAX_CONNECTIONS)
         .map(|_| TcpStream::connect(address(&admin)).expect("the listener accepts"))
         .collect();
@@ -539,8 +553,8 @@ fn many_idle_clients_keep_nobody_out() {
 }
 
 #[test]
-fn an_endless_head_is_refused() {
-    let admin = admin(&[("127.0.0.1:0", Serves::Health)]);
+fn oversized_headers_are_refused() {
+    let admin = admin(&[("127.0.0.1:0", EndpointKind::Health)]);
     let mut stream = TcpStream::connect(address(&admin)).expect("the listener accepts");
     stream
         .set_read_timeout(Some(HEADER_TIMEOUT * 3))
@@ -561,8 +575,8 @@ fn an_endless_head_is_refused() {
 }
 
 #[test]
-fn a_request_body_is_not_taken_in() {
-    let admin = admin(&[("127.0.0.1:0", Serves::Health)]);
+fn a_request_body_is_not_read() {
+    let admin = admin(&[("127.0.0.1:0", EndpointKind::Health)]);
 
     let response = send(
         &admin,
@@ -576,7 +590,7 @@ fn a_request_body_is_not_taken_in() {
 
 #[test]
 fn the_server_polls_its_own_health() {
-    let admin = admin(&[(":0", Serves::Health), (":0", Serves::Metrics)]);
+    let admin = admin(&[(":0", EndpointKind::Health), (":0", EndpointKind::Metrics)]);
     let count = "\ncoredns_health_request_duration_seconds_count ";
 
     until("a poll is counted", || {
@@ -594,7 +608,7 @@ fn the_server_polls_its_own_health() {
 
 #[test]
 fn dropping_the_endpoints_closes_them() {
-    let admin = admin(&[("127.0.0.1:0", Serves::Health)]);
+    let admin = admin(&[("127.0.0.1:0", EndpointKind::Health)]);
     let address = address(&admin);
     let _idle = TcpStream::connect(address).expect("the listener accepts");
     let start = now();
@@ -606,15 +620,15 @@ fn dropping_the_endpoints_closes_them() {
 }
 
 #[test]
-fn an_address_that_is_none_is_an_error() {
-    let error = Admin::bind(services(), &[endpoint("8080", Serves::Health)]);
+fn an_invalid_address_is_an_error() {
+    let error = AdminServer::bind(services(), &[endpoint("8080", EndpointKind::Health)]);
 
     let error = error.expect_err("there is no port");
     assert_eq!(error.to_string(), "address 8080: missing port in address");
 }
 
 /// What a server answered.
-struct Answer {
+struct RawHttpResponse {
     /// The status code.
     status: u16,
     /// The head, in lower case.
@@ -623,7 +637,7 @@ struct Answer {
     body: Vec<u8>,
 }
 
-impl Answer {
+impl RawHttpResponse {
     /// The value of a header field.
     fn header(&self, name: &str) -> Option<&str> {
         let mut fields = self.head.lines().filter_map(|line| line.split_once(": "));
@@ -657,88 +671,91 @@ impl Answer {
 }
 
 /// Serves endpoints with services of their own.
-fn admin(endpoints: &[(&str, Serves)]) -> Admin {
-    let endpoints: Vec<Endpoint> = endpoints
+fn admin(endpoints: &[(&str, EndpointKind)]) -> AdminServer {
+    let endpoints: Vec<AdminEndpoint> = endpoints
         .iter()
         .map(|&(addr, serves)| endpoint(addr, serves))
         .collect();
-    Admin::bind(services(), &endpoints).expect("addresses are free")
+    AdminServer::bind(services(), &endpoints).expect("addresses are free")
 }
 
 /// Services of some build.
-fn services() -> Services {
+fn services() -> AdminServices {
     let build = BuildInfo {
         version: "0.1.0".to_owned(),
         revision: "abc".to_owned(),
         compiler: "rustc".to_owned(),
     };
-    let metrics = Metrics::new(&build, DroppedLines::default()).expect("a new registry");
-    Services {
+    let metrics =
+        MetricsRegistry::new(&build, DroppedLineCounter::default()).expect("a new registry");
+    AdminServices {
         metrics,
         readiness: Readiness::default(),
-        readers: Readers {
+        access_policy: AccessPolicy {
             is_restricted: Arc::new(|_| false),
             networks: Arc::new(|client| client.is_loopback()),
             names: Arc::new(|name| name == "dns.example"),
             token: Arc::new(|| None),
         },
         routes: vec![
-            Route {
-                serves: Serves::Health,
+            AdminRoute {
+                serves: EndpointKind::Health,
                 path: "/api/v1/asked",
-                method: Method::Get,
-                access: Access::Neighbors,
-                refusal: None,
-                handler: Handler::for_request(async |Request { query, client, .. }| {
-                    Response::Json(format!("{query} {client:?}"))
-                }),
+                method: RouteMethod::Get,
+                access: RouteAccess::AllowedNetworks,
+                method_hint: None,
+                handler: RouteHandler::for_request(
+                    async |AdminRequest { query, client, .. }| {
+                        AdminResponse::Json(format!("{query} {client:?}"))
+                    },
+                ),
             },
-            Route {
-                serves: Serves::Health,
+            AdminRoute {
+                serves: EndpointKind::Health,
                 path: "/members",
-                method: Method::Get,
-                access: Access::Anyone,
-                refusal: None,
-                handler: Handler::new(async |_| Response::Json("[]".to_owned())),
+                method: RouteMethod::Get,
+                access: RouteAccess::Anyone,
+                method_hint: None,
+                handler: RouteHandler::new(async |_| AdminResponse::Json("[]".to_owned())),
             },
-            Route {
-                serves: Serves::Health,
+            AdminRoute {
+                serves: EndpointKind::Health,
                 path: "/cache/flush",
-                method: Method::Post,
-                access: Access::Local,
-                refusal: None,
-                handler: Handler::new(async |query| match query.as_str() {
-                    "name=a" => Response::Json("{}".to_owned()),
-                    other => Response::BadRequest(format!("what is {other:?}?")),
+                method: RouteMethod::Post,
+                access: RouteAccess::Local,
+                method_hint: None,
+                handler: RouteHandler::new(async |query| match query.as_str() {
+                    "name=a" => AdminResponse::Json("{}".to_owned()),
+                    other => AdminResponse::BadRequest(format!("what is {other:?}?")),
                 }),
             },
-            Route {
-                serves: Serves::Version,
+            AdminRoute {
+                serves: EndpointKind::Version,
                 path: "/version",
-                method: Method::Get,
-                access: Access::Anyone,
-                refusal: Some("Method not allowed\n"),
-                handler: Handler::new(async |_| Response::Json("{}\n".to_owned())),
+                method: RouteMethod::Get,
+                access: RouteAccess::Anyone,
+                method_hint: Some("Method not allowed\n"),
+                handler: RouteHandler::new(async |_| AdminResponse::Json("{}\n".to_owned())),
             },
         ],
     }
 }
 
 /// An endpoint.
-fn endpoint(addr: &str, serves: Serves) -> Endpoint {
-    Endpoint {
+fn endpoint(addr: &str, serves: EndpointKind) -> AdminEndpoint {
+    AdminEndpoint {
         addr: addr.to_owned(),
         serves,
     }
 }
 
 /// The first address served.
-fn address(admin: &Admin) -> SocketAddr {
+fn address(admin: &AdminServer) -> SocketAddr {
     local_addrs(admin)[0]
 }
 
 /// Sends a request to the first address, over IPv4.
-fn send(admin: &Admin, method: &str, path: &str, fields: &str) -> Answer {
+fn send(admin: &AdminServer, method: &str, path: &str, fields: &str) -> RawHttpResponse {
     let mut target = address(admin);
     if target.ip().is_unspecified() {
         target.set_ip([127, 0, 0, 1].into());
@@ -747,17 +764,22 @@ fn send(admin: &Admin, method: &str, path: &str, fields: &str) -> Answer {
 }
 
 /// Sends a plain GET.
-fn get(target: SocketAddr, path: &str) -> Answer {
+fn get(target: SocketAddr, path: &str) -> RawHttpResponse {
     request(target, "GET", path, "")
 }
 
 /// Sends a request on a connection of its own.
-fn request(target: SocketAddr, method: &str, path: &str, fields: &str) -> Answer {
-    request_of(target, method, path, &format!("Host: x\r\n{fields}"))
+fn request(target: SocketAddr, method: &str, path: &str, fields: &str) -> RawHttpResponse {
+    request_with_fields(target, method, path, &format!("Host: x\r\n{fields}"))
 }
 
 /// The same with all of its fields.
-fn request_of(target: SocketAddr, method: &str, path: &str, fields: &str) -> Answer {
+fn request_with_fields(
+    target: SocketAddr,
+    method: &str,
+    path: &str,
+    fields: &str,
+) -> RawHttpResponse {
     let mut stream = TcpStream::connect(target).expect("the listener accepts");
     write!(
         stream,
@@ -768,7 +790,7 @@ fn request_of(target: SocketAddr, method: &str, path: &str, fields: &str) -> Ans
 }
 
 /// Reads a response until the connection ends.
-fn read(mut stream: TcpStream) -> Answer {
+fn read(mut stream: TcpStream) -> RawHttpResponse {
     stream
         .set_read_timeout(Some(Duration::from_secs(20)))
         .expect("a timeout");
@@ -780,7 +802,7 @@ fn read(mut stream: TcpStream) -> Answer {
         .expect("a head");
     let head = String::from_utf8_lossy(&bytes[..end]).to_lowercase();
     let status = head.split(' ').nth(1).and_then(|code| code.parse().ok());
-    Answer {
+    RawHttpResponse {
         status: status.expect("a status"),
         body: bytes[end + 4..].to_vec(),
         head,
@@ -803,6 +825,6 @@ fn now() -> Instant {
 }
 
 /// The addresses served, as the system gave them.
-fn local_addrs(admin: &Admin) -> Vec<SocketAddr> {
+fn local_addrs(admin: &AdminServer) -> Vec<SocketAddr> {
     admin.listening.values().map(|it| it.local).collect()
 }

@@ -8,13 +8,13 @@ use tokio::time;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, error, info, warn};
 
-use super::{ErrorLog, Failure, Level, Line, Rule};
+use super::{ConsolidateRule, ErrorConsolidator, ErrorLogLevel, ErrorLogLine, QueryFailure};
 
 /// Consolidates the errors of many threads and logs them.
 #[derive(Debug, Default)]
 pub struct ErrorReporter {
     /// Decides what is logged.
-    log: ErrorLog,
+    log: ErrorConsolidator,
     /// A window may have been opened.
     opened: Notify,
 }
@@ -23,15 +23,15 @@ pub struct ErrorReporter {
 
 impl ErrorReporter {
     /// A reporter that consolidates by `rules`.
-    pub fn new(rules: Vec<Rule>) -> Self {
+    pub fn new(rules: Vec<ConsolidateRule>) -> Self {
         Self {
-            log: ErrorLog::new(rules),
+            log: ErrorConsolidator::new(rules),
             opened: Notify::new(),
         }
     }
 
     /// Takes one error, from any thread.
-    pub fn report(&self, failure: &Failure<'_>) {
+    pub fn report(&self, failure: &QueryFailure<'_>) {
         let before = self.next_end();
         emit(self.log.report(failure, now()));
         if self.next_end() != before {
@@ -74,13 +74,13 @@ impl ErrorReporter {
 }
 
 /// Sends `lines` to the log.
-fn emit(lines: Vec<Line>) {
-    for Line { level, text } in lines {
+fn emit(lines: Vec<ErrorLogLine>) {
+    for ErrorLogLine { level, text } in lines {
         match level {
-            Level::Debug => debug!(target: "plugin", plugin = "errors", "{text}"),
-            Level::Info => info!(target: "plugin", plugin = "errors", "{text}"),
-            Level::Warning => warn!(target: "plugin", plugin = "errors", "{text}"),
-            Level::Error => error!(target: "plugin", plugin = "errors", "{text}"),
+            ErrorLogLevel::Debug => debug!(target: "plugin", plugin = "errors", "{text}"),
+            ErrorLogLevel::Info => info!(target: "plugin", plugin = "errors", "{text}"),
+            ErrorLogLevel::Warning => warn!(target: "plugin", plugin = "errors", "{text}"),
+            ErrorLogLevel::Error => error!(target: "plugin", plugin = "errors", "{text}"),
         }
     }
 }

@@ -6,21 +6,24 @@ use super::*;
 
 #[test]
 fn an_error_without_a_rule_is_logged_at_once() {
-    let log = ErrorLog::new(vec![rule("timeout$", 30)]);
+    let log = ErrorConsolidator::new(vec![rule("timeout$", 30)]);
 
     let lines = log.report(&failure("no route to host"), start());
 
     assert_eq!(
         lines,
-        [line(Level::Error, "2 example.org. A: no route to host")]
+        [line(
+            ErrorLogLevel::Error,
+            "2 example.org. A: no route to host"
+        )]
     );
     assert_eq!(log.poll_timeout(), None);
 }
 
 #[test]
 fn matching_errors_are_summed_up_at_the_end_of_the_window() {
-    let log = ErrorLog::new(vec![Rule {
-        level: Level::Warning,
+    let log = ErrorConsolidator::new(vec![ConsolidateRule {
+        level: ErrorLogLevel::Warning,
         ..rule("timeout$", 300)
     }]);
     let start = start();
@@ -35,15 +38,15 @@ fn matching_errors_are_summed_up_at_the_end_of_the_window() {
     let expected = "3 errors like 'timeout$' occurred in last 5m0s";
     assert_eq!(
         log.handle_timeout(start + secs(300)),
-        [line(Level::Warning, expected)]
+        [line(ErrorLogLevel::Warning, expected)]
     );
     assert_eq!(log.poll_timeout(), None);
     assert_eq!(log.handle_timeout(start + secs(600)), []);
 }
 
 #[test]
-fn a_pattern_sees_the_text_alone() {
-    let log = ErrorLog::new(vec![rule("^read udp", 30), rule("example", 30)]);
+fn a_pattern_matches_only_the_error_text() {
+    let log = ErrorConsolidator::new(vec![rule("^read udp", 30), rule("example", 30)]);
 
     assert_eq!(log.report(&failure("read udp: refused"), start()), []);
     assert_eq!(log.report(&failure("other"), start()).len(), 1);
@@ -51,7 +54,7 @@ fn a_pattern_sees_the_text_alone() {
 
 #[test]
 fn the_first_matching_rule_wins() {
-    let log = ErrorLog::new(vec![rule("timeout", 60), rule("udp", 30)]);
+    let log = ErrorConsolidator::new(vec![rule("timeout", 60), rule("udp", 30)]);
     let start = start();
 
     log.report(&failure("udp timeout"), start);
@@ -59,12 +62,12 @@ fn the_first_matching_rule_wins() {
 
     assert_eq!(log.poll_timeout(), Some(start + secs(30)));
     let expected = [line(
-        Level::Error,
+        ErrorLogLevel::Error,
         "1 errors like 'udp' occurred in last 30s",
     )];
     assert_eq!(log.handle_timeout(start + secs(30)), expected);
     let expected = [line(
-        Level::Error,
+        ErrorLogLevel::Error,
         "1 errors like 'timeout' occurred in last 1m0s",
     )];
     assert_eq!(log.handle_timeout(start + secs(60)), expected);
@@ -72,12 +75,12 @@ fn the_first_matching_rule_wins() {
 
 #[test]
 fn show_first_logs_the_first_error_of_each_window() {
-    let shown = Rule {
+    let shown = ConsolidateRule {
         show_first: true,
-        level: Level::Info,
+        level: ErrorLogLevel::Info,
         ..rule("timeout", 30)
     };
-    let log = ErrorLog::new(vec![shown]);
+    let log = ErrorConsolidator::new(vec![shown]);
     let start = start();
 
     let first = log.report(&failure("timeout"), start);
@@ -85,12 +88,15 @@ fn show_first_logs_the_first_error_of_each_window() {
     let end = log.handle_timeout(start + secs(30));
     let next = log.report(&failure("timeout"), start + secs(31));
 
-    assert_eq!(first, [line(Level::Info, "2 example.org. A: timeout")]);
+    assert_eq!(
+        first,
+        [line(ErrorLogLevel::Info, "2 example.org. A: timeout")]
+    );
     assert_eq!(second, []);
     assert_eq!(
         end,
         [line(
-            Level::Info,
+            ErrorLogLevel::Info,
             "2 errors like 'timeout' occurred in last 30s"
         )]
     );
@@ -98,8 +104,8 @@ fn show_first_logs_the_first_error_of_each_window() {
 }
 
 #[test]
-fn show_first_says_nothing_more_about_a_single_error() {
-    let log = ErrorLog::new(vec![Rule {
+fn show_first_logs_no_summary_for_a_single_error() {
+    let log = ErrorConsolidator::new(vec![ConsolidateRule {
         show_first: true,
         ..rule("timeout", 30)
     }]);
@@ -112,7 +118,7 @@ fn show_first_says_nothing_more_about_a_single_error() {
 
 #[test]
 fn an_error_after_the_end_opens_a_new_window() {
-    let log = ErrorLog::new(vec![rule("timeout", 30)]);
+    let log = ErrorConsolidator::new(vec![rule("timeout", 30)]);
     let start = start();
     log.report(&failure("timeout"), start);
 
@@ -122,7 +128,7 @@ fn an_error_after_the_end_opens_a_new_window() {
     assert_eq!(
         lines,
         [line(
-            Level::Error,
+            ErrorLogLevel::Error,
             "1 errors like 'timeout' occurred in last 30s"
         )]
     );
@@ -131,7 +137,7 @@ fn an_error_after_the_end_opens_a_new_window() {
 
 #[test]
 fn flush_sums_up_and_ends_consolidation() {
-    let log = ErrorLog::new(vec![rule("timeout", 30)]);
+    let log = ErrorConsolidator::new(vec![rule("timeout", 30)]);
     log.report(&failure("timeout"), start());
 
     let flushed = log.flush();
@@ -140,11 +146,14 @@ fn flush_sums_up_and_ends_consolidation() {
     assert_eq!(
         flushed,
         [line(
-            Level::Error,
+            ErrorLogLevel::Error,
             "1 errors like 'timeout' occurred in last 30s"
         )]
     );
-    assert_eq!(late, [line(Level::Error, "2 example.org. A: timeout")]);
+    assert_eq!(
+        late,
+        [line(ErrorLogLevel::Error, "2 example.org. A: timeout")]
+    );
     assert_eq!(log.flush(), []);
 }
 
@@ -174,7 +183,7 @@ fn durations_print_as_in_go() {
 #[tokio::test]
 async fn the_reporter_closes_windows_on_time() {
     let period = Duration::from_millis(30);
-    let reporter = ErrorReporter::new(vec![Rule {
+    let reporter = ErrorReporter::new(vec![ConsolidateRule {
         period,
         ..rule("timeout", 0)
     }]);
@@ -200,18 +209,18 @@ async fn the_reporter_closes_windows_on_time() {
 }
 
 /// A rule that collects for some seconds.
-fn rule(pattern: &str, seconds: u64) -> Rule {
-    Rule {
+fn rule(pattern: &str, seconds: u64) -> ConsolidateRule {
+    ConsolidateRule {
         period: secs(seconds),
         pattern: Regex::new(pattern).expect("a valid pattern"),
-        level: Level::Error,
+        level: ErrorLogLevel::Error,
         show_first: false,
     }
 }
 
 /// A failed query.
-fn failure(text: &str) -> Failure<'_> {
-    Failure {
+fn failure(text: &str) -> QueryFailure<'_> {
+    QueryFailure {
         rcode: 2,
         name: "example.org.",
         qtype: "A",
@@ -220,8 +229,8 @@ fn failure(text: &str) -> Failure<'_> {
 }
 
 /// A line.
-fn line(level: Level, text: &str) -> Line {
-    Line {
+fn line(level: ErrorLogLevel, text: &str) -> ErrorLogLine {
+    ErrorLogLine {
         level,
         text: text.to_owned(),
     }

@@ -14,7 +14,7 @@ use tracing::{Event, Level};
 use super::value::{VALUE_BYTES, debug_text, truncate};
 
 /// Appends the fields of one event to a JSON object under construction.
-struct JsonFields<'a> {
+struct JsonFieldVisitor<'a> {
     /// The line so far, an object that is not closed yet.
     line: &'a mut Vec<u8>,
     /// The message was among the fields.
@@ -28,7 +28,7 @@ pub(super) fn format(event: &Event<'_>, time: SystemTime) -> Vec<u8> {
     let level = level_name(*event.metadata().level());
     // Writing to memory does not fail, here and below.
     let _ = write!(line, r#"{{"time":"{stamp}","level":"{level}""#);
-    let mut fields = JsonFields {
+    let mut fields = JsonFieldVisitor {
         line: &mut line,
         has_message: false,
     };
@@ -42,7 +42,7 @@ pub(super) fn format(event: &Event<'_>, time: SystemTime) -> Vec<u8> {
 
 // === impl JsonFields ===
 
-impl JsonFields<'_> {
+impl JsonFieldVisitor<'_> {
     /// Appends the key of `field` with its separators.
     fn key(&mut self, field: &Field) {
         let name = match field.name() {
@@ -80,7 +80,7 @@ impl JsonFields<'_> {
     }
 }
 
-impl Visit for JsonFields<'_> {
+impl Visit for JsonFieldVisitor<'_> {
     fn record_f64(&mut self, field: &Field, value: f64) {
         self.key(field);
         // JSON has no infinities: they become null.

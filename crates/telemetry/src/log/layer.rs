@@ -6,7 +6,7 @@ use std::time::SystemTime;
 use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::layer::{Context, Layer};
 
-use super::queue::Queue;
+use super::queue::LogQueue;
 use super::{LogFormat, json, text};
 
 static REDACTOR: OnceLock<fn(&str) -> String> = OnceLock::new();
@@ -17,23 +17,23 @@ pub fn set_redactor(redact: fn(&str) -> String) {
 }
 
 /// Formats every event it sees and queues the line.
-pub(super) struct LineLayer {
+pub(super) struct LogLineLayer {
     /// The form of a line.
     format: LogFormat,
     /// Where lines go.
-    queue: Arc<Queue>,
+    queue: Arc<LogQueue>,
 }
 
 // === impl LineLayer ===
 
-impl LineLayer {
+impl LogLineLayer {
     /// A layer that writes lines in `format` to `queue`.
-    pub(super) fn new(format: LogFormat, queue: Arc<Queue>) -> Self {
+    pub(super) fn new(format: LogFormat, queue: Arc<LogQueue>) -> Self {
         Self { format, queue }
     }
 }
 
-impl<S: Subscriber> Layer<S> for LineLayer {
+impl<S: Subscriber> Layer<S> for LogLineLayer {
     fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
         let line = match self.format {
             LogFormat::Json => json::format(event, now()),

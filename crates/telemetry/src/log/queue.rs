@@ -15,25 +15,25 @@ use std::thread;
 use std::time::Duration;
 
 /// Log lines waiting to be written.
-pub(super) struct Queue {
+pub(super) struct LogQueue {
     /// What is waiting, and what the writer is doing.
-    state: Mutex<State>,
+    state: Mutex<LogQueueState>,
     /// Wakes the writer: there is something to write, or no more will come.
     work: Condvar,
     /// Wakes whoever flushes: a write has ended.
     written: Condvar,
     /// Lines that were lost.
-    dropped: DroppedLines,
+    dropped: DroppedLineCounter,
 }
 
 /// The count of log lines that were dropped because standard output was slow
 /// or failed.
 #[derive(Debug, Clone, Default)]
-pub struct DroppedLines(Arc<AtomicU64>);
+pub struct DroppedLineCounter(Arc<AtomicU64>);
 
 /// The part of [`Queue`] under the lock.
 #[derive(Debug, Default)]
-struct State {
+struct LogQueueState {
     /// Whole lines, each with its line end.
     pending: Vec<u8>,
     /// The writer is writing what it took.
@@ -43,7 +43,7 @@ struct State {
 }
 
 /// The writer's end of the queue.
-struct Writer<W> {
+struct LogWriter<W> {
     /// Where lines go.
     sink: W,
     /// The last write broke off within a line.
@@ -52,7 +52,7 @@ struct Writer<W> {
 
 // === impl Queue ===
 
-impl Queue {
+impl LogQueue {
     /// Creates a queue and the thread that writes it to `sink`.
     pub(super) fn spawn<W>(sink: W) -> io::Result<Arc<Self>>
     where
@@ -62,9 +62,9 @@ impl Queue {
             state: Mutex::default(),
             work: Condvar::new(),
             written: Condvar::new(),
-            dropped: DroppedLines::default(),
+            dropped: DroppedLineCounter::default(),
         });
-        let writer = Writer { sink, torn: false };
+        let writer = LogWriter { sink, torn: false };
         let lines = Arc::clone(&queue);
         // Nobody joins this thread: it may be stuck in a write for ever.
         thread::Builder::new()
@@ -98,21 +98,21 @@ impl Queue {
     /// Waits until all lines are written, at most for `limit`; says whether
     /// they were.
     pub(super) fn flush(&self, limit: Duration) -> bool {
-        let busy = |state: &mut State| state.writing || !state.pending.is_empty();
+        let busy = |state: &mut LogQueueState| state.writing || !state.pending.is_empty();
         let waited = self.written.wait_timeout_while(self.lock(), limit, busy);
         let (_state, outcome) = waited.unwrap_or_else(PoisonError::into_inner);
         !outcome.timed_out()
     }
 
     /// A handle on the count of lost lines.
-    pub(super) fn dropped_lines(&self) -> DroppedLines {
+    pub(super) fn dropped_lines(&self) -> DroppedLineCounter {
         self.dropped.clone()
     }
 
     /// Waits for lines and takes them in exchange for `empty`; `None` at the
     /// end.
     fn take(&self, empty: Vec<u8>) -> Option<Vec<u8>> {
-        let idle = |state: &mut State| state.pending.is_empty() && !state.closed;
+        let idle = |state: &mut LogQueueState| state.pending.is_empty() && !state.closed;
         let waited = self.work.wait_while(self.lock(), idle);
         let mut state = waited.unwrap_or_else(PoisonError::into_inner);
         if state.pending.is_empty() {
@@ -123,18 +123,18 @@ impl Queue {
     }
 
     /// Tells those who flush that the writer has ended a write.
-    fn wrote(&self) {
+    fn finish_write(&self) {
         self.lock().writing = false;
         self.written.notify_all();
     }
 
     /// Locks the state; a poisoned lock still holds whole lines.
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, LogQueueState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl fmt::Debug for Queue {
+impl fmt::Debug for LogQueue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Queue")
             .field("dropped", &self.dropped)
@@ -144,7 +144,7 @@ impl fmt::Debug for Queue {
 
 // === impl DroppedLines ===
 
-impl DroppedLines {
+impl DroppedLineCounter {
     /// Lines dropped since the start.
     pub fn get(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
@@ -158,14 +158,14 @@ impl DroppedLines {
 
 // === impl Writer ===
 
-impl<W: Write> Writer<W> {
+impl<W: Write> LogWriter<W> {
     /// Writes until the queue is closed and empty.
-    fn run(mut self, queue: &Queue) {
+    fn run(mut self, queue: &LogQueue) {
         let mut spare = Vec::new();
         while let Some(mut lines) = queue.take(mem::take(&mut spare)) {
             let lost = self.write(&lines);
             queue.dropped.add(lost);
-            queue.wrote();
+            queue.finish_write();
             lines.clear();
             lines.shrink_to(SPARE_BYTES);
             spare = lines;
@@ -291,7 +291,7 @@ mod tests {
             .write(true)
             .open("/dev/full")
             .expect("/dev/full exists");
-        let queue = Queue::spawn(full).expect("the thread starts");
+        let queue = LogQueue::spawn(full).expect("the thread starts");
 
         queue.push(b"one\n");
         assert!(queue.flush(LONG));
@@ -301,11 +301,11 @@ mod tests {
 
     #[test]
     fn a_line_cut_off_does_not_swallow_the_next() {
-        let sink = Patchy {
+        let sink = LimitedSink {
             room: 6,
             out: Vec::new(),
         };
-        let mut writer = Writer { sink, torn: false };
+        let mut writer = LogWriter { sink, torn: false };
 
         let lost = writer.write(b"one\ntwo\n");
         writer.sink.room = 100;
@@ -329,14 +329,14 @@ mod tests {
     const LONG: Duration = Duration::from_secs(20);
 
     /// A sink that takes `room` bytes and then fails.
-    struct Patchy {
+    struct LimitedSink {
         /// Bytes that still fit.
         room: usize,
         /// What was written.
         out: Vec<u8>,
     }
 
-    impl Write for Patchy {
+    impl Write for LimitedSink {
         fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
             let count = bytes.len().min(self.room);
             if count == 0 {
@@ -353,9 +353,9 @@ mod tests {
     }
 
     /// A queue that writes to a pipe.
-    fn piped() -> (PipeReader, Arc<Queue>) {
+    fn piped() -> (PipeReader, Arc<LogQueue>) {
         let (reader, writer) = pipe().expect("a pipe");
-        (reader, Queue::spawn(writer).expect("the thread starts"))
+        (reader, LogQueue::spawn(writer).expect("the thread starts"))
     }
 
     /// Everything until the writer has closed the pipe.

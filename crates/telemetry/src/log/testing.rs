@@ -3,14 +3,14 @@
 use std::io::{self, Write};
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use super::queue::Queue;
+use super::queue::LogQueue;
 use super::{LogConfig, LogGuard, subscriber};
 
 /// A sink that can be read afterward.
 #[derive(Clone, Default)]
-pub(super) struct Sink(Arc<Mutex<Vec<u8>>>);
+pub(super) struct MemorySink(Arc<Mutex<Vec<u8>>>);
 
-impl Sink {
+impl MemorySink {
     /// What was written.
     pub(super) fn text(&self) -> String {
         String::from_utf8(self.bytes().clone()).expect("lines are UTF-8")
@@ -22,7 +22,7 @@ impl Sink {
     }
 }
 
-impl Write for Sink {
+impl Write for MemorySink {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.bytes().write(bytes)
     }
@@ -36,22 +36,22 @@ impl Write for Sink {
 pub(super) fn with_log(
     config: LogConfig,
     sink: impl Write + Send + 'static,
-    say: impl FnOnce(&LogGuard),
+    emit: impl FnOnce(&LogGuard),
 ) -> LogGuard {
-    let queue = Queue::spawn(sink).expect("the thread starts");
+    let queue = LogQueue::spawn(sink).expect("the thread starts");
     let (subscriber, filter) = subscriber(config, &queue);
     let guard = LogGuard {
         queue,
         filter,
         config,
     };
-    tracing::subscriber::with_default(subscriber, || say(&guard));
+    tracing::subscriber::with_default(subscriber, || emit(&guard));
     guard
 }
 
 /// All that `say` logs.
-pub(crate) fn capture(config: LogConfig, say: impl FnOnce()) -> String {
-    let sink = Sink::default();
-    drop(with_log(config, sink.clone(), |_| say()));
+pub(crate) fn capture(config: LogConfig, emit: impl FnOnce()) -> String {
+    let sink = MemorySink::default();
+    drop(with_log(config, sink.clone(), |_| emit()));
     sink.text()
 }

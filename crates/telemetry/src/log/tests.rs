@@ -6,7 +6,7 @@ use std::time::Instant;
 use serde_json::{Value, json};
 use tracing::{debug, error, info, trace, warn};
 
-use super::testing::{Sink, capture, with_log};
+use super::testing::{MemorySink, capture, with_log};
 use super::*;
 
 #[test]
@@ -97,7 +97,7 @@ fn json_turns_an_empty_rcode_into_null() {
 }
 
 #[test]
-fn json_turns_a_number_that_is_none_into_null() {
+fn json_turns_nan_into_null() {
     let lines = json_lines(LogConfig::default(), || info!(ratio = f64::NAN, "text"));
 
     assert_eq!(lines[0]["ratio"], Value::Null);
@@ -146,19 +146,19 @@ fn text_of_a_query_is_its_message_alone() {
 
 #[test]
 fn the_banner_is_bare_and_can_be_left_out() {
-    let say = || info!(target: BANNER_TARGET, ".:54");
+    let emit = || info!(target: BANNER_TARGET, ".:54");
     let quiet = LogConfig {
         quiet: true,
         ..TEXT
     };
 
-    assert_eq!(capture(TEXT, say), ".:54\n");
-    assert_eq!(capture(quiet, say), "");
+    assert_eq!(capture(TEXT, emit), ".:54\n");
+    assert_eq!(capture(quiet, emit), "");
 }
 
 #[test]
-fn levels_depend_on_who_speaks() {
-    let say = || {
+fn levels_depend_on_the_target() {
+    let emit = || {
         trace!("ours trace");
         debug!("ours debug");
         info!("ours info");
@@ -178,7 +178,7 @@ fn levels_depend_on_who_speaks() {
         [INFO] plugin info\n\
         [WARNING] library warning\n\
         [INFO] query\n";
-    assert_eq!(capture(TEXT, say), expected);
+    assert_eq!(capture(TEXT, emit), expected);
     let expected = "\
         [DEBUG] ours debug\n\
         [INFO] ours info\n\
@@ -186,12 +186,12 @@ fn levels_depend_on_who_speaks() {
         [INFO] plugin info\n\
         [WARNING] library warning\n\
         [INFO] query\n";
-    assert_eq!(capture(debug, say), expected);
+    assert_eq!(capture(debug, emit), expected);
 }
 
 #[test]
 fn the_level_changes_while_running() {
-    let sink = Sink::default();
+    let sink = MemorySink::default();
     let guard = with_log(TEXT, sink.clone(), |guard| {
         debug!("before");
         guard.set_debug(true);
@@ -215,7 +215,7 @@ fn a_value_from_the_network_is_bounded() {
 }
 
 #[test]
-fn a_stalled_reader_does_not_block_those_who_log() {
+fn a_stalled_reader_does_not_block_logging() {
     let (_reader, writer) = io::pipe().expect("a pipe");
     let start = now();
 
@@ -247,8 +247,8 @@ const TEXT: LogConfig = LogConfig {
 };
 
 /// All that `say` logs, parsed.
-fn json_lines(config: LogConfig, say: impl FnOnce()) -> Vec<Value> {
-    let text = capture(config, say);
+fn json_lines(config: LogConfig, emit: impl FnOnce()) -> Vec<Value> {
+    let text = capture(config, emit);
     text.lines()
         .map(|line| serde_json::from_str(line).expect("valid JSON"))
         .collect()

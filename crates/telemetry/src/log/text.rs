@@ -14,7 +14,7 @@ use super::{BANNER_TARGET, QUERY_TARGET};
 
 /// The parts of a line, in the order in which they are printed.
 #[derive(Default)]
-struct TextFields {
+struct TextFieldVisitor {
     /// The field `plugin`, unescaped.
     plugin: String,
     /// The message, escaped.
@@ -29,9 +29,9 @@ struct TextFields {
 pub(super) fn format(event: &Event<'_>) -> Vec<u8> {
     let target = event.metadata().target();
     let message_only = target == QUERY_TARGET || target == BANNER_TARGET;
-    let mut fields = TextFields {
+    let mut fields = TextFieldVisitor {
         message_only,
-        ..TextFields::default()
+        ..TextFieldVisitor::default()
     };
     event.record(&mut fields);
 
@@ -52,7 +52,7 @@ pub(super) fn format(event: &Event<'_>) -> Vec<u8> {
 
 // === impl TextFields ===
 
-impl TextFields {
+impl TextFieldVisitor {
     /// Takes a value whose text needs neither quotes nor escapes.
     fn plain(&mut self, field: &Field, value: impl fmt::Display) {
         if !self.message_only {
@@ -76,7 +76,7 @@ impl TextFields {
     }
 }
 
-impl Visit for TextFields {
+impl Visit for TextFieldVisitor {
     fn record_f64(&mut self, field: &Field, value: f64) {
         self.plain(field, value);
     }

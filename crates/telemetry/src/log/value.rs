@@ -3,7 +3,7 @@
 use std::fmt::{self, Write as _};
 
 /// Text that takes a bounded number of bytes and drops the rest.
-pub(super) struct Bounded<'a> {
+pub(super) struct TruncatingWriter<'a> {
     /// What was taken so far.
     text: &'a mut String,
     /// Bytes that still fit.
@@ -12,7 +12,7 @@ pub(super) struct Bounded<'a> {
 
 // === impl Bounded ===
 
-impl fmt::Write for Bounded<'_> {
+impl fmt::Write for TruncatingWriter<'_> {
     fn write_str(&mut self, text: &str) -> fmt::Result {
         let taken = truncate(text, self.room);
         self.text.push_str(taken);
@@ -29,7 +29,7 @@ impl fmt::Write for Bounded<'_> {
 /// Formats `value` in at most [`VALUE_BYTES`] bytes.
 pub(super) fn debug_text(value: &dyn fmt::Debug) -> String {
     let mut text = String::new();
-    let mut bounded = Bounded {
+    let mut bounded = TruncatingWriter {
         text: &mut text,
         room: VALUE_BYTES,
     };

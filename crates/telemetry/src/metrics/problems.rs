@@ -7,19 +7,19 @@ use prometheus::{IntGaugeVec, Opts};
 /// Counts the current problems by code at each scrape.
 ///
 /// Subjects are not labels, because names of containers and clients are unbounded.
-pub(super) struct Problems {
+pub(super) struct ProblemCollector {
     descriptor: IntGaugeVec,
 }
 
 // === impl Problems ===
 
-impl Problems {
+impl ProblemCollector {
     pub(super) fn new() -> prometheus::Result<Self> {
         family().map(|descriptor| Self { descriptor })
     }
 }
 
-impl Collector for Problems {
+impl Collector for ProblemCollector {
     fn desc(&self) -> Vec<&Desc> {
         self.descriptor.desc()
     }

@@ -10,35 +10,35 @@ use prometheus::core::{Collector, Desc};
 use prometheus::proto::{MetricFamily, MetricType};
 use rustix::param::{clock_ticks_per_second, page_size};
 
+use super::callback::{desc, family};
 use super::float;
-use super::reading::{desc, family};
 
 /// Collects the families `process_*`.
-pub(super) struct Process(Vec<Family>);
+pub(super) struct ProcessCollector(Vec<ProcessMetric>);
 
 /// A family of one number.
-struct Family {
+struct ProcessMetric {
     /// Its name and its help.
     desc: Desc,
     /// Its type.
     kind: MetricType,
     /// Its value, where the kernel tells.
-    value: fn(&Status) -> Option<f64>,
+    value: fn(&ProcSnapshot) -> Option<f64>,
 }
 
 /// What the kernel tells of the process.
-struct Status {
+struct ProcSnapshot {
     /// Times and sizes.
-    stat: Option<Stat>,
+    stat: Option<ProcStat>,
     /// Bounds, as `/proc/self/limits` has them.
     limits: String,
     /// Traffic of the network namespace.
-    octets: Option<Octets>,
+    octets: Option<TrafficBytes>,
 }
 
 /// What is read of `/proc/self/stat` (`proc_pid_stat(5)`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Stat {
+struct ProcStat {
     /// Processor time, in clock ticks.
     cpu: u64,
     /// Threads.
@@ -53,7 +53,7 @@ struct Stat {
 
 /// Bytes that crossed the IP layer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Octets {
+struct TrafficBytes {
     /// Received.
     received: u64,
     /// Sent.
@@ -61,15 +61,15 @@ struct Octets {
 }
 
 /// What is known of a family before its value is read.
-type Declared = (
+type MetricDefinition = (
     &'static str,
     &'static str,
     MetricType,
-    fn(&Status) -> Option<f64>,
+    fn(&ProcSnapshot) -> Option<f64>,
 );
 
 /// The families.
-const FAMILIES: &[Declared] = &[
+const FAMILIES: &[MetricDefinition] = &[
     (
         "process_cpu_seconds_total",
         "Total user and system CPU time spent in seconds.",
@@ -140,11 +140,11 @@ const FAMILIES: &[Declared] = &[
 
 // === impl Process ===
 
-impl Process {
+impl ProcessCollector {
     /// A collector for the calling process.
     pub(super) fn new() -> prometheus::Result<Self> {
         let families = FAMILIES.iter().map(|(name, help, kind, value)| {
-            Ok(Family {
+            Ok(ProcessMetric {
                 desc: desc(name, help)?,
                 kind: *kind,
                 value: *value,
@@ -154,15 +154,15 @@ impl Process {
     }
 }
 
-impl Collector for Process {
+impl Collector for ProcessCollector {
     fn desc(&self) -> Vec<&Desc> {
         self.0.iter().map(|family| &family.desc).collect()
     }
 
     fn collect(&self) -> Vec<MetricFamily> {
         let stat = fs::read_to_string("/proc/self/stat").ok();
-        let status = Status {
-            stat: stat.as_deref().and_then(Stat::parse),
+        let status = ProcSnapshot {
+            stat: stat.as_deref().and_then(ProcStat::parse),
             limits: fs::read_to_string("/proc/self/limits").unwrap_or_default(),
             octets: octets(),
         };
@@ -176,7 +176,7 @@ impl Collector for Process {
 
 // === impl Stat ===
 
-impl Stat {
+impl ProcStat {
     /// Reads `/proc/self/stat`.
     fn parse(stat: &str) -> Option<Self> {
         // The name of the program may hold anything, a parenthesis too.
@@ -213,17 +213,17 @@ fn boot_time(stat: &str) -> Option<u64> {
 }
 
 /// Bytes over both IP versions, where the kernel tells.
-fn octets() -> Option<Octets> {
+fn octets() -> Option<TrafficBytes> {
     let ipv4 = fs::read_to_string("/proc/self/net/netstat").ok();
     let ipv4 = ipv4.as_deref().and_then(ipv4_octets)?;
     // The file is absent where IPv6 is disabled.
     let ipv6 = fs::read_to_string("/proc/self/net/snmp6").ok();
     let ipv6 = ipv6.as_deref().and_then(ipv6_octets);
-    let ipv6 = ipv6.unwrap_or(Octets {
+    let ipv6 = ipv6.unwrap_or(TrafficBytes {
         received: 0,
         sent: 0,
     });
-    Some(Octets {
+    Some(TrafficBytes {
         received: ipv4.received.saturating_add(ipv6.received),
         sent: ipv4.sent.saturating_add(ipv6.sent),
     })
@@ -231,7 +231,7 @@ fn octets() -> Option<Octets> {
 
 /// Reads `/proc/net/netstat`: a line of names, then a line of values, for each
 /// group.
-fn ipv4_octets(netstat: &str) -> Option<Octets> {
+fn ipv4_octets(netstat: &str) -> Option<TrafficBytes> {
     let mut group = netstat
         .lines()
         .filter_map(|line| line.strip_prefix("IpExt:"));
@@ -245,20 +245,20 @@ fn ipv4_octets(netstat: &str) -> Option<Octets> {
             _ => {}
         }
     }
-    Some(Octets {
+    Some(TrafficBytes {
         received: received?,
         sent: sent?,
     })
 }
 
 /// Reads `/proc/net/snmp6`: a name and a value on each line.
-fn ipv6_octets(snmp6: &str) -> Option<Octets> {
+fn ipv6_octets(snmp6: &str) -> Option<TrafficBytes> {
     let value = |name: &str| {
         let mut words = snmp6.lines().map(str::split_whitespace);
         let mut line = words.find(|line| line.clone().next() == Some(name))?;
         line.nth(1)?.parse().ok()
     };
-    Some(Octets {
+    Some(TrafficBytes {
         received: value("Ip6InOctets")?,
         sent: value("Ip6OutOctets")?,
     })
@@ -288,7 +288,7 @@ mod tests {
 
         assert_eq!(
             ipv4_octets(netstat),
-            Some(Octets {
+            Some(TrafficBytes {
                 received: 2300,
                 sent: 4500
             })
@@ -301,7 +301,7 @@ mod tests {
 
         assert_eq!(
             ipv6_octets(snmp6),
-            Some(Octets {
+            Some(TrafficBytes {
                 received: 345,
                 sent: 67
             })
@@ -309,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_kernel_does_not_tell_is_absent() {
+    fn missing_or_malformed_counters_give_none() {
         let cases = [
             "",
             "IpExt: InOctets",
@@ -353,8 +353,8 @@ mod tests {
     fn a_program_may_have_any_name() {
         let fields = "S 1 2 3 4 5 6 7 8 9 10 150 50 0 0 20 0 12 0 777 4096000 55 0 0";
         for name in ["(portolan)", "(a) b (c)"] {
-            let stat = Stat::parse(&format!("42 {name} {fields}"));
-            let expected = Stat {
+            let stat = ProcStat::parse(&format!("42 {name} {fields}"));
+            let expected = ProcStat {
                 cpu: 200,
                 threads: 12,
                 start: 777,
@@ -363,11 +363,11 @@ mod tests {
             };
             assert_eq!(stat, Some(expected), "{name}");
         }
-        assert_eq!(Stat::parse("42 (portolan) S 1 2"), None);
+        assert_eq!(ProcStat::parse("42 (portolan) S 1 2"), None);
     }
 
     #[test]
-    fn the_time_of_the_host_s_start_is_found() {
+    fn the_boot_time_is_parsed() {
         assert_eq!(
             boot_time("cpu 1 2\nbtime 1766449900\n"),
             Some(1_766_449_900)

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 /// One query and what became of it.
 #[derive(Debug, Clone, Copy)]
-pub struct QueryRecord<'a> {
+pub struct QueryLogEntry<'a> {
     /// Where the query came from.
     pub client: SocketAddr,
     /// The address of ours that it was sent to.
@@ -95,7 +95,7 @@ impl ResponseType {
     /// The kind of the response to an ordinary query: its rcode (`None` for
     /// none), and whether it has records in the answer section, an SOA or NS in
     /// authority.
-    pub const fn of(rcode: Option<u16>, answer: bool, soa: bool, ns: bool) -> Self {
+    pub const fn classify(rcode: Option<u16>, answer: bool, soa: bool, ns: bool) -> Self {
         match rcode {
             Some(0) if answer => Self::NoError,
             Some(0) if soa => Self::NoData,

@@ -3,27 +3,27 @@
 use std::fmt::Write as _;
 use std::net::IpAddr;
 
-use super::record::QueryRecord;
+use super::record::QueryLogEntry;
 
 /// A parsed FORMAT.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Template {
+pub struct QueryLogFormat {
     /// Its parts, in order; no two literals follow one another.
-    parts: Vec<Part>,
+    parts: Vec<FormatSegment>,
 }
 
 /// A piece of a [`Template`].
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Part {
+enum FormatSegment {
     /// Text that stands for itself.
     Literal(String),
     /// A placeholder.
-    Value(Value),
+    Placeholder(LogPlaceholder),
 }
 
 /// What a placeholder stands for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Value {
+enum LogPlaceholder {
     /// `{type}`
     Qtype,
     /// `{name}`
@@ -76,7 +76,7 @@ pub const COMBINED: &str = "{remote}:{port} - {>id} \"{type} {class} {name} {pro
 
 // === impl Template ===
 
-impl Template {
+impl QueryLogFormat {
     /// Parses a FORMAT. Braces that hold no known placeholder stand for
     /// themselves, so every text is a FORMAT.
     pub fn parse(format: &str) -> Self {
@@ -86,12 +86,12 @@ impl Template {
     }
 
     /// The text of `record`'s line.
-    pub fn render(&self, record: &QueryRecord<'_>) -> String {
+    pub fn render(&self, record: &QueryLogEntry<'_>) -> String {
         let mut line = String::with_capacity(160);
         for part in &self.parts {
             match part {
-                Part::Literal(text) => line.push_str(text),
-                Part::Value(value) => value.render(record, &mut line),
+                FormatSegment::Literal(text) => line.push_str(text),
+                FormatSegment::Placeholder(value) => value.render(record, &mut line),
             }
         }
         line
@@ -120,8 +120,8 @@ impl Template {
         match word {
             "common" => self.append(COMMON),
             "combined" => self.append(COMBINED),
-            _ => match Value::named(word) {
-                Some(value) => self.parts.push(Part::Value(value)),
+            _ => match LogPlaceholder::from_name(word) {
+                Some(value) => self.parts.push(FormatSegment::Placeholder(value)),
                 None => return false,
             },
         }
@@ -133,15 +133,15 @@ impl Template {
         if text.is_empty() {
             return;
         }
-        if let Some(Part::Literal(last)) = self.parts.last_mut() {
+        if let Some(FormatSegment::Literal(last)) = self.parts.last_mut() {
             last.push_str(text);
         } else {
-            self.parts.push(Part::Literal(text.to_owned()));
+            self.parts.push(FormatSegment::Literal(text.to_owned()));
         }
     }
 }
 
-impl Default for Template {
+impl Default for QueryLogFormat {
     /// The common log format.
     fn default() -> Self {
         Self::parse(COMMON)
@@ -150,9 +150,9 @@ impl Default for Template {
 
 // === impl Value ===
 
-impl Value {
+impl LogPlaceholder {
     /// The value of the placeholder with this name.
-    fn named(word: &str) -> Option<Self> {
+    fn from_name(word: &str) -> Option<Self> {
         Some(match word {
             "type" => Self::Qtype,
             "name" => Self::Name,
@@ -179,7 +179,7 @@ impl Value {
     }
 
     /// Appends the value to `line`.
-    fn render(self, record: &QueryRecord<'_>, line: &mut String) {
+    fn render(self, record: &QueryLogEntry<'_>, line: &mut String) {
         // Writing to memory does not fail.
         let _ = match self {
             Self::Qtype => line.write_str(record.qtype),

@@ -12,7 +12,7 @@ use super::*;
 
 #[test]
 fn the_default_line_is_the_one_of_coredns() {
-    let line = Template::default().render(&record());
+    let line = QueryLogFormat::default().render(&record());
 
     assert_eq!(
         line,
@@ -23,7 +23,7 @@ fn the_default_line_is_the_one_of_coredns() {
 
 #[test]
 fn a_dropped_query_has_no_rcode_and_no_flags() {
-    let dropped = QueryRecord {
+    let dropped = QueryLogEntry {
         rcode: None,
         flags: "",
         response_size: 0,
@@ -32,7 +32,7 @@ fn a_dropped_query_has_no_rcode_and_no_flags() {
         ..record()
     };
 
-    let line = Template::default().render(&dropped);
+    let line = QueryLogFormat::default().render(&dropped);
 
     assert!(line.ends_with("\" - - 0 0.00008s"), "{line}");
 }
@@ -83,7 +83,7 @@ fn placeholders() {
     ];
     for (format, expected) in cases {
         assert_eq!(
-            Template::parse(format).render(&record()),
+            QueryLogFormat::parse(format).render(&record()),
             expected,
             "{format:?}"
         );
@@ -92,7 +92,7 @@ fn placeholders() {
 
 #[test]
 fn named_formats_may_be_part_of_a_longer_one() {
-    let common = Template::default().render(&record());
+    let common = QueryLogFormat::default().render(&record());
     let cases = [
         ("{common}", common.clone()),
         ("{combined}", format!("{common} \"0\"")),
@@ -101,7 +101,7 @@ fn named_formats_may_be_part_of_a_longer_one() {
     ];
     for (format, expected) in cases {
         assert_eq!(
-            Template::parse(format).render(&record()),
+            QueryLogFormat::parse(format).render(&record()),
             expected,
             "{format:?}"
         );
@@ -109,13 +109,13 @@ fn named_formats_may_be_part_of_a_longer_one() {
 }
 
 #[test]
-fn values_that_a_placeholder_brings_are_not_parsed_again() {
-    let odd = QueryRecord {
+fn substituted_values_are_not_parsed_again() {
+    let odd = QueryLogEntry {
         name: "{common}.",
         ..record()
     };
 
-    assert_eq!(Template::parse("{name}").render(&odd), "{common}.");
+    assert_eq!(QueryLogFormat::parse("{name}").render(&odd), "{common}.");
 }
 
 #[test]
@@ -125,9 +125,9 @@ fn addresses_are_printed_as_in_coredns() {
         ("[2001:db8::1]:53", "[2001:db8::1]:53"),
         ("[::ffff:192.0.2.1]:53", "192.0.2.1:53"),
     ];
-    let template = Template::parse("{remote}:{port}");
+    let template = QueryLogFormat::parse("{remote}:{port}");
     for (client, expected) in cases {
-        let record = QueryRecord {
+        let record = QueryLogEntry {
             client: address(client),
             ..record()
         };
@@ -144,10 +144,10 @@ fn durations_have_full_precision() {
         (Duration::from_secs(2), "2s"),
         (Duration::from_millis(2_500), "2.5s"),
     ];
-    let template = Template::parse("{duration}");
+    let template = QueryLogFormat::parse("{duration}");
     for (duration, expected) in cases {
         assert_eq!(
-            template.render(&QueryRecord {
+            template.render(&QueryLogEntry {
                 duration,
                 ..record()
             }),
@@ -249,7 +249,7 @@ fn responses_fall_into_classes() {
         ),
     ];
     for (rcode, answer, soa, ns, expected, class) in cases {
-        let response = ResponseType::of(rcode, answer, soa, ns);
+        let response = ResponseType::classify(rcode, answer, soa, ns);
         assert_eq!(
             (response, response.class()),
             (expected, class),
@@ -263,7 +263,7 @@ fn json_fields_are_typed() {
     let lines = logged(LogFormat::Json, |template| {
         emit(
             template,
-            &QueryRecord {
+            &QueryLogEntry {
                 upstream: None,
                 ..record()
             },
@@ -271,7 +271,7 @@ fn json_fields_are_typed() {
         let client = address("[2001:db8::1]:5");
         emit(
             template,
-            &QueryRecord {
+            &QueryLogEntry {
                 rcode: None,
                 plugin: None,
                 client,
@@ -287,7 +287,7 @@ fn json_fields_are_typed() {
     assert!(time.is_some());
     let expected = json!({
         "level": "INFO",
-        "msg": Template::default().render(&record()),
+        "msg": QueryLogFormat::default().render(&record()),
         "client_ip": "127.0.0.1",
         "client_port": 51004,
         "qname": "a.home.",
@@ -319,13 +319,16 @@ fn the_text_form_is_level_and_line() {
 
     assert_eq!(
         lines,
-        [format!("[INFO] {}", Template::default().render(&record()))]
+        [format!(
+            "[INFO] {}",
+            QueryLogFormat::default().render(&record())
+        )]
     );
 }
 
 /// The example of CoreDNS.
-fn record() -> QueryRecord<'static> {
-    QueryRecord {
+fn record() -> QueryLogEntry<'static> {
+    QueryLogEntry {
         client: address("127.0.0.1:51004"),
         local: address("[::1]:53"),
         id: 39638,
@@ -348,12 +351,12 @@ fn record() -> QueryRecord<'static> {
 }
 
 /// The lines that `say` logs in the default format.
-fn logged(format: LogFormat, say: impl FnOnce(&Template)) -> Vec<String> {
+fn logged(format: LogFormat, write_log: impl FnOnce(&QueryLogFormat)) -> Vec<String> {
     let config = LogConfig {
         format,
         ..LogConfig::default()
     };
-    let text = capture(config, || say(&Template::default()));
+    let text = capture(config, || write_log(&QueryLogFormat::default()));
     text.lines().map(str::to_owned).collect()
 }
 

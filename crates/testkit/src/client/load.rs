@@ -28,13 +28,13 @@ use hickory_proto::rr::RData;
 use hickory_proto::rr::RecordType;
 
 use super::Query;
-use super::connected;
+use super::connected_udp_socket;
 use super::decode;
 use super::now;
 
 /// What to ask, how often and for how long.
 #[derive(Clone, Debug)]
-pub struct Plan {
+pub struct LoadPlan {
     /// Names to ask for, one after another and again.
     pub names: Vec<String>,
     /// Type to ask for.
@@ -44,12 +44,12 @@ pub struct Plan {
     /// How long to go on, unless stopped before.
     pub duration: Duration,
     /// How long an answer may take before its query is lost.
-    pub patience: Duration,
+    pub timeout: Duration,
 }
 
 /// Queries under way in the background.
 #[derive(Debug)]
-pub struct Load {
+pub struct LoadGenerator {
     /// Ends the sending when dropped.
     stop: Option<mpsc::SyncSender<()>>,
     /// The thread that sends.
@@ -57,12 +57,12 @@ pub struct Load {
     /// The threads that receive.
     receivers: Vec<JoinHandle<()>>,
     /// What the threads share.
-    shared: Arc<Shared>,
+    shared: Arc<LoadState>,
 }
 
 /// What became of every query.
 #[derive(Clone, Debug)]
-pub struct Report {
+pub struct LoadReport {
     /// Queries sent.
     pub sent: usize,
     /// Queries answered in time, rightly or wrongly.
@@ -70,7 +70,7 @@ pub struct Report {
     /// Queries not answered in time.
     pub lost: usize,
     /// Answers that the judge refused, and octets that answer nothing.
-    pub wrong: Vec<Wrong>,
+    pub wrong: Vec<WrongResponse>,
     /// Latency that half of the answers kept.
     pub p50: Duration,
     /// Latency that 99 of 100 answers kept.
@@ -78,23 +78,23 @@ pub struct Report {
     /// Longest latency.
     pub max: Duration,
     /// Every query, in the order of sending.
-    pub samples: Vec<Sample>,
+    pub samples: Vec<QuerySample>,
 }
 
 /// One query.
 #[derive(Clone, Debug)]
-pub struct Sample {
+pub struct QuerySample {
     /// Name asked for.
     pub name: String,
     /// When it was sent.
     pub sent_at: Instant,
     /// The answer, or none: the query is lost.
-    pub answer: Option<Answer>,
+    pub answer: Option<LoadResponse>,
 }
 
 /// An answer that came in time.
 #[derive(Clone, Debug)]
-pub struct Answer {
+pub struct LoadResponse {
     /// Its response code.
     pub rcode: ResponseCode,
     /// Addresses in its answer section, in order.
@@ -105,7 +105,7 @@ pub struct Answer {
 
 /// An answer that is wrong.
 #[derive(Clone, Debug)]
-pub struct Wrong {
+pub struct WrongResponse {
     /// The name it was given for; empty if it answers no query.
     pub name: String,
     /// When it came.
@@ -115,38 +115,38 @@ pub struct Wrong {
 }
 
 /// What the threads of a load share.
-struct Shared {
+struct LoadState {
     /// The account.
-    account: Mutex<Account>,
+    log: Mutex<LoadLog>,
     /// Told of each answer.
     progress: Condvar,
     /// Whether an answer to a name is right, or what is wrong with it.
-    judge: Box<Judge>,
+    validator: Box<ResponseValidator>,
     /// Names to ask for.
     names: Vec<String>,
     /// How long an answer may take.
-    patience: Duration,
+    timeout: Duration,
 }
 
 /// Judges the answer to a name.
-type Judge = dyn Fn(&str, &Answer) -> Result<(), String> + Send + Sync;
+type ResponseValidator = dyn Fn(&str, &LoadResponse) -> Result<(), String> + Send + Sync;
 
 /// The queries so far.
 #[derive(Debug, Default)]
-struct Account {
+struct LoadLog {
     /// When each query was sent, in order.
     sent: Vec<Instant>,
     /// The answers by index of their query.
-    answers: BTreeMap<usize, Answer>,
+    answers: BTreeMap<usize, LoadResponse>,
     /// Answers that are wrong, at most [`MAX_WRONG`].
-    wrong: Vec<Wrong>,
+    wrong: Vec<WrongResponse>,
     /// Whether the receivers are to end.
     done: bool,
 }
 
 // === impl Plan ===
 
-impl Plan {
+impl LoadPlan {
     /// Asks for the A records of one name, an answer to come within two
     /// seconds.
     pub fn new(name: &str, rate: u32, duration: Duration) -> Self {
@@ -155,7 +155,7 @@ impl Plan {
             qtype: RecordType::A,
             rate,
             duration,
-            patience: Duration::from_secs(2),
+            timeout: Duration::from_secs(2),
         }
     }
 
@@ -179,7 +179,7 @@ impl Plan {
 
 // === impl Load ===
 
-impl Load {
+impl LoadGenerator {
     /// Begins to ask. `judge` is given each answer and the name it is for,
     /// and says what is wrong with it, if anything.
     ///
@@ -189,24 +189,24 @@ impl Load {
     /// sockets or threads fail.
     pub fn start(
         server: SocketAddr,
-        plan: &Plan,
-        judge: impl Fn(&str, &Answer) -> Result<(), String> + Send + Sync + 'static,
+        plan: &LoadPlan,
+        validator: impl Fn(&str, &LoadResponse) -> Result<(), String> + Send + Sync + 'static,
     ) -> anyhow::Result<Self> {
         let count = plan.count()?;
         let templates = plan.templates()?;
         let rate = plan.rate.max(1);
-        let shared = Arc::new(Shared {
-            account: Mutex::default(),
+        let shared = Arc::new(LoadState {
+            log: Mutex::default(),
             progress: Condvar::new(),
-            judge: Box::new(judge),
+            validator: Box::new(validator),
             names: plan.names.clone(),
-            patience: plan.patience,
+            timeout: plan.timeout,
         });
         let mut receivers = Vec::new();
         let mut sockets = Vec::new();
-        for port in 0..PORTS {
-            let socket = connected(server)?;
-            socket.set_read_timeout(Some(POLL))?;
+        for port in 0..SOURCE_PORT_COUNT {
+            let socket = connected_udp_socket(server)?;
+            socket.set_read_timeout(Some(POLL_INTERVAL))?;
             let receiving = socket.try_clone()?;
             sockets.push(socket);
             let shared = Arc::clone(&shared);
@@ -226,23 +226,23 @@ impl Load {
 
     /// How many queries were sent so far.
     pub fn sent(&self) -> usize {
-        self.shared.account().sent.len()
+        self.shared.log().sent.len()
     }
 
     /// Stops asking, waits for the answers that may still come in time, and
     /// reports.
-    pub fn stop(mut self) -> Report {
+    pub fn stop(mut self) -> LoadReport {
         self.stop = None;
         self.finish()
     }
 
     /// Goes on until the plan is through, and reports.
-    pub fn wait(self) -> Report {
+    pub fn wait(self) -> LoadReport {
         self.finish()
     }
 
     /// Waits for the threads.
-    fn finish(mut self) -> Report {
+    fn finish(mut self) -> LoadReport {
         if let Some(sender) = self.sender.take() {
             let _ = sender.join();
         }
@@ -254,24 +254,24 @@ impl Load {
     }
 }
 
-impl Drop for Load {
+impl Drop for LoadGenerator {
     fn drop(&mut self) {
         // A test that failed does not wait: the sender ends when its channel
         // does, the receivers within a poll.
-        self.shared.account().done = true;
+        self.shared.log().done = true;
     }
 }
 
 // === impl Report ===
 
-impl Report {
+impl LoadReport {
     /// Fails unless at least so many queries were sent and every one of them
     /// was answered, and rightly.
     ///
     /// # Errors
     ///
     /// How many were lost or wrong, and the first wrong ones.
-    pub fn ensure_flawless(&self, sent: usize) -> anyhow::Result<()> {
+    pub fn ensure_all_correct(&self, sent: usize) -> anyhow::Result<()> {
         let first = &self.wrong[..self.wrong.len().min(3)];
         ensure!(
             self.sent >= sent && self.lost == 0 && self.wrong.is_empty(),
@@ -286,10 +286,10 @@ impl Report {
 
 // === impl Shared ===
 
-impl Shared {
+impl LoadState {
     /// The account. A judge that panicked does not take it along.
-    fn account(&self) -> MutexGuard<'_, Account> {
-        self.account.lock().unwrap_or_else(PoisonError::into_inner)
+    fn log(&self) -> MutexGuard<'_, LoadLog> {
+        self.log.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Sends `count` queries at a rate, until stopped.
@@ -302,10 +302,10 @@ impl Shared {
         stopped: &mpsc::Receiver<()>,
     ) {
         let start = now();
-        let places = sockets.iter().zip(0u16..).cycle();
+        let socket_cycle = sockets.iter().zip(0u16..).cycle();
         let mut id = 0u16;
         for ((index, template), (socket, port)) in
-            (0..count).zip(templates.iter().cycle()).zip(places)
+            (0..count).zip(templates.iter().cycle()).zip(socket_cycle)
         {
             if index > 0 && port == 0 {
                 id = id.wrapping_add(1);
@@ -322,7 +322,7 @@ impl Shared {
                 *octets = id.to_be_bytes();
             }
             // The time goes down first: the answer may be faster than we.
-            self.account().sent.push(now());
+            self.log().sent.push(now());
             // A server that is down refuses: the query is lost.
             let _ = socket.send(&query);
         }
@@ -331,41 +331,46 @@ impl Shared {
     /// Takes in what comes to one port.
     fn receive(&self, port: usize, socket: &UdpSocket) {
         let mut buffer = vec![0; 65_536];
-        while !self.account().done {
+        while !self.log().done {
             // Neither a timeout nor a refusal is an answer.
             let Ok(length) = socket.recv(&mut buffer) else {
                 continue;
             };
             let at = now();
             let octets = buffer.get(..length).unwrap_or_default();
-            if let Err((name, reason)) = self.take(port, octets, at) {
-                self.account().note_wrong(Wrong { name, at, reason });
+            if let Err((name, reason)) = self.record_response(port, octets, at) {
+                self.log().note_wrong(WrongResponse { name, at, reason });
             }
             self.progress.notify_all();
         }
     }
 
     /// Takes in one datagram; in error, gives the name and what is wrong.
-    fn take(&self, port: usize, octets: &[u8], at: Instant) -> Result<(), (String, String)> {
-        let nobody = |reason: String| (String::new(), reason);
-        let response = decode(octets).map_err(|error| nobody(format!("{error:#}")))?;
-        let index = usize::from(response.metadata.id) * PORTS + port;
-        let sent_at = self.account().sent.get(index).copied();
-        let sent_at = sent_at.ok_or_else(|| nobody(format!("nobody asked for {response:?}")))?;
+    fn record_response(
+        &self,
+        port: usize,
+        octets: &[u8],
+        at: Instant,
+    ) -> Result<(), (String, String)> {
+        let unmatched = |reason: String| (String::new(), reason);
+        let response = decode(octets).map_err(|error| unmatched(format!("{error:#}")))?;
+        let index = usize::from(response.metadata.id) * SOURCE_PORT_COUNT + port;
+        let sent_at = self.log().sent.get(index).copied();
+        let sent_at = sent_at.ok_or_else(|| unmatched(format!("nobody asked for {response:?}")))?;
         let name = self.name(index).to_owned();
         let spelled = response.queries.first().map(|query| query.name.to_ascii());
-        let asked_for = |spelled: &str| spelled.trim_end_matches('.') == name.trim_end_matches('.');
-        if !spelled.as_deref().is_some_and(asked_for) {
+        let matches_name =
+            |spelled: &str| spelled.trim_end_matches('.') == name.trim_end_matches('.');
+        if !spelled.as_deref().is_some_and(matches_name) {
             return Err((name, format!("another question: {response:?}")));
         }
-        let answer = Answer {
+        let answer = LoadResponse {
             rcode: response.metadata.response_code,
             addresses: addresses(&response),
             latency: at.saturating_duration_since(sent_at),
         };
-        let verdict = (self.judge)(&name, &answer);
-        if answer.latency <= self.patience && self.account().answers.insert(index, answer).is_some()
-        {
+        let verdict = (self.validator)(&name, &answer);
+        if answer.latency <= self.timeout && self.log().answers.insert(index, answer).is_some() {
             return Err((name, "answered twice".to_owned()));
         }
         verdict.map_err(|reason| (name, reason))
@@ -380,45 +385,42 @@ impl Shared {
 
     /// Waits until every query is answered or lost, and ends the receivers.
     fn drain(&self) {
-        let mut account = self.account();
-        while let Some(&last) = account.sent.last() {
-            let left = (last + self.patience).saturating_duration_since(now());
-            if left.is_zero() || account.answers.len() >= account.sent.len() {
+        let mut log = self.log();
+        while let Some(&last) = log.sent.last() {
+            let left = (last + self.timeout).saturating_duration_since(now());
+            if left.is_zero() || log.answers.len() >= log.sent.len() {
                 break;
             }
-            account = self
+            log = self
                 .progress
-                .wait_timeout(account, left)
+                .wait_timeout(log, left)
                 .unwrap_or_else(PoisonError::into_inner)
                 .0;
         }
-        account.done = true;
+        log.done = true;
     }
 
     /// Sums up.
-    fn report(&self) -> Report {
-        let account = self.account();
-        let samples: Vec<Sample> = account
+    fn report(&self) -> LoadReport {
+        let log = self.log();
+        let samples: Vec<QuerySample> = log
             .sent
             .iter()
             .enumerate()
-            .map(|(index, &sent_at)| Sample {
+            .map(|(index, &sent_at)| QuerySample {
                 name: self.name(index).to_owned(),
                 sent_at,
-                answer: account.answers.get(&index).cloned(),
+                answer: log.answers.get(&index).cloned(),
             })
             .collect();
-        let mut latencies: Vec<Duration> = account
-            .answers
-            .values()
-            .map(|answer| answer.latency)
-            .collect();
+        let mut latencies: Vec<Duration> =
+            log.answers.values().map(|answer| answer.latency).collect();
         latencies.sort_unstable();
-        Report {
+        LoadReport {
             sent: samples.len(),
             answered: latencies.len(),
             lost: samples.len() - latencies.len(),
-            wrong: account.wrong.clone(),
+            wrong: log.wrong.clone(),
             p50: percentile(&latencies, 50),
             p99: percentile(&latencies, 99),
             max: latencies.last().copied().unwrap_or_default(),
@@ -427,20 +429,20 @@ impl Shared {
     }
 }
 
-impl std::fmt::Debug for Shared {
+impl std::fmt::Debug for LoadState {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Shared")
-            .field("account", &self.account)
-            .field("patience", &self.patience)
+            .field("account", &self.log)
+            .field("patience", &self.timeout)
             .finish_non_exhaustive()
     }
 }
 
 // === impl Account ===
 
-impl Account {
+impl LoadLog {
     /// Keeps what is wrong, while there is room.
-    fn note_wrong(&mut self, wrong: Wrong) {
+    fn note_wrong(&mut self, wrong: WrongResponse) {
         if self.wrong.len() < MAX_WRONG {
             self.wrong.push(wrong);
         }
@@ -470,13 +472,13 @@ fn percentile(sorted: &[Duration], percent: usize) -> Duration {
 }
 
 /// Ports that queries are sent from.
-const PORTS: usize = 8;
+const SOURCE_PORT_COUNT: usize = 8;
 
 /// Most queries of one load: every id of every port.
-const MAX_QUERIES: usize = PORTS * 65_536;
+const MAX_QUERIES: usize = SOURCE_PORT_COUNT * 65_536;
 
 /// Most wrong answers that are kept.
 const MAX_WRONG: usize = 1000;
 
 /// How often a receiver looks whether it is to end.
-const POLL: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);

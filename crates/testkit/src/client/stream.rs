@@ -32,7 +32,7 @@ use super::now;
 
 /// A TCP connection to a server.
 #[derive(Debug)]
-pub struct Connection {
+pub struct DnsTcpConnection {
     /// The connection.
     stream: TcpStream,
     /// How long to wait for one message.
@@ -41,7 +41,7 @@ pub struct Connection {
 
 // === impl Connection ===
 
-impl Connection {
+impl DnsTcpConnection {
     /// Connects.
     pub(super) fn open(server: SocketAddr, timeout: Duration) -> anyhow::Result<Self> {
         ensure_loopback(server)?;

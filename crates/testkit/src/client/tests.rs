@@ -21,9 +21,9 @@ use hickory_proto::rr::Record;
 use hickory_proto::rr::RecordType;
 use hickory_proto::rr::rdata::A;
 
-use super::Client;
-use super::Load;
-use super::Plan;
+use super::DnsClient;
+use super::LoadGenerator;
+use super::LoadPlan;
 use super::Query;
 
 /// The one address that the server knows.
@@ -31,7 +31,7 @@ const ADDRESS: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 1);
 
 #[test]
 fn a_query_is_answered_over_udp_and_tcp() {
-    for client in [Client::udp(udp_server()), Client::tcp(tcp_server())] {
+    for client in [DnsClient::udp(udp_server()), DnsClient::tcp(tcp_server())] {
         let response = client.query("WwW.example.org", RecordType::A).unwrap();
         assert_eq!(response.metadata.response_code, ResponseCode::NoError);
         assert_eq!(response.answers[0].data, RData::A(A(ADDRESS)));
@@ -40,16 +40,16 @@ fn a_query_is_answered_over_udp_and_tcp() {
 }
 
 #[test]
-fn silence_is_an_error_and_no_octets() {
-    let client = Client::udp(udp_server()).timeout(Duration::from_millis(50));
+fn a_timeout_is_an_error_for_a_query_and_none_for_an_exchange() {
+    let client = DnsClient::udp(udp_server()).timeout(Duration::from_millis(50));
     let query = Query::new("silent.example.org", RecordType::A);
-    assert!(client.ask(&query).is_err());
+    assert!(client.send_query(&query).is_err());
     assert_eq!(client.exchange(&query.encode().unwrap()).unwrap(), None);
 }
 
 #[test]
-fn a_response_to_something_else_is_an_error() {
-    let client = Client::udp(udp_server());
+fn a_mismatched_response_is_an_error() {
+    let client = DnsClient::udp(udp_server());
     for name in [
         "id.example.org",
         "question.example.org",
@@ -60,16 +60,23 @@ fn a_response_to_something_else_is_an_error() {
 }
 
 #[test]
-fn only_loopback_servers_are_asked() {
+fn only_loopback_servers_are_queried() {
     let server: SocketAddr = "192.0.2.1:53".parse().unwrap();
-    for client in [Client::udp(server), Client::tcp(server)] {
+    for client in [DnsClient::udp(server), DnsClient::tcp(server)] {
         assert!(client.query("example.org", RecordType::A).is_err());
     }
-    assert!(Load::start(server, &Plan::new("a", 1, Duration::ZERO), |_, _| Ok(())).is_err());
+    assert!(
+        LoadGenerator::start(
+            server,
+            &LoadPlan::new("a", 1, Duration::ZERO),
+            |_, _| Ok(())
+        )
+        .is_err()
+    );
 }
 
 #[test]
-fn a_query_is_encoded_as_asked() {
+fn a_query_is_encoded_with_its_flags_and_options() {
     let query = Query::new("example.org", RecordType::TXT)
         .id(7)
         .class(DNSClass::CH)
@@ -103,7 +110,7 @@ fn a_query_is_encoded_as_asked() {
 
 #[test]
 fn pipelined_answers_come_in_the_order_of_arrival() {
-    let mut connection = Client::tcp(tcp_server()).connect().unwrap();
+    let mut connection = DnsClient::tcp(tcp_server()).connect().unwrap();
     let queries: Vec<_> = (0..200)
         .map(|index| Query::new(&format!("n{index}.example.org"), RecordType::A).id(index))
         .collect();
@@ -117,8 +124,8 @@ fn pipelined_answers_come_in_the_order_of_arrival() {
 }
 
 #[test]
-fn a_connection_that_the_server_closes_is_seen() {
-    let client = Client::tcp(tcp_server());
+fn a_connection_closed_by_the_server_is_detected() {
+    let client = DnsClient::tcp(tcp_server());
     let mut connection = client.connect().unwrap();
     assert!(!connection.closes_within(Duration::from_millis(20)).unwrap());
     // The server hangs up on an empty message.
@@ -130,14 +137,14 @@ fn a_connection_that_the_server_closes_is_seen() {
 
 #[test]
 fn a_load_accounts_for_every_query() {
-    let plan = Plan {
+    let plan = LoadPlan {
         names: ["good.example.org", "silent.example.org", "bad.example.org"]
             .map(str::to_owned)
             .to_vec(),
-        patience: Duration::from_secs(1),
-        ..Plan::new("", 600, Duration::from_millis(500))
+        timeout: Duration::from_secs(1),
+        ..LoadPlan::new("", 600, Duration::from_millis(500))
     };
-    let load = Load::start(udp_server(), &plan, |name, answer| {
+    let load = LoadGenerator::start(udp_server(), &plan, |name, answer| {
         match (answer.rcode, answer.addresses.as_slice()) {
             (ResponseCode::NoError, [IpAddr::V4(ADDRESS)]) => Ok(()),
             _ => Err(format!("{name}: {answer:?}")),
@@ -161,16 +168,16 @@ fn a_load_accounts_for_every_query() {
 }
 
 #[test]
-fn a_load_can_be_stopped_and_sees_a_server_that_is_down() {
+fn a_load_can_be_stopped_and_counts_queries_to_a_closed_port_as_lost() {
     // Bound and dropped: nobody listens there.
     let server = UdpSocket::bind("127.0.0.1:0").unwrap();
     let addr = server.local_addr().unwrap();
     drop(server);
-    let plan = Plan {
-        patience: Duration::from_millis(50),
-        ..Plan::new("a.example.org", 200, Duration::from_secs(60))
+    let plan = LoadPlan {
+        timeout: Duration::from_millis(50),
+        ..LoadPlan::new("a.example.org", 200, Duration::from_secs(60))
     };
-    let load = Load::start(addr, &plan, |_, _| Ok(())).unwrap();
+    let load = LoadGenerator::start(addr, &plan, |_, _| Ok(())).unwrap();
     while load.sent() < 20 {
         thread::yield_now();
     }
@@ -184,8 +191,8 @@ fn a_load_can_be_stopped_and_sees_a_server_that_is_down() {
 
 #[test]
 fn a_load_too_large_for_its_ids_is_refused() {
-    let plan = Plan::new("a", 1_000_000, Duration::from_secs(1));
-    assert!(Load::start("127.0.0.1:9".parse().unwrap(), &plan, |_, _| Ok(())).is_err());
+    let plan = LoadPlan::new("a", 1_000_000, Duration::from_secs(1));
+    assert!(LoadGenerator::start("127.0.0.1:9".parse().unwrap(), &plan, |_, _| Ok(())).is_err());
 }
 
 /// A UDP server that lives as long as the tests.

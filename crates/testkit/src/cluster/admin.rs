@@ -9,12 +9,12 @@ use anyhow::Context as _;
 use anyhow::ensure;
 use serde_json::Value;
 
-use super::Place;
+use super::NodeHost;
 use crate::exposition;
 
 /// A line of `/members`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Member {
+pub struct MemberEntry {
     /// Its id.
     pub id: String,
     /// Its name.
@@ -33,9 +33,9 @@ pub struct Member {
 
 // === impl Member ===
 
-impl Member {
+impl MemberEntry {
     /// Reads one.
-    fn read(value: &Value) -> anyhow::Result<Self> {
+    fn from_json(value: &Value) -> anyhow::Result<Self> {
         let text = |key: &str| {
             let text = value.get(key).and_then(Value::as_str);
             Ok::<_, anyhow::Error>(
@@ -63,12 +63,12 @@ impl Member {
 }
 
 /// Status and body of a page of the node at a place.
-pub(super) fn get(place: &Place, path: &str) -> anyhow::Result<(u16, String)> {
-    let mut stream = place.enter(|| {
-        let stream = TcpStream::connect_timeout(&place.admin, PATIENCE);
+pub(super) fn get(host: &NodeHost, path: &str) -> anyhow::Result<(u16, String)> {
+    let mut stream = host.enter(|| {
+        let stream = TcpStream::connect_timeout(&host.admin, HTTP_TIMEOUT);
         Ok(stream?)
     })?;
-    stream.set_read_timeout(Some(PATIENCE))?;
+    stream.set_read_timeout(Some(HTTP_TIMEOUT))?;
     // HTTP/1.0: the body ends with the connection.
     write!(stream, "GET {path} HTTP/1.0\r\nHost: localhost\r\n\r\n")?;
     let mut answer = String::new();
@@ -81,20 +81,20 @@ pub(super) fn get(place: &Place, path: &str) -> anyhow::Result<(u16, String)> {
 }
 
 /// The members as the node at a place sees them.
-pub(super) fn members(place: &Place) -> anyhow::Result<Vec<Member>> {
-    let (status, body) = get(place, "/members")?;
+pub(super) fn members(host: &NodeHost) -> anyhow::Result<Vec<MemberEntry>> {
+    let (status, body) = get(host, "/members")?;
     ensure!(status == 200, "/members: {status} {body}");
     let value: Value = serde_json::from_str(&body).with_context(|| body.clone())?;
     let list = value.as_array().context("/members is no array")?;
-    list.iter().map(Member::read).collect()
+    list.iter().map(MemberEntry::from_json).collect()
 }
 
 /// The sum of the series of a metric that have all of these labels.
-pub(super) fn metric(place: &Place, name: &str, labels: &[&str]) -> anyhow::Result<f64> {
-    let (status, body) = get(place, "/metrics")?;
+pub(super) fn metric(host: &NodeHost, name: &str, labels: &[&str]) -> anyhow::Result<f64> {
+    let (status, body) = get(host, "/metrics")?;
     ensure!(status == 200, "/metrics: {status}");
     exposition::sum(&body, name, labels)
 }
 
 /// How long an answer may take.
-const PATIENCE: Duration = Duration::from_secs(5);
+const HTTP_TIMEOUT: Duration = Duration::from_secs(5);

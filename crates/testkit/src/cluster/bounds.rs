@@ -10,30 +10,30 @@ use std::sync::PoisonError;
 
 use hickory_proto::op::ResponseCode;
 
-use super::Truth;
-use crate::client::Answer;
+use super::ExpectedRecords;
+use crate::client::LoadResponse;
 
 /// What has to be answered and what may be, for loads that go on while the
 /// truth changes; clones are the same bounds.
 #[derive(Clone, Debug)]
-pub struct Bounds {
+pub struct AnswerBounds {
     /// At least, and at most.
-    limits: Arc<Mutex<(Truth, Truth)>>,
+    limits: Arc<Mutex<(ExpectedRecords, ExpectedRecords)>>,
 }
 
 // === impl Bounds ===
 
-impl Bounds {
+impl AnswerBounds {
     /// Exactly the truth.
-    pub fn exactly(truth: Truth) -> Self {
+    pub fn exactly(expected: ExpectedRecords) -> Self {
         Self {
-            limits: Arc::new(Mutex::new((truth.clone(), truth))),
+            limits: Arc::new(Mutex::new((expected.clone(), expected))),
         }
     }
 
     /// From now on, every address of `least` and none that is not of `most`.
-    pub fn set(&self, least: Truth, most: Truth) {
-        *self.limits() = (least, most);
+    pub fn set(&self, required: ExpectedRecords, permitted: ExpectedRecords) {
+        *self.limits() = (required, permitted);
     }
 
     /// Judges an answer.
@@ -41,9 +41,9 @@ impl Bounds {
     /// # Errors
     ///
     /// What is wrong with it.
-    pub fn check(&self, name: &str, answer: &Answer) -> Result<(), String> {
+    pub fn check(&self, name: &str, answer: &LoadResponse) -> Result<(), String> {
         let limits = self.limits();
-        let (least, most) = (limits.0.addresses(name), limits.1.addresses(name));
+        let (required, permitted) = (limits.0.addresses(name), limits.1.addresses(name));
         drop(limits);
         let given: BTreeSet<Ipv4Addr> = answer.addresses.iter().filter_map(ipv4).collect();
         let expected = if given.is_empty() {
@@ -51,17 +51,17 @@ impl Bounds {
         } else {
             ResponseCode::NoError
         };
-        if answer.rcode == expected && least.is_subset(&given) && given.is_subset(&most) {
+        if answer.rcode == expected && required.is_subset(&given) && given.is_subset(&permitted) {
             return Ok(());
         }
         Err(format!(
-            "{} {given:?}, not {least:?} to {most:?}",
+            "{} {given:?}, not {required:?} to {permitted:?}",
             answer.rcode
         ))
     }
 
     /// At least, and at most.
-    fn limits(&self) -> MutexGuard<'_, (Truth, Truth)> {
+    fn limits(&self) -> MutexGuard<'_, (ExpectedRecords, ExpectedRecords)> {
         self.limits.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -81,9 +81,9 @@ mod tests {
     use super::*;
 
     /// Judges an answer about `n` with these last octets of addresses.
-    fn check(bounds: &Bounds, rcode: ResponseCode, octets: &[u8]) -> bool {
+    fn check(bounds: &AnswerBounds, rcode: ResponseCode, octets: &[u8]) -> bool {
         let address = |octet: &u8| IpAddr::from([192, 0, 2, *octet]);
-        let answer = Answer {
+        let answer = LoadResponse {
             rcode,
             addresses: octets.iter().map(address).collect(),
             latency: Duration::ZERO,
@@ -92,26 +92,26 @@ mod tests {
     }
 
     /// A truth in which `n` has these last octets of addresses.
-    fn truth(octets: &[u8]) -> Truth {
-        let mut truth = Truth::default();
-        truth.forget("n");
+    fn expected(octets: &[u8]) -> ExpectedRecords {
+        let mut expected = ExpectedRecords::default();
+        expected.track("n");
         for octet in octets {
-            truth.add("n", Ipv4Addr::new(192, 0, 2, *octet));
+            expected.add("n", Ipv4Addr::new(192, 0, 2, *octet));
         }
-        truth
+        expected
     }
 
     #[test]
-    fn what_must_and_what_may_be_answered_differ() {
-        let bounds = Bounds::exactly(truth(&[1, 2]));
+    fn answers_must_lie_between_the_required_and_the_permitted_addresses() {
+        let bounds = AnswerBounds::exactly(expected(&[1, 2]));
         assert!(check(&bounds, ResponseCode::NoError, &[2, 1]));
         assert!(!check(&bounds, ResponseCode::NoError, &[1]));
-        bounds.set(truth(&[1]), truth(&[1, 2]));
+        bounds.set(expected(&[1]), expected(&[1, 2]));
         assert!(check(&bounds, ResponseCode::NoError, &[1]));
         assert!(!check(&bounds, ResponseCode::NoError, &[2]));
         assert!(!check(&bounds, ResponseCode::NoError, &[1, 3]));
         assert!(!check(&bounds, ResponseCode::ServFail, &[]));
-        bounds.set(truth(&[]), truth(&[1]));
+        bounds.set(expected(&[]), expected(&[1]));
         assert!(check(&bounds, ResponseCode::NXDomain, &[]));
         assert!(!check(&bounds, ResponseCode::NoError, &[]));
     }

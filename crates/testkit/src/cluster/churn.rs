@@ -1,14 +1,14 @@
 //! Containers that come and go all over a cluster.
 
-use super::Cluster;
-use super::Dice;
+use super::SeededRng;
+use super::TestCluster;
 
 /// Starts and stops containers at random, of which some share their names
 /// with containers of other nodes.
 #[derive(Debug)]
-pub struct Churn {
+pub struct ContainerChurn {
     /// What comes next.
-    dice: Dice,
+    rng: SeededRng,
     /// Names that there are.
     names: usize,
     /// Changes so far.
@@ -17,11 +17,11 @@ pub struct Churn {
 
 // === impl Churn ===
 
-impl Churn {
+impl ContainerChurn {
     /// Churn among so many names; a seed gives the same in every run.
     pub fn new(seed: u64, names: usize) -> Self {
         Self {
-            dice: Dice::new(seed),
+            rng: SeededRng::new(seed),
             names,
             changes: 0,
         }
@@ -31,9 +31,9 @@ impl Churn {
     ///
     /// A container is the one of its node with that name: if it runs, it is
     /// stopped.
-    pub fn step(&mut self, cluster: &mut Cluster) {
-        let number = self.dice.below(cluster.nodes().len());
-        let name = format!("churn{}.cluster.test", self.dice.below(self.names));
+    pub fn step(&mut self, cluster: &mut TestCluster) {
+        let number = self.rng.below(cluster.nodes().len());
+        let name = format!("churn{}.cluster.test", self.rng.below(self.names));
         let node = cluster.node_mut(number);
         if node.containers().contains_key(&name) {
             node.destroy(&name);

@@ -11,7 +11,7 @@ use crate::docker::FakeDocker;
 
 /// A fake engine with a socket of its own.
 #[derive(Debug)]
-pub(super) struct Engine {
+pub(super) struct BackgroundEngine {
     /// The engine.
     docker: FakeDocker,
     /// Where its socket is.
@@ -20,7 +20,7 @@ pub(super) struct Engine {
 
 // === impl Engine ===
 
-impl Engine {
+impl BackgroundEngine {
     /// Starts it.
     pub(super) fn start() -> anyhow::Result<Self> {
         // The path of a socket is short: 107 octets at most.

@@ -7,13 +7,13 @@ use std::time::Duration;
 use anyhow::Context as _;
 use anyhow::bail;
 
-use super::Node;
-use super::Place;
-use super::Settings;
-use super::Truth;
-use super::Verdict;
-use super::place::next_cluster;
-use crate::netns::Network;
+use super::AnswerDiff;
+use super::ExpectedRecords;
+use super::NodeHost;
+use super::NodeSettings;
+use super::TestNode;
+use super::host::next_cluster;
+use crate::netns::VirtualNetwork;
 use crate::process::clock;
 use crate::process::pause;
 
@@ -21,16 +21,16 @@ use crate::process::pause;
 /// all. Each has one container from the start, `self`, which is named
 /// [`Cluster::own_name`].
 #[derive(Debug)]
-pub struct Cluster {
+pub struct TestCluster {
     /// The nodes. They end before their network does.
-    nodes: Vec<Node>,
+    nodes: Vec<TestNode>,
     /// What joins them; none on loopback.
-    network: Option<Network>,
+    network: Option<VirtualNetwork>,
 }
 
 // === impl Cluster ===
 
-impl Cluster {
+impl TestCluster {
     /// Nodes on loopback addresses, none of them started.
     ///
     /// # Errors
@@ -38,8 +38,8 @@ impl Cluster {
     /// If there are no sockets to be had.
     pub fn on_loopback(binary: &Path, count: usize) -> anyhow::Result<Self> {
         let cluster = next_cluster();
-        let places = (0..count).map(|number| Place::on_loopback(cluster, number));
-        Self::new(binary, places.collect(), None)
+        let hosts = (0..count).map(|number| NodeHost::on_loopback(cluster, number));
+        Self::new(binary, hosts.collect(), None)
     }
 
     /// Nodes that have a host each, none of them started.
@@ -48,10 +48,10 @@ impl Cluster {
     ///
     /// If this process may not make networks; see [`crate::netns::check`].
     pub fn on_hosts(binary: &Path, count: usize) -> anyhow::Result<Self> {
-        let network = Network::start(count)?;
-        let place = |host| Place::on_host(network.namespace(host), network.address(host));
-        let places = (0..count).map(place).collect();
-        Self::new(binary, places, Some(network))
+        let network = VirtualNetwork::start(count)?;
+        let node_host = |host| NodeHost::on_host(network.namespace(host), network.address(host));
+        let hosts = (0..count).map(node_host).collect();
+        Self::new(binary, hosts, Some(network))
     }
 
     /// The name of the container that a node has from the start.
@@ -72,12 +72,12 @@ impl Cluster {
     }
 
     /// The nodes.
-    pub fn nodes(&self) -> &[Node] {
+    pub fn nodes(&self) -> &[TestNode] {
         &self.nodes
     }
 
     /// The nodes, to do something to each.
-    pub fn nodes_mut(&mut self) -> &mut [Node] {
+    pub fn nodes_mut(&mut self) -> &mut [TestNode] {
         &mut self.nodes
     }
 
@@ -86,7 +86,7 @@ impl Cluster {
     /// # Panics
     ///
     /// If there is no such node.
-    pub fn node(&self, number: usize) -> &Node {
+    pub fn node(&self, number: usize) -> &TestNode {
         &self.nodes[number]
     }
 
@@ -95,7 +95,7 @@ impl Cluster {
     /// # Panics
     ///
     /// If there is no such node.
-    pub fn node_mut(&mut self, number: usize) -> &mut Node {
+    pub fn node_mut(&mut self, number: usize) -> &mut TestNode {
         &mut self.nodes[number]
     }
 
@@ -104,7 +104,7 @@ impl Cluster {
     /// # Errors
     ///
     /// If the nodes are on loopback.
-    pub fn network(&mut self) -> anyhow::Result<&mut Network> {
+    pub fn network(&mut self) -> anyhow::Result<&mut VirtualNetwork> {
         self.network.as_mut().context("there is no network")
     }
 
@@ -114,26 +114,26 @@ impl Cluster {
     ///
     /// If a node does not start, or they do not find each other.
     pub fn start(&mut self) -> anyhow::Result<Duration> {
-        self.nodes.iter_mut().try_for_each(Node::start)?;
-        self.nodes.iter().try_for_each(Node::await_ready)?;
+        self.nodes.iter_mut().try_for_each(TestNode::start)?;
+        self.nodes.iter().try_for_each(TestNode::await_ready)?;
         let all = self.all();
-        self.settle(&all, &self.truth(&all), JOINED)
+        self.settle(&all, &self.expected(&all), JOIN_TIMEOUT)
     }
 
     /// What ought to be answered while these nodes are there, and no others.
-    pub fn truth(&self, alive: &[usize]) -> Truth {
-        let mut truth = Truth::default();
+    pub fn expected(&self, alive: &[usize]) -> ExpectedRecords {
+        let mut expected = ExpectedRecords::default();
         for (number, node) in self.nodes.iter().enumerate() {
-            for name in node.known() {
-                truth.forget(name);
+            for name in node.known_names() {
+                expected.track(name);
             }
             if alive.contains(&number) {
                 for name in node.containers().values().flatten() {
-                    truth.add(name, node.settings.host_ip);
+                    expected.add(name, node.settings.host_ip);
                 }
             }
         }
-        truth
+        expected
     }
 
     /// Asks these nodes for every name, once.
@@ -141,14 +141,18 @@ impl Cluster {
     /// # Errors
     ///
     /// If an answer cannot be read.
-    pub fn verdict(&self, at: &[usize], truth: &Truth) -> anyhow::Result<Verdict> {
-        let mut verdict = Verdict::default();
+    pub fn answer_diff(
+        &self,
+        at: &[usize],
+        expected: &ExpectedRecords,
+    ) -> anyhow::Result<AnswerDiff> {
+        let mut verdict = AnswerDiff::default();
         for number in at {
             let replies = self
                 .node(*number)
                 .probe()
-                .sweep(&truth.names(), SWEEP_PATIENCE)?;
-            truth.judge(*number, &replies, &mut verdict);
+                .sweep(&expected.names(), SWEEP_TIMEOUT)?;
+            expected.compare(*number, &replies, &mut verdict);
         }
         Ok(verdict)
     }
@@ -162,19 +166,19 @@ impl Cluster {
     pub fn settle(
         &self,
         at: &[usize],
-        truth: &Truth,
-        patience: Duration,
+        expected: &ExpectedRecords,
+        timeout: Duration,
     ) -> anyhow::Result<Duration> {
-        let (elapsed, verdict) = self.try_settle(at, truth, patience)?;
-        if verdict.is_flawless() {
+        let (elapsed, verdict) = self.try_settle(at, expected, timeout)?;
+        if verdict.is_match() {
             return Ok(elapsed);
         }
         let show = |number: &usize| {
             let node = self.node(*number);
             format!("{}\n{}", node.output(), node.show_members())
         };
-        let shown: Vec<String> = at.iter().take(SHOWN).map(show).collect();
-        bail!("after {elapsed:?}: {verdict}\n{}", shown.join("\n"));
+        let outputs: Vec<String> = at.iter().take(MAX_NODES_IN_ERROR).map(show).collect();
+        bail!("after {elapsed:?}: {verdict}\n{}", outputs.join("\n"));
     }
 
     /// As [`Self::settle`], but what is wrong in the end is no error.
@@ -185,14 +189,14 @@ impl Cluster {
     pub fn try_settle(
         &self,
         at: &[usize],
-        truth: &Truth,
-        patience: Duration,
-    ) -> anyhow::Result<(Duration, Verdict)> {
+        expected: &ExpectedRecords,
+        timeout: Duration,
+    ) -> anyhow::Result<(Duration, AnswerDiff)> {
         let start = clock();
         loop {
-            let verdict = self.verdict(at, truth)?;
+            let verdict = self.answer_diff(at, expected)?;
             let elapsed = start.elapsed();
-            if verdict.is_flawless() || elapsed > patience {
+            if verdict.is_match() || elapsed > timeout {
                 return Ok((elapsed, verdict));
             }
             pause(Duration::from_millis(2));
@@ -205,32 +209,32 @@ impl Cluster {
     /// # Errors
     ///
     /// If it takes longer than `patience`.
-    pub fn spread(
+    pub fn await_propagation(
         &self,
         at: &[usize],
         name: &str,
         addresses: &[Ipv4Addr],
-        patience: Duration,
+        timeout: Duration,
     ) -> anyhow::Result<Vec<Duration>> {
         let start = clock();
-        let mut truth = Truth::default();
-        truth.forget(name);
-        addresses.iter().for_each(|ip| truth.add(name, *ip));
+        let mut expected = ExpectedRecords::default();
+        expected.track(name);
+        addresses.iter().for_each(|ip| expected.add(name, *ip));
         let mut waiting = at.to_vec();
         let mut times = Vec::new();
         while !waiting.is_empty() {
             let mut still = Vec::new();
             for number in waiting {
-                if self.verdict(&[number], &truth)?.is_flawless() {
+                if self.answer_diff(&[number], &expected)?.is_match() {
                     times.push(start.elapsed());
                 } else {
                     still.push(number);
                 }
             }
             waiting = still;
-            if start.elapsed() > patience {
+            if start.elapsed() > timeout {
                 // Says what is answered instead.
-                self.settle(&waiting, &truth, Duration::ZERO)?;
+                self.settle(&waiting, &expected, Duration::ZERO)?;
             }
             pause(Duration::from_millis(1));
         }
@@ -238,14 +242,18 @@ impl Cluster {
     }
 
     /// Nodes at places.
-    fn new(binary: &Path, places: Vec<Place>, network: Option<Network>) -> anyhow::Result<Self> {
+    fn new(
+        binary: &Path,
+        hosts: Vec<NodeHost>,
+        network: Option<VirtualNetwork>,
+    ) -> anyhow::Result<Self> {
         let mut nodes = Vec::new();
-        for (number, place) in places.into_iter().enumerate() {
-            let mut node = Node::new(binary, place, Settings::new(number))?;
+        for (number, host) in hosts.into_iter().enumerate() {
+            let mut node = TestNode::new(binary, host, NodeSettings::new(number))?;
             node.put("self", &[&Self::own_name(number)]);
             nodes.push(node);
         }
-        let seeds: Vec<String> = nodes.iter().take(2).map(Node::seed).collect();
+        let seeds: Vec<String> = nodes.iter().take(2).map(TestNode::seed).collect();
         for node in &mut nodes {
             node.settings.seeds.clone_from(&seeds);
         }
@@ -254,10 +262,10 @@ impl Cluster {
 }
 
 /// So many nodes are shown when something is wrong.
-const SHOWN: usize = 3;
+const MAX_NODES_IN_ERROR: usize = 3;
 
 /// How long nodes may take to find each other.
-const JOINED: Duration = Duration::from_secs(20);
+const JOIN_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// How long a node may take to answer all questions of a sweep.
-const SWEEP_PATIENCE: Duration = Duration::from_secs(5);
+const SWEEP_TIMEOUT: Duration = Duration::from_secs(5);

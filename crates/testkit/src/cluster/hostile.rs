@@ -7,7 +7,7 @@ use std::net::TcpStream;
 use std::net::UdpSocket;
 use std::time::Duration;
 
-use super::Dice;
+use super::SeededRng;
 use crate::process::pause;
 
 /// Octets over TCP that keep a core busy for ever, or allocate 4 GiB, in a
@@ -71,17 +71,17 @@ pub fn send_datagrams(to: SocketAddr, seed: u64, count: usize) -> anyhow::Result
 /// Datagrams that are no messages, or begin like one: octets at random, and
 /// first octets of every kind of message before a length that lies.
 fn garbage(seed: u64) -> impl Iterator<Item = Vec<u8>> {
-    let mut dice = Dice::new(seed);
+    let mut rng = SeededRng::new(seed);
     iter::repeat_with(move || {
-        let length = match dice.below(8) {
-            0 => dice.below(4),
-            1 => 1_300 + dice.below(100),
-            _ => dice.below(200),
+        let length = match rng.below(8) {
+            0 => rng.below(4),
+            1 => 1_300 + rng.below(100),
+            _ => rng.below(200),
         };
-        let mut octets = dice.octets(length);
+        let mut octets = rng.octets(length);
         // Kinds of messages of membership are below 16, ours are 1 and a kind
         // below 6.
-        match (dice.below(4), octets.as_mut_slice()) {
+        match (rng.below(4), octets.as_mut_slice()) {
             (0, [kind, ..]) => *kind %= 16,
             (1, [kind, first, second, ..]) => {
                 *kind %= 16;
@@ -110,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn garbage_is_short_and_long_and_the_same_every_time() {
+    fn garbage_varies_in_length_and_is_deterministic() {
         let some: Vec<Vec<u8>> = garbage(1).take(1_000).collect();
         assert!(some.iter().any(Vec::is_empty));
         assert!(some.iter().any(|octets| octets.len() > 1_300));

@@ -12,77 +12,77 @@ use std::time::Duration;
 use anyhow::Context as _;
 use anyhow::ensure;
 
-use super::Member;
-use super::Place;
-use super::Probe;
-use super::Reply;
-use super::Settings;
+use super::MemberEntry;
+use super::NodeHost;
+use super::NodeProbe;
+use super::NodeSettings;
+use super::ProbeReply;
 use super::admin;
-use super::engine::Engine;
-use crate::client::Answer;
-use crate::client::Load;
-use crate::client::Plan;
+use super::engine::BackgroundEngine;
+use crate::client::LoadGenerator;
+use crate::client::LoadPlan;
+use crate::client::LoadResponse;
 use crate::docker::EngineControl;
 use crate::docker::FakeContainer;
-use crate::process::Launch;
-use crate::process::Process;
+use crate::process::ProcessBuilder;
 use crate::process::Signal;
+use crate::process::TestProcess;
 use crate::process::wait_for;
 
 /// A server with an engine of its own. It runs from [`Node::start`] on, and
 /// may be ended and started again; the engine and its containers stay.
 #[derive(Debug)]
-pub struct Node {
+pub struct TestNode {
     /// What it is told at its next start.
-    pub settings: Settings,
+    pub settings: NodeSettings,
     /// Where it runs.
-    place: Place,
+    host: NodeHost,
     /// The program.
     binary: PathBuf,
     /// Its engine.
-    engine: Engine,
+    engine: BackgroundEngine,
     /// The names of each of its containers.
     containers: BTreeMap<String, Vec<String>>,
     /// Every name that a container of it ever had.
     known: BTreeSet<String>,
     /// Asks it.
-    probe: Probe,
+    probe: NodeProbe,
     /// It, while it runs.
-    process: Option<Process>,
+    process: Option<TestProcess>,
     /// What it wrote in former lives.
-    past: Vec<String>,
+    past_output: Vec<String>,
 }
 
 // === impl Node ===
 
-impl Node {
+impl TestNode {
     /// A node that does not run yet.
     ///
     /// # Errors
     ///
     /// If there are no sockets to be had.
-    pub fn new(binary: &Path, place: Place, settings: Settings) -> anyhow::Result<Self> {
+    pub fn new(binary: &Path, host: NodeHost, settings: NodeSettings) -> anyhow::Result<Self> {
         Ok(Self {
             settings,
-            probe: Probe::open(&place)?,
-            place,
+            probe: NodeProbe::open(&host)?,
+            host,
             binary: binary.to_owned(),
-            engine: Engine::start()?,
+            engine: BackgroundEngine::start()?,
             containers: BTreeMap::new(),
             known: BTreeSet::new(),
             process: None,
-            past: Vec::new(),
+            past_output: Vec::new(),
         })
     }
 
     /// Where it runs.
-    pub fn place(&self) -> &Place {
-        &self.place
+    pub fn host(&self) -> &NodeHost {
+        &self.host
     }
 
     /// Where it gossips.
     pub fn gossip(&self) -> SocketAddr {
-        SocketAddr::from((self.place.ip, self.settings.gossip_port))
+        SocketAddr::from((self.host.ip, self.settings.gossip_port))
     }
 
     /// Where other nodes find it, as a seed.
@@ -96,8 +96,8 @@ impl Node {
     ///
     /// If there is no socket to be had.
     pub fn move_to(&mut self, port: u16) -> anyhow::Result<()> {
-        self.place.dns.set_port(port);
-        self.probe = Probe::open(&self.place)?;
+        self.host.dns.set_port(port);
+        self.probe = NodeProbe::open(&self.host)?;
         Ok(())
     }
 
@@ -108,11 +108,9 @@ impl Node {
     /// If it runs already, or cannot be run.
     pub fn start(&mut self) -> anyhow::Result<()> {
         ensure!(self.process.is_none(), "{} runs", self.settings.name);
-        let launch = Launch::new(&self.binary);
-        let launch = self
-            .settings
-            .apply(launch, &self.place, &self.engine.host());
-        self.process = Some(self.place.enter(|| launch.start())?);
+        let launch = ProcessBuilder::new(&self.binary);
+        let launch = self.settings.apply(launch, &self.host, &self.engine.host());
+        self.process = Some(self.host.enter(|| launch.start())?);
         Ok(())
     }
 
@@ -127,14 +125,14 @@ impl Node {
             let lines = self.lines();
             lines.iter().filter(|line| line.contains(text)).count()
         };
-        let (taken, refused) = (count(TAKEN), count(REFUSED));
+        let (taken, refused) = (count(RELOAD_SUCCEEDED), count(RELOAD_FAILED));
         let process = self.process()?;
-        let text = self.settings.text(&self.place, &self.engine.host());
+        let text = self.settings.text(&self.host, &self.engine.host());
         fs::write(process.directory().join("Corefile"), text)?;
         process.signal(Signal::SIGHUP)?;
         let outcome = || {
-            let is_taken = count(TAKEN) > taken;
-            (is_taken || count(REFUSED) > refused).then_some(is_taken)
+            let is_taken = count(RELOAD_SUCCEEDED) > taken;
+            (is_taken || count(RELOAD_FAILED) > refused).then_some(is_taken)
         };
         wait_for(outcome).with_context(|| format!("no reload\n{}", self.output()))
     }
@@ -151,7 +149,7 @@ impl Node {
 
     /// Whether it says that it is ready.
     pub fn is_ready(&self) -> bool {
-        admin::get(&self.place, "/ready").is_ok_and(|(status, _)| status == 200)
+        admin::get(&self.host, "/ready").is_ok_and(|(status, _)| status == 200)
     }
 
     /// Whether it runs.
@@ -164,7 +162,7 @@ impl Node {
     /// # Errors
     ///
     /// If it does not run.
-    pub fn process(&self) -> anyhow::Result<&Process> {
+    pub fn process(&self) -> anyhow::Result<&TestProcess> {
         let name = &self.settings.name;
         self.process
             .as_ref()
@@ -199,7 +197,7 @@ impl Node {
     pub fn reap(&mut self) -> anyhow::Result<ExitStatus> {
         let mut process = self.process.take().context("it does not run")?;
         let status = process.wait();
-        self.past.extend(process.lines());
+        self.past_output.extend(process.lines());
         status
     }
 
@@ -246,7 +244,7 @@ impl Node {
     }
 
     /// Every name that a container of it ever had.
-    pub fn known(&self) -> &BTreeSet<String> {
+    pub fn known_names(&self) -> &BTreeSet<String> {
         &self.known
     }
 
@@ -270,7 +268,7 @@ impl Node {
     }
 
     /// Asks it.
-    pub fn probe(&self) -> &Probe {
+    pub fn probe(&self) -> &NodeProbe {
         &self.probe
     }
 
@@ -279,8 +277,8 @@ impl Node {
     /// # Errors
     ///
     /// If it says nothing for a second.
-    pub fn ask(&self, name: &str) -> anyhow::Result<Reply> {
-        self.probe.ask(name)
+    pub fn query(&self, name: &str) -> anyhow::Result<ProbeReply> {
+        self.probe.query(name)
     }
 
     /// Begins to ask it much.
@@ -290,11 +288,11 @@ impl Node {
     /// See [`Load::start`].
     pub fn load(
         &self,
-        plan: &Plan,
-        judge: impl Fn(&str, &Answer) -> Result<(), String> + Send + Sync + 'static,
-    ) -> anyhow::Result<Load> {
-        self.place
-            .enter(|| Load::start(self.place.dns, plan, judge))
+        plan: &LoadPlan,
+        validator: impl Fn(&str, &LoadResponse) -> Result<(), String> + Send + Sync + 'static,
+    ) -> anyhow::Result<LoadGenerator> {
+        self.host
+            .enter(|| LoadGenerator::start(self.host.dns, plan, validator))
     }
 
     /// The members as it sees them.
@@ -302,8 +300,8 @@ impl Node {
     /// # Errors
     ///
     /// If it does not say.
-    pub fn members(&self) -> anyhow::Result<Vec<Member>> {
-        admin::members(&self.place)
+    pub fn members(&self) -> anyhow::Result<Vec<MemberEntry>> {
+        admin::members(&self.host)
     }
 
     /// Status and body of an admin endpoint.
@@ -312,12 +310,12 @@ impl Node {
     ///
     /// If it does not answer.
     pub fn get(&self, path: &str) -> anyhow::Result<(u16, String)> {
-        admin::get(&self.place, path)
+        admin::get(&self.host, path)
     }
 
     /// The members as it tells them, for people.
     pub fn show_members(&self) -> String {
-        match admin::get(&self.place, "/members") {
+        match admin::get(&self.host, "/members") {
             Ok((_, body)) => body.replace("},", "},\n"),
             Err(error) => format!("no members: {error:#}"),
         }
@@ -329,7 +327,7 @@ impl Node {
     ///
     /// If it does not say.
     pub fn metrics(&self) -> anyhow::Result<String> {
-        let (status, body) = admin::get(&self.place, "/metrics")?;
+        let (status, body) = admin::get(&self.host, "/metrics")?;
         ensure!(status == 200, "/metrics: {status}");
         Ok(body)
     }
@@ -340,7 +338,7 @@ impl Node {
     ///
     /// If it does not say.
     pub fn metric(&self, name: &str, labels: &[&str]) -> anyhow::Result<f64> {
-        admin::metric(&self.place, name, labels)
+        admin::metric(&self.host, name, labels)
     }
 
     /// Processor time that it has used in this life.
@@ -351,17 +349,17 @@ impl Node {
     pub fn cpu_time(&self) -> anyhow::Result<Duration> {
         let stat = fs::read_to_string(format!("/proc/{}/stat", self.process()?.pid()))?;
         // The name before it may hold anything, in parentheses.
-        let (_, figures) = stat.rsplit_once(") ").context("no name")?;
-        let mut figures = figures.split(' ').skip(11);
-        let mut ticks = || figures.next()?.parse::<u64>().ok();
+        let (_, fields) = stat.rsplit_once(") ").context("no name")?;
+        let mut fields = fields.split(' ').skip(11);
+        let mut ticks = || fields.next()?.parse::<u64>().ok();
         let ticks = ticks().zip(ticks()).map(|(user, system)| user + system);
         let ticks = ticks.context("no times")?;
-        Ok(Duration::from_millis(ticks * MILLIS_A_TICK))
+        Ok(Duration::from_millis(ticks * MILLIS_PER_TICK))
     }
 
     /// Everything it wrote, in former lives too.
     pub fn lines(&self) -> Vec<String> {
-        let mut lines = self.past.clone();
+        let mut lines = self.past_output.clone();
         if let Some(process) = &self.process {
             lines.extend(process.lines());
         }
@@ -371,9 +369,9 @@ impl Node {
     /// The last of what it wrote.
     pub fn output(&self) -> String {
         let lines = self.lines();
-        let skipped = lines.len().saturating_sub(SHOWN);
-        let shown = lines.get(skipped..).unwrap_or_default();
-        format!("{}:\n{}", self.settings.name, shown.join("\n"))
+        let skipped = lines.len().saturating_sub(MAX_OUTPUT_LINES);
+        let tail = lines.get(skipped..).unwrap_or_default();
+        format!("{}:\n{}", self.settings.name, tail.join("\n"))
     }
 
     /// Waits for a line that contains all of these, whatever the case.
@@ -405,13 +403,13 @@ impl Node {
 const LABEL: &str = "joyride.host.name";
 
 /// What it writes when it has taken a new configuration.
-const TAKEN: &str = "Reloading complete";
+const RELOAD_SUCCEEDED: &str = "Reloading complete";
 
 /// What it writes when it has not.
-const REFUSED: &str = "the old configuration stays";
+const RELOAD_FAILED: &str = "the old configuration stays";
 
 /// Length of a tick of the system's accounts, on every system of today.
-const MILLIS_A_TICK: u64 = 10;
+const MILLIS_PER_TICK: u64 = 10;
 
 /// So many lines of its output are shown.
-const SHOWN: usize = 60;
+const MAX_OUTPUT_LINES: usize = 60;

@@ -14,21 +14,21 @@ use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RData;
 use hickory_proto::rr::RecordType;
 
-use super::Place;
+use super::NodeHost;
 use crate::client::Query;
 use crate::process::clock;
 
 /// Asks one server over one socket, which keeps its place in the network
 /// whoever uses it.
 #[derive(Debug)]
-pub struct Probe {
+pub struct NodeProbe {
     /// The socket.
     socket: UdpSocket,
 }
 
 /// What a server said about a name.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Reply {
+pub struct ProbeReply {
     /// The response code.
     pub rcode: ResponseCode,
     /// The IPv4 addresses.
@@ -37,21 +37,21 @@ pub struct Reply {
 
 // === impl Probe ===
 
-impl Probe {
+impl NodeProbe {
     /// Will ask the node at a place.
     ///
     /// # Errors
     ///
     /// If there is no socket to be had.
-    pub fn open(place: &Place) -> anyhow::Result<Self> {
-        let server = place.dns;
+    pub fn open(host: &NodeHost) -> anyhow::Result<Self> {
+        let server = host.dns;
         ensure!(server.ip().is_loopback(), "{server} is not on loopback");
-        let socket = place.enter(|| {
+        let socket = host.enter(|| {
             let socket = UdpSocket::bind((server.ip(), 0))?;
             socket.connect(server)?;
             Ok(socket)
         })?;
-        socket.set_read_timeout(Some(POLL))?;
+        socket.set_read_timeout(Some(POLL_INTERVAL))?;
         Ok(Self { socket })
     }
 
@@ -60,7 +60,7 @@ impl Probe {
     /// # Errors
     ///
     /// If no answer comes within a second.
-    pub fn ask(&self, name: &str) -> anyhow::Result<Reply> {
+    pub fn query(&self, name: &str) -> anyhow::Result<ProbeReply> {
         self.sweep(&[name], Duration::from_secs(1))?
             .remove(name)
             .with_context(|| format!("no answer about {name}"))
@@ -75,8 +75,8 @@ impl Probe {
     pub fn sweep(
         &self,
         names: &[&str],
-        patience: Duration,
-    ) -> anyhow::Result<BTreeMap<String, Reply>> {
+        timeout: Duration,
+    ) -> anyhow::Result<BTreeMap<String, ProbeReply>> {
         let mut replies = BTreeMap::new();
         let start = clock();
         // What became of former queries would be told instead of sending the
@@ -95,7 +95,7 @@ impl Probe {
                 }
             }
             let mut buffer = [0; 4096];
-            while !waiting.is_empty() && start.elapsed() < patience {
+            while !waiting.is_empty() && start.elapsed() < timeout {
                 let length = match self.socket.recv(&mut buffer) {
                     Ok(length) => length,
                     // Nobody listens: nobody will answer.
@@ -108,7 +108,7 @@ impl Probe {
                 let response = Message::from_vec(octets).context("unreadable response")?;
                 // What answers nothing is late, from the window before.
                 if let Some(name) = waiting.remove(&response.metadata.id) {
-                    replies.insert(name.to_owned(), Reply::of(&response));
+                    replies.insert(name.to_owned(), ProbeReply::from_message(&response));
                 }
             }
         }
@@ -118,10 +118,10 @@ impl Probe {
 
 // === impl Reply ===
 
-impl Reply {
+impl ProbeReply {
     /// Whether it says that a name has exactly these addresses, or that there
     /// is no such name if these are none.
-    pub fn says(&self, addresses: &BTreeSet<Ipv4Addr>) -> bool {
+    pub fn has_exactly(&self, addresses: &BTreeSet<Ipv4Addr>) -> bool {
         let expected = if addresses.is_empty() {
             ResponseCode::NXDomain
         } else {
@@ -131,7 +131,7 @@ impl Reply {
     }
 
     /// What a response says.
-    fn of(response: &Message) -> Self {
+    fn from_message(response: &Message) -> Self {
         let address = |data: &RData| match data {
             RData::A(address) => Some(address.0),
             _ => None,
@@ -151,4 +151,4 @@ impl Reply {
 const WINDOW: usize = 64;
 
 /// How long one look for an answer takes.
-const POLL: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);

@@ -2,18 +2,18 @@
 
 use std::time::Duration;
 
-use super::Bounds;
-use super::Cluster;
-use super::Series;
-use crate::client::Load;
-use crate::client::Plan;
-use crate::client::Report;
+use super::AnswerBounds;
+use super::DurationSeries;
+use super::TestCluster;
+use crate::client::LoadGenerator;
+use crate::client::LoadPlan;
+use crate::client::LoadReport;
 use crate::process::clock;
 use crate::process::pause;
 
 /// What became of the queries.
 #[derive(Debug, Default)]
-pub struct Rolled {
+pub struct RollingRestartReport {
     /// Queries sent.
     pub sent: usize,
     /// Queries without an answer.
@@ -21,16 +21,16 @@ pub struct Rolled {
     /// Wrong answers, each with its node.
     pub wrong: Vec<String>,
     /// From the signal to being ready again.
-    pub restarts: Series,
+    pub restarts: DurationSeries,
     /// From being ready again to everybody knowing everything.
-    pub settled: Series,
+    pub settled: DurationSeries,
 }
 
 // === impl Rolled ===
 
-impl Rolled {
+impl RollingRestartReport {
     /// Adds what became of the queries to a node.
-    fn add(&mut self, number: usize, report: &Report) {
+    fn add(&mut self, number: usize, report: &LoadReport) {
         self.sent += report.sent;
         self.lost += report.lost;
         for wrong in &report.wrong {
@@ -51,63 +51,65 @@ impl Rolled {
 /// # Errors
 ///
 /// If a node does not end, start or come back.
-pub fn restart_all(cluster: &mut Cluster, rate: u32) -> anyhow::Result<Rolled> {
+pub fn restart_all(cluster: &mut TestCluster, rate: u32) -> anyhow::Result<RollingRestartReport> {
     let all = cluster.all();
-    let truth = cluster.truth(&all);
-    let bounds = Bounds::exactly(truth.clone());
-    let names: Vec<String> = truth.names().into_iter().map(str::to_owned).collect();
-    let plan = Plan {
+    let expected = cluster.expected(&all);
+    let bounds = AnswerBounds::exactly(expected.clone());
+    let names: Vec<String> = expected.names().into_iter().map(str::to_owned).collect();
+    let plan = LoadPlan {
         names,
-        ..Plan::new("", rate, LONGEST)
+        ..LoadPlan::new("", rate, MAX_LOAD_DURATION)
     };
-    let mut rolled = Rolled::default();
-    let mut loads: Vec<Option<Load>> = Vec::new();
+    let mut results = RollingRestartReport::default();
+    let mut loads: Vec<Option<LoadGenerator>> = Vec::new();
     for number in &all {
         loads.push(Some(start_load(cluster, *number, &plan, &bounds)?));
     }
-    pause(BETWEEN);
+    pause(PAUSE_BETWEEN_RESTARTS);
     for (number, load) in loads.iter_mut().enumerate() {
         if let Some(load) = load.take() {
-            rolled.add(number, &load.stop());
+            results.add(number, &load.stop());
         }
-        bounds.set(cluster.truth(&cluster.all_but(number)), truth.clone());
+        bounds.set(cluster.expected(&cluster.all_but(number)), expected.clone());
         let start = clock();
         cluster.node_mut(number).stop()?;
         cluster.node_mut(number).start()?;
         cluster.node(number).await_ready()?;
-        rolled.restarts.add(start.elapsed());
+        results.restarts.add(start.elapsed());
         *load = Some(start_load(cluster, number, &plan, &bounds)?);
-        rolled.settled.add(cluster.settle(&all, &truth, RETURN)?);
+        results
+            .settled
+            .add(cluster.settle(&all, &expected, REJOIN_TIMEOUT)?);
         // Answers from before are judged by then.
         pause(Duration::from_millis(100));
-        bounds.set(truth.clone(), truth.clone());
-        pause(BETWEEN);
+        bounds.set(expected.clone(), expected.clone());
+        pause(PAUSE_BETWEEN_RESTARTS);
     }
     for (number, load) in loads.into_iter().enumerate() {
         if let Some(load) = load {
-            rolled.add(number, &load.stop());
+            results.add(number, &load.stop());
         }
     }
-    Ok(rolled)
+    Ok(results)
 }
 
 /// Begins to ask a node.
 fn start_load(
-    cluster: &Cluster,
+    cluster: &TestCluster,
     number: usize,
-    plan: &Plan,
-    bounds: &Bounds,
-) -> anyhow::Result<Load> {
+    plan: &LoadPlan,
+    bounds: &AnswerBounds,
+) -> anyhow::Result<LoadGenerator> {
     let bounds = bounds.clone();
-    let judge = move |name: &str, answer: &_| bounds.check(name, answer);
-    cluster.node(number).load(plan, judge)
+    let validator = move |name: &str, answer: &_| bounds.check(name, answer);
+    cluster.node(number).load(plan, validator)
 }
 
 /// How long all goes on between two restarts.
-const BETWEEN: Duration = Duration::from_millis(700);
+const PAUSE_BETWEEN_RESTARTS: Duration = Duration::from_millis(700);
 
 /// How long a node may take to be known everywhere again.
-const RETURN: Duration = Duration::from_secs(20);
+const REJOIN_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Longer than all of it.
-const LONGEST: Duration = Duration::from_secs(120);
+const MAX_LOAD_DURATION: Duration = Duration::from_secs(120);

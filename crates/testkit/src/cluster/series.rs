@@ -5,14 +5,14 @@ use std::time::Duration;
 
 /// Times of repeated tries, of which the median and the worst are told.
 #[derive(Clone, Debug, Default)]
-pub struct Series {
+pub struct DurationSeries {
     /// The times, as they came.
     times: Vec<Duration>,
 }
 
 // === impl Series ===
 
-impl Series {
+impl DurationSeries {
     /// Adds a time.
     pub fn add(&mut self, time: Duration) {
         self.times.push(time);
@@ -42,13 +42,13 @@ impl Series {
     }
 }
 
-impl Extend<Duration> for Series {
+impl Extend<Duration> for DurationSeries {
     fn extend<I: IntoIterator<Item = Duration>>(&mut self, times: I) {
         self.times.extend(times);
     }
 }
 
-impl fmt::Display for Series {
+impl fmt::Display for DurationSeries {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
@@ -66,7 +66,7 @@ mod tests {
 
     #[test]
     fn the_median_is_one_of_the_times() {
-        let mut series = Series::default();
+        let mut series = DurationSeries::default();
         assert_eq!(series.median(), Duration::ZERO);
         series.extend([5, 1, 9, 3].map(Duration::from_millis));
         assert_eq!(series.median(), Duration::from_millis(3));

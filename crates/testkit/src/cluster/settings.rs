@@ -3,12 +3,12 @@
 use std::fmt::Write as _;
 use std::net::Ipv4Addr;
 
-use super::Place;
-use crate::process::Launch;
+use super::NodeHost;
+use crate::process::ProcessBuilder;
 
 /// What a node is told, for its next start.
 #[derive(Clone, Debug)]
-pub struct Settings {
+pub struct NodeSettings {
     /// Its `node_name`.
     pub name: String,
     /// Where its names point.
@@ -30,7 +30,7 @@ pub struct Settings {
 
 // === impl Settings ===
 
-impl Settings {
+impl NodeSettings {
     /// Stands in a Corefile for the address of the node's engine.
     pub const DOCKER_SOCKET: &str = "DOCKER_SOCKET";
     /// Stands in a Corefile for the address that the node's names point to.
@@ -43,7 +43,7 @@ impl Settings {
             name: format!("node{}", number + 1),
             host_ip: Ipv4Addr::new(192, 0, 2, last),
             seeds: Vec::new(),
-            gossip_port: GOSSIP_PORT,
+            gossip_port: DEFAULT_GOSSIP_PORT,
             properties: Vec::new(),
             directives: Vec::new(),
             environment: Vec::new(),
@@ -63,8 +63,13 @@ impl Settings {
     }
 
     /// Tells a program all that.
-    pub(super) fn apply(&self, launch: Launch, place: &Place, socket: &str) -> Launch {
-        let corefile = self.text(place, socket);
+    pub(super) fn apply(
+        &self,
+        launch: ProcessBuilder,
+        host: &NodeHost,
+        socket: &str,
+    ) -> ProcessBuilder {
+        let corefile = self.text(host, socket);
         self.environment
             .iter()
             .fold(launch.corefile(&corefile), |launch, (name, value)| {
@@ -73,20 +78,20 @@ impl Settings {
     }
 
     /// The Corefile of a node at a place.
-    pub(super) fn text(&self, place: &Place, socket: &str) -> String {
+    pub(super) fn text(&self, host: &NodeHost, socket: &str) -> String {
         match &self.corefile {
             Some(text) => text
                 .replace(Self::DOCKER_SOCKET, socket)
                 .replace(Self::HOST_IP, &self.host_ip.to_string()),
-            None => self.generate(place, socket),
+            None => self.generate(host, socket),
         }
     }
 
     /// The Corefile of a node that has none of its own.
-    fn generate(&self, place: &Place, socket: &str) -> String {
-        let mut text = format!(".:{} {{\n", place.dns.port());
-        if place.namespace.is_none() {
-            let _ = writeln!(text, "    bind {}", place.ip);
+    fn generate(&self, host: &NodeHost, socket: &str) -> String {
+        let mut text = format!(".:{} {{\n", host.dns.port());
+        if host.namespace.is_none() {
+            let _ = writeln!(text, "    bind {}", host.ip);
         }
         let _ = writeln!(text, "    docker-cluster {{");
         let mut property = |line: &str| {
@@ -97,8 +102,8 @@ impl Settings {
         property("ttl 60\n        linger 0s\n        unknown_action nxdomain");
         property("cluster_enabled true");
         property(&format!("cluster_port {}", self.gossip_port));
-        if place.namespace.is_none() {
-            property(&format!("cluster_bind_addr {}", place.ip));
+        if host.namespace.is_none() {
+            property(&format!("cluster_bind_addr {}", host.ip));
         }
         if !self.seeds.is_empty() {
             property(&format!("cluster_seeds {}", self.seeds.join(",")));
@@ -112,7 +117,7 @@ impl Settings {
             let _ = writeln!(text, "    {line}");
         }
         for endpoint in ["health", "ready", "prometheus"] {
-            let _ = writeln!(text, "    {endpoint} {}", place.admin);
+            let _ = writeln!(text, "    {endpoint} {}", host.admin);
         }
         text.push_str("}\n");
         text
@@ -120,4 +125,4 @@ impl Settings {
 }
 
 /// Port of the gossip unless a test says otherwise.
-const GOSSIP_PORT: u16 = 7946;
+const DEFAULT_GOSSIP_PORT: u16 = 7946;

@@ -10,28 +10,28 @@ use tokio::io::AsyncWriteExt as _;
 use tokio::io::BufReader;
 use tokio::net::UnixStream;
 
-use super::Emission;
 use super::EngineControl;
-use super::Request;
-use super::Shared;
+use super::EngineRequest;
+use super::EventStreamItem;
+use super::FakeDockerShared;
 
 /// Longest head of a request that is read, in lines.
-const MAX_HEAD: usize = 100;
+const MAX_HEADER_LINES: usize = 100;
 
 /// An open event stream.
-struct Subscription(Arc<Shared>);
+struct SubscriptionGuard(Arc<FakeDockerShared>);
 
 // === impl Subscription ===
 
-impl Subscription {
+impl SubscriptionGuard {
     /// Counts a stream.
-    fn new(shared: &Arc<Shared>) -> Self {
+    fn new(shared: &Arc<FakeDockerShared>) -> Self {
         shared.subscribers.send_modify(|open| *open += 1);
         Self(Arc::clone(shared))
     }
 }
 
-impl Drop for Subscription {
+impl Drop for SubscriptionGuard {
     fn drop(&mut self) {
         self.0
             .subscribers
@@ -40,21 +40,21 @@ impl Drop for Subscription {
 }
 
 /// Serves a connection.
-pub(super) async fn serve(stream: UnixStream, shared: Arc<Shared>) {
+pub(super) async fn serve(stream: UnixStream, shared: Arc<FakeDockerShared>) {
     // What goes wrong here is for the client to notice.
     let _ = answer(stream, shared).await;
 }
 
 /// Reads a request and answers it.
-async fn answer(mut stream: UnixStream, shared: Arc<Shared>) -> io::Result<()> {
+async fn answer(mut stream: UnixStream, shared: Arc<FakeDockerShared>) -> io::Result<()> {
     let Some(request) = read_head(&mut stream).await? else {
         return Ok(());
     };
     let target = request.target.clone();
     shared.state().requests.push(request);
     let (path, query) = target.split_once('?').unwrap_or((&target, ""));
-    let is_let_pass = shared.state().let_pass.is_none_or(|paths| paths(path));
-    if !is_let_pass {
+    let is_allowed = shared.state().path_filter.is_none_or(|paths| paths(path));
+    if !is_allowed {
         return write(&mut stream, 403, "text/plain", "Forbidden").await;
     }
     let path = unversioned(path);
@@ -81,7 +81,11 @@ async fn answer(mut stream: UnixStream, shared: Arc<Shared>) -> io::Result<()> {
 }
 
 /// Answers `/containers/json`.
-async fn list(stream: &mut UnixStream, shared: &Arc<Shared>, with_stopped: bool) -> io::Result<()> {
+async fn list(
+    stream: &mut UnixStream,
+    shared: &Arc<FakeDockerShared>,
+    with_stopped: bool,
+) -> io::Result<()> {
     let (failure, list, delay, hook) = {
         let mut state = shared.state();
         let failure = state.next_failure("list");
@@ -105,7 +109,11 @@ async fn list(stream: &mut UnixStream, shared: &Arc<Shared>, with_stopped: bool)
 }
 
 /// Answers `/containers/{id}/json`.
-async fn inspect(stream: &mut UnixStream, shared: &Arc<Shared>, id: &str) -> io::Result<()> {
+async fn inspect(
+    stream: &mut UnixStream,
+    shared: &Arc<FakeDockerShared>,
+    id: &str,
+) -> io::Result<()> {
     let (failure, found) = {
         let mut state = shared.state();
         (state.next_failure("inspect"), state.inspect(id))
@@ -120,11 +128,15 @@ async fn inspect(stream: &mut UnixStream, shared: &Arc<Shared>, id: &str) -> io:
 }
 
 /// Answers `/events`: the past from `since` on, then the present.
-async fn events(stream: &mut UnixStream, shared: &Arc<Shared>, query: &str) -> io::Result<()> {
+async fn events(
+    stream: &mut UnixStream,
+    shared: &Arc<FakeDockerShared>,
+    query: &str,
+) -> io::Result<()> {
     let head = "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\n\
                 Transfer-Encoding: chunked\r\n\r\n";
     stream.write_all(head.as_bytes()).await?;
-    let is_asked = |line: &str| {
+    let is_requested = |line: &str| {
         let is_left_out =
             |kind| !query.contains(kind) && line.contains(&format!("\"Type\":\"{kind}\""));
         !["network", "service", "node"].into_iter().any(is_left_out)
@@ -141,12 +153,12 @@ async fn events(stream: &mut UnixStream, shared: &Arc<Shared>, query: &str) -> i
         let past: Vec<String> = state
             .past
             .iter()
-            .filter(|(t, line)| is_wanted(*t) && is_asked(line))
+            .filter(|(t, line)| is_wanted(*t) && is_requested(line))
             .map(|(_, line)| line.clone())
             .collect();
         (past, shared.events.subscribe())
     };
-    let _subscription = Subscription::new(shared);
+    let _subscription = SubscriptionGuard::new(shared);
     for line in past {
         write_chunk(stream, line.as_bytes()).await?;
     }
@@ -154,9 +166,9 @@ async fn events(stream: &mut UnixStream, shared: &Arc<Shared>, query: &str) -> i
     loop {
         tokio::select! {
             emission = present.recv() => match emission {
-                Ok(Emission::Line(line)) if !is_asked(&line) => {}
-                Ok(Emission::Line(line)) => write_chunk(stream, line.as_bytes()).await?,
-                Ok(Emission::Cut(octets)) => return write_chunk(stream, &octets).await,
+                Ok(EventStreamItem::Line(line)) if !is_requested(&line) => {}
+                Ok(EventStreamItem::Line(line)) => write_chunk(stream, line.as_bytes()).await?,
+                Ok(EventStreamItem::Cut(octets)) => return write_chunk(stream, &octets).await,
                 Err(_) => return Ok(()),
             },
             // The client sends nothing more: it can only have gone.
@@ -166,7 +178,7 @@ async fn events(stream: &mut UnixStream, shared: &Arc<Shared>, query: &str) -> i
 }
 
 /// Reads the head of a request.
-async fn read_head(stream: &mut UnixStream) -> io::Result<Option<Request>> {
+async fn read_head(stream: &mut UnixStream) -> io::Result<Option<EngineRequest>> {
     let mut lines = BufReader::new(stream).lines();
     let Some(first) = lines.next_line().await? else {
         return Ok(None);
@@ -175,11 +187,11 @@ async fn read_head(stream: &mut UnixStream) -> io::Result<Option<Request>> {
     let (Some(method), Some(target)) = (words.next(), words.next()) else {
         return Ok(None);
     };
-    let request = Request {
+    let request = EngineRequest {
         method: method.to_owned(),
         target: target.to_owned(),
     };
-    for _ in 0..MAX_HEAD {
+    for _ in 0..MAX_HEADER_LINES {
         match lines.next_line().await? {
             Some(line) if !line.is_empty() => {}
             _ => return Ok(Some(request)),
@@ -237,7 +249,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn paths_lose_their_version() {
+    fn the_api_version_is_stripped_from_paths() {
         for (path, expected) in [
             ("/v1.53/events", "/events"),
             ("/events", "/events"),

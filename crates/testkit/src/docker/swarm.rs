@@ -21,7 +21,7 @@ pub struct FakeService {
 
 /// The swarm.
 #[derive(Debug, Default)]
-pub(super) struct Swarm {
+pub(super) struct FakeSwarm {
     /// Services by name.
     pub(super) services: BTreeMap<String, FakeService>,
     /// Status and message with which requests are refused, if they are.
@@ -67,7 +67,7 @@ impl FakeService {
     }
 
     /// The service, as `/services` shows it.
-    fn show(&self) -> Value {
+    fn to_json(&self) -> Value {
         json!({
             "ID": self.name,
             "Spec": { "Name": self.name, "Labels": self.labels },
@@ -97,7 +97,7 @@ impl FakeService {
 
 // === impl Swarm ===
 
-impl Swarm {
+impl FakeSwarm {
     /// Status and body of the answer to `/services`, `/tasks` or `/nodes`.
     pub(super) fn answer(&self, path: &str) -> (u16, Value) {
         let node = |node: u8| {
@@ -107,7 +107,7 @@ impl Swarm {
         let services = self.services.values();
         match (self.refusal, path) {
             (Some((status, message)), _) => (status, json!({ "message": message })),
-            (None, "/services") => (200, services.map(FakeService::show).collect()),
+            (None, "/services") => (200, services.map(FakeService::to_json).collect()),
             (None, "/tasks") => (200, services.flat_map(FakeService::tasks).collect()),
             (None, _) => (200, (1..=9).map(node).collect()),
         }

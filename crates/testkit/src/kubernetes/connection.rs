@@ -7,14 +7,14 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::discovery::{KINDS, Kind, document};
-use super::{Fault, Key, Shared, State};
+use super::discovery::{FakeResourceKind, KINDS, document};
+use super::{ApiFault, FakeKubernetesShared, FakeKubernetesState, ObjectKey};
 use crate::process::clock;
 
 /// A request for a list or a watch.
-struct Request<'a> {
+struct ListOrWatchRequest<'a> {
     /// The kind.
-    kind: &'static Kind,
+    kind: &'static FakeResourceKind,
     /// Its version.
     version: &'static str,
     /// The namespace; empty for all.
@@ -24,7 +24,7 @@ struct Request<'a> {
 }
 
 /// Answers one request.
-pub(super) fn serve(mut stream: &TcpStream, shared: &Shared) -> io::Result<()> {
+pub(super) fn serve(mut stream: &TcpStream, shared: &FakeKubernetesShared) -> io::Result<()> {
     stream.set_nodelay(true)?;
     let lines = BufReader::new(stream).lines().map_while(Result::ok);
     let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
@@ -37,14 +37,14 @@ pub(super) fn serve(mut stream: &TcpStream, shared: &Shared) -> io::Result<()> {
     state.requests.push(line.to_owned());
     let request = KINDS.iter().find_map(|kind| {
         let version = *state.versions.get(kind.name)?;
-        Some(Request {
+        Some(ListOrWatchRequest {
             kind,
             version,
             namespace: kind.namespace(version, path)?,
             query,
         })
     });
-    let is_shown = |token| {
+    let has_token = |token| {
         let field = format!("authorization: Bearer {token}");
         head.iter().any(|it| it.eq_ignore_ascii_case(&field))
     };
@@ -53,15 +53,15 @@ pub(super) fn serve(mut stream: &TcpStream, shared: &Shared) -> io::Result<()> {
         state.fault(request.as_ref().map_or("", |it| it.kind.name)),
         request,
     ) {
-        (Some(Fault::Away), _) => return Ok(()),
-        (Some(Fault::HalfOpen), _) => {
+        (Some(ApiFault::Disconnect), _) => return Ok(()),
+        (Some(ApiFault::HalfOpen), _) => {
             drop(state);
             return stay_silent(stream);
         }
-        _ if !state.token.iter().all(is_shown) => refusal(401),
-        (Some(Fault::Status(code)), _) => refusal(*code),
-        (Some(Fault::Body(body)), _) => (200, body.clone()),
-        (Some(Fault::ExpiredPages), _) if query.contains("continue=") => refusal(410),
+        _ if !state.token.iter().all(has_token) => refusal(401),
+        (Some(ApiFault::Status(code)), _) => refusal(*code),
+        (Some(ApiFault::Body(body)), _) => (200, body.clone()),
+        (Some(ApiFault::ExpiredPages), _) if query.contains("continue=") => refusal(410),
         (_, None) => {
             document(path, &state.versions).map_or_else(|| refusal(404), |it| (200, it.to_string()))
         }
@@ -84,14 +84,16 @@ pub(super) fn serve(mut stream: &TcpStream, shared: &Shared) -> io::Result<()> {
         body.len(),
     );
     stream.write_all(
-        format!("HTTP/1.1 {code} -\r\n{FIELDS}{wait}Content-Length: {length}\r\n\r\n{body}")
-            .as_bytes(),
+        format!(
+            "HTTP/1.1 {code} -\r\n{COMMON_HEADERS}{wait}Content-Length: {length}\r\n\r\n{body}"
+        )
+        .as_bytes(),
     )
 }
 
 // === impl Request ===
 
-impl Request<'_> {
+impl ListOrWatchRequest<'_> {
     /// The value of a parameter.
     fn parameter(&self, name: &str) -> Option<&str> {
         self.query
@@ -105,13 +107,13 @@ impl Request<'_> {
     }
 
     /// Whether it is about an object.
-    fn takes(&self, [kind, namespace, _]: &Key) -> bool {
+    fn selects(&self, [kind, namespace, _]: &ObjectKey) -> bool {
         kind == self.kind.name && (self.namespace.is_empty() || namespace == self.namespace)
     }
 
     /// A page. The token for the next has the resource version of the first and the last key, with
     /// a character between them that has to be escaped.
-    fn page(&self, state: &State) -> Option<String> {
+    fn page(&self, state: &FakeKubernetesState) -> Option<String> {
         let first = format!("{}%2B%2B", state.revision());
         let token = self
             .parameter("continue")
@@ -125,7 +127,7 @@ impl Request<'_> {
         let mut all = state
             .objects
             .range(last.clone()..)
-            .filter(|(key, _)| **key != last && self.takes(key));
+            .filter(|(key, _)| **key != last && self.selects(key));
         let page: Vec<_> = all
             .by_ref()
             .take(self.number("limit").unwrap_or(usize::MAX))
@@ -147,38 +149,44 @@ impl Request<'_> {
     }
 
     /// Sends events until the watch is to end.
-    fn watch(&self, mut stream: &TcpStream, shared: &Shared, hang_ups: usize) -> io::Result<()> {
+    fn watch(
+        &self,
+        mut stream: &TcpStream,
+        shared: &FakeKubernetesShared,
+        hang_ups: usize,
+    ) -> io::Result<()> {
         write!(
             stream,
-            "HTTP/1.1 200 OK\r\n{FIELDS}Transfer-Encoding: chunked\r\n\r\n"
+            "HTTP/1.1 200 OK\r\n{COMMON_HEADERS}Transfer-Encoding: chunked\r\n\r\n"
         )?;
         let end =
             clock() + Duration::from_secs(self.number("timeoutSeconds").unwrap_or(3_600) as u64);
         let (mut sent, kind) = (self.number("resourceVersion").unwrap_or(0), self.kind.name);
         loop {
-            let is_ending = |state: &State| {
-                state.is_over
+            let is_ending = |state: &FakeKubernetesState| {
+                state.is_stopped
                     || state.hang_ups != hang_ups
                     || clock() >= end
                     || state.versions.get(kind) != Some(&self.version)
                     || state
                         .fault(kind)
-                        .is_some_and(|it| *it != Fault::ExpiredPages)
+                        .is_some_and(|it| *it != ApiFault::ExpiredPages)
             };
-            let is_idle = |state: &mut State| state.revision() == sent && !is_ending(state);
+            let is_idle =
+                |state: &mut FakeKubernetesState| state.revision() == sent && !is_ending(state);
             let waited = shared
                 .changed
                 .wait_timeout_while(shared.lock(), end - clock(), is_idle);
             let (state, _) = waited.unwrap_or_else(PoisonError::into_inner);
             match state.fault(kind) {
-                Some(Fault::Away) => return Ok(()),
-                Some(Fault::HalfOpen) => {
+                Some(ApiFault::Disconnect) => return Ok(()),
+                Some(ApiFault::HalfOpen) => {
                     drop(state);
                     return stay_silent(stream);
                 }
                 _ => {}
             }
-            let is_last = is_ending(&state) || sent < state.forgotten;
+            let is_last = is_ending(&state) || sent < state.oldest_revision;
             let lines = self.events(&state, sent, is_last);
             sent = state.revision();
             drop(state);
@@ -192,18 +200,18 @@ impl Request<'_> {
     }
 
     /// The events since a resource version, and a bookmark behind the last ones.
-    fn events(&self, state: &State, since: usize, is_last: bool) -> String {
+    fn events(&self, state: &FakeKubernetesState, since: usize, is_last: bool) -> String {
         let line =
             |action: &str, object: &str| format!("{{\"type\":\"{action}\",\"object\":{object}}}\n");
         let Some(events) = since
-            .checked_sub(state.forgotten)
+            .checked_sub(state.oldest_revision)
             .and_then(|it| state.events.get(it..))
         else {
             return line("ERROR", &status(410).to_string());
         };
         let mut lines: String = events
             .iter()
-            .filter(|it| self.takes(&it.1))
+            .filter(|it| self.selects(&it.1))
             .map(|it| line(it.0, &it.2))
             .collect();
         if is_last && self.parameter("allowWatchBookmarks") == Some("true") {
@@ -229,4 +237,4 @@ fn stay_silent(mut stream: &TcpStream) -> io::Result<()> {
 }
 
 /// The fields of every response.
-const FIELDS: &str = "Content-Type: application/json\r\nConnection: close\r\n";
+const COMMON_HEADERS: &str = "Content-Type: application/json\r\nConnection: close\r\n";

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 
 /// A kind.
-pub(super) struct Kind {
+pub(super) struct FakeResourceKind {
     /// Its name.
     pub(super) name: &'static str,
     /// Its group.
@@ -15,28 +15,28 @@ pub(super) struct Kind {
 }
 
 /// The group of the Gateway API.
-const GATEWAY: &str = "gateway.networking.k8s.io";
+const GATEWAY_API_GROUP: &str = "gateway.networking.k8s.io";
 
 /// All kinds.
-pub(super) const KINDS: &[Kind] = &[
-    Kind::new("Service", "", "v1"),
-    Kind::new("Node", "", "v1"),
-    Kind::new("Namespace", "", "v1"),
-    Kind::new("Ingress", "networking.k8s.io", "v1"),
-    Kind::new("EndpointSlice", "discovery.k8s.io", "v1"),
-    Kind::new("DNSEndpoint", "externaldns.k8s.io", "v1alpha1"),
-    Kind::new("Gateway", GATEWAY, "v1"),
-    Kind::new("ListenerSet", GATEWAY, "v1"),
-    Kind::new("HTTPRoute", GATEWAY, "v1"),
-    Kind::new("GRPCRoute", GATEWAY, "v1"),
-    Kind::new("TLSRoute", GATEWAY, "v1"),
-    Kind::new("TCPRoute", GATEWAY, "v1"),
-    Kind::new("UDPRoute", GATEWAY, "v1"),
+pub(super) const KINDS: &[FakeResourceKind] = &[
+    FakeResourceKind::new("Service", "", "v1"),
+    FakeResourceKind::new("Node", "", "v1"),
+    FakeResourceKind::new("Namespace", "", "v1"),
+    FakeResourceKind::new("Ingress", "networking.k8s.io", "v1"),
+    FakeResourceKind::new("EndpointSlice", "discovery.k8s.io", "v1"),
+    FakeResourceKind::new("DNSEndpoint", "externaldns.k8s.io", "v1alpha1"),
+    FakeResourceKind::new("Gateway", GATEWAY_API_GROUP, "v1"),
+    FakeResourceKind::new("ListenerSet", GATEWAY_API_GROUP, "v1"),
+    FakeResourceKind::new("HTTPRoute", GATEWAY_API_GROUP, "v1"),
+    FakeResourceKind::new("GRPCRoute", GATEWAY_API_GROUP, "v1"),
+    FakeResourceKind::new("TLSRoute", GATEWAY_API_GROUP, "v1"),
+    FakeResourceKind::new("TCPRoute", GATEWAY_API_GROUP, "v1"),
+    FakeResourceKind::new("UDPRoute", GATEWAY_API_GROUP, "v1"),
 ];
 
 // === impl Kind ===
 
-impl Kind {
+impl FakeResourceKind {
     /// A kind.
     const fn new(name: &'static str, group: &'static str, version: &'static str) -> Self {
         Self {

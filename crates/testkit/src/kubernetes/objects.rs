@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::discovery::KINDS;
 
 /// Changes to an object.
-pub trait Edit: Sized {
+pub trait ObjectEditExt: Sized {
     /// The object with a value at a path such as `spec.ports.0.port`.
     #[must_use]
     fn with(self, path: &str, value: impl Into<Value>) -> Self;
@@ -18,7 +18,7 @@ pub trait Edit: Sized {
     fn annotated(self, key: &str, value: &str) -> Self;
 }
 
-impl Edit for Value {
+impl ObjectEditExt for Value {
     fn with(mut self, path: &str, value: impl Into<Self>) -> Self {
         *path
             .split('.')
@@ -52,7 +52,7 @@ pub fn object(kind: &str, name: &str) -> Value {
 
 /// A Service of type `LoadBalancer`.
 pub fn service(name: &str, status: &str) -> Value {
-    balanced("Service", name, status).with(
+    with_load_balancer("Service", name, status).with(
         "spec",
         json!({"type": "LoadBalancer", "ports": [{"port": 80}]}),
     )
@@ -98,7 +98,8 @@ pub fn node(name: &str, internal: &str, external: &str) -> Value {
 
 /// An Ingress.
 pub fn ingress(name: &str, hosts: &str, status: &str) -> Value {
-    balanced("Ingress", name, status).with("spec.rules", each(hosts, |host| json!({"host": host})))
+    with_load_balancer("Ingress", name, status)
+        .with("spec.rules", each(hosts, |host| json!({"host": host})))
 }
 
 /// A Gateway with HTTP listeners for all namespaces; `any` is one without a host name.
@@ -142,7 +143,7 @@ pub fn dns_endpoint(labels: &str, rtype: &str, targets: &[&str]) -> Value {
 }
 
 /// An object with the status of a load balancer.
-fn balanced(kind: &str, name: &str, status: &str) -> Value {
+fn with_load_balancer(kind: &str, name: &str, status: &str) -> Value {
     let entry = |text: &str| match text.parse::<IpAddr>() {
         Ok(_) => json!({"ip": text}),
         Err(_) => json!({"hostname": text}),

@@ -19,21 +19,21 @@ use nix::sys::socket::setsockopt;
 use nix::sys::socket::socket;
 use nix::sys::socket::sockopt::RcvBuf;
 
-use super::Namespace;
+use super::NetworkNamespace;
 
 /// Copies of all packets of a namespace, from its start until it is dropped.
 /// On a loopback interface each is seen twice: as it leaves, and as it comes.
 #[derive(Debug)]
-pub struct Capture {
+pub struct PacketCapture {
     /// The packets so far.
-    packets: Arc<Mutex<Vec<Packet>>>,
+    packets: Arc<Mutex<Vec<CapturedPacket>>>,
     /// Whether to end.
     done: Arc<AtomicBool>,
 }
 
 /// One packet of IPv4.
 #[derive(Clone, Debug)]
-pub struct Packet {
+pub struct CapturedPacket {
     /// Whether it is of TCP; else it is of UDP.
     pub is_tcp: bool,
     /// Port that it is from.
@@ -46,13 +46,13 @@ pub struct Packet {
 
 // === impl Capture ===
 
-impl Capture {
+impl PacketCapture {
     /// Begins to listen.
     ///
     /// # Errors
     ///
     /// If that is not allowed.
-    pub fn start(namespace: &Namespace) -> anyhow::Result<Self> {
+    pub fn start(namespace: &NetworkNamespace) -> anyhow::Result<Self> {
         let socket = namespace.enter(|| {
             let socket: OwnedFd = socket(
                 AddressFamily::Packet,
@@ -66,7 +66,7 @@ impl Capture {
         })?;
         // The descriptor is what matters: it is only read from.
         let socket = UdpSocket::from(socket);
-        socket.set_read_timeout(Some(POLL))?;
+        socket.set_read_timeout(Some(POLL_INTERVAL))?;
         let capture = Self {
             packets: Arc::default(),
             done: Arc::default(),
@@ -78,7 +78,7 @@ impl Capture {
                 let Ok(length) = socket.recv(&mut buffer) else {
                     continue;
                 };
-                let packet = Packet::read(buffer.get(..length).unwrap_or_default());
+                let packet = CapturedPacket::read(buffer.get(..length).unwrap_or_default());
                 let mut packets = packets.lock().unwrap_or_else(PoisonError::into_inner);
                 if packets.len() < MAX_PACKETS {
                     packets.extend(packet);
@@ -93,14 +93,14 @@ impl Capture {
     /// # Panics
     ///
     /// If there are more than are kept: nothing could be said about the rest.
-    pub fn packets(&self) -> Vec<Packet> {
+    pub fn packets(&self) -> Vec<CapturedPacket> {
         let packets = self.packets.lock().unwrap_or_else(PoisonError::into_inner);
         assert!(packets.len() < MAX_PACKETS, "too many packets to keep");
         packets.clone()
     }
 }
 
-impl Drop for Capture {
+impl Drop for PacketCapture {
     fn drop(&mut self) {
         self.done.store(true, Ordering::Relaxed);
     }
@@ -108,11 +108,11 @@ impl Drop for Capture {
 
 // === impl Packet ===
 
-impl Packet {
+impl CapturedPacket {
     /// Reads a packet; `None` if it is of neither protocol.
     pub(super) fn read(octets: &[u8]) -> Option<Self> {
         let (&first, &protocol) = (octets.first()?, octets.get(9)?);
-        if first >> 4 != 4 || !matches!(protocol, TCP | UDP) {
+        if first >> 4 != 4 || !matches!(protocol, IP_PROTOCOL_TCP | IP_PROTOCOL_UDP) {
             return None;
         }
         let ports = octets.get(usize::from(first & 0x0f) * 4..)?;
@@ -121,7 +121,7 @@ impl Packet {
             octets.map_or(0, |octets| u16::from_be_bytes(*octets))
         });
         Some(Self {
-            is_tcp: protocol == TCP,
+            is_tcp: protocol == IP_PROTOCOL_TCP,
             from,
             to,
             octets: octets.to_vec(),
@@ -137,10 +137,10 @@ impl Packet {
 }
 
 /// Protocol number.
-const TCP: u8 = 6;
+const IP_PROTOCOL_TCP: u8 = 6;
 
 /// Protocol number.
-const UDP: u8 = 17;
+const IP_PROTOCOL_UDP: u8 = 17;
 
 /// Most packets that are kept.
 const MAX_PACKETS: usize = 100_000;
@@ -149,4 +149,4 @@ const MAX_PACKETS: usize = 100_000;
 const RECEIVE_BUFFER: usize = 4 << 20;
 
 /// How often the reader looks whether it is to end.
-const POLL: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);

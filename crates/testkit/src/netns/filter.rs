@@ -8,10 +8,10 @@ use std::net::Ipv4Addr;
 ///
 /// All of it is dropped where it arrives: whoever sends notices nothing, as on
 /// a real network.
-pub(super) fn rules(deaf_to: &[Ipv4Addr], loss: f64) -> String {
+pub(super) fn rules(blocked_sources: &[Ipv4Addr], loss: f64) -> String {
     let mut rules =
         String::from("*filter\n:INPUT ACCEPT [0:0]\n:FORWARD ACCEPT [0:0]\n:OUTPUT ACCEPT [0:0]\n");
-    for source in deaf_to {
+    for source in blocked_sources {
         let _ = writeln!(rules, "-A INPUT -s {source}/32 -j DROP");
     }
     if loss > 0.0 {
@@ -29,12 +29,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_host_that_hears_everything_has_no_rules() {
+    fn a_host_without_blocks_or_loss_has_no_rules() {
         assert!(!rules(&[], 0.0).contains("-A"));
     }
 
     #[test]
-    fn what_is_not_heard_is_dropped_on_arrival() {
+    fn blocked_packets_are_dropped_on_arrival() {
         let rules = rules(&[Ipv4Addr::new(192, 0, 2, 1)], 0.02);
         assert!(rules.contains("-A INPUT -s 192.0.2.1/32 -j DROP\n"));
         assert!(rules.contains("--probability 0.020000 -j DROP\n"));

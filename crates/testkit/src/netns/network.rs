@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 
-use super::Namespace;
+use super::NetworkNamespace;
 use super::filter;
 
 /// Hosts joined by a switch, a /24 of their own.
@@ -16,34 +16,34 @@ use super::filter;
 /// plus 1. The default route of each leads to the switch, which forwards
 /// nothing.
 #[derive(Debug)]
-pub struct Network {
+pub struct VirtualNetwork {
     /// The switch.
-    switch: Namespace,
+    switch: NetworkNamespace,
     /// The hosts.
-    hosts: Vec<Host>,
+    hosts: Vec<VirtualHost>,
 }
 
 /// One host.
 #[derive(Debug)]
-struct Host {
+struct VirtualHost {
     /// Its network.
-    namespace: Arc<Namespace>,
+    namespace: Arc<NetworkNamespace>,
     /// Numbers of the hosts that it does not hear.
-    deaf_to: BTreeSet<usize>,
+    blocked_sources: BTreeSet<usize>,
     /// The share of packets that it loses.
     loss: f64,
 }
 
 // === impl Network ===
 
-impl Network {
+impl VirtualNetwork {
     /// Joins so many hosts, 200 at most.
     ///
     /// # Errors
     ///
     /// If that is not allowed, or `ip` is missing.
     pub fn start(count: usize) -> anyhow::Result<Self> {
-        let switch = Namespace::new()?;
+        let switch = NetworkNamespace::new()?;
         let gateway = address(GATEWAY);
         switch.run(
             &["ip", "-batch", "-"],
@@ -77,7 +77,7 @@ impl Network {
     /// # Panics
     ///
     /// If there is no such host.
-    pub fn namespace(&self, host: usize) -> Arc<Namespace> {
+    pub fn namespace(&self, host: usize) -> Arc<NetworkNamespace> {
         Arc::clone(&self.hosts[host].namespace)
     }
 
@@ -111,7 +111,7 @@ impl Network {
     ///
     /// If `iptables` fails.
     pub fn block(&mut self, from: usize, to: usize) -> anyhow::Result<()> {
-        self.host_mut(to)?.deaf_to.insert(from);
+        self.host_mut(to)?.blocked_sources.insert(from);
         self.apply(to)
     }
 
@@ -134,7 +134,7 @@ impl Network {
         let all = 0..self.hosts.len();
         for (number, host) in self.hosts.iter_mut().enumerate() {
             let is_far = |other: &usize| (*other < count) != (number < count);
-            host.deaf_to.extend(all.clone().filter(is_far));
+            host.blocked_sources.extend(all.clone().filter(is_far));
         }
         all.into_iter().try_for_each(|host| self.apply(host))
     }
@@ -147,7 +147,7 @@ impl Network {
     /// If `iptables` fails.
     pub fn heal(&mut self) -> anyhow::Result<()> {
         for number in 0..self.hosts.len() {
-            self.host_mut(number)?.deaf_to.clear();
+            self.host_mut(number)?.blocked_sources.clear();
             self.apply(number)?;
         }
         Ok(())
@@ -169,7 +169,7 @@ impl Network {
     /// Adds a host.
     fn add_host(&mut self) -> anyhow::Result<()> {
         let number = self.hosts.len();
-        let namespace = Namespace::new()?;
+        let namespace = NetworkNamespace::new()?;
         let path = namespace.path();
         let path = path.display();
         self.switch.run(
@@ -184,9 +184,9 @@ impl Network {
         let _ = writeln!(batch, "link set eth0 up");
         let _ = writeln!(batch, "route add default via {}", address(GATEWAY));
         namespace.run(&["ip", "-batch", "-"], &batch)?;
-        self.hosts.push(Host {
+        self.hosts.push(VirtualHost {
             namespace: Arc::new(namespace),
-            deaf_to: BTreeSet::new(),
+            blocked_sources: BTreeSet::new(),
             loss: 0.0,
         });
         Ok(())
@@ -201,15 +201,19 @@ impl Network {
     }
 
     /// A host.
-    fn host_mut(&mut self, number: usize) -> anyhow::Result<&mut Host> {
+    fn host_mut(&mut self, number: usize) -> anyhow::Result<&mut VirtualHost> {
         self.hosts.get_mut(number).context("no such host")
     }
 
     /// Gives a host the filter that it shall have.
     fn apply(&self, number: usize) -> anyhow::Result<()> {
         let host = self.hosts.get(number).context("no such host")?;
-        let deaf_to: Vec<Ipv4Addr> = host.deaf_to.iter().map(|other| address(*other)).collect();
-        let rules = filter::rules(&deaf_to, host.loss);
+        let blocked_sources: Vec<Ipv4Addr> = host
+            .blocked_sources
+            .iter()
+            .map(|other| address(*other))
+            .collect();
+        let rules = filter::rules(&blocked_sources, host.loss);
         host.namespace.run(&["iptables-restore"], &rules).map(drop)
     }
 }

@@ -8,8 +8,8 @@ use std::net::UdpSocket;
 use std::process::Command;
 use std::time::Duration;
 
-use super::Namespace;
-use super::Network;
+use super::NetworkNamespace;
+use super::VirtualNetwork;
 use super::check;
 
 /// Port that all sockets are bound to.
@@ -17,7 +17,7 @@ const PORT: u16 = 4000;
 
 /// A network of `count` hosts, and a socket at each; nothing where that cannot
 /// be had.
-fn network(count: usize) -> Option<(Network, Vec<UdpSocket>)> {
+fn network(count: usize) -> Option<(VirtualNetwork, Vec<UdpSocket>)> {
     if let Err(reason) = check() {
         assert!(
             std::env::var_os("CI").is_none(),
@@ -26,13 +26,13 @@ fn network(count: usize) -> Option<(Network, Vec<UdpSocket>)> {
         eprintln!("skipped: {reason:#}");
         return None;
     }
-    let network = Network::start(count).unwrap();
+    let network = VirtualNetwork::start(count).unwrap();
     let open = |host| {
         let any = SocketAddr::from((Ipv4Addr::UNSPECIFIED, PORT));
         let bind = || Ok(UdpSocket::bind(any)?);
         let socket = network.namespace(host).enter(bind).unwrap();
-        let patience = Some(Duration::from_millis(200));
-        socket.set_read_timeout(patience).unwrap();
+        let timeout = Some(Duration::from_millis(200));
+        socket.set_read_timeout(timeout).unwrap();
         socket.set_broadcast(true).unwrap();
         socket
     };
@@ -41,7 +41,7 @@ fn network(count: usize) -> Option<(Network, Vec<UdpSocket>)> {
 }
 
 /// Whether a datagram gets from one host to another, of three tries.
-fn reaches(network: &Network, sockets: &[UdpSocket], from: usize, to: usize) -> bool {
+fn reaches(network: &VirtualNetwork, sockets: &[UdpSocket], from: usize, to: usize) -> bool {
     let target = SocketAddr::from((network.address(to), PORT));
     let mut try_once = |word: u8| {
         let _ = sockets[from].send_to(&[word], target);
@@ -85,8 +85,8 @@ fn a_broadcast_reaches_every_host() {
     let Some((_network, sockets)) = network(3) else {
         return;
     };
-    let everybody = SocketAddr::from((Ipv4Addr::BROADCAST, PORT));
-    sockets[0].send_to(b"all", everybody).unwrap();
+    let broadcast = SocketAddr::from((Ipv4Addr::BROADCAST, PORT));
+    sockets[0].send_to(b"all", broadcast).unwrap();
     for socket in &sockets[1..] {
         let mut buffer = [0; 3];
         socket.recv_from(&mut buffer).unwrap();
@@ -135,7 +135,7 @@ fn a_direction_a_pair_and_a_side_can_be_cut() {
 }
 
 #[test]
-fn packets_are_lost_at_about_the_share_asked_for() {
+fn packets_are_lost_at_about_the_configured_rate() {
     let Some((mut network, sockets)) = network(2) else {
         return;
     };
@@ -161,13 +161,13 @@ fn packets_are_lost_at_about_the_share_asked_for() {
 }
 
 #[test]
-fn a_process_shows_the_way_into_its_namespace() {
+fn the_namespace_of_a_process_can_be_opened() {
     let Some((network, _sockets)) = network(1) else {
         return;
     };
     let spawn = || Ok(Command::new("sleep").arg("10").spawn()?);
     let mut child = network.namespace(0).enter(spawn).unwrap();
-    let seen = Namespace::of_process(child.id()).unwrap();
+    let seen = NetworkNamespace::of_process(child.id()).unwrap();
     let addresses = seen.run(&["ip", "-br", "addr"], "").unwrap();
     child.kill().unwrap();
     child.wait().unwrap();

@@ -5,12 +5,12 @@ use portolan_proto::Name;
 use portolan_proto::Rcode;
 use portolan_proto::Rtype;
 
-use super::Action;
-use super::Received;
+use super::ReceivedQuery;
+use super::UpstreamAction;
 
 /// A reply in the making.
 #[derive(Clone, Debug)]
-pub struct Reply {
+pub struct ReplyBuilder {
     /// Message id.
     id: u16,
     /// Header flags, without the code.
@@ -29,9 +29,9 @@ pub struct Reply {
 
 // === impl Reply ===
 
-impl Reply {
+impl ReplyBuilder {
     /// NOERROR without records, with RA, and an OPT if the query has one.
-    pub fn to(query: &Received) -> Self {
+    pub fn to(query: &ReceivedQuery) -> Self {
         let echoed = query.flags.0 & (Flags::RECURSION_DESIRED | Flags::CHECKING_DISABLED);
         Self {
             id: query.id,
@@ -174,8 +174,8 @@ impl Reply {
     }
 
     /// Sends the message.
-    pub fn send(&self) -> Action {
-        Action::Send(self.build())
+    pub fn send(&self) -> UpstreamAction {
+        UpstreamAction::Send(self.build())
     }
 }
 

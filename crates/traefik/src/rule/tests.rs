@@ -3,7 +3,7 @@ use proptest::prelude::*;
 use super::*;
 
 #[test]
-fn rules_of_both_versions_are_for_their_names() {
+fn host_names_are_extracted_from_v2_and_v3_rules() {
     for (text, expected) in [
         ("Host(`a.example`)", "a.example."),
         ("Host(\"a.example\")", "a.example."),
@@ -51,7 +51,7 @@ fn rules_of_both_versions_are_for_their_names() {
             "a.example.",
         ),
     ] {
-        let rule = Rule::parse(text).unwrap_or_else(|error| panic!("{text}: {error}"));
+        let rule = RouterRule::parse(text).unwrap_or_else(|error| panic!("{text}: {error}"));
         assert_eq!(names(&rule), expected, "{text}");
         assert_eq!(rule.bad_names, [], "{text}");
         assert!(!rule.has_pattern, "{text}");
@@ -78,13 +78,13 @@ fn a_name_that_is_excluded_is_not_published() {
         ("!Path(`/`) && Host(`a.example`)", "a.example."),
         ("!Host(`a.example`) || Host(`a.example`)", "a.example."),
     ] {
-        let rule = Rule::parse(text).unwrap_or_else(|error| panic!("{text}: {error}"));
+        let rule = RouterRule::parse(text).unwrap_or_else(|error| panic!("{text}: {error}"));
         assert_eq!(names(&rule), expected, "{text}");
     }
 }
 
 #[test]
-fn patterns_are_no_names() {
+fn regexp_matchers_yield_no_names() {
     for (text, expected) in [
         ("HostRegexp(`^.+\\.example$`)", true),
         (
@@ -94,14 +94,14 @@ fn patterns_are_no_names() {
         ("hostsniregexp(`^.+$`)", true),
         ("Host(`a.example`) && !HostRegexp(`x`)", false),
     ] {
-        let rule = Rule::parse(text).unwrap();
+        let rule = RouterRule::parse(text).unwrap();
         assert_eq!(rule.has_pattern, expected, "{text}");
         assert_eq!(rule.bad_names, [], "{text}");
     }
 }
 
 #[test]
-fn texts_that_are_no_names_are_told_apart_from_names() {
+fn invalid_host_names_are_reported_separately() {
     for bad in [
         "",
         ".",
@@ -114,18 +114,18 @@ fn texts_that_are_no_names_are_told_apart_from_names() {
         "a*.example",
         "\\d.example",
     ] {
-        let rule = Rule::parse(&format!("Host(\"{bad}\") || Host(`good.example`)")).unwrap();
+        let rule = RouterRule::parse(&format!("Host(\"{bad}\") || Host(`good.example`)")).unwrap();
         assert_eq!(names(&rule), "good.example.", "{bad}");
         let texts: Vec<&str> = rule.bad_names.iter().map(|bad| bad.text.as_str()).collect();
         assert_eq!(texts, [bad]);
     }
-    let excluded = Rule::parse("!Host(`a b`)").unwrap();
-    assert_eq!(excluded, Rule::default());
+    let excluded = RouterRule::parse("!Host(`a b`)").unwrap();
+    assert_eq!(excluded, RouterRule::default());
 }
 
 #[test]
-fn a_bad_name_is_shown_escaped_and_short() {
-    let rule = Rule::parse(&format!("Host(`a\n`, `{}`)", "x".repeat(100))).unwrap();
+fn an_invalid_name_is_displayed_escaped_and_truncated() {
+    let rule = RouterRule::parse(&format!("Host(`a\n`, `{}`)", "x".repeat(100))).unwrap();
     let shown: Vec<String> = rule.bad_names.iter().map(ToString::to_string).collect();
     assert_eq!(
         shown[0],
@@ -135,7 +135,7 @@ fn a_bad_name_is_shown_escaped_and_short() {
 }
 
 #[test]
-fn what_traefik_does_not_take_is_an_error() {
+fn rules_that_traefik_rejects_are_errors() {
     for (text, expected) in [
         ("", RuleError::NoMatcher),
         ("  \n", RuleError::NoMatcher),
@@ -164,33 +164,36 @@ fn what_traefik_does_not_take_is_an_error() {
         ("Host(\\\"a\\\")", RuleError::Character('\\')),
         ("Host(`a`) & Host(`b`)", RuleError::Character('&')),
     ] {
-        assert_eq!(Rule::parse(text), Err(expected), "{text}");
+        assert_eq!(RouterRule::parse(text), Err(expected), "{text}");
     }
 }
 
 #[test]
 fn length_and_depth_are_bounded() {
     let deep = |depth: usize| format!("{}Host(`a`){}", "(".repeat(depth), ")".repeat(depth));
-    assert_eq!(names(&Rule::parse(&deep(MAX_DEPTH)).unwrap()), "a.");
-    assert_eq!(Rule::parse(&deep(MAX_DEPTH + 1)), Err(RuleError::TooDeep));
+    assert_eq!(names(&RouterRule::parse(&deep(MAX_DEPTH)).unwrap()), "a.");
+    assert_eq!(
+        RouterRule::parse(&deep(MAX_DEPTH + 1)),
+        Err(RuleError::TooDeep)
+    );
     let long = format!("Host(`a`){}", " ".repeat(MAX_RULE));
-    assert_eq!(Rule::parse(&long), Err(RuleError::TooLong));
+    assert_eq!(RouterRule::parse(&long), Err(RuleError::TooLong));
     let inverted = format!("{}Host(`a`)", "!".repeat(60_000));
-    assert_eq!(names(&Rule::parse(&inverted).unwrap()), "a.");
+    assert_eq!(names(&RouterRule::parse(&inverted).unwrap()), "a.");
 }
 
 proptest! {
     #[test]
-    fn no_text_makes_it_panic(text in "\\PC*") {
-        let _ = Rule::parse(&text);
+    fn no_text_causes_a_panic(text in "\\PC*") {
+        let _ = RouterRule::parse(&text);
     }
 
     #[test]
-    fn no_sequence_of_words_makes_it_panic(
+    fn no_token_sequence_causes_a_panic(
         words in prop::collection::vec(prop::sample::select(WORDS), 0..60),
     ) {
         let text = words.concat();
-        if let Ok(rule) = Rule::parse(&text) {
+        if let Ok(rule) = RouterRule::parse(&text) {
             // Nothing but what is written within quotes is ever a name.
             for name in rule.names {
                 prop_assert!(text.contains(name.to_string().trim_end_matches('.')));
@@ -199,8 +202,8 @@ proptest! {
     }
 
     #[test]
-    fn a_rule_is_for_the_names_outside_of_negations(expression in expression()) {
-        let rule = Rule::parse(&expression.text).unwrap();
+    fn only_names_that_are_not_negated_are_extracted(expression in expression()) {
+        let rule = RouterRule::parse(&expression.text).unwrap();
         let names: HashSet<String> = rule.names.iter().map(ToString::to_string).collect();
         prop_assert_eq!(names, expression.names, "{}", expression.text);
     }
@@ -229,17 +232,17 @@ fn the_longest_rules_are_read_in_linear_time() {
         "é",
     ] {
         let mut text = part.repeat(MAX_RULE / part.len());
-        let _ = Rule::parse(&text);
+        let _ = RouterRule::parse(&text);
         text.insert_str(0, "Host(");
         text.truncate(text.floor_char_boundary(MAX_RULE));
-        let _ = Rule::parse(&text);
+        let _ = RouterRule::parse(&text);
     }
     assert!(start.elapsed() < std::time::Duration::from_secs(5));
 }
 
 /// A rule, and what a reference says of it.
 #[derive(Clone, Debug)]
-struct Expression {
+struct GeneratedRule {
     text: String,
     /// Names that stand under an even number of negations.
     names: HashSet<String>,
@@ -248,28 +251,28 @@ struct Expression {
 }
 
 /// Any rule, built from the leaves up.
-fn expression() -> impl Strategy<Value = Expression> {
-    let host = (0..20u8).prop_map(|n| Expression {
+fn expression() -> impl Strategy<Value = GeneratedRule> {
+    let host = (0..20u8).prop_map(|n| GeneratedRule {
         text: format!("Host(`n{n}.example`)"),
         names: HashSet::from([format!("n{n}.example.")]),
         excluded: HashSet::new(),
     });
-    let other = Just(Expression {
+    let other = Just(GeneratedRule {
         text: "PathPrefix(`/`)".to_owned(),
         names: HashSet::new(),
         excluded: HashSet::new(),
     });
     prop_oneof![3 => host, 1 => other].prop_recursive(6, 64, 2, |inner| {
-        let group = inner.clone().prop_map(|one| Expression {
+        let group = inner.clone().prop_map(|one| GeneratedRule {
             text: format!("( {} )", one.text),
             ..one
         });
-        let negation = inner.clone().prop_map(|one| Expression {
+        let negation = inner.clone().prop_map(|one| GeneratedRule {
             text: format!("!({})", one.text),
             names: one.excluded,
             excluded: one.names,
         });
-        let pair = (inner.clone(), inner, prop::bool::ANY).prop_map(|(a, b, and)| Expression {
+        let pair = (inner.clone(), inner, prop::bool::ANY).prop_map(|(a, b, and)| GeneratedRule {
             text: format!("{} {} {}", a.text, if and { "&&" } else { "||" }, b.text),
             names: a.names.union(&b.names).cloned().collect(),
             excluded: a.excluded.union(&b.excluded).cloned().collect(),
@@ -278,7 +281,7 @@ fn expression() -> impl Strategy<Value = Expression> {
     })
 }
 
-fn names(rule: &Rule) -> String {
+fn names(rule: &RouterRule) -> String {
     let names: Vec<String> = rule.names.iter().map(Name::to_string).collect();
     names.join(" ")
 }

@@ -3,11 +3,11 @@
 use std::fs;
 
 use portolan_proto::Name;
-use portolan_zone::{Source, Zone};
+use portolan_zone::{InputFile, Zone};
 
-use super::Store;
+use super::ZoneStore;
 
-impl Store {
+impl ZoneStore {
     /// Treats the input as a stored copy, and as the file of a zone to store. Returns whether
     /// it is either.
     pub fn fuzz(&self, input: &[u8]) -> bool {
@@ -25,7 +25,7 @@ impl Store {
                 assert!(!message.contains(char::is_control), "{message:?}");
                 let (name, octets) = ("zone".into(), input.to_vec());
                 let no_include = &mut |_: &str, _: &str| Err(String::new());
-                let loaded = Zone::read(&apex, Source { name, octets }, no_include);
+                let loaded = Zone::read(&apex, InputFile { name, octets }, no_include);
                 loaded.ok().map(|loaded| loaded.zone)
             }
         };
@@ -33,7 +33,7 @@ impl Store {
     }
 }
 
-fn check_round_trip(store: &Store, zone: &Zone) {
+fn check_round_trip(store: &ZoneStore, zone: &Zone) {
     let (apex, path) = (zone.apex(), store.path(zone.apex()));
     store.save(zone, 1).expect("the directory is writable");
     store.confirm(apex, u64::MAX).expect("the file is writable");
@@ -57,8 +57,8 @@ fn check_round_trip(store: &Store, zone: &Zone) {
 mod mutations;
 
 #[test]
-fn mutated_copies_are_refused_or_survive_saving() {
+fn mutated_stored_zones_are_refused_or_survive_saving() {
     let directory = tempfile::tempdir().unwrap();
-    let store = Store::new(directory.path().to_owned());
+    let store = ZoneStore::new(directory.path().to_owned());
     mutations::run("store", 600, |input| store.fuzz(input));
 }

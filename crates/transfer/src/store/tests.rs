@@ -10,15 +10,15 @@ fn apex() -> Name {
 }
 
 /// A directory with the copy.
-fn store(text: &str) -> (tempfile::TempDir, Store) {
+fn store(text: &str) -> (tempfile::TempDir, ZoneStore) {
     let directory = tempfile::tempdir().unwrap();
-    let store = Store::new(directory.path().to_owned());
+    let store = ZoneStore::new(directory.path().to_owned());
     fs::write(store.path(&apex()), text).unwrap();
     (directory, store)
 }
 
 #[test]
-fn a_copy_of_version_1_is_read_for_ever() {
+fn format_version_1_is_still_readable() {
     let (_directory, store) = store(VERSION_1);
     let stored = store.load(&apex()).unwrap().unwrap();
     assert_eq!(stored.confirmed, 1_766_464_200);
@@ -29,7 +29,7 @@ fn a_copy_of_version_1_is_read_for_ever() {
 }
 
 #[test]
-fn what_is_written_is_that_again() {
+fn saving_reproduces_the_loaded_file() {
     let (_directory, store) = store(VERSION_1);
     let stored = store.load(&apex()).unwrap().unwrap();
     store.save(&stored.zone, stored.confirmed).unwrap();
@@ -42,7 +42,7 @@ fn what_is_written_is_that_again() {
 }
 
 #[test]
-fn what_is_no_whole_copy_is_told() {
+fn invalid_and_truncated_files_are_reported() {
     let cut = VERSION_1.rsplit_once("\nwww").unwrap().0;
     for (text, expected) in [
         ("", "the file is not a zone copy in format version 1"),
@@ -69,7 +69,7 @@ fn what_is_no_whole_copy_is_told() {
 }
 
 #[test]
-fn any_name_is_one_of_a_file() {
+fn any_zone_name_maps_to_a_safe_file_name() {
     for (wire, expected) in [
         (&b"\0"[..], "%2e"),
         (b"\x04a/.b\x01_\0", "a%2f%2eb._"),
@@ -80,7 +80,7 @@ fn any_name_is_one_of_a_file() {
 }
 
 #[test]
-fn a_cut_at_any_byte_is_detected() {
+fn truncation_at_any_byte_is_detected() {
     let text = VERSION_1.replace("192.0.2.2\n", "192.0.2.222\n");
     let load = |length| {
         read(
@@ -130,7 +130,7 @@ fn no_temporary_file_remains_after_a_crash_or_a_failed_save() {
 }
 
 #[test]
-fn a_copy_beyond_the_size_limit_is_neither_written_nor_read() {
+fn a_zone_beyond_the_size_limit_is_neither_written_nor_read() {
     let (directory, store) = store(VERSION_1);
     let zone = store.load(&apex()).unwrap().unwrap().zone;
     let size = VERSION_1.len() as u64;
@@ -147,7 +147,7 @@ fn a_copy_beyond_the_size_limit_is_neither_written_nor_read() {
 #[test]
 fn a_named_pipe_is_refused_without_blocking() {
     let directory = tempfile::tempdir().unwrap();
-    let store = Store::new(directory.path().to_owned());
+    let store = ZoneStore::new(directory.path().to_owned());
     let mut mkfifo = std::process::Command::new("mkfifo");
     assert!(mkfifo.arg(store.path(&apex())).status().unwrap().success());
     let error = store.load(&apex()).unwrap_err();
@@ -155,7 +155,7 @@ fn a_named_pipe_is_refused_without_blocking() {
 }
 
 #[test]
-fn a_copy_with_a_record_that_is_no_longer_accepted_still_opens() {
+fn a_stored_zone_with_a_skipped_record_still_loads() {
     for record in [
         "sub.example.org. 300 IN DS 1 13 2 abcdef",
         "example.net. 300 IN A 192.0.2.1",

@@ -1,8 +1,8 @@
 use portolan_proto::Name;
 
 use super::*;
-use crate::Keys;
-use crate::Refusal;
+use crate::RejectedRequest;
+use crate::TsigKeyring;
 
 /// When messages are signed.
 const NOW: u64 = 1_766_000_000;
@@ -14,13 +14,13 @@ const QUERY: &[u8] = b"\x12\x34\0\0\0\x01\0\0\0\0\0\0\0\0\x06\0\x01";
 const RESPONSE: &[u8] = b"\x12\x34\x80\0\0\x01\0\0\0\0\0\0\0\0\x06\0\x01";
 
 /// A key with a secret.
-fn key(name: &str, algorithm: Algorithm, secret: &[u8]) -> Key {
-    Key::new(name.parse().unwrap(), algorithm, secret)
+fn key(name: &str, algorithm: TsigAlgorithm, secret: &[u8]) -> TsigKey {
+    TsigKey::new(name.parse().unwrap(), algorithm, secret)
 }
 
 /// A server that knows the key `k` with the secret `secret`.
-fn keys() -> Keys {
-    Keys::from_iter([key("k", Algorithm::default(), b"secret")])
+fn keys() -> TsigKeyring {
+    TsigKeyring::from_iter([key("k", TsigAlgorithm::default(), b"secret")])
 }
 
 #[test]
@@ -28,13 +28,13 @@ fn both_sides_verify_each_other() {
     for algorithm in ["hmac-sha1", "hmac-sha256", "hmac-sha384", "hmac-sha512"] {
         let key = key("K", algorithm.parse().unwrap(), b"secret");
         let mut query = QUERY.to_vec();
-        let mut exchange = Exchange::begin(&key, &mut query, NOW);
+        let mut exchange = TsigExchange::begin(&key, &mut query, NOW);
         let mut signer = keys().verify(&query, NOW + 300).unwrap().unwrap();
         assert_eq!(*signer.key(), "k".parse::<Name>().unwrap());
         for _ in 0..3 {
             let mut response = RESPONSE.to_vec();
             signer.sign(&mut response, NOW);
-            assert_eq!(response.len(), RESPONSE.len() + signer.room() - 6);
+            assert_eq!(response.len(), RESPONSE.len() + signer.max_overhead() - 6);
             // A server between has its own ids.
             response[0] = 9;
             exchange.verify(&mut response, NOW).unwrap();
@@ -45,50 +45,59 @@ fn both_sides_verify_each_other() {
 }
 
 #[test]
-fn messages_between_may_lack_a_signature() {
-    let key = key("k", Algorithm::Sha256, b"secret");
+fn intermediate_messages_may_be_unsigned() {
+    let key = key("k", TsigAlgorithm::Sha256, b"secret");
     let mut query = QUERY.to_vec();
-    let mut exchange = Exchange::begin(&key, &mut query, NOW);
+    let mut exchange = TsigExchange::begin(&key, &mut query, NOW);
     let unsigned = &mut RESPONSE.to_vec();
-    assert_eq!(exchange.verify(unsigned, NOW), Err(Unverified::Unsigned));
+    assert_eq!(
+        exchange.verify(unsigned, NOW),
+        Err(TsigVerifyError::Unsigned)
+    );
     let mut signer = keys().verify(&query, NOW).unwrap().unwrap();
     let mut first = RESPONSE.to_vec();
     signer.sign(&mut first, NOW);
     exchange.verify(&mut first, NOW).unwrap();
-    for _ in 0..MOST_UNSIGNED {
+    for _ in 0..MAX_UNSIGNED {
         exchange.verify(unsigned, NOW).unwrap();
         assert!(!exchange.is_complete());
     }
-    assert_eq!(exchange.verify(unsigned, NOW), Err(Unverified::Unsigned));
+    assert_eq!(
+        exchange.verify(unsigned, NOW),
+        Err(TsigVerifyError::Unsigned)
+    );
     // What was not signed is vouched for by the next signature: this one does not know it.
     let mut last = RESPONSE.to_vec();
     signer.sign(&mut last, NOW);
-    assert_eq!(exchange.verify(&mut last, NOW), Err(Unverified::Signature));
+    assert_eq!(
+        exchange.verify(&mut last, NOW),
+        Err(TsigVerifyError::Signature)
+    );
 }
 
 #[test]
-fn a_client_hears_what_is_wrong() {
-    let known = key("k", Algorithm::Sha256, b"secret");
-    let other_secret = key("k", Algorithm::Sha256, b"Secret");
-    let other_name = key("j", Algorithm::Sha256, b"secret");
+fn the_client_receives_the_rejection_reason() {
+    let known = key("k", TsigAlgorithm::Sha256, b"secret");
+    let other_secret = key("k", TsigAlgorithm::Sha256, b"Secret");
+    let other_name = key("j", TsigAlgorithm::Sha256, b"secret");
     for (key, late, reason, expected) in [
         (
             &other_secret,
             0,
             "BADSIG",
-            Unverified::OtherSecret("k.".into()),
+            TsigVerifyError::SecretMismatch("k.".into()),
         ),
         (
             &other_name,
             0,
             "BADKEY",
-            Unverified::UnknownKey("j.".into()),
+            TsigVerifyError::UnknownKey("j.".into()),
         ),
-        (&known, 600, "BADTIME", Unverified::Time),
+        (&known, 600, "BADTIME", TsigVerifyError::Time),
     ] {
         let mut query = QUERY.to_vec();
-        let mut exchange = Exchange::begin(key, &mut query, NOW);
-        let refusal: Box<Refusal> = keys().verify(&query, NOW + late).unwrap_err();
+        let mut exchange = TsigExchange::begin(key, &mut query, NOW);
+        let refusal: Box<RejectedRequest> = keys().verify(&query, NOW + late).unwrap_err();
         assert!(refusal.reason().starts_with(reason), "{refusal:?}");
         assert_eq!(refusal.rcode(), Rcode::NOTAUTH);
         let mut response = RESPONSE.to_vec();
@@ -100,9 +109,9 @@ fn a_client_hears_what_is_wrong() {
 
 #[test]
 fn no_octet_of_a_signed_message_can_be_changed() {
-    let key = key("k", Algorithm::Sha256, b"secret");
+    let key = key("k", TsigAlgorithm::Sha256, b"secret");
     let mut query = QUERY.to_vec();
-    Exchange::begin(&key, &mut query, NOW);
+    TsigExchange::begin(&key, &mut query, NOW);
     for at in 0..query.len() {
         let mut changed = query.clone();
         changed[at] ^= 1;
@@ -115,10 +124,10 @@ fn no_octet_of_a_signed_message_can_be_changed() {
 }
 
 #[test]
-fn a_part_of_a_signature_is_not_enough() {
-    let key = key("k", Algorithm::Sha256, b"secret");
+fn truncated_signatures_are_rejected() {
+    let key = key("k", TsigAlgorithm::Sha256, b"secret");
     let mut query = QUERY.to_vec();
-    Exchange::begin(&key, &mut query, NOW);
+    TsigExchange::begin(&key, &mut query, NOW);
     // The signature, its length and that of the record.
     let (mac, rdata) = (query.len() - 6 - 32, QUERY.len() + 11);
     query.drain(mac + 16..mac + 32);
@@ -129,7 +138,7 @@ fn a_part_of_a_signature_is_not_enough() {
 }
 
 #[test]
-fn no_secret_is_shown() {
+fn debug_output_omits_the_secret() {
     let shown = format!("{:?}", keys());
     assert!(shown.contains("k.") && !shown.contains("secret"), "{shown}");
 }

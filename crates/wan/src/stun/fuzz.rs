@@ -2,10 +2,10 @@
 
 use std::net::IpAddr;
 
-use super::{HEADER, Request};
+use super::{BindingRequest, HEADER_LEN};
 
 /// The request that the seeds answer.
-const REQUEST: Request = Request(*b"\0\x01\0\0\x21\x12\xa4\x42transaction1");
+const REQUEST: BindingRequest = BindingRequest(*b"\0\x01\0\0\x21\x12\xa4\x42transaction1");
 
 /// Treats the input as a response, and as the contents of one. Returns whether the response
 /// has an address.
@@ -14,15 +14,15 @@ pub fn check(input: &[u8]) -> bool {
     let Some(result) = read(input) else {
         return false;
     };
-    assert_eq!(input.get(4..HEADER), REQUEST.0.get(4..));
+    assert_eq!(input.get(4..HEADER_LEN), REQUEST.0.get(4..));
     let length = input.get(2..).and_then(<[u8]>::first_chunk);
-    let end = HEADER + usize::from(u16::from_be_bytes(*length.expect("a header")));
+    let end = HEADER_LEN + usize::from(u16::from_be_bytes(*length.expect("a header")));
     // Over TCP the response arrives in pieces, and other data may follow it.
     assert_eq!(read(&input[..end]), Some(result));
     assert_eq!(read(&input[..end - 1]), None);
     if let Some(address) = result {
         let masked = masked(address);
-        let mut windows = input[HEADER..end].windows(masked.len());
+        let mut windows = input[HEADER_LEN..end].windows(masked.len());
         assert!(windows.any(|window| window == masked));
     }
     result.is_some()

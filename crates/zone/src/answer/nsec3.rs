@@ -9,30 +9,35 @@ use std::iter;
 use portolan_proto::{Name, Rcode, Rtype, Section};
 use smallvec::SmallVec;
 
-use super::{End, Search, Step};
-use crate::key::{self, Key};
-use crate::nsec3::{Nsec3Chain, Proof};
-use crate::tree::Spot;
+use super::{AnswerBuilder, LookupOutcome, LookupStep};
+use crate::key::{self, NameKey};
+use crate::nsec3::{Nsec3Chain, Nsec3Proof};
+use crate::tree::NameSearchResult;
 
 /// A name and its ancestors in wire form, indexed by their number of labels below the apex.
-type Ancestry<'n> = SmallVec<[&'n [u8]; 8]>;
+type AncestorNames<'n> = SmallVec<[&'n [u8]; 8]>;
 
 // === impl Search ===
 
-impl Search<'_> {
+impl AnswerBuilder<'_> {
     /// Looks up a name that is not below a zone cut, and adds the NSEC3 records for the result.
-    pub(super) fn step_with_nsec3(&mut self, chain: &Nsec3Chain, name: Name, key: &Key) -> Step {
+    pub(super) fn step_with_nsec3(
+        &mut self,
+        chain: &Nsec3Chain,
+        name: Name,
+        key: &NameKey,
+    ) -> LookupStep {
         let octets = key.octets();
-        match chain.names().spot(octets) {
-            Spot::Node(node) => self.node(name, node, octets.is_empty()),
-            Spot::Empty => {
+        match chain.names().search(octets) {
+            NameSearchResult::Node(node) => self.answer_from_node(name, node, octets.is_empty()),
+            NameSearchResult::EmptyNonTerminal => {
                 self.prove_types(chain, &name);
-                self.denied(Rcode::NOERROR, true)
+                self.finish_negative(Rcode::NOERROR, true)
             }
-            Spot::Nowhere(length) => {
+            NameSearchResult::Missing(length) => {
                 let depth = key.path().take_while(|it| it.len() <= length).count();
                 let wildcard = key::wildcard(octets.get(..length).unwrap_or_default());
-                self.missing_name(chain, &name, depth, chain.names().spot(&wildcard))
+                self.answer_missing_name(chain, &name, depth, chain.names().search(&wildcard))
             }
         }
     }
@@ -45,33 +50,33 @@ impl Search<'_> {
 
     /// Answers for a name that does not exist. Its closest encloser is `depth` labels below the
     /// apex, and `wildcard` is the source of synthesis.
-    fn missing_name(
+    fn answer_missing_name(
         &mut self,
         chain: &Nsec3Chain,
         name: &Name,
         depth: usize,
-        wildcard: Spot<'_>,
-    ) -> Step {
+        wildcard: NameSearchResult<'_>,
+    ) -> LookupStep {
         let ancestry = ancestry(name, self.zone.apex());
         let find = |depth: usize| chain.find(ancestry.get(depth)?);
         let find_wildcard = |depth: usize| chain.find(&[b"\x01*", *ancestry.get(depth)?].concat());
         let step = match wildcard {
             // RFC 5155 §7.2.2.
-            Spot::Nowhere(_) => {
+            NameSearchResult::Missing(_) => {
                 let depth = self.prove_encloser(chain, &ancestry, depth);
                 self.add_nsec3(find_wildcard(depth));
-                return self.denied(Rcode::NXDOMAIN, true);
+                return self.finish_negative(Rcode::NXDOMAIN, true);
             }
-            Spot::Empty => {
+            NameSearchResult::EmptyNonTerminal => {
                 self.add_nsec3(find_wildcard(depth));
-                self.denied(Rcode::NOERROR, true)
+                self.finish_negative(Rcode::NOERROR, true)
             }
-            Spot::Node(node) => self.node(name.clone(), node, false),
+            NameSearchResult::Node(node) => self.answer_from_node(name.clone(), node, false),
         };
         // RFC 5155 §7.2.6: the signature of an answer shows the closest encloser.
         self.add_nsec3(find(depth + 1));
         // RFC 5155 §7.2.5: a denial has no such signature.
-        if matches!(step, Step::Done(End::Denied { .. })) {
+        if matches!(step, LookupStep::Done(LookupOutcome::Denied { .. })) {
             self.add_nsec3(find(depth));
         }
         step
@@ -101,8 +106,8 @@ impl Search<'_> {
         depth
     }
 
-    fn add_nsec3(&mut self, proof: Option<Proof<'_>>) {
-        if let Some(Proof { node, .. }) = proof
+    fn add_nsec3(&mut self, proof: Option<Nsec3Proof<'_>>) {
+        if let Some(Nsec3Proof { node, .. }) = proof
             && let Some(set) = node.set(Rtype::NSEC3)
         {
             let owner = node.key.to_name(self.zone.apex());
@@ -111,11 +116,11 @@ impl Search<'_> {
     }
 }
 
-fn ancestry<'n>(name: &'n Name, apex: &Name) -> Ancestry<'n> {
+fn ancestry<'n>(name: &'n Name, apex: &Name) -> AncestorNames<'n> {
     let parent = |wire: &&'n [u8]| wire.get(1 + usize::from(*wire.first()?)..);
     let names = iter::successors(Some(name.as_wire()), parent);
     let within = names.take_while(|wire| wire.len() >= apex.as_wire().len());
-    let mut ancestry: Ancestry<'n> = within.collect();
+    let mut ancestry: AncestorNames<'n> = within.collect();
     ancestry.reverse();
     ancestry
 }

@@ -9,27 +9,27 @@ use portolan_proto::RrsetRef;
 use portolan_proto::Rtype;
 use portolan_proto::Section;
 
-use super::End;
-use super::Search;
-use super::Step;
+use super::AnswerBuilder;
+use super::LookupOutcome;
+use super::LookupStep;
 use crate::dnssec::nsec;
-use crate::dnssec::reply::Unsigned;
+use crate::dnssec::reply::UnsignedRrset;
 use crate::dnssec::signer::Signer;
 use crate::key;
-use crate::key::Key;
-use crate::tree::Node;
-use crate::tree::Spot;
+use crate::key::NameKey;
+use crate::tree::NameSearchResult;
+use crate::tree::ZoneNode;
 
 // === impl Search ===
 
-impl Search<'_> {
+impl AnswerBuilder<'_> {
     /// Notes that an RRset of the response is to be signed, unless it is another zone's.
-    pub(super) fn want_signatures(
+    pub(super) fn request_signatures(
         &mut self,
         signer: &Arc<Signer>,
         section: Section,
         owner: &Name,
-        node: &Node,
+        node: &ZoneNode,
         set: RrsetRef<'_>,
     ) {
         if !nsec::is_signed(node, set.rtype()) {
@@ -37,7 +37,7 @@ impl Search<'_> {
         }
         // RFC 9824 §3.3: with compact denials a name is signed as if it existed.
         let is_expanded = node.key.is_wildcard() && !self.is_compact;
-        self.unsigned.push(Unsigned {
+        self.unsigned.push(UnsignedRrset {
             signer: Arc::clone(signer),
             section,
             owner: owner.clone(),
@@ -49,7 +49,7 @@ impl Search<'_> {
     }
 
     /// Answers a query for RRSIG, which no RRset of a name stands for.
-    pub(super) fn add_all_signatures(&mut self, name: &Name, node: &Node) {
+    pub(super) fn add_all_signatures(&mut self, name: &Name, node: &ZoneNode) {
         // RFC 3225 §3: who asks for the type gets it without DO, too.
         self.signer = self.zone.signer();
         let start = self.unsigned.len();
@@ -63,46 +63,54 @@ impl Search<'_> {
 
     /// Looks a name up where denials are compact (RFC 9824 §3). `None` if the answer is that of
     /// any zone.
-    pub(super) fn compact(&mut self, name: &Name, key: &Key) -> Option<Step> {
+    pub(super) fn step_compact(&mut self, name: &Name, key: &NameKey) -> Option<LookupStep> {
         if self.qtype == nsec::NXNAME {
             self.reply.rcode = Rcode::FORMERR;
-            return Some(Step::Done(End::InvalidType));
+            return Some(LookupStep::Done(LookupOutcome::InvalidType));
         }
         let tree = self.zone.tree();
-        let spot = match tree.spot(key.octets()) {
-            Spot::Nowhere(encloser) => tree.spot(&key::wildcard(key.octets().get(..encloser)?)),
-            spot => spot,
+        let found = match tree.search(key.octets()) {
+            NameSearchResult::Missing(encloser) => {
+                tree.search(&key::wildcard(key.octets().get(..encloser)?))
+            }
+            found => found,
         };
         let is_apex = key.octets().is_empty();
         let may_show_nsec = matches!(self.qtype, Rtype::NSEC | Rtype::RRSIG | Rtype::ANY);
-        let types: &[Rtype] = match spot {
-            Spot::Node(node) if may_show_nsec => {
-                return Some(self.node(name.clone(), &self.compact_node(name, node), is_apex));
+        let types: &[Rtype] = match found {
+            NameSearchResult::Node(node) if may_show_nsec => {
+                return Some(self.answer_from_node(
+                    name.clone(),
+                    &self.compact_node(name, node),
+                    is_apex,
+                ));
             }
-            Spot::Node(node) => return Some(self.node(name.clone(), node, is_apex)),
+            NameSearchResult::Node(node) => {
+                return Some(self.answer_from_node(name.clone(), node, is_apex));
+            }
             _ if !self.has_proofs => return None,
-            Spot::Empty => &[],
-            Spot::Nowhere(_) => &[nsec::NXNAME],
+            NameSearchResult::EmptyNonTerminal => &[],
+            NameSearchResult::Missing(_) => &[nsec::NXNAME],
         };
         let next = nsec::successor(name, self.zone.apex());
         if may_show_nsec {
             // The NSEC lists itself and its signatures, so it cannot deny them.
-            let node = Node {
+            let node = ZoneNode {
                 key: key.clone(),
                 sets: [nsec::rrset(&next, types.iter().copied(), self.nsec_ttl()?)].into(),
             };
-            return Some(self.node(name.clone(), &node, false));
+            return Some(self.answer_from_node(name.clone(), &node, false));
         }
         self.add_compact_denial(name, nsec::rdata(&next, types.iter().copied()));
         if types.is_empty() {
-            return Some(self.denied(Rcode::NOERROR, false));
+            return Some(self.finish_negative(Rcode::NOERROR, false));
         }
-        self.denied(Rcode::NXDOMAIN, false);
-        Some(Step::Done(End::CompactDenial))
+        self.finish_negative(Rcode::NXDOMAIN, false);
+        Some(LookupStep::Done(LookupOutcome::CompactDenial))
     }
 
     /// Proves that a name has no other types than `node`, and tells of no other name.
-    pub(super) fn deny_compactly_at(&mut self, name: &Name, node: &Node) {
+    pub(super) fn deny_compactly_at(&mut self, name: &Name, node: &ZoneNode) {
         let next = self.compact_next(name, node);
         self.add_compact_denial(name, nsec::rdata(&next, nsec::types(node)));
     }
@@ -113,7 +121,7 @@ impl Search<'_> {
             return;
         };
         self.push(Section::Authority, owner, (Rtype::NSEC, ttl, rdata));
-        self.unsigned.push(Unsigned {
+        self.unsigned.push(UnsignedRrset {
             signer: Arc::clone(signer),
             section: Section::Authority,
             owner: owner.clone(),
@@ -126,11 +134,11 @@ impl Search<'_> {
 
     /// The TTL that all NSEC records of the zone have.
     fn nsec_ttl(&self) -> Option<u32> {
-        self.top?.set(Rtype::NSEC).map(RrsetRef::ttl)
+        self.apex_node?.set(Rtype::NSEC).map(RrsetRef::ttl)
     }
 
     /// The next name in the compact NSEC of a name that has the records of `node`.
-    fn compact_next(&self, name: &Name, node: &Node) -> Name {
+    fn compact_next(&self, name: &Name, node: &ZoneNode) -> Name {
         // RFC 9824 §3.4: the names below a delegation are not this zone's.
         match nsec::is_delegation(node) {
             true => nsec::after_descendants(name, self.zone.apex()),
@@ -139,14 +147,14 @@ impl Search<'_> {
     }
 
     /// The records of `node` under a name, with an NSEC that tells of no other name.
-    fn compact_node(&self, name: &Name, node: &Node) -> Node {
+    fn compact_node(&self, name: &Name, node: &ZoneNode) -> ZoneNode {
         let (apex, next) = (self.zone.apex(), self.compact_next(name, node));
         let replaced = |set: &Rrset| match set.rtype() {
             Rtype::NSEC => nsec::rrset(&next, nsec::types(node), set.ttl()),
             _ => set.clone(),
         };
-        Node {
-            key: Key::of(name, apex).unwrap_or_else(|| node.key.clone()),
+        ZoneNode {
+            key: NameKey::from_name(name, apex).unwrap_or_else(|| node.key.clone()),
             sets: node.sets.iter().map(replaced).collect(),
         }
     }

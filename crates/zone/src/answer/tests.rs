@@ -1,22 +1,22 @@
 //! Answers, by the table of RFC 1034 §4.3.2 and what has been added to it.
 
 use super::*;
-use crate::Source;
+use crate::InputFile;
 
 /// Reads the zone `example.org`.
 fn zone(text: &str) -> Zone {
-    let source = Source {
+    let source = InputFile {
         name: "db".into(),
         octets: text.as_bytes().to_vec(),
     };
     let apex = "example.org".parse().unwrap();
     let loaded = Zone::read(&apex, source, &mut |_, _| Err(String::new()));
-    loaded.unwrap_or_else(|mistake| panic!("{mistake}")).zone
+    loaded.unwrap_or_else(|error| panic!("{error}")).zone
 }
 
 /// A question and what is said to it, in one line: the code, `aa`, the end; then the
 /// records as owner and type, with `!` before authority and `+` before additional.
-fn ask(zone: &Zone, question: &str) -> String {
+fn query(zone: &Zone, question: &str) -> String {
     let (name, rest) = question.split_once(' ').unwrap();
     let (qtype, is_signed) = match rest.split_once(' ') {
         Some((qtype, _)) => (qtype, true),
@@ -26,25 +26,27 @@ fn ask(zone: &Zone, question: &str) -> String {
         "@" => "example.org".parse().unwrap(),
         _ => format!("{name}.example.org").parse().unwrap(),
     };
-    let answer = zone.answer(Question {
+    let answer = zone.answer(ZoneQuery {
         qname: &qname,
         qtype: qtype.parse().unwrap(),
         dnssec_ok: is_signed,
-        is_closer: &|name| *name == "served.example.org".parse().unwrap(),
+        has_closer_zone: &|name| *name == "served.example.org".parse().unwrap(),
     });
-    let Answer { reply, end, .. } = answer.unwrap();
-    let mut said = reply.rcode.to_string();
+    let ZoneAnswer { reply, outcome, .. } = answer.unwrap();
+    let mut summary = reply.rcode.to_string();
     if reply.flags.has(Flags::AUTHORITATIVE) {
-        said.push_str(" aa");
+        summary.push_str(" aa");
     }
-    said.push_str(&match end {
-        End::Found => String::new(),
-        End::Denied { passes: true } => " passes".to_owned(),
-        End::Denied { passes: false } => " denied".to_owned(),
-        End::Referral { target } => format!(" below({target})"),
-        End::Outside { target } => format!(" follow({target})"),
-        End::CompactDenial | End::InvalidType => panic!("no zone is signed here"),
-        End::Loop | End::Absent(_) => " loop".to_owned(),
+    summary.push_str(&match outcome {
+        LookupOutcome::Found => String::new(),
+        LookupOutcome::Denied { passes: true } => " passes".to_owned(),
+        LookupOutcome::Denied { passes: false } => " denied".to_owned(),
+        LookupOutcome::Referral { target } => format!(" below({target})"),
+        LookupOutcome::Outside { target } => format!(" follow({target})"),
+        LookupOutcome::CompactDenial | LookupOutcome::InvalidType => {
+            panic!("no zone is signed here")
+        }
+        LookupOutcome::Loop | LookupOutcome::Absent(_) => " loop".to_owned(),
     });
     let mut records = reply.records;
     records.sort_by_key(|record| record.section);
@@ -60,24 +62,24 @@ fn ask(zone: &Zone, question: &str) -> String {
             None if owner == "example.org." => "@",
             None => &owner,
         };
-        said.push_str(&format!(" {mark}{owner}:{}", record.rtype));
+        summary.push_str(&format!(" {mark}{owner}:{}", record.rtype));
     }
-    said
+    summary
 }
 
 /// Holds answers against what is expected.
 fn check(zone: &Zone, cases: &[(&str, &str)]) {
     for (question, expected) in cases {
-        assert_eq!(ask(zone, question), *expected, "{question}");
+        assert_eq!(query(zone, question), *expected, "{question}");
     }
 }
 
 /// What the zones of these tests begin with.
-const TOP: &str = "$TTL 300\n@ SOA ns a 1 2 3 4 60\n@ NS ns\nns A 192.0.2.1\n";
+const ZONE_HEADER: &str = "$TTL 300\n@ SOA ns a 1 2 3 4 60\n@ NS ns\nns A 192.0.2.1\n";
 
 #[test]
-fn names_and_types_are_told_apart() {
-    let zone = zone(&format!("{TOP}www A 192.0.2.2\na.b.c TXT x\n"));
+fn nxdomain_and_nodata_are_distinguished() {
+    let zone = zone(&format!("{ZONE_HEADER}www A 192.0.2.2\na.b.c TXT x\n"));
     check(
         &zone,
         &[
@@ -96,31 +98,31 @@ fn names_and_types_are_told_apart() {
         ],
     );
     let outside = "example.com".parse().unwrap();
-    let question = Question {
+    let question = ZoneQuery {
         qname: &outside,
         qtype: Rtype::A,
         dnssec_ok: false,
-        is_closer: &|_| false,
+        has_closer_zone: &|_| false,
     };
     assert_eq!(zone.answer(question), None);
 }
 
 #[test]
-fn a_denial_lasts_as_long_as_the_lesser_ttl() {
+fn the_negative_ttl_is_the_lesser_of_soa_ttl_and_minimum() {
     for (ttl, expected) in [("300", 60), ("30", 30)] {
         let zone = zone(&format!("@ {ttl} SOA ns a 1 2 3 4 60\n@ NS ns\n"));
-        let answer = zone.answer(Question {
+        let answer = zone.answer(ZoneQuery {
             qname: &"x.example.org".parse().unwrap(),
             qtype: Rtype::A,
             dnssec_ok: false,
-            is_closer: &|_| false,
+            has_closer_zone: &|_| false,
         });
         assert_eq!(answer.unwrap().reply.records[0].ttl, expected);
     }
 }
 
 #[test]
-fn a_wildcard_covers_what_does_not_exist_next_to_it() {
+fn a_wildcard_matches_only_missing_names() {
     // RFC 4592 §2.2.1 has this zone.
     let zone = zone(
         "$TTL 300\n@ SOA ns a 1 2 3 4 60\n@ NS ns.example.com.\n* TXT \"a wildcard\"\n* MX 10 host1\n\
@@ -147,9 +149,9 @@ fn a_wildcard_covers_what_does_not_exist_next_to_it() {
 }
 
 #[test]
-fn a_wildcard_ends_where_a_name_begins() {
+fn a_wildcard_does_not_match_below_an_existing_name() {
     let zone = zone(&format!(
-        "{TOP}*.d A 192.0.2.2\nr.c.d A 192.0.2.3\na.*.e A 192.0.2.4\n"
+        "{ZONE_HEADER}*.d A 192.0.2.2\nr.c.d A 192.0.2.3\na.*.e A 192.0.2.4\n"
     ));
     check(
         &zone,
@@ -167,7 +169,7 @@ fn a_wildcard_ends_where_a_name_begins() {
 #[test]
 fn aliases_are_followed_to_their_end() {
     let mut text = format!(
-        "{TOP}www A 192.0.2.2\na CNAME b\nb CNAME www\nout CNAME www.example.com.\nto-out CNAME out\n\
+        "{ZONE_HEADER}www A 192.0.2.2\na CNAME b\nb CNAME www\nout CNAME www.example.com.\nto-out CNAME out\n\
          gone CNAME nobody\nround CNAME about\nabout CNAME round\nto-served CNAME served\n*.w CNAME www\n"
     );
     text.push_str("c0 CNAME www\n");
@@ -196,12 +198,12 @@ fn aliases_are_followed_to_their_end() {
             ("c19 A", "SERVFAIL loop"),
         ],
     );
-    assert_eq!(ask(&zone, "c15 A").matches("CNAME").count(), MAX_ALIASES);
+    assert_eq!(query(&zone, "c15 A").matches("CNAME").count(), MAX_ALIASES);
 }
 
 #[test]
 fn an_alias_at_the_apex_leaves_soa_and_ns() {
-    let zone = zone(&format!("{TOP}@ CNAME www.example.com.\n"));
+    let zone = zone(&format!("{ZONE_HEADER}@ CNAME www.example.com.\n"));
     check(
         &zone,
         &[
@@ -213,16 +215,16 @@ fn an_alias_at_the_apex_leaves_soa_and_ns() {
 }
 
 #[test]
-fn below_a_cut_others_answer() {
+fn names_below_a_cut_get_a_referral() {
     let zone = zone(&format!(
-        "{TOP}sub NS ns.sub\nsub NS ns.other\nsub NS ns\nns.sub A 192.0.2.2\nns.sub AAAA 2001:db8::2\n\
+        "{ZONE_HEADER}sub NS ns.sub\nsub NS ns.other\nsub NS ns\nns.sub A 192.0.2.2\nns.sub AAAA 2001:db8::2\n\
          other NS ns.other\nns.other A 192.0.2.3\nsub DS 1 13 200 00\nto-sub CNAME www.sub\nmail MX 1 ns.sub\n"
     ));
     let referral = "!sub:NS !sub:NS !sub:NS +ns.sub:A +ns.sub:AAAA +ns.other:A +ns:A";
     for name in ["sub", "ns.sub", "a.b.sub"] {
         for qtype in ["A", "SOA", "NS"] {
             let expected = format!("NOERROR below({name}.example.org.) {referral}");
-            assert_eq!(ask(&zone, &format!("{name} {qtype}")), expected);
+            assert_eq!(query(&zone, &format!("{name} {qtype}")), expected);
         }
     }
     let alias = format!("NOERROR aa below(www.sub.example.org.) to-sub:CNAME {referral}");
@@ -238,10 +240,10 @@ fn below_a_cut_others_answer() {
 }
 
 #[test]
-fn a_dname_moves_what_is_below_it() {
+fn a_dname_redirects_the_names_below_it() {
     let long = "a".repeat(63);
     let zone = zone(&format!(
-        "{TOP}old DNAME new\nold TXT x\nwww.new A 192.0.2.2\naway DNAME example.com.\nhidden.old A 192.0.2.3\n\
+        "{ZONE_HEADER}old DNAME new\nold TXT x\nwww.new A 192.0.2.2\naway DNAME example.com.\nhidden.old A 192.0.2.3\n\
          long DNAME {long}.{long}.{long}\n"
     ));
     check(
@@ -264,13 +266,13 @@ fn a_dname_moves_what_is_below_it() {
     );
     // RFC 6672 §2.2: the new name is too long.
     let question = format!("{long}.long A");
-    assert_eq!(ask(&zone, &question), "YXDOMAIN aa long:DNAME");
+    assert_eq!(query(&zone, &question), "YXDOMAIN aa long:DNAME");
 }
 
 #[test]
-fn a_service_brings_the_addresses_of_its_target() {
+fn target_addresses_are_added_to_the_additional_section() {
     let zone = zone(&format!(
-        "{TOP}web A 192.0.2.2\nweb AAAA 2001:db8::2\nweb HTTPS 1 . alpn=h2\nalias HTTPS 0 web\n\
+        "{ZONE_HEADER}web A 192.0.2.2\nweb AAAA 2001:db8::2\nweb HTTPS 1 . alpn=h2\nalias HTTPS 0 web\n\
          _sip._tcp SRV 0 0 1 Web\nmx MX 1 web\nmx MX 2 web\nfar MX 1 mx.example.com.\n"
     ));
     check(
@@ -290,7 +292,7 @@ fn a_service_brings_the_addresses_of_its_target() {
 
 #[test]
 fn the_largest_answer_fits_a_message() {
-    let mut text = format!("{TOP}many MX 1 a\n");
+    let mut text = format!("{ZONE_HEADER}many MX 1 a\n");
     for number in 0..2_000 {
         text.push_str(&format!(
             "many MX {number} a-long-name-of-a-server-{number}\n"
@@ -303,23 +305,23 @@ fn the_largest_answer_fits_a_message() {
         ));
     }
     let zone = zone(&text);
-    let answer = zone.answer(Question {
+    let answer = zone.answer(ZoneQuery {
         qname: &"many.example.org".parse().unwrap(),
         qtype: Rtype::MX,
         dnssec_ok: true,
-        is_closer: &|_| false,
+        has_closer_zone: &|_| false,
     });
     let question = b"\x04many\x07example\x03org\0\0\x0f\0\x01";
     assert!(answer.unwrap().reply.to_message(question).is_some());
 }
 
 #[test]
-fn a_zone_that_is_signed_proves_what_it_says() {
+fn answers_from_a_signed_zone_include_proofs() {
     let sign = |owner: &str, rtype: &str| {
         format!("{owner} RRSIG {rtype} 13 2 300 20300101000000 20200101000000 1 @ AAAA\n")
     };
     let mut text = format!(
-        "{TOP}*.w A 192.0.2.2\nsub NS ns.sub\nns.sub A 192.0.2.3\nsafe NS ns.sub\nsafe DS 1 13 200 00\n\
+        "{ZONE_HEADER}*.w A 192.0.2.2\nsub NS ns.sub\nns.sub A 192.0.2.3\nsafe NS ns.sub\nsafe DS 1 13 200 00\n\
          @ NSEC ns NS SOA RRSIG NSEC\nns NSEC safe A RRSIG NSEC\nsafe NSEC sub NS DS RRSIG NSEC\n\
          sub NSEC *.w NS RRSIG NSEC\n*.w NSEC @ A RRSIG NSEC\n"
     );

@@ -15,15 +15,15 @@ use quick_cache::sync::DefaultLifecycle;
 use ring::digest::SHA256;
 use ring::digest::digest;
 
-use super::canonical::Canonical;
+use super::canonical::CanonicalRrset;
 
 /// The signatures of RRsets. Those that are used once, as for random names, do not displace
 /// those that are used often.
-pub struct SignatureCache(Cache<Box<[u8]>, Arc<Signatures>>);
+pub struct SignatureCache(Cache<Box<[u8]>, Arc<RrsetSignatures>>);
 
 /// The signatures of one RRset.
 #[derive(Debug)]
-pub(super) struct Signatures {
+pub(super) struct RrsetSignatures {
     /// The data of an RRSIG record for each key.
     pub(super) rdata: Box<[Box<[u8]>]>,
     /// When they are handed out.
@@ -34,7 +34,7 @@ pub(super) struct Signatures {
 
 /// A key that is looked up.
 #[derive(Hash)]
-struct Wanted<'a>(&'a [u8]);
+struct CacheKeyRef<'a>(&'a [u8]);
 
 // === impl SignatureCache ===
 
@@ -53,15 +53,15 @@ impl SignatureCache {
     }
 
     /// The signatures of an RRset, unless it is time to replace them.
-    pub(super) fn fresh(&self, set: &Canonical, now: u32) -> Option<Arc<Signatures>> {
+    pub(super) fn get_fresh(&self, set: &CanonicalRrset, now: u32) -> Option<Arc<RrsetSignatures>> {
         self.0
-            .get(&Wanted(&key(set)))
+            .get(&CacheKeyRef(&cache_key(set)))
             .filter(|found| found.fresh.contains(&now))
     }
 
     /// Keeps the signatures of an RRset.
-    pub(super) fn insert(&self, set: &Canonical, signatures: Arc<Signatures>) {
-        self.0.insert(key(set).into(), signatures);
+    pub(super) fn insert(&self, set: &CanonicalRrset, signatures: Arc<RrsetSignatures>) {
+        self.0.insert(cache_key(set).into(), signatures);
     }
 }
 
@@ -94,23 +94,23 @@ impl fmt::Debug for SignatureCache {
 
 // === impl Wanted ===
 
-impl Equivalent<Box<[u8]>> for Wanted<'_> {
+impl Equivalent<Box<[u8]>> for CacheKeyRef<'_> {
     fn equivalent(&self, kept: &Box<[u8]>) -> bool {
         are_equal(self.0, kept)
     }
 }
 
 /// What the signatures of an RRset are kept under.
-fn key(set: &Canonical) -> Cow<'_, [u8]> {
+fn cache_key(set: &CanonicalRrset) -> Cow<'_, [u8]> {
     match set.identity() {
-        octets if octets.len() <= MAX_KEY => octets.into(),
+        octets if octets.len() <= MAX_KEY_BYTES => octets.into(),
         octets => digest(&SHA256, octets).as_ref().to_vec().into(),
     }
 }
 
 /// Most octets of an RRset that is kept whole, about what fits a response over UDP; a digest
 /// stands for a longer one.
-const MAX_KEY: usize = 1_232;
+const MAX_KEY_BYTES: usize = 1_232;
 
 /// Least room: enough for all queries that may wait for signatures.
 const MIN_CAPACITY: usize = 4_096;

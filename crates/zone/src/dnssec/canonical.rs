@@ -11,7 +11,7 @@ use crate::fields;
 
 /// An RRset in canonical form. It can be filled again, which saves allocations.
 #[derive(Clone, Debug)]
-pub(super) struct Canonical {
+pub(super) struct CanonicalRrset {
     /// Its type.
     pub(super) rtype: Rtype,
     /// Its TTL in the zone.
@@ -26,7 +26,7 @@ pub(super) struct Canonical {
 
 // === impl Canonical ===
 
-impl Canonical {
+impl CanonicalRrset {
     /// Has no records yet.
     pub(super) const fn new() -> Self {
         Self {
@@ -56,7 +56,7 @@ impl Canonical {
         self.octets.extend_from_slice(&ttl.to_be_bytes());
         self.rdata.clear();
         let first = self.octets.len();
-        for rdata in rdata.map(|rdata| lowered(rtype, rdata)) {
+        for rdata in rdata.map(|rdata| lowercase_names(rtype, rdata)) {
             let length = u16::try_from(rdata.len()).unwrap_or(u16::MAX);
             self.octets.extend_from_slice(&length.to_be_bytes());
             let start = self.octets.len();
@@ -93,15 +93,15 @@ impl Canonical {
     pub(super) fn records(&self) -> Vec<u8> {
         let mut records = Vec::new();
         for rdata in &self.rdata {
-            records.extend_from_slice(self.part(&self.owner));
-            Rrset::write_record(&mut records, self.rtype, self.ttl, self.part(rdata));
+            records.extend_from_slice(self.slice(&self.owner));
+            Rrset::write_record(&mut records, self.rtype, self.ttl, self.slice(rdata));
         }
         records
     }
 
     /// How many labels the owner has, without that of a wildcard (RFC 4034 §3.1.3).
     pub(super) fn labels(&self) -> u8 {
-        let owner = self.part(&self.owner);
+        let owner = self.slice(&self.owner);
         let (mut rest, mut count) = (owner.strip_prefix(b"\x01*").unwrap_or(owner), 0);
         while let [length @ 1..=63, tail @ ..] = rest {
             rest = tail.get(usize::from(*length)..).unwrap_or_default();
@@ -111,14 +111,14 @@ impl Canonical {
     }
 
     /// Some of the octets.
-    fn part(&self, range: &Range<usize>) -> &[u8] {
+    fn slice(&self, range: &Range<usize>) -> &[u8] {
         self.octets.get(range.clone()).unwrap_or_default()
     }
 }
 
 /// The data with its names in lower case, for the types of RFC 4034 §6.2 but NSEC (RFC 6840
 /// §5.1). Later types, such as HTTPS, are signed as they are (RFC 3597 §7).
-fn lowered(rtype: Rtype, rdata: &[u8]) -> Cow<'_, [u8]> {
+fn lowercase_names(rtype: Rtype, rdata: &[u8]) -> Cow<'_, [u8]> {
     // The octets of a serial or a port may look like capitals.
     let names = match rtype.0 {
         // SOA

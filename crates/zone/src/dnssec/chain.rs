@@ -13,14 +13,14 @@ use super::nsec;
 use super::signer::Signer;
 use crate::Zone;
 use crate::fields;
-use crate::key::Key;
-use crate::tree::Change;
-use crate::tree::Node;
+use crate::key::NameKey;
+use crate::tree::NodeChange;
+use crate::tree::ZoneNode;
 use crate::zone::is_cut;
 
 /// A zone with all that DNSSEC adds to it but the signatures.
 #[derive(Clone, Debug)]
-pub struct Chained {
+pub struct ChainedZone {
     /// The zone without.
     plain: Zone,
     /// The zone with.
@@ -31,7 +31,7 @@ pub struct Chained {
 
 // === impl Chained ===
 
-impl Chained {
+impl ChainedZone {
     /// Adds keys and chain to a zone. Of the zone as it was `before` all is kept that still holds.
     pub fn new(plain: &Zone, signer: &Arc<Signer>, before: Option<&Self>) -> Self {
         // RFC 9077 §3.1
@@ -41,13 +41,16 @@ impl Chained {
         let ttl = soa_ttl
             .min(plain.soa().minimum)
             .min(signer.policy.max_negative_ttl);
-        let link = |key: Key| {
+        let link = |key: NameKey| {
             let node = plain.tree().node(key.octets());
-            (key, node.and_then(|node| linked(plain, node, signer, ttl)))
+            (
+                key,
+                node.and_then(|node| link_node(plain, node, signer, ttl)),
+            )
         };
         let before = before.filter(|before| before.ttl == ttl);
-        let touched = before.and_then(|before| before.touched(plain, signer));
-        let (start, changes): (_, Vec<Change>) = match before.zip(touched) {
+        let touched = before.and_then(|before| before.changed_keys(plain, signer));
+        let (start, changes): (_, Vec<NodeChange>) = match before.zip(touched) {
             Some((before, keys)) => (&before.zone, keys.into_iter().map(link).collect()),
             None => (
                 plain,
@@ -58,7 +61,9 @@ impl Chained {
                     .collect(),
             ),
         };
-        let zone = start.with(&changes).with_signer(Some(Arc::clone(signer)));
+        let zone = start
+            .with_changes(&changes)
+            .with_signer(Some(Arc::clone(signer)));
         Self {
             plain: plain.clone(),
             zone,
@@ -73,14 +78,14 @@ impl Chained {
 
     /// The names whose records or next names are others now. `None` if a zone cut came or went,
     /// which changes all names below it.
-    fn touched(&self, plain: &Zone, signer: &Arc<Signer>) -> Option<BTreeSet<Key>> {
+    fn changed_keys(&self, plain: &Zone, signer: &Arc<Signer>) -> Option<BTreeSet<NameKey>> {
         let mut keys = BTreeSet::new();
         if self.zone.signer() != Some(signer) {
             keys.insert(plain.tree().node(&[])?.key.clone());
         }
         let flow = self.plain.tree().compare(plain.tree(), |was, is| {
             let is_alike = was.is_some_and(is_cut) == is.is_some_and(is_cut);
-            let Some(Node { key, .. }) = was.or(is).filter(|_| is_alike) else {
+            let Some(ZoneNode { key, .. }) = was.or(is).filter(|_| is_alike) else {
                 return ControlFlow::Break(());
             };
             if was.is_some() != is.is_some()
@@ -96,7 +101,7 @@ impl Chained {
 }
 
 /// A name with its NSEC, and the apex with the keys as well.
-fn linked(zone: &Zone, node: &Node, signer: &Signer, ttl: u32) -> Option<Arc<Node>> {
+fn link_node(zone: &Zone, node: &ZoneNode, signer: &Signer, ttl: u32) -> Option<Arc<ZoneNode>> {
     let mut node = node.clone();
     // What another signer has left behind would contradict the chain.
     node.sets
@@ -110,28 +115,28 @@ fn linked(zone: &Zone, node: &Node, signer: &Signer, ttl: u32) -> Option<Arc<Nod
         add_keys(&mut node, signer);
         if let Some(soa) = node
             .set(Rtype::SOA)
-            .and_then(|soa| capped(soa, signer.policy.max_negative_ttl))
+            .and_then(|soa| cap_soa_minimum(soa, signer.policy.max_negative_ttl))
         {
-            put(&mut node, soa);
+            replace_rrset(&mut node, soa);
         }
     }
     if cut_above(zone, &node.key).is_none() {
         let set = nsec::rrset(&next_name(zone, &node), nsec::types(&node), ttl);
-        put(&mut node, set);
+        replace_rrset(&mut node, set);
     }
     (!node.sets.is_empty()).then(|| Arc::new(node))
 }
 
 /// Adds the keys to the apex. Those of the zone's file stay: they may be another signer's
 /// (RFC 8901).
-fn add_keys(apex: &mut Node, signer: &Signer) {
+fn add_keys(apex: &mut ZoneNode, signer: &Signer) {
     for set in signer.apex_sets.iter().map(Rrset::borrowed) {
         let mut octets = set.as_wire().to_vec();
         let written = apex.set(set.rtype()).into_iter().flat_map(RrsetRef::rdata);
         for rdata in written.filter(|rdata| set.rdata().all(|own| own != *rdata)) {
             Rrset::write_record(&mut octets, set.rtype(), set.ttl(), rdata);
         }
-        put(apex, RrsetRef::from_wire(&octets).to_rrset());
+        replace_rrset(apex, RrsetRef::from_wire(&octets).to_rrset());
     }
 }
 
@@ -151,14 +156,14 @@ fn with_lowercase_names(set: RrsetRef<'_>) -> Rrset {
 }
 
 /// A SOA whose MINIMUM is `most` or less.
-fn capped(soa: RrsetRef<'_>, most: u32) -> Option<Rrset> {
+fn cap_soa_minimum(soa: RrsetRef<'_>, max_ttl: u32) -> Option<Rrset> {
     let (rest, minimum) = soa.as_wire().split_last_chunk()?;
-    let minimum = u32::from_be_bytes(*minimum).min(most);
+    let minimum = u32::from_be_bytes(*minimum).min(max_ttl);
     Some(RrsetRef::from_wire(&[rest, &minimum.to_be_bytes()].concat()).to_rrset())
 }
 
 /// Gives a name an RRset, in the place of what it has of that type.
-pub(super) fn put(node: &mut Node, set: Rrset) {
+pub(super) fn replace_rrset(node: &mut ZoneNode, set: Rrset) {
     node.sets.retain(|it| it.rtype() != set.rtype());
     let at = node.sets.partition_point(|it| it.rtype() < set.rtype());
     node.sets.reserve_exact(1);
@@ -166,7 +171,7 @@ pub(super) fn put(node: &mut Node, set: Rrset) {
 }
 
 /// The highest delegation or DNAME above a name: it takes the name out of the chain.
-pub(crate) fn cut_above<'z>(zone: &'z Zone, key: &Key) -> Option<&'z Node> {
+pub(crate) fn cut_above<'z>(zone: &'z Zone, key: &NameKey) -> Option<&'z ZoneNode> {
     let path = std::iter::once(&[][..]).chain(key.path());
     let above = path.take_while(|above| zone.has_cuts() && above.len() < key.octets().len());
     above
@@ -175,14 +180,14 @@ pub(crate) fn cut_above<'z>(zone: &'z Zone, key: &Key) -> Option<&'z Node> {
 }
 
 /// The name that follows one of the chain.
-fn next_name(zone: &Zone, node: &Node) -> Name {
+fn next_name(zone: &Zone, node: &ZoneNode) -> Name {
     let from = match (node.key.octets(), is_cut(node)) {
         (key, false) => [key, &[0]].concat(),
         // The keys of all names below begin with this one, which ends with a zero.
         ([labels @ .., _], true) => [labels, &[1]].concat(),
         ([], true) => return zone.apex().clone(),
     };
-    match zone.tree().some_from(&from).first() {
+    match zone.tree().leaf_from(&from).first() {
         Some(next) => next.node.key.to_name(zone.apex()),
         None => zone.apex().clone(),
     }

@@ -11,7 +11,7 @@ use ring::signature::Ed25519KeyPair;
 use ring::signature::RsaEncoding;
 use ring::signature::RsaKeyPair;
 
-use super::timing::Timing;
+use super::timing::KeyTiming;
 
 /// A key with its private part and its times.
 pub struct ZoneKey {
@@ -28,13 +28,13 @@ pub struct ZoneKey {
     /// Whether it has the SEP flag of a key-signing key (RFC 4034 §2.1.1).
     pub(super) is_entry_point: bool,
     /// Its times.
-    pub(super) timing: Timing,
+    pub(super) timing: KeyTiming,
     /// What signs.
-    pub(super) pair: Pair,
+    pub(super) pair: SigningKeyPair,
 }
 
 /// Both parts of a key.
-pub(super) enum Pair {
+pub(super) enum SigningKeyPair {
     /// Algorithms 13 and 14 (RFC 6605).
     Ecdsa(EcdsaKeyPair),
     /// Algorithm 15 (RFC 8080).
@@ -97,9 +97,9 @@ impl ZoneKey {
     pub(super) fn sign(&self, octets: &[u8]) -> Option<Vec<u8>> {
         let random = SystemRandom::new();
         match &self.pair {
-            Pair::Ecdsa(pair) => Some(pair.sign(&random, octets).ok()?.as_ref().to_vec()),
-            Pair::Ed25519(pair) => Some(pair.sign(octets).as_ref().to_vec()),
-            Pair::Rsa(pair, padding) => {
+            SigningKeyPair::Ecdsa(pair) => Some(pair.sign(&random, octets).ok()?.as_ref().to_vec()),
+            SigningKeyPair::Ed25519(pair) => Some(pair.sign(octets).as_ref().to_vec()),
+            SigningKeyPair::Rsa(pair, padding) => {
                 let mut signature = vec![0; pair.public().modulus_len()];
                 pair.sign(*padding, &random, octets, &mut signature).ok()?;
                 Some(signature)

@@ -12,17 +12,17 @@ use ring::signature;
 use ring::signature::EcdsaKeyPair;
 use ring::signature::Ed25519KeyPair;
 
-use super::key::Pair;
+use super::key::SigningKeyPair;
 use super::key::ZoneKey;
-use super::timing::Span;
-use super::timing::Timing;
+use super::timing::KeyTiming;
+use super::timing::TimeSpan;
 use crate::master;
-use crate::master::Fault;
-use crate::master::Mistake;
-use crate::master::Source;
+use crate::master::InputFile;
+use crate::master::ParseError;
+use crate::master::ParseErrorKind;
 
 /// A `.private` file: lines of the form `Name: value`.
-struct Private {
+struct PrivateKeyFile {
     /// Its path.
     name: Arc<str>,
     /// Its text.
@@ -30,7 +30,7 @@ struct Private {
 }
 
 /// Line and column.
-type Place = (u32, usize);
+type LineColumn = (u32, usize);
 
 // === impl ZoneKey ===
 
@@ -40,28 +40,28 @@ impl ZoneKey {
     /// # Errors
     ///
     /// The first mistake in either, or why such a key does not sign here.
-    pub fn read(public: Source, private: Source) -> Result<Self, Mistake> {
+    pub fn read(public: InputFile, private: InputFile) -> Result<Self, ParseError> {
         let file = Arc::clone(&public.name);
         let no_include =
             &mut |_: &str, _: &str| Err("a key file cannot include other files".to_owned());
         let records = master::read(&Name::root(), public, no_include)?.records;
-        let place = records.last().map(|record| (record.place.1, 1));
-        let wrong = |message: &str| mistake(&file, place, message);
+        let position = records.last().map(|record| (record.position.1, 1));
+        let wrong = |message: &str| key_error(&file, position, message);
         let [record] = &records[..] else {
-            return Err(wrong(ONE_RECORD));
+            return Err(wrong(EXPECTED_ONE_DNSKEY));
         };
         let (Rtype::DNSKEY, &[1, low @ (0 | 1), 3, algorithm, ref public @ ..]) =
             (record.rtype, &*record.rdata)
         else {
-            return Err(wrong(ONE_RECORD));
+            return Err(wrong(EXPECTED_ONE_DNSKEY));
         };
-        let private = Private {
+        let private = PrivateKeyFile {
             name: private.name,
             text: String::from_utf8_lossy(&portolan_text::decode(private.octets)).into_owned(),
         };
         let pair = match algorithm {
             8 | 10 => {
-                let public = rsa_parts(public).ok_or_else(|| wrong(RSA_SIZES))?;
+                let public = rsa_parts(public).ok_or_else(|| wrong(UNSUPPORTED_RSA_SIZE))?;
                 private.rsa(algorithm, public)?
             }
             13..=15 => private.elliptic(algorithm, public)?,
@@ -77,7 +77,11 @@ impl ZoneKey {
             owner: record.owner.clone(),
             signs_any_zone: false,
             dnskey: record.rdata.clone(),
-            ttl: if record.ttl == 0 { TTL } else { record.ttl },
+            ttl: if record.ttl == 0 {
+                DEFAULT_KEY_TTL
+            } else {
+                record.ttl
+            },
             algorithm,
             is_entry_point: low == 1,
             timing,
@@ -89,23 +93,23 @@ impl ZoneKey {
                 .field("PrivateKey")
                 .or_else(|| private.field("Modulus"));
             let message = format!("this is not the private key of {file}: restore both files");
-            mistake(&private.name, field.map(|(_, place)| place), &message)
+            key_error(&private.name, field.map(|(_, position)| position), &message)
         })
     }
 }
 
 // === impl Private ===
 
-impl Private {
+impl PrivateKeyFile {
     /// The key on a curve; `None` if its parts do not belong together.
-    fn elliptic(&self, algorithm: u8, public: &[u8]) -> Result<Option<Pair>, Mistake> {
+    fn elliptic(&self, algorithm: u8, public: &[u8]) -> Result<Option<SigningKeyPair>, ParseError> {
         let mut secret = self.octets("PrivateKey")?;
         let (curve, length) = match algorithm {
             13 => (&signature::ECDSA_P256_SHA256_FIXED_SIGNING, 32),
             14 => (&signature::ECDSA_P384_SHA384_FIXED_SIGNING, 48),
             _ => {
                 let pair = Ed25519KeyPair::from_seed_and_public_key(&secret, public);
-                return Ok(pair.ok().map(Pair::Ed25519));
+                return Ok(pair.ok().map(SigningKeyPair::Ed25519));
             }
         };
         // Tools leave out the zeros that a number begins with.
@@ -120,7 +124,7 @@ impl Private {
             &point,
             &SystemRandom::new(),
         );
-        Ok(pair.ok().map(Pair::Ecdsa))
+        Ok(pair.ok().map(SigningKeyPair::Ecdsa))
     }
 
     /// The RSA key; `None` if its parts do not belong together.
@@ -128,7 +132,7 @@ impl Private {
         &self,
         algorithm: u8,
         public_key: rsa::PublicKeyComponents<&[u8]>,
-    ) -> Result<Option<Pair>, Mistake> {
+    ) -> Result<Option<SigningKeyPair>, ParseError> {
         let pair = rsa::KeyPair::from_components(&rsa::KeyPairComponents {
             public_key,
             d: self.octets("PrivateExponent")?,
@@ -142,16 +146,16 @@ impl Private {
             8 => &signature::RSA_PKCS1_SHA256,
             _ => &signature::RSA_PKCS1_SHA512,
         };
-        Ok(pair.ok().map(|pair| Pair::Rsa(pair, padding)))
+        Ok(pair.ok().map(|pair| SigningKeyPair::Rsa(pair, padding)))
     }
 
     /// The times.
-    fn timing(&self) -> Result<Timing, Mistake> {
-        if let Some((_, place)) = self.field("Revoke") {
+    fn timing(&self) -> Result<KeyTiming, ParseError> {
+        if let Some((_, position)) = self.field("Revoke") {
             let message = "revoked keys are not supported: run 'dnssec-settime -R none'";
-            return Err(mistake(&self.name, Some(place), message));
+            return Err(key_error(&self.name, Some(position), message));
         }
-        let mut timing = Timing {
+        let mut timing = KeyTiming {
             published: self.span("Publish", "Delete")?,
             active: self.span("Activate", "Inactive")?,
             synced: self.span("SyncPublish", "SyncDelete")?,
@@ -169,33 +173,33 @@ impl Private {
     }
 
     /// The times of two lines.
-    fn span(&self, from: &str, until: &str) -> Result<Span, Mistake> {
+    fn span(&self, from: &str, until: &str) -> Result<TimeSpan, ParseError> {
         let time = |name| {
-            let time = self.field(name).map(|(value, place)| {
+            let time = self.field(name).map(|(value, position)| {
                 let time = master::time::date(value).filter(|_| value.len() == 14);
                 let message = "expected a time as YYYYMMDDHHMMSS: set it with dnssec-settime";
-                time.ok_or_else(|| mistake(&self.name, Some(place), message))
+                time.ok_or_else(|| key_error(&self.name, Some(position), message))
             });
             time.transpose()
         };
-        Ok(Span {
+        Ok(TimeSpan {
             from: time(from)?,
             until: time(until)?,
         })
     }
 
     /// The octets that a line has in base 64.
-    fn octets(&self, name: &str) -> Result<Vec<u8>, Mistake> {
+    fn octets(&self, name: &str) -> Result<Vec<u8>, ParseError> {
         let field = self.field(name);
         let octets = field.and_then(|(value, _)| base64(value));
         octets.ok_or_else(|| {
             let message = format!("expected a line '{name}: BASE64', as dnssec-keygen writes it");
-            mistake(&self.name, field.map(|(_, place)| place), &message)
+            key_error(&self.name, field.map(|(_, position)| position), &message)
         })
     }
 
     /// The value of a line, and where it stands.
-    fn field(&self, name: &str) -> Option<(&str, Place)> {
+    fn field(&self, name: &str) -> Option<(&str, LineColumn)> {
         (1..).zip(self.text.lines()).find_map(|(number, line)| {
             let (found, rest) = line.split_once(':')?;
             let column = line.chars().count() - rest.trim_start().chars().count() + 1;
@@ -217,21 +221,21 @@ fn rsa_parts(public: &[u8]) -> Option<rsa::PublicKeyComponents<&[u8]>> {
 }
 
 /// A mistake in a file of a key.
-fn mistake(file: &Arc<str>, place: Option<Place>, message: &str) -> Mistake {
-    Mistake {
+fn key_error(file: &Arc<str>, position: Option<LineColumn>, message: &str) -> ParseError {
+    ParseError {
         file: Arc::clone(file),
-        place,
-        fault: Fault::BadKey(message.to_owned()),
+        position,
+        kind: ParseErrorKind::BadKey(message.to_owned()),
     }
 }
 
 /// What a `.key` file has to have.
-const ONE_RECORD: &str =
+const EXPECTED_ONE_DNSKEY: &str =
     "expected one DNSKEY record with flags 256 or 257, as dnssec-keygen writes it";
 
 /// What an RSA key has to be like.
-const RSA_SIZES: &str = "an RSA key needs 2048, 3072 or 4096 bits and an exponent of 65537 or \
+const UNSUPPORTED_RSA_SIZE: &str = "an RSA key needs 2048, 3072 or 4096 bits and an exponent of 65537 or \
                          more: create a key with 'dnssec-keygen -a 13'";
 
 /// The TTL of a key whose file has none.
-pub(super) const TTL: u32 = 3_600;
+pub(super) const DEFAULT_KEY_TTL: u32 = 3_600;

@@ -6,7 +6,7 @@ use portolan_proto::Rrset;
 use portolan_proto::RrsetRef;
 use portolan_proto::Rtype;
 
-use crate::tree::Node;
+use crate::tree::ZoneNode;
 
 /// Stands in the NSEC of a name that does not exist (RFC 9824 §2).
 pub(crate) const NXNAME: Rtype = Rtype(128);
@@ -24,11 +24,11 @@ pub(crate) fn rdata(next: &Name, types: impl Iterator<Item = Rtype> + Clone) -> 
     let higher = types.filter(|rtype| *rtype > Rtype::NSEC);
     let all = lower.chain([Rtype::RRSIG, Rtype::NSEC]).chain(higher);
     let mut all = all.map(|rtype| rtype.0.to_be_bytes()).peekable();
-    let mut rdata = Vec::with_capacity(next.as_wire().len() + 2 + MAX_BITMAP);
+    let mut rdata = Vec::with_capacity(next.as_wire().len() + 2 + MAX_BITMAP_BYTES);
     rdata.extend_from_slice(next.as_wire());
     // RFC 4034 §4.1.2
     while let Some(&[window, _]) = all.peek() {
-        let (mut bits, mut length) = ([0_u8; MAX_BITMAP], 0);
+        let (mut bits, mut length) = ([0_u8; MAX_BITMAP_BYTES], 0);
         while let Some([_, low]) = all.next_if(|[high, _]| *high == window) {
             bits[usize::from(low / 8)] |= 0x80 >> (low % 8);
             length = low / 8 + 1;
@@ -40,18 +40,18 @@ pub(crate) fn rdata(next: &Name, types: impl Iterator<Item = Rtype> + Clone) -> 
 }
 
 /// The types that the NSEC of a name lists: glue at a delegation is none (RFC 4035 §2.3).
-pub(crate) fn types(node: &Node) -> impl Iterator<Item = Rtype> + Clone {
+pub(crate) fn types(node: &ZoneNode) -> impl Iterator<Item = Rtype> + Clone {
     let (types, is_ours) = (node.sets.iter().map(Rrset::rtype), !is_delegation(node));
     types.filter(move |rtype| is_ours || matches!(*rtype, Rtype::NS | Rtype::DS))
 }
 
 /// Whether an RRset of a zone with an NSEC chain gets signatures (RFC 4035 §2.2).
-pub(crate) fn is_signed(node: &Node, rtype: Rtype) -> bool {
+pub(crate) fn is_signed(node: &ZoneNode, rtype: Rtype) -> bool {
     node.has(Rtype::NSEC) && (matches!(rtype, Rtype::DS | Rtype::NSEC) || !is_delegation(node))
 }
 
 /// Whether another zone begins at a name.
-pub(crate) fn is_delegation(node: &Node) -> bool {
+pub(crate) fn is_delegation(node: &ZoneNode) -> bool {
     !node.key.octets().is_empty() && node.has(Rtype::NS)
 }
 
@@ -97,4 +97,4 @@ fn next_sibling(name: &Name) -> Option<Name> {
 }
 
 /// Most octets of the bitmap of one window of types.
-const MAX_BITMAP: usize = 32;
+const MAX_BITMAP_BYTES: usize = 32;

@@ -10,10 +10,10 @@ use ring::signature::{self, EcdsaKeyPair, Ed25519KeyPair, KeyPair as _, RsaKeyPa
 use rustls_pki_types::PrivateKeyDer;
 use rustls_pki_types::pem::PemObject as _;
 
-use super::key::{Pair, ZoneKey};
-use super::key_file::TTL;
-use super::timing::{Span, Timing};
-use crate::master::{Fault, Mistake, Source};
+use super::key::{SigningKeyPair, ZoneKey};
+use super::key_file::DEFAULT_KEY_TTL;
+use super::timing::{KeyTiming, TimeSpan};
+use crate::master::{InputFile, ParseError, ParseErrorKind};
 
 /// The DNSKEY flags that a-healthy-dns uses. They are part of the DS digest (RFC 4034 §5.1.4).
 const FLAGS: u16 = 256;
@@ -38,14 +38,14 @@ impl ZoneKey {
     /// # Errors
     ///
     /// If the file contains no unencrypted private key that can sign with `algorithm`.
-    pub fn read_pem(owner: Name, algorithm: u8, file: Source) -> Result<Self, Mistake> {
-        let mistake = |message: &str| Mistake {
+    pub fn read_pem(owner: Name, algorithm: u8, file: InputFile) -> Result<Self, ParseError> {
+        let key_error = |message: &str| ParseError {
             file: Arc::clone(&file.name),
-            place: None,
-            fault: Fault::BadKey(message.to_owned()),
+            position: None,
+            kind: ParseErrorKind::BadKey(message.to_owned()),
         };
         let der = PrivateKeyDer::from_pem_slice(&portolan_text::decode(file.octets))
-            .map_err(|_| mistake("expected an unencrypted private key in PEM format: 'openssl pkey -in FILE' prints one"))?;
+            .map_err(|_| key_error("expected an unencrypted private key in PEM format: 'openssl pkey -in FILE' prints one"))?;
         let (parts, expected) = match algorithm {
             8 | 10 => (
                 rsa(&der, algorithm),
@@ -60,9 +60,13 @@ impl ZoneKey {
                 "a P-384 key",
             ),
             15 => (ed25519(&der), "an Ed25519 key"),
-            _ => return Err(mistake(&format!("algorithm {algorithm} is not supported"))),
+            _ => {
+                return Err(key_error(&format!(
+                    "algorithm {algorithm} is not supported"
+                )));
+            }
         };
-        let always = Span {
+        let always = TimeSpan {
             from: Some(0),
             until: None,
         };
@@ -72,10 +76,10 @@ impl ZoneKey {
             dnskey: [&FLAGS.to_be_bytes()[..], &[PROTOCOL, algorithm], &public]
                 .concat()
                 .into(),
-            ttl: TTL,
+            ttl: DEFAULT_KEY_TTL,
             algorithm,
             is_entry_point: false,
-            timing: Timing {
+            timing: KeyTiming {
                 published: always,
                 active: always,
                 synced: always,
@@ -84,7 +88,7 @@ impl ZoneKey {
         });
         // Some parts of an RSA key are checked only when it signs.
         key.filter(|key| key.sign(&[]).is_some()).ok_or_else(|| {
-            mistake(&format!(
+            key_error(&format!(
                 "algorithm {algorithm} needs {expected}: correct the algorithm, or create a new \
                  key with 'dnssec-keygen -a 13' and replace the DS record"
             ))
@@ -93,7 +97,7 @@ impl ZoneKey {
 }
 
 /// Returns the key and its public part in the form of RFC 3110 §2.
-fn rsa(der: &PrivateKeyDer<'_>, algorithm: u8) -> Option<(Pair, Vec<u8>)> {
+fn rsa(der: &PrivateKeyDer<'_>, algorithm: u8) -> Option<(SigningKeyPair, Vec<u8>)> {
     let pair = match der {
         PrivateKeyDer::Pkcs1(_) => RsaKeyPair::from_der(der.secret_der()),
         _ => RsaKeyPair::from_pkcs8(der.secret_der()),
@@ -105,7 +109,7 @@ fn rsa(der: &PrivateKeyDer<'_>, algorithm: u8) -> Option<(Pair, Vec<u8>)> {
         8 => &signature::RSA_PKCS1_SHA256,
         _ => &signature::RSA_PKCS1_SHA512,
     };
-    Some((Pair::Rsa(pair, padding), public))
+    Some((SigningKeyPair::Rsa(pair, padding), public))
 }
 
 /// Returns the key and its public part in the form of RFC 6605 §4.
@@ -113,7 +117,7 @@ fn ecdsa(
     der: &PrivateKeyDer<'_>,
     signing: &'static signature::EcdsaSigningAlgorithm,
     curve: &[u8],
-) -> Option<(Pair, Vec<u8>)> {
+) -> Option<(SigningKeyPair, Vec<u8>)> {
     // ring reads only PKCS #8, which is the SEC 1 form in an envelope.
     let pkcs8 = match der {
         PrivateKeyDer::Sec1(_) => {
@@ -125,15 +129,15 @@ fn ecdsa(
     };
     let pair = EcdsaKeyPair::from_pkcs8(signing, &pkcs8, &SystemRandom::new()).ok()?;
     let public = pair.public_key().as_ref().get(1..)?.to_vec();
-    Some((Pair::Ecdsa(pair), public))
+    Some((SigningKeyPair::Ecdsa(pair), public))
 }
 
 /// Returns the key and its public part in the form of RFC 8080 §3.
-fn ed25519(der: &PrivateKeyDer<'_>) -> Option<(Pair, Vec<u8>)> {
+fn ed25519(der: &PrivateKeyDer<'_>) -> Option<(SigningKeyPair, Vec<u8>)> {
     // OpenSSL stores no public key that could be checked.
     let pair = Ed25519KeyPair::from_pkcs8_maybe_unchecked(der.secret_der()).ok()?;
     let public = pair.public_key().as_ref().to_vec();
-    Some((Pair::Ed25519(pair), public))
+    Some((SigningKeyPair::Ed25519(pair), public))
 }
 
 /// Encodes a DER value of up to 255 bytes (X.690 §8.1.3).

@@ -4,20 +4,20 @@ use std::cell::RefCell;
 use std::sync::Arc;
 
 use portolan_proto::Class;
+use portolan_proto::DecodedReply;
 use portolan_proto::Name;
-use portolan_proto::Reply;
 use portolan_proto::ReplyRecord;
 use portolan_proto::Rtype;
 use portolan_proto::Section;
 
-use super::canonical::Canonical;
+use super::canonical::CanonicalRrset;
 use super::signer::SignError;
 use super::signer::Signer;
 
 /// An RRset of a response that is to be signed. Until then records of it may be left out, put
 /// in another order, or get a lower TTL.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Unsigned {
+pub struct UnsignedRrset {
     /// What signs it.
     pub(crate) signer: Arc<Signer>,
     /// Where it stands.
@@ -36,16 +36,16 @@ pub struct Unsigned {
 
 /// An RRset whose signatures have to be made.
 #[derive(Debug)]
-pub struct Missing {
+pub struct MissingSignatures {
     /// What signs it.
     signer: Arc<Signer>,
     /// The RRset.
-    set: Canonical,
+    set: CanonicalRrset,
 }
 
 // === impl Missing ===
 
-impl Missing {
+impl MissingSignatures {
     /// Makes the signatures and keeps them, unless that was done meanwhile. This takes up to a
     /// few milliseconds.
     ///
@@ -64,27 +64,27 @@ impl Missing {
 ///
 /// A zone cannot be signed now.
 pub fn add_signatures(
-    reply: &mut Reply,
-    unsigned: Vec<Unsigned>,
+    reply: &mut DecodedReply,
+    unsigned: Vec<UnsignedRrset>,
     now: u32,
-) -> Result<Vec<Missing>, SignError> {
+) -> Result<Vec<MissingSignatures>, SignError> {
     thread_local! {
         /// Room for one RRset, which no response has to allocate.
-        static SET: RefCell<Canonical> = const { RefCell::new(Canonical::new()) };
+        static SET: RefCell<CanonicalRrset> = const { RefCell::new(CanonicalRrset::new()) };
     }
-    SET.with_borrow_mut(|set| add_to(&mut reply.records, unsigned, set, now))
+    SET.with_borrow_mut(|set| add_signatures_with(&mut reply.records, unsigned, set, now))
 }
 
 /// Does [`add_signatures`], with `set` as room for each RRset in turn.
-fn add_to(
+fn add_signatures_with(
     records: &mut Vec<ReplyRecord>,
-    unsigned: Vec<Unsigned>,
-    set: &mut Canonical,
+    unsigned: Vec<UnsignedRrset>,
+    set: &mut CanonicalRrset,
     now: u32,
-) -> Result<Vec<Missing>, SignError> {
+) -> Result<Vec<MissingSignatures>, SignError> {
     records.reserve(unsigned.len());
     let (mut missing, mut end) = (Vec::new(), 0);
-    for Unsigned {
+    for UnsignedRrset {
         signer,
         section,
         owner,
@@ -95,19 +95,19 @@ fn add_to(
     } in unsigned
     {
         signer.check(now)?;
-        let is_of_it =
+        let is_in_rrset =
             |it: &ReplyRecord| it.rtype == rtype && it.section == section && it.owner == owner;
         let mut rest = records.iter().enumerate().skip(end);
-        let Some((start, first)) = rest.find(|(_, record)| is_of_it(record)) else {
+        let Some((start, first)) = rest.find(|(_, record)| is_in_rrset(record)) else {
             continue;
         };
         let sent_ttl = first.ttl;
-        end = start + 1 + rest.take_while(|(_, record)| is_of_it(record)).count();
+        end = start + 1 + rest.take_while(|(_, record)| is_in_rrset(record)).count();
         let mut rdata = records.iter().take(end).skip(start).map(|it| &it.rdata[..]);
         let signed_owner = wildcard.as_ref().unwrap_or(&owner);
         set.fill(signer.identity(rtype), signed_owner, rtype, ttl, &mut rdata);
-        let Some(signatures) = signer.policy.cache.fresh(set, now) else {
-            missing.push(Missing {
+        let Some(signatures) = signer.policy.cache.get_fresh(set, now) else {
+            missing.push(MissingSignatures {
                 signer,
                 set: set.clone(),
             });

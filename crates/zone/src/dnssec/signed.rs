@@ -7,15 +7,15 @@ use portolan_proto::Rrset;
 use portolan_proto::RrsetRef;
 use portolan_proto::Rtype;
 
-use super::canonical::Canonical;
-use super::chain::put;
+use super::canonical::CanonicalRrset;
+use super::chain::replace_rrset;
 use super::nsec;
 use crate::Zone;
-use crate::tree::Node;
+use crate::tree::ZoneNode;
 
 /// A version with all its signatures.
 #[derive(Clone, Debug)]
-pub struct Signed {
+pub struct SignedZone {
     /// The version without them.
     chained: Arc<Zone>,
     /// The version with them.
@@ -26,7 +26,7 @@ pub struct Signed {
 
 // === impl Signed ===
 
-impl Signed {
+impl SignedZone {
     /// Signs a version that has a signer. While that stays the same, the names that did not
     /// change keep the signatures that they had `before`. `None` if it cannot sign, or if the
     /// version is wanted no more.
@@ -63,12 +63,14 @@ impl Signed {
         for (key, node) in names {
             let node = match node {
                 _ if !is_wanted() => return None,
-                Some(node) => Some(signed(chained, node, &mut expiry, now)?),
+                Some(node) => Some(sign_node(chained, node, &mut expiry, now)?),
                 None => None,
             };
             changes.push((key.clone(), node));
         }
-        let zone = before.map_or(chained, |before| &before.zone).with(&changes);
+        let zone = before
+            .map_or(chained, |before| &before.zone)
+            .with_changes(&changes);
         Some(Self {
             chained: Arc::clone(chained),
             zone: Arc::new(zone.with_signer(None)),
@@ -88,9 +90,9 @@ impl Signed {
 }
 
 /// A name with its signatures. Lowers `expiry` to the first of theirs.
-fn signed(zone: &Zone, node: &Node, expiry: &mut u32, now: u32) -> Option<Arc<Node>> {
+fn sign_node(zone: &Zone, node: &ZoneNode, expiry: &mut u32, now: u32) -> Option<Arc<ZoneNode>> {
     let (signer, owner) = (zone.signer()?, node.key.to_name(zone.apex()));
-    let (mut canonical, mut octets) = (Canonical::new(), Vec::new());
+    let (mut canonical, mut octets) = (CanonicalRrset::new(), Vec::new());
     for set in node
         .sets
         .iter()
@@ -106,7 +108,7 @@ fn signed(zone: &Zone, node: &Node, expiry: &mut u32, now: u32) -> Option<Arc<No
     }
     let mut node = node.clone();
     if !octets.is_empty() {
-        put(&mut node, RrsetRef::from_wire(&octets).to_rrset());
+        replace_rrset(&mut node, RrsetRef::from_wire(&octets).to_rrset());
     }
     Some(Arc::new(node))
 }

@@ -9,9 +9,9 @@ use portolan_proto::RrsetRef;
 use portolan_proto::Rtype;
 use ring::digest::SHA256;
 
+use super::cache::RrsetSignatures;
 use super::cache::SignatureCache;
-use super::cache::Signatures;
-use super::canonical::Canonical;
+use super::canonical::CanonicalRrset;
 use super::inactive::InactiveKey;
 use super::key::ZoneKey;
 
@@ -20,11 +20,11 @@ pub struct Signer {
     /// The apex of the zone.
     apex: Name,
     /// How it signs.
-    pub(super) policy: Policy,
+    pub(super) policy: SigningPolicy,
     /// What signs DNSKEY, CDS and CDNSKEY.
-    for_keys: Role,
+    for_keys: SigningKeySet,
     /// What signs all else.
-    for_data: Role,
+    for_data: SigningKeySet,
     /// The DNSKEY, CDS and CDNSKEY RRsets.
     pub(super) apex_sets: Vec<Rrset>,
     /// Seconds for which a signature holds.
@@ -36,12 +36,12 @@ pub struct Signer {
     /// A digest of all that makes the signed zone differ from the unsigned one.
     digest: u64,
     /// Is told how many signatures were made.
-    count: Box<dyn Fn(usize) + Send + Sync>,
+    on_signed: Box<dyn Fn(usize) + Send + Sync>,
 }
 
 /// How zones are signed.
 #[derive(Clone, Debug)]
-pub struct Policy {
+pub struct SigningPolicy {
     /// Whether denials are compact (RFC 9824).
     pub is_compact: bool,
     /// Whether the zones have CDS and CDNSKEY records (RFC 7344).
@@ -71,7 +71,7 @@ pub enum SignError {
 }
 
 /// Keys that sign the same RRsets.
-struct Role {
+struct SigningKeySet {
     /// The keys.
     keys: Vec<Arc<ZoneKey>>,
     /// A digest of them, of the apex and of the validity.
@@ -89,18 +89,18 @@ impl Signer {
         apex: &Name,
         expire: u32,
         keys: &[Arc<ZoneKey>],
-        policy: Policy,
-        count: Box<dyn Fn(usize) + Send + Sync>,
+        policy: SigningPolicy,
+        on_signed: Box<dyn Fn(usize) + Send + Sync>,
         now: u32,
     ) -> Self {
-        let keys = keys_of(apex, keys);
+        let keys = keys_for_zone(apex, keys);
         // A secondary answers for `expire` seconds with signatures that were half over.
         let validity = expire.saturating_mul(2).clamp(MIN_VALIDITY, MAX_VALIDITY);
         let [for_keys, for_data] = [true, false].map(|is_entry_point| {
             let keys = active(&keys, is_entry_point, now);
             let mut octets = [apex.as_wire(), &validity.to_be_bytes()].concat();
             octets.extend(keys.iter().flat_map(|key| &key.dnskey));
-            Role {
+            SigningKeySet {
                 keys,
                 digest: digest(&octets),
             }
@@ -149,7 +149,7 @@ impl Signer {
             error,
             inactive_key,
             digest: digest(&octets),
-            count,
+            on_signed,
         }
     }
 
@@ -176,25 +176,33 @@ impl Signer {
 
     /// The tags of the keys that sign a type.
     pub fn tags(&self, rtype: Rtype) -> Vec<u16> {
-        self.role(rtype).keys.iter().map(|key| key.tag()).collect()
+        self.keys_for(rtype)
+            .keys
+            .iter()
+            .map(|key| key.tag())
+            .collect()
     }
 
     /// A digest of what goes into the signatures of a type beside the RRset.
     pub(super) fn identity(&self, rtype: Rtype) -> u64 {
-        self.role(rtype).digest
+        self.keys_for(rtype).digest
     }
 
     /// The signatures of an RRset: those that are kept, or new ones.
-    pub(super) fn sign(&self, set: &Canonical, now: u32) -> Result<Arc<Signatures>, SignError> {
+    pub(super) fn sign(
+        &self,
+        set: &CanonicalRrset,
+        now: u32,
+    ) -> Result<Arc<RrsetSignatures>, SignError> {
         self.check(now)?;
-        if let Some(known) = self.policy.cache.fresh(set, now) {
+        if let Some(known) = self.policy.cache.get_fresh(set, now) {
             return Ok(known);
         }
         // The clocks of validators may be behind.
         let (inception, expiry) = (now.saturating_sub(HOUR), now.saturating_add(self.validity));
         let times = [set.ttl, expiry, inception].map(u32::to_be_bytes);
         let records = set.records();
-        let rdata = self.role(set.rtype).keys.iter().map(|key| {
+        let rdata = self.keys_for(set.rtype).keys.iter().map(|key| {
             // RFC 4034 §3.1
             let mut rdata = [
                 &set.rtype.0.to_be_bytes(),
@@ -208,11 +216,11 @@ impl Signer {
             Some(rdata.into_boxed_slice())
         });
         let rdata: Box<[_]> = rdata.collect::<Option<_>>().ok_or(SignError::Random)?;
-        (self.count)(rdata.len());
-        let spread = digest(set.identity()) % u64::from(MAX_EARLY - MIN_EARLY);
-        let early = MIN_EARLY + u32::try_from(spread).unwrap_or_default();
+        (self.on_signed)(rdata.len());
+        let spread = digest(set.identity()) % u64::from(MAX_RENEWAL_LEAD - MIN_RENEWAL_LEAD);
+        let early = MIN_RENEWAL_LEAD + u32::try_from(spread).unwrap_or_default();
         let fresh = now.saturating_sub(HOUR / 2)..now.saturating_add(self.validity / 2 - early);
-        let signatures = Arc::new(Signatures {
+        let signatures = Arc::new(RrsetSignatures {
             rdata,
             fresh,
             expiry,
@@ -230,7 +238,7 @@ impl Signer {
     }
 
     /// What signs a type.
-    fn role(&self, rtype: Rtype) -> &Role {
+    fn keys_for(&self, rtype: Rtype) -> &SigningKeySet {
         match rtype {
             // RFC 7344 §4.1
             Rtype::DNSKEY | Rtype::CDS | Rtype::CDNSKEY => &self.for_keys,
@@ -255,12 +263,12 @@ impl fmt::Debug for Signer {
 
 /// Which keys of a directive sign the DNSKEY RRset of a zone: those that a DS may point to.
 pub fn entry_keys(apex: &Name, keys: &[Arc<ZoneKey>], now: u32) -> Vec<Arc<ZoneKey>> {
-    active(&keys_of(apex, keys), true, now)
+    active(&keys_for_zone(apex, keys), true, now)
 }
 
 /// The keys that were made for a zone; without any, all of them, as in CoreDNS. Their order
 /// does not depend on the configuration.
-fn keys_of(apex: &Name, keys: &[Arc<ZoneKey>]) -> Vec<Arc<ZoneKey>> {
+fn keys_for_zone(apex: &Name, keys: &[Arc<ZoneKey>]) -> Vec<Arc<ZoneKey>> {
     let is_own = |key: &ZoneKey| !key.signs_any_zone && key.owner == *apex;
     let has_own = keys.iter().any(|key| is_own(key));
     let mut sorted: Vec<Arc<ZoneKey>> = Vec::new();
@@ -280,9 +288,10 @@ fn keys_of(apex: &Name, keys: &[Arc<ZoneKey>]) -> Vec<Arc<ZoneKey>> {
 fn active(keys: &[Arc<ZoneKey>], is_entry_point: bool, now: u32) -> Vec<Arc<ZoneKey>> {
     let active = || keys.iter().filter(|key| key.timing.is_active(now));
     let fits = |key: &ZoneKey| key.is_entry_point == is_entry_point;
-    let stands_in = |key: &ZoneKey| !active().any(|it| it.algorithm == key.algorithm && fits(it));
+    let is_substitute =
+        |key: &ZoneKey| !active().any(|it| it.algorithm == key.algorithm && fits(it));
     active()
-        .filter(|key| fits(key) || stands_in(key))
+        .filter(|key| fits(key) || is_substitute(key))
         .cloned()
         .collect()
 }
@@ -300,7 +309,10 @@ fn apex_sets(
     for key in published() {
         Rrset::write_record(&mut dnskey, Rtype::DNSKEY, ttl, &key.dnskey);
     }
-    for key in for_parent.iter().filter(|key| key.timing.synced.has(now)) {
+    for key in for_parent
+        .iter()
+        .filter(|key| key.timing.synced.contains(now))
+    {
         Rrset::write_record(&mut cds, Rtype::CDS, ttl, &key.ds(apex));
         Rrset::write_record(&mut cdnskey, Rtype::CDNSKEY, ttl, &key.dnskey);
     }
@@ -331,7 +343,7 @@ const MAX_VALIDITY: u32 = 1 << 30;
 
 /// A signature is replaced at least so long before half of its time is over: the next version
 /// has to reach the secondaries by then.
-const MIN_EARLY: u32 = RENEWAL_PERIOD + HOUR;
+const MIN_RENEWAL_LEAD: u32 = RENEWAL_PERIOD + HOUR;
 
 /// A signature is replaced at most so long before half of its time is over.
-const MAX_EARLY: u32 = 12 * HOUR;
+const MAX_RENEWAL_LEAD: u32 = 12 * HOUR;

@@ -9,11 +9,11 @@ use portolan_proto::Rtype;
 use proptest::prelude::*;
 
 use super::*;
-use crate::Answer;
-use crate::Mistake;
-use crate::Question;
-use crate::Source;
+use crate::InputFile;
+use crate::ParseError;
 use crate::Zone;
+use crate::ZoneAnswer;
+use crate::ZoneQuery;
 
 #[test]
 fn a_key_is_read_however_it_was_saved() {
@@ -32,7 +32,7 @@ fn a_key_is_read_however_it_was_saved() {
 }
 
 #[test]
-fn mistakes_in_a_key_have_a_place_and_do_not_show_the_secret() {
+fn key_errors_have_a_position_and_do_not_reveal_the_secret() {
     for (from, to, expected) in [
         ("257 3", "385 3", "K.key:1:1: expected one DNSKEY"),
         ("3 15", "3 16", "K.key:1:1: algorithm 16"),
@@ -54,18 +54,18 @@ fn mistakes_in_a_key_have_a_place_and_do_not_show_the_secret() {
             "K.private:2:9: revoked keys are not supported",
         ),
     ] {
-        let told = read(&PUBLIC.replace(from, to), &PRIVATE.replace(from, to))
+        let message = read(&PUBLIC.replace(from, to), &PRIVATE.replace(from, to))
             .unwrap_err()
             .to_string();
         assert!(
-            told.starts_with(expected) && !told.contains("FA56"),
-            "{told}"
+            message.starts_with(expected) && !message.contains("FA56"),
+            "{message}"
         );
     }
 }
 
 #[test]
-fn the_times_of_a_key_say_what_it_does() {
+fn timing_metadata_determines_the_state_of_a_key() {
     for (times, expected) in [
         ("", (true, true)),
         ("Created<", (false, false)),
@@ -107,20 +107,20 @@ fn the_successor_of_a_long_name_skips_none() {
 }
 
 #[test]
-fn each_part_of_an_rrset_is_signed_once_whatever_its_order_and_ttl() {
+fn each_subset_of_an_rrset_is_signed_once_regardless_of_order_and_ttl() {
     let (fixture, plain) = (
-        Fixture::default(),
+        SignerFixture::default(),
         zone(DAY, "$GENERATE 1-3 @ A 192.0.2.$\n"),
     );
-    let chained = Chained::new(&plain, &fixture.signer(&plain, NOW), None);
-    let question = Question {
+    let chained = ChainedZone::new(&plain, &fixture.signer(&plain, NOW), None);
+    let question = ZoneQuery {
         qname: plain.apex(),
         qtype: Rtype::A,
         dnssec_ok: true,
-        is_closer: &|_| false,
+        has_closer_zone: &|_| false,
     };
     for turn in 0..12 {
-        let Answer {
+        let ZoneAnswer {
             mut reply,
             unsigned,
             ..
@@ -143,7 +143,7 @@ fn each_part_of_an_rrset_is_signed_once_whatever_its_order_and_ttl() {
             (ttl, &[0, 0, 0, 60][..])
         );
     }
-    assert_eq!(fixture.made(), 3);
+    assert_eq!(fixture.signatures_created(), 3);
 }
 
 #[test]
@@ -153,7 +153,7 @@ fn records_are_signed_in_lower_case_in_order_and_once() {
         &[b"\0A\x01c\0", b"\0A\x02bb\0"],
     ]
     .map(|rdata| {
-        let mut set = canonical::Canonical::new();
+        let mut set = canonical::CanonicalRrset::new();
         set.fill(1, &name("a"), Rtype::MX, 5, &mut rdata.iter().copied());
         set
     });
@@ -171,13 +171,13 @@ fn each_gap_of_a_large_zone_is_denied_by_the_name_or_the_cut_before_it() {
         DAY,
         "$GENERATE 1000-2999 n$ NS a\n$GENERATE 2000-2999 glue.n$ A 192.0.2.1\n",
     );
-    let chained = Chained::new(&plain, &Fixture::default().signer(&plain, NOW), None);
+    let chained = ChainedZone::new(&plain, &SignerFixture::default().signer(&plain, NOW), None);
     for number in 1000..3000 {
-        let question = Question {
+        let question = ZoneQuery {
             qname: &name(&format!("n{number}x.example.org")),
             qtype: Rtype::A,
             dnssec_ok: true,
-            is_closer: &|_| false,
+            has_closer_zone: &|_| false,
         };
         let records = chained.zone().answer(question).unwrap().reply.records;
         assert_eq!(records[0].owner, name(&format!("n{number}.example.org")));
@@ -185,13 +185,13 @@ fn each_gap_of_a_large_zone_is_denied_by_the_name_or_the_cut_before_it() {
 }
 
 #[test]
-fn at_every_hour_of_two_months_all_signatures_outlast_a_copy() {
+fn signatures_always_outlast_the_expiry_of_a_secondary_zone() {
     for (expire, renewals) in [(7 * DAY, 8..=9), (28 * DAY, 2..=2)] {
-        let (fixture, plain) = (Fixture::default(), zone(expire, "a A 192.0.2.1\n"));
+        let (fixture, plain) = (SignerFixture::default(), zone(expire, "a A 192.0.2.1\n"));
         let mut before = None;
         for now in (NOW..NOW + 60 * DAY).step_by(3_600) {
-            let chained = Chained::new(&plain, &fixture.signer(&plain, now), None);
-            let signed = Signed::new(
+            let chained = ChainedZone::new(&plain, &fixture.signer(&plain, now), None);
+            let signed = SignedZone::new(
                 &Arc::new(chained.zone().clone()),
                 before.as_ref(),
                 &|| true,
@@ -213,9 +213,9 @@ fn at_every_hour_of_two_months_all_signatures_outlast_a_copy() {
         }
         // The zone has five RRsets.
         assert!(
-            renewals.contains(&(fixture.made() / 5 - 1)),
+            renewals.contains(&(fixture.signatures_created() / 5 - 1)),
             "{}",
-            fixture.made()
+            fixture.signatures_created()
         );
     }
 }
@@ -224,13 +224,13 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
 
     #[test]
-    fn a_zone_that_is_kept_up_to_date_equals_one_that_is_signed_anew(
+    fn incremental_signing_equals_signing_from_scratch(
         toggles in prop::collection::vec(r"([ab*]\.){0,2}[abc] (A 192\.0\.2\.1|TXT x|TXT y|NS n|DNAME d)\n", 1..24),
     ) {
-        let (fixture, mut lines) = (Fixture::default(), Vec::new());
+        let (fixture, mut lines) = (SignerFixture::default(), Vec::new());
         let signer = fixture.signer(&zone(DAY, ""), NOW);
-        let sign = |chained: &Chained, before: Option<&Signed>| {
-            Signed::new(&Arc::new(chained.zone().clone()), before, &|| true, NOW).unwrap()
+        let sign = |chained: &ChainedZone, before: Option<&SignedZone>| {
+            SignedZone::new(&Arc::new(chained.zone().clone()), before, &|| true, NOW).unwrap()
         };
         let (mut chained, mut signed) = (None, None);
         // Each line comes, and later goes.
@@ -240,9 +240,9 @@ proptest! {
                 None => lines.push(line.clone()),
             }
             let plain = zone(DAY, &lines.concat());
-            let kept = Chained::new(&plain, &signer, chained.as_ref());
+            let kept = ChainedZone::new(&plain, &signer, chained.as_ref());
             let version = sign(&kept, signed.as_ref());
-            let anew = sign(&Chained::new(&plain, &signer, None), None);
+            let anew = sign(&ChainedZone::new(&plain, &signer, None), None);
             prop_assert_eq!(version.zone().digest(), anew.zone().digest());
             (chained, signed) = (Some(kept), Some(version));
         }
@@ -250,29 +250,29 @@ proptest! {
 }
 
 /// What the signers of a test share.
-struct Fixture {
+struct SignerFixture {
     /// The key.
     keys: [Arc<ZoneKey>; 1],
     /// Its signatures.
     cache: Arc<SignatureCache>,
     /// How many it has made.
-    made: Arc<AtomicUsize>,
+    signatures_created: Arc<AtomicUsize>,
 }
 
-impl Default for Fixture {
+impl Default for SignerFixture {
     fn default() -> Self {
         Self {
             keys: [Arc::new(read(PUBLIC, PRIVATE).unwrap())],
             cache: Arc::default(),
-            made: Arc::default(),
+            signatures_created: Arc::default(),
         }
     }
 }
 
-impl Fixture {
+impl SignerFixture {
     /// What signs a zone.
     fn signer(&self, zone: &Zone, now: u32) -> Arc<Signer> {
-        let policy = Policy {
+        let policy = SigningPolicy {
             is_compact: false,
             has_cds: false,
             is_shared: true,
@@ -280,7 +280,7 @@ impl Fixture {
             earliest: 0,
             cache: Arc::clone(&self.cache),
         };
-        let made = Arc::clone(&self.made);
+        let made = Arc::clone(&self.signatures_created);
         let count = Box::new(move |count| {
             made.fetch_add(count, Ordering::Relaxed);
         });
@@ -295,13 +295,13 @@ impl Fixture {
     }
 
     /// How many signatures were made.
-    fn made(&self) -> usize {
-        self.made.load(Ordering::Relaxed)
+    fn signatures_created(&self) -> usize {
+        self.signatures_created.load(Ordering::Relaxed)
     }
 }
 
 /// A key from the texts of its files.
-fn read(public: &str, private: &str) -> Result<ZoneKey, Mistake> {
+fn read(public: &str, private: &str) -> Result<ZoneKey, ParseError> {
     ZoneKey::read(source("K.key", public), source("K.private", private))
 }
 
@@ -317,8 +317,8 @@ fn zone(expire: u32, records: &str) -> Zone {
 }
 
 /// A file.
-fn source(name: &str, text: &str) -> Source {
-    Source {
+fn source(name: &str, text: &str) -> InputFile {
+    InputFile {
         name: name.into(),
         octets: text.into(),
     }

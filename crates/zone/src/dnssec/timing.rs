@@ -2,18 +2,18 @@
 
 /// The times of a key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Timing {
+pub(super) struct KeyTiming {
     /// When it is in the DNSKEY RRset: `Publish`, `Delete`.
-    pub(super) published: Span,
+    pub(super) published: TimeSpan,
     /// When it signs: `Activate`, `Inactive`.
-    pub(super) active: Span,
+    pub(super) active: TimeSpan,
     /// When the parent may be told of it: `SyncPublish`, `SyncDelete`.
-    pub(super) synced: Span,
+    pub(super) synced: TimeSpan,
 }
 
 /// From one time until another.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Span {
+pub(super) struct TimeSpan {
     /// Its first second; `None` if it never begins.
     pub(super) from: Option<u32>,
     /// The first second after it; `None` if it never ends.
@@ -22,15 +22,15 @@ pub(super) struct Span {
 
 // === impl Timing ===
 
-impl Timing {
+impl KeyTiming {
     /// Whether the key signs.
     pub(super) fn is_active(&self, now: u32) -> bool {
-        self.active.has(now) && !self.published.is_over(now)
+        self.active.contains(now) && !self.published.has_ended(now)
     }
 
     /// Whether the key is in the zone. One that signs has to be.
     pub(super) fn is_published(&self, now: u32) -> bool {
-        self.published.has(now) || self.is_active(now)
+        self.published.contains(now) || self.is_active(now)
     }
 
     /// How many of the times have come.
@@ -47,14 +47,14 @@ impl Timing {
 
 // === impl Span ===
 
-impl Span {
+impl TimeSpan {
     /// Whether it has begun and not ended.
-    pub(super) fn has(self, now: u32) -> bool {
-        self.from.is_some_and(|from| from <= now) && !self.is_over(now)
+    pub(super) fn contains(self, now: u32) -> bool {
+        self.from.is_some_and(|from| from <= now) && !self.has_ended(now)
     }
 
     /// Whether it has ended.
-    fn is_over(self, now: u32) -> bool {
+    fn has_ended(self, now: u32) -> bool {
         self.until.is_some_and(|until| until <= now)
     }
 }

@@ -2,33 +2,36 @@
 
 use data_encoding::HEXLOWER_PERMISSIVE;
 
-use super::Fault;
-use super::Place;
+use super::ParseErrorKind;
+use super::TextPosition;
 use super::entry::Token;
 use super::name::read_name;
 use super::time;
 
 /// Reads the words of the data of one record.
 #[derive(Debug)]
-pub(crate) struct Data<'e, 't> {
+pub(crate) struct RdataParser<'e, 't> {
     /// The words that are not read yet.
     pub(super) tokens: &'e [Token<'t>],
     /// What follows a name without a final dot.
     pub(super) origin: &'e [u8],
     /// Where the last word that was read begins.
-    pub(super) place: Place,
+    pub(super) position: TextPosition,
     /// The data so far.
     pub(crate) out: Vec<u8>,
 }
 
 // === impl Data ===
 
-impl<'t> Data<'_, 't> {
+impl<'t> RdataParser<'_, 't> {
     /// The next word; `expected` is what is missing if there is none.
-    pub(crate) fn next(&mut self, expected: &'static str) -> Result<Token<'t>, Fault> {
-        let (token, rest) = self.tokens.split_first().ok_or(Fault::Missing(expected))?;
+    pub(crate) fn next(&mut self, expected: &'static str) -> Result<Token<'t>, ParseErrorKind> {
+        let (token, rest) = self
+            .tokens
+            .split_first()
+            .ok_or(ParseErrorKind::Missing(expected))?;
         self.tokens = rest;
-        self.place = token.place;
+        self.position = token.position;
         Ok(*token)
     }
 
@@ -42,28 +45,28 @@ impl<'t> Data<'_, 't> {
         &mut self,
         expected: &'static str,
         read: impl Fn(&str) -> Option<T>,
-    ) -> Result<T, Fault> {
+    ) -> Result<T, ParseErrorKind> {
         let token = self.next(expected)?;
-        read(token.ascii()).ok_or_else(|| Fault::Expected(expected, token.shown()))
+        read(token.ascii()).ok_or_else(|| ParseErrorKind::Expected(expected, token.excerpt()))
     }
 
     /// Reads a number.
     pub(crate) fn number<T: std::str::FromStr>(
         &mut self,
         expected: &'static str,
-    ) -> Result<T, Fault> {
+    ) -> Result<T, ParseErrorKind> {
         self.word(expected, time::number)
     }
 
     /// Reads a domain name.
-    pub(crate) fn name(&mut self) -> Result<(), Fault> {
+    pub(crate) fn name(&mut self) -> Result<(), ParseErrorKind> {
         let token = self.next("a domain name")?;
         read_name(&token, self.origin, &mut self.out)
     }
 
     /// Appends octets behind their length.
-    pub(crate) fn with_length(&mut self, octets: &[u8]) -> Result<(), Fault> {
-        let length = u8::try_from(octets.len()).map_err(|_| Fault::LongText)?;
+    pub(crate) fn push_with_length(&mut self, octets: &[u8]) -> Result<(), ParseErrorKind> {
+        let length = u8::try_from(octets.len()).map_err(|_| ParseErrorKind::LongText)?;
         self.out.push(length);
         self.out.extend_from_slice(octets);
         Ok(())
@@ -71,13 +74,16 @@ impl<'t> Data<'_, 't> {
 
     /// All words that are left, as one. There has to be one, if something is
     /// `expected`.
-    pub(crate) fn joined(&mut self, expected: &'static str) -> Result<String, Fault> {
+    pub(crate) fn join_remaining(
+        &mut self,
+        expected: &'static str,
+    ) -> Result<String, ParseErrorKind> {
         let mut text = String::new();
         while !self.tokens.is_empty() {
             text.push_str(self.next(expected)?.ascii());
         }
         match text.is_empty() && !expected.is_empty() {
-            true => Err(Fault::Missing(expected)),
+            true => Err(ParseErrorKind::Missing(expected)),
             false => Ok(text),
         }
     }

@@ -7,12 +7,12 @@ use data_encoding::BASE32HEX_NOPAD;
 use portolan_proto::Rtype;
 use portolan_text::base64;
 
-use super::Fault;
-use super::Place;
-use super::cursor::Data;
+use super::ParseErrorKind;
+use super::TextPosition;
+use super::cursor::RdataParser;
 use super::cursor::hex;
 use super::entry::Token;
-use super::entry::shown;
+use super::entry::excerpt;
 use super::mnemonic::algorithm;
 use super::mnemonic::certificate;
 use super::mnemonic::rtype_of;
@@ -22,45 +22,45 @@ use super::service;
 use super::special;
 use super::time;
 use crate::fields;
-use crate::fields::Field;
+use crate::fields::RdataField;
 
 // === impl Data ===
 
-impl<'e, 't> Data<'e, 't> {
+impl<'e, 't> RdataParser<'e, 't> {
     /// Reads the data of a record of a type, which begins behind `place`.
     pub(crate) fn read(
         rtype: Rtype,
         tokens: &'e [Token<'t>],
         origin: &'e [u8],
-        place: Place,
-    ) -> Result<Vec<u8>, (Place, Fault)> {
+        position: TextPosition,
+    ) -> Result<Vec<u8>, (TextPosition, ParseErrorKind)> {
         let mut data = Self {
             tokens,
             origin,
-            place,
+            position,
             out: Vec::new(),
         };
-        let fault = match data.record(rtype) {
-            Ok(()) if data.out.len() > usize::from(u16::MAX) => Fault::TooMuchData,
+        let error = match data.record(rtype) {
+            Ok(()) if data.out.len() > usize::from(u16::MAX) => ParseErrorKind::TooMuchData,
             Ok(()) => match data.tokens.first() {
                 None => return Ok(data.out),
                 Some(token) => {
-                    data.place = token.place;
-                    Fault::TooManyWords(token.shown())
+                    data.position = token.position;
+                    ParseErrorKind::TrailingToken(token.excerpt())
                 }
             },
-            Err(fault) => fault,
+            Err(error) => error,
         };
-        Err((data.place, fault))
+        Err((data.position, error))
     }
 
     /// Reads all words.
-    fn record(&mut self, rtype: Rtype) -> Result<(), Fault> {
+    fn record(&mut self, rtype: Rtype) -> Result<(), ParseErrorKind> {
         if self.tokens.first().is_some_and(|token| token.is(r"\#")) {
-            return self.unknown(rtype);
+            return self.generic(rtype);
         }
         let Some(fields) = fields::fields(rtype) else {
-            return Err(Fault::UnknownForm(rtype));
+            return Err(ParseErrorKind::UnknownForm(rtype));
         };
         for field in fields {
             self.field(*field, rtype)?;
@@ -69,107 +69,107 @@ impl<'e, 't> Data<'e, 't> {
     }
 
     /// Reads data of any type, in octets (RFC 3597 §5).
-    fn unknown(&mut self, rtype: Rtype) -> Result<(), Fault> {
+    fn generic(&mut self, rtype: Rtype) -> Result<(), ParseErrorKind> {
         self.next("")?;
         let length: usize = self.number("the length in bytes")?;
         self.hex("")?;
         if self.out.len() != length {
-            return Err(Fault::OtherLength(length, self.out.len()));
+            return Err(ParseErrorKind::LengthMismatch(length, self.out.len()));
         }
-        match fields::is_sound(rtype, &self.out) {
+        match fields::matches_layout(rtype, &self.out) {
             true => Ok(()),
-            false => Err(Fault::Unsound(rtype)),
+            false => Err(ParseErrorKind::InvalidRdata(rtype)),
         }
     }
 
     /// Reads one part.
-    fn field(&mut self, field: Field, rtype: Rtype) -> Result<(), Fault> {
+    fn field(&mut self, field: RdataField, rtype: Rtype) -> Result<(), ParseErrorKind> {
         match field {
-            Field::Byte => {
+            RdataField::Byte => {
                 let number: u8 = self.number("a number up to 255")?;
                 self.out.push(number);
             }
-            Field::Short => self.short()?,
-            Field::Long => self.long("a number", time::number)?,
-            Field::Time => self.long("a time such as 3600 or 1h", time::seconds)?,
-            Field::Date => self.long("a date such as 20300131000000", time::date)?,
-            Field::Rtype => {
+            RdataField::Short => self.short()?,
+            RdataField::Long => self.long("a number", time::number)?,
+            RdataField::Time => self.long("a time such as 3600 or 1h", time::seconds)?,
+            RdataField::Date => self.long("a date such as 20300131000000", time::date)?,
+            RdataField::Rtype => {
                 let rtype = self.word("a record type", rtype_of)?;
                 self.out.extend_from_slice(&rtype.0.to_be_bytes());
             }
-            Field::Algorithm => {
+            RdataField::Algorithm => {
                 let algorithm = self.word("the number of an algorithm", algorithm)?;
                 self.out.push(algorithm);
             }
-            Field::Certificate => {
+            RdataField::Certificate => {
                 let kind = self.word("the type of a certificate", certificate)?;
                 self.out.extend_from_slice(&kind.to_be_bytes());
             }
-            Field::Scheme => {
+            RdataField::Scheme => {
                 let scheme = self.word("NOTIFY or the number of a scheme", scheme)?;
                 self.out.push(scheme);
             }
-            Field::Name => self.name()?,
-            Field::V4 => {
+            RdataField::Name => self.name()?,
+            RdataField::V4 => {
                 let address: Ipv4Addr = self.word("an IPv4 address", |text| text.parse().ok())?;
                 self.out.extend_from_slice(&address.octets());
             }
-            Field::V6 => {
+            RdataField::V6 => {
                 let address: Ipv6Addr = self.word("an IPv6 address", |text| text.parse().ok())?;
                 self.out.extend_from_slice(&address.octets());
             }
-            Field::Text => self.text(false)?,
-            Field::OptionalText if self.tokens.is_empty() => {}
-            Field::OptionalText => self.text(false)?,
-            Field::Texts => {
+            RdataField::Text => self.text(false)?,
+            RdataField::OptionalText if self.tokens.is_empty() => {}
+            RdataField::OptionalText => self.text(false)?,
+            RdataField::Texts => {
                 self.text(true)?;
                 while !self.tokens.is_empty() {
                     self.text(true)?;
                 }
             }
-            Field::LongText => {
+            RdataField::LongText => {
                 let token = self.next("a text in quotes")?;
                 for octet in unescape(token.text) {
                     self.out.push(octet?.value());
                 }
             }
-            Field::Hex => self.hex("hexadecimal digits")?,
-            Field::Base64 => {
-                let text = self.joined("base 64")?;
+            RdataField::Hex => self.hex("hexadecimal digits")?,
+            RdataField::Base64 => {
+                let text = self.join_remaining("base 64")?;
                 let octets = base64(&text)
-                    .ok_or_else(|| Fault::Expected("base 64", shown(text.as_bytes())))?;
+                    .ok_or_else(|| ParseErrorKind::Expected("base 64", excerpt(text.as_bytes())))?;
                 self.out.extend_from_slice(&octets);
             }
-            Field::Salt => {
+            RdataField::Salt => {
                 let salt = self.word("hexadecimal digits or -", |text| match text {
                     "-" => Some(Vec::new()),
                     text => hex(text),
                 })?;
-                self.with_length(&salt)?;
+                self.push_with_length(&salt)?;
             }
-            Field::Hash => {
+            RdataField::Hash => {
                 let hash = self.word("a hash in base 32", |text| {
                     BASE32HEX_NOPAD
                         .decode(&text.as_bytes().to_ascii_uppercase())
                         .ok()
                 })?;
-                self.with_length(&hash)?;
+                self.push_with_length(&hash)?;
             }
-            Field::Types => self.types()?,
-            Field::Digits(length) => {
+            RdataField::Types => self.types()?,
+            RdataField::Digits(length) => {
                 let octets = self.word("hexadecimal digits in groups", |text| {
                     digits(text, length).filter(|octets| octets.len() == length)
                 })?;
                 self.out.extend_from_slice(&octets);
             }
-            Field::Parameters => service::parameters(self)?,
-            Field::Special => special::read(rtype, self)?,
+            RdataField::Parameters => service::parameters(self)?,
+            RdataField::Special => special::read(rtype, self)?,
         }
         Ok(())
     }
 
     /// Reads a number of two octets.
-    fn short(&mut self) -> Result<(), Fault> {
+    fn short(&mut self) -> Result<(), ParseErrorKind> {
         let number: u16 = self.number("a number up to 65535")?;
         self.out.extend_from_slice(&number.to_be_bytes());
         Ok(())
@@ -180,7 +180,7 @@ impl<'e, 't> Data<'e, 't> {
         &mut self,
         expected: &'static str,
         read: impl Fn(&str) -> Option<u32>,
-    ) -> Result<(), Fault> {
+    ) -> Result<(), ParseErrorKind> {
         let number = self.word(expected, read)?;
         self.out.extend_from_slice(&number.to_be_bytes());
         Ok(())
@@ -188,31 +188,32 @@ impl<'e, 't> Data<'e, 't> {
 
     /// Reads a character string. One that is too long becomes several, if there may
     /// be: keys of DKIM are published so, and are read as one (RFC 6376 §3.6.2.2).
-    fn text(&mut self, may_be_several: bool) -> Result<(), Fault> {
+    fn text(&mut self, may_be_several: bool) -> Result<(), ParseErrorKind> {
         let token = self.next("a text in quotes")?;
         let octets: Vec<u8> = unescape(token.text)
-            .map(|octet| octet.map(super::name::Octet::value))
+            .map(|octet| octet.map(super::name::DecodedOctet::value))
             .collect::<Result<_, _>>()?;
         if octets.is_empty() || !may_be_several {
-            return self.with_length(&octets);
+            return self.push_with_length(&octets);
         }
         octets
             .chunks(255)
-            .try_for_each(|part| self.with_length(part))
+            .try_for_each(|part| self.push_with_length(part))
     }
 
     /// Appends hexadecimal digits up to the end. There have to be some, if something is
     /// `expected`.
-    fn hex(&mut self, expected: &'static str) -> Result<(), Fault> {
-        let text = self.joined(expected)?;
-        let octets = hex(&text)
-            .ok_or_else(|| Fault::Expected("hexadecimal digits", shown(text.as_bytes())))?;
+    fn hex(&mut self, expected: &'static str) -> Result<(), ParseErrorKind> {
+        let text = self.join_remaining(expected)?;
+        let octets = hex(&text).ok_or_else(|| {
+            ParseErrorKind::Expected("hexadecimal digits", excerpt(text.as_bytes()))
+        })?;
         self.out.extend_from_slice(&octets);
         Ok(())
     }
 
     /// Reads the types that a name has.
-    fn types(&mut self) -> Result<(), Fault> {
+    fn types(&mut self) -> Result<(), ParseErrorKind> {
         let mut types = Vec::new();
         while !self.tokens.is_empty() {
             types.push(self.word("a record type", rtype_of)?);

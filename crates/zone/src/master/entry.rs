@@ -1,8 +1,8 @@
 //! Entries of a master file: lines, joined by parentheses, without comments
 //! (RFC 1035 §5.1).
 
-use super::Fault;
-use super::Place;
+use super::ParseErrorKind;
+use super::TextPosition;
 
 /// One word of an entry.
 #[derive(Clone, Copy, Debug)]
@@ -14,12 +14,12 @@ pub(crate) struct Token<'t> {
     /// Whether it follows the word before it without a space.
     pub(crate) is_joined: bool,
     /// Where it begins.
-    pub(crate) place: Place,
+    pub(crate) position: TextPosition,
 }
 
 /// Takes a text apart.
 #[derive(Debug)]
-pub(crate) struct Entries<'t> {
+pub(crate) struct EntryLexer<'t> {
     /// The whole text.
     text: &'t [u8],
     /// How much of it is read.
@@ -30,7 +30,7 @@ pub(crate) struct Entries<'t> {
 
 /// The words of one entry.
 #[derive(Debug, Default)]
-pub(crate) struct Entry<'t> {
+pub(crate) struct MasterEntry<'t> {
     /// Whether white space comes before the first word: the owner is that of the
     /// record before.
     pub(crate) is_indented: bool,
@@ -54,14 +54,14 @@ impl Token<'_> {
     }
 
     /// The word as it is shown to people, cut after [`MAX_SHOWN`] octets.
-    pub(crate) fn shown(&self) -> String {
-        shown(self.text)
+    pub(crate) fn excerpt(&self) -> String {
+        excerpt(self.text)
     }
 }
 
 /// The beginning of a text for a message, with unprintable characters escaped.
-pub(super) fn shown(text: &[u8]) -> String {
-    let start = String::from_utf8_lossy(text.get(..MAX_SHOWN).unwrap_or(text));
+pub(super) fn excerpt(text: &[u8]) -> String {
+    let start = String::from_utf8_lossy(text.get(..MAX_EXCERPT_BYTES).unwrap_or(text));
     let characters = start.chars().map(|character| match character {
         '\\' | '"' | '\'' => character.to_string(),
         _ => character.escape_debug().to_string(),
@@ -71,7 +71,7 @@ pub(super) fn shown(text: &[u8]) -> String {
 
 // === impl Entries ===
 
-impl<'t> Entries<'t> {
+impl<'t> EntryLexer<'t> {
     /// Begins with the first line.
     pub(crate) fn new(text: &'t [u8]) -> Self {
         Self {
@@ -82,22 +82,25 @@ impl<'t> Entries<'t> {
     }
 
     /// Where the next octet stands.
-    pub(crate) fn place(&self) -> Place {
-        Place {
+    pub(crate) fn position(&self) -> TextPosition {
+        TextPosition {
             line: self.line,
             at: self.at,
         }
     }
 
     /// Reads the next entry; `false` at the end.
-    pub(crate) fn next(&mut self, entry: &mut Entry<'t>) -> Result<bool, (Place, Fault)> {
+    pub(crate) fn next(
+        &mut self,
+        entry: &mut MasterEntry<'t>,
+    ) -> Result<bool, (TextPosition, ParseErrorKind)> {
         entry.tokens.clear();
         entry.has_doubled_quotes = false;
         let mut open = Vec::new();
         let mut is_joined = false;
         self.begin_line(entry);
         while let Some(&octet) = self.text.get(self.at) {
-            let place = self.place();
+            let position = self.position();
             match octet {
                 b'\n' => {
                     self.at += 1;
@@ -115,8 +118,10 @@ impl<'t> Entries<'t> {
                     self.at += self.rest().iter().take_while(|o| **o != b'\n').count();
                     continue;
                 }
-                b'(' => open.push(place),
-                b')' if open.pop().is_none() => return Err((place, Fault::NothingToClose)),
+                b'(' => open.push(position),
+                b')' if open.pop().is_none() => {
+                    return Err((position, ParseErrorKind::UnmatchedParenthesis));
+                }
                 b')' => {}
                 _ => {
                     let blank = blank_length(self.rest());
@@ -128,7 +133,7 @@ impl<'t> Entries<'t> {
                     let is_doubled = !is_joined && has_doubled_quotes(self.rest());
                     entry.has_doubled_quotes |= is_doubled;
                     self.at += usize::from(is_doubled);
-                    let token = self.token(place, is_joined)?;
+                    let token = self.token(position, is_joined)?;
                     self.at += usize::from(is_doubled);
                     entry.tokens.push(token);
                     is_joined = true;
@@ -139,7 +144,7 @@ impl<'t> Entries<'t> {
             is_joined = false;
         }
         match open.pop() {
-            Some(place) => Err((place, Fault::OpenParenthesis)),
+            Some(position) => Err((position, ParseErrorKind::UnclosedParenthesis)),
             None => Ok(!entry.tokens.is_empty()),
         }
     }
@@ -151,18 +156,22 @@ impl<'t> Entries<'t> {
 
     /// Notes whether a line begins with white space. Marks without a width, which
     /// files that were put together have in their midst, are none.
-    fn begin_line(&mut self, entry: &mut Entry<'t>) {
-        while first_char(self.rest()).is_some_and(has_no_width) {
+    fn begin_line(&mut self, entry: &mut MasterEntry<'t>) {
+        while first_char(self.rest()).is_some_and(is_zero_width) {
             self.at += first_char(self.rest()).map_or(0, char::len_utf8);
         }
         entry.is_indented = blank_length(self.rest()) > 0;
     }
 
     /// Reads a word, which begins here.
-    fn token(&mut self, place: Place, is_joined: bool) -> Result<Token<'t>, (Place, Fault)> {
+    fn token(
+        &mut self,
+        position: TextPosition,
+        is_joined: bool,
+    ) -> Result<Token<'t>, (TextPosition, ParseErrorKind)> {
         let rest = self.rest();
         let quoted = match rest.first() {
-            Some(b'"') => Some(quoted(rest).ok_or((place, Fault::OpenQuote))?),
+            Some(b'"') => Some(quoted(rest).ok_or((position, ParseErrorKind::UnclosedQuote))?),
             _ => typographic(rest),
         };
         let (text, length) = quoted.unwrap_or_else(|| {
@@ -174,7 +183,7 @@ impl<'t> Entries<'t> {
             text,
             is_quoted: quoted.is_some(),
             is_joined,
-            place,
+            position,
         })
     }
 }
@@ -237,7 +246,7 @@ fn blank_length(rest: &[u8]) -> usize {
     match rest.first() {
         Some(b' ' | b'\t' | b'\r' | 0x0b | 0x0c | 0x1a) => 1,
         Some(0xc2..) => match first_char(rest) {
-            Some(c) if c.is_whitespace() || has_no_width(c) => c.len_utf8(),
+            Some(c) if c.is_whitespace() || is_zero_width(c) => c.len_utf8(),
             _ => 0,
         },
         _ => 0,
@@ -245,7 +254,7 @@ fn blank_length(rest: &[u8]) -> usize {
 }
 
 /// Whether a character is a mark that nobody sees.
-fn has_no_width(c: char) -> bool {
+fn is_zero_width(c: char) -> bool {
     matches!(c, '\u{feff}' | '\u{200b}' | '\u{2060}')
 }
 
@@ -256,7 +265,7 @@ fn first_char(rest: &[u8]) -> Option<char> {
 }
 
 /// Most octets of a word that a message repeats.
-const MAX_SHOWN: usize = 64;
+const MAX_EXCERPT_BYTES: usize = 64;
 
 #[cfg(test)]
 mod tests {
@@ -265,7 +274,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn mistakes_show_unprintable_characters_escaped() {
+    fn errors_show_unprintable_characters_escaped() {
         for (record, expected) in [
             ("a. A \u{1b}[2J", r"'\u{1b}[2J'"),
             ("a. A b\u{202e}\\.\u{fc}", "'b\\u{202e}\\.\u{fc}'"),
@@ -273,13 +282,13 @@ mod tests {
             ("a. IPSECKEY 1 0 2 . AQ\u{1d}", r"'AQ\u{1d}'"),
             ("a. DS 1 13 2 ab\u{7}", r"'ab\u{7}'"),
         ] {
-            let fault = crate::read_record(record, Section::Answer, Class::IN).unwrap_err();
-            assert!(fault.to_string().ends_with(expected), "{fault}");
+            let error = crate::read_record(record, Section::Answer, Class::IN).unwrap_err();
+            assert!(error.to_string().ends_with(expected), "{error}");
         }
     }
 
     #[test]
-    fn words_are_found_as_people_write_them() {
+    fn entries_are_split_into_tokens() {
         for (text, expected) in [
             ("a b\tc\n", vec![vec!["a", "b", "c"]]),
             ("a ( b ; c\n d ) e", vec![vec!["a", "b", "d", "e"]]),
@@ -302,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_that_begins_with_a_space_is_told() {
+    fn leading_whitespace_is_detected() {
         for (text, is_indented) in [
             ("a b", false),
             (" a", true),
@@ -312,27 +321,31 @@ mod tests {
             (" ; a\na", false),
             ("( a\n b )", false),
         ] {
-            let mut entry = Entry::default();
-            assert_eq!(Entries::new(text.as_bytes()).next(&mut entry), Ok(true));
+            let mut entry = MasterEntry::default();
+            assert_eq!(EntryLexer::new(text.as_bytes()).next(&mut entry), Ok(true));
             assert_eq!(entry.is_indented, is_indented, "{text:?}");
         }
     }
 
     #[test]
-    fn what_is_not_closed_is_told_where_it_begins() {
-        for (text, line, at, fault) in [
-            ("a\nb ( c\nd\n", 2, 4, Fault::OpenParenthesis),
-            ("a\nb )\n", 2, 4, Fault::NothingToClose),
-            ("a \"b\nc\"", 1, 2, Fault::OpenQuote),
+    fn unbalanced_delimiters_are_reported_at_their_position() {
+        for (text, line, at, error) in [
+            ("a\nb ( c\nd\n", 2, 4, ParseErrorKind::UnclosedParenthesis),
+            ("a\nb )\n", 2, 4, ParseErrorKind::UnmatchedParenthesis),
+            ("a \"b\nc\"", 1, 2, ParseErrorKind::UnclosedQuote),
         ] {
-            assert_eq!(words(text), Err((Place { line, at }, fault)), "{text:?}");
+            assert_eq!(
+                words(text),
+                Err((TextPosition { line, at }, error)),
+                "{text:?}"
+            );
         }
     }
 
     /// The words of all entries.
-    fn words(text: &str) -> Result<Vec<Vec<&str>>, (Place, Fault)> {
-        let mut entries = Entries::new(text.as_bytes());
-        let mut entry = Entry::default();
+    fn words(text: &str) -> Result<Vec<Vec<&str>>, (TextPosition, ParseErrorKind)> {
+        let mut entries = EntryLexer::new(text.as_bytes());
+        let mut entry = MasterEntry::default();
         let mut found = Vec::new();
         while entries.next(&mut entry)? {
             let words = entry.tokens.iter();

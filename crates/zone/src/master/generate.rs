@@ -1,12 +1,12 @@
 //! `$GENERATE`: records that differ by a number, as BIND has it.
 
-use super::Fault;
+use super::ParseErrorKind;
 use super::entry::Token;
 use super::time;
 
 /// The numbers that records are made of.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Range {
+pub(crate) struct GenerateRange {
     /// First number.
     start: u32,
     /// Last number, if a step leads to it.
@@ -17,9 +17,9 @@ pub(crate) struct Range {
 
 // === impl Range ===
 
-impl Range {
+impl GenerateRange {
     /// Reads `START-END` or `START-END/STEP`.
-    pub(crate) fn read(token: &Token<'_>) -> Result<Self, Fault> {
+    pub(crate) fn read(token: &Token<'_>) -> Result<Self, ParseErrorKind> {
         let text = token.ascii();
         let read = || {
             let (range, step) = text.split_once('/').unwrap_or((text, "1"));
@@ -33,7 +33,9 @@ impl Range {
         };
         read()
             .filter(|range| range.start <= range.end && range.step > 0)
-            .ok_or_else(|| Fault::Expected("a range such as 1-20 or 0-254/2", token.shown()))
+            .ok_or_else(|| {
+                ParseErrorKind::Expected("a range such as 1-20 or 0-254/2", token.excerpt())
+            })
     }
 
     /// How many numbers there are.
@@ -55,7 +57,11 @@ impl Range {
 
 /// Appends a template with a number in the place of each `$`. `${offset,width,base}`
 /// says how it is written, `$$` and `\$` are a dollar sign.
-pub(crate) fn expand(template: &[u8], number: u32, out: &mut Vec<u8>) -> Result<(), Fault> {
+pub(crate) fn expand(
+    template: &[u8],
+    number: u32,
+    out: &mut Vec<u8>,
+) -> Result<(), ParseErrorKind> {
     let mut rest = template;
     while let Some((&octet, tail)) = rest.split_first() {
         rest = tail;
@@ -71,8 +77,12 @@ pub(crate) fn expand(template: &[u8], number: u32, out: &mut Vec<u8>) -> Result<
             (b'$', [b'{', tail @ ..]) => {
                 let end = tail.iter().position(|octet| *octet == b'}');
                 let form = end.and_then(|end| str::from_utf8(tail.get(..end)?).ok());
-                let form = form.ok_or(Fault::BadModifier)?;
-                out.extend_from_slice(modified(form, number).ok_or(Fault::BadModifier)?.as_bytes());
+                let form = form.ok_or(ParseErrorKind::BadModifier)?;
+                out.extend_from_slice(
+                    apply_modifier(form, number)
+                        .ok_or(ParseErrorKind::BadModifier)?
+                        .as_bytes(),
+                );
                 rest = tail.get(form.len() + 1..).unwrap_or_default();
             }
             (b'$', _) => out.extend_from_slice(number.to_string().as_bytes()),
@@ -83,7 +93,7 @@ pub(crate) fn expand(template: &[u8], number: u32, out: &mut Vec<u8>) -> Result<
 }
 
 /// A number as `offset,width,base` has it.
-fn modified(form: &str, number: u32) -> Option<String> {
+fn apply_modifier(form: &str, number: u32) -> Option<String> {
     let mut parts = form.split(',');
     let offset: i64 = parts.next()?.trim().parse::<i32>().ok()?.into();
     let width: usize = match parts.next() {
@@ -137,7 +147,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_take_the_place_of_dollar_signs() {
+    fn dollar_signs_are_replaced_by_the_number() {
         for (template, expected) in [
             ("host-$", Some("host-10")),
             ("$.$", Some("10.10")),

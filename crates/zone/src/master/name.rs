@@ -4,7 +4,7 @@ use portolan_proto::MAX_LABEL;
 use portolan_proto::MAX_NAME;
 use portolan_proto::Name;
 
-use super::Fault;
+use super::ParseErrorKind;
 use super::entry::Token;
 
 /// The root in wire form.
@@ -12,7 +12,11 @@ pub(super) const ROOT: &[u8] = &[0];
 
 /// Reads a name in wire form, in the case it is written in. `origin` follows a
 /// name without a final dot.
-pub(crate) fn read_name(token: &Token<'_>, origin: &[u8], out: &mut Vec<u8>) -> Result<(), Fault> {
+pub(crate) fn read_name(
+    token: &Token<'_>,
+    origin: &[u8],
+    out: &mut Vec<u8>,
+) -> Result<(), ParseErrorKind> {
     let start = out.len();
     let text = token.text;
     if text == b"." {
@@ -21,28 +25,28 @@ pub(crate) fn read_name(token: &Token<'_>, origin: &[u8], out: &mut Vec<u8>) -> 
     }
     let is_absolute = match text {
         b"@" => false,
-        b"" => return Err(Fault::BadName("the name is empty")),
-        _ if text.is_ascii() => labels(text, out)?,
-        _ => internationalized(text, out)?,
+        b"" => return Err(ParseErrorKind::BadName("the name is empty")),
+        _ if text.is_ascii() => push_labels(text, out)?,
+        _ => push_idn_labels(text, out)?,
     };
     match is_absolute {
         true => out.push(0),
         false => out.extend_from_slice(origin),
     }
     if out.len() - start > MAX_NAME {
-        return Err(Fault::BadName("longer than 255 bytes"));
+        return Err(ParseErrorKind::BadName("longer than 255 bytes"));
     }
     Ok(())
 }
 
 /// Replaces the escapes of a text by their octets.
-pub(crate) fn unescape(text: &[u8]) -> impl Iterator<Item = Result<Octet, Fault>> {
+pub(crate) fn unescape(text: &[u8]) -> impl Iterator<Item = Result<DecodedOctet, ParseErrorKind>> {
     let mut rest = text;
     std::iter::from_fn(move || {
         let (&octet, tail) = rest.split_first()?;
         if octet != b'\\' {
             rest = tail;
-            return Some(Ok(Octet::Plain(octet)));
+            return Some(Ok(DecodedOctet::Plain(octet)));
         }
         let (length, value) = match tail {
             [a @ b'0'..=b'9', b @ b'0'..=b'9', c @ b'0'..=b'9', ..] => {
@@ -54,13 +58,17 @@ pub(crate) fn unescape(text: &[u8]) -> impl Iterator<Item = Result<Octet, Fault>
             [octet, ..] => (1, Some(*octet)),
         };
         rest = tail.get(length..).unwrap_or_default();
-        Some(value.map(Octet::Escaped).ok_or(Fault::BadEscape))
+        Some(
+            value
+                .map(DecodedOctet::Escaped)
+                .ok_or(ParseErrorKind::BadEscape),
+        )
     })
 }
 
 /// An octet of a text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Octet {
+pub(crate) enum DecodedOctet {
     /// It stands for itself.
     Plain(u8),
     /// It was written with a backslash: it means nothing but itself.
@@ -69,7 +77,7 @@ pub(crate) enum Octet {
 
 // === impl Octet ===
 
-impl Octet {
+impl DecodedOctet {
     /// Its value.
     pub(crate) fn value(self) -> u8 {
         match self {
@@ -79,7 +87,7 @@ impl Octet {
 }
 
 /// Appends the labels of a name without its root; tells whether it has one.
-fn labels(text: &[u8], out: &mut Vec<u8>) -> Result<bool, Fault> {
+fn push_labels(text: &[u8], out: &mut Vec<u8>) -> Result<bool, ParseErrorKind> {
     let mut at = out.len();
     out.push(0);
     let mut is_absolute = false;
@@ -90,7 +98,7 @@ fn labels(text: &[u8], out: &mut Vec<u8>) -> Result<bool, Fault> {
             is_absolute = false;
         }
         match octet? {
-            Octet::Plain(b'.') => {
+            DecodedOctet::Plain(b'.') => {
                 end_label(out, at)?;
                 is_absolute = true;
             }
@@ -104,24 +112,27 @@ fn labels(text: &[u8], out: &mut Vec<u8>) -> Result<bool, Fault> {
 }
 
 /// Writes the length of the label that begins at `at`.
-fn end_label(out: &mut [u8], at: usize) -> Result<(), Fault> {
+fn end_label(out: &mut [u8], at: usize) -> Result<(), ParseErrorKind> {
     let length = out.len() - at - 1;
     match (out.get_mut(at), u8::try_from(length)) {
-        _ if length == 0 => Err(Fault::BadName("it has an empty label")),
+        _ if length == 0 => Err(ParseErrorKind::BadName("it has an empty label")),
         (Some(octet), Ok(length)) if usize::from(length) <= MAX_LABEL => {
             *octet = length;
             Ok(())
         }
-        _ => Err(Fault::BadName("it has a label longer than 63 bytes")),
+        _ => Err(ParseErrorKind::BadName(
+            "it has a label longer than 63 bytes",
+        )),
     }
 }
 
 /// Appends the labels of a name that is not in ASCII, as resolvers ask for it;
 /// tells whether it has a root.
-fn internationalized(text: &[u8], out: &mut Vec<u8>) -> Result<bool, Fault> {
-    let text = str::from_utf8(text).map_err(|_| Fault::BadName("it is not valid UTF-8"))?;
+fn push_idn_labels(text: &[u8], out: &mut Vec<u8>) -> Result<bool, ParseErrorKind> {
+    let text =
+        str::from_utf8(text).map_err(|_| ParseErrorKind::BadName("it is not valid UTF-8"))?;
     let name = Name::from_ascii_or_idn(text)
-        .map_err(|_| Fault::BadName("it is not a valid internationalized name"))?;
+        .map_err(|_| ParseErrorKind::BadName("it is not a valid internationalized name"))?;
     let labels = name
         .as_wire()
         .split_last()
@@ -133,7 +144,7 @@ fn internationalized(text: &[u8], out: &mut Vec<u8>) -> Result<bool, Fault> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::master::Place;
+    use crate::master::TextPosition;
 
     #[test]
     fn names_are_read_as_they_are_written() {
@@ -158,13 +169,13 @@ mod tests {
                 text: text.as_bytes(),
                 is_quoted: false,
                 is_joined: false,
-                place: Place { line: 1, at: 0 },
+                position: TextPosition { line: 1, at: 0 },
             };
             let mut out = Vec::new();
             match (read_name(&token, b"\x01o\0", &mut out), expected) {
                 (Ok(()), Ok(expected)) => assert_eq!(out, expected, "{text}"),
-                (Err(fault), Err(part)) => {
-                    assert!(fault.to_string().contains(part), "{text}: {fault}");
+                (Err(error), Err(part)) => {
+                    assert!(error.to_string().contains(part), "{text}: {error}");
                 }
                 (found, _) => panic!("{text}: {found:?}"),
             }

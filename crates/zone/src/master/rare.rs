@@ -4,13 +4,13 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 
 use portolan_text::base64;
 
-use super::cursor::{Data, hex};
-use super::entry::shown;
-use super::name::{Octet, unescape};
-use super::{Fault, mnemonic, time};
+use super::cursor::{RdataParser, hex};
+use super::entry::excerpt;
+use super::name::{DecodedOctet, unescape};
+use super::{ParseErrorKind, mnemonic, time};
 
 /// Reads WKS: an address, a protocol and services (RFC 1035 §3.4.2).
-pub(super) fn wks(data: &mut Data<'_, '_>) -> Result<(), Fault> {
+pub(super) fn wks(data: &mut RdataParser<'_, '_>) -> Result<(), ParseErrorKind> {
     let address: Ipv4Addr = data.word("an IPv4 address", |text| text.parse().ok())?;
     let protocol = data.word("tcp, udp or the number of a protocol", mnemonic::protocol)?;
     data.out.extend_from_slice(&address.octets());
@@ -19,7 +19,7 @@ pub(super) fn wks(data: &mut Data<'_, '_>) -> Result<(), Fault> {
 }
 
 /// Reads NXT: the next name and types (RFC 2535 §5.2).
-pub(super) fn nxt(data: &mut Data<'_, '_>) -> Result<(), Fault> {
+pub(super) fn nxt(data: &mut RdataParser<'_, '_>) -> Result<(), ParseErrorKind> {
     data.name()?;
     bitmap(data, "a record type from 1 to 127", |text| {
         let rtype = time::number(text).or_else(|| Some(mnemonic::rtype_of(text)?.0));
@@ -28,7 +28,7 @@ pub(super) fn nxt(data: &mut Data<'_, '_>) -> Result<(), Fault> {
 }
 
 /// Reads ATMA: an E.164 number behind `+`, or an ATM end system address. Both may contain dots.
-pub(super) fn atma(data: &mut Data<'_, '_>) -> Result<(), Fault> {
+pub(super) fn atma(data: &mut RdataParser<'_, '_>) -> Result<(), ParseErrorKind> {
     let (format, address) = data.word("hexadecimal digits, or + and a number", |text| {
         let text = text.replace('.', "");
         let read = match text.strip_prefix('+') {
@@ -43,7 +43,7 @@ pub(super) fn atma(data: &mut Data<'_, '_>) -> Result<(), Fault> {
 }
 
 /// Reads A6: a prefix length, the address suffix and the name of the prefix (RFC 2874 §3.1.3).
-pub(super) fn a6(data: &mut Data<'_, '_>) -> Result<(), Fault> {
+pub(super) fn a6(data: &mut RdataParser<'_, '_>) -> Result<(), ParseErrorKind> {
     let length = data.word("a prefix length up to 128", |text| {
         time::number::<u8>(text).filter(|length| *length <= 128)
     })?;
@@ -60,17 +60,17 @@ pub(super) fn a6(data: &mut Data<'_, '_>) -> Result<(), Fault> {
 }
 
 /// Reads SINK: meaning, coding, subcoding and optional data.
-pub(super) fn sink(data: &mut Data<'_, '_>) -> Result<(), Fault> {
+pub(super) fn sink(data: &mut RdataParser<'_, '_>) -> Result<(), ParseErrorKind> {
     for _ in 0..3 {
         let number = data.number("a number up to 255")?;
         data.out.push(number);
     }
-    let text = data.joined("")?;
+    let text = data.join_remaining("")?;
     append_base64(data, &text)
 }
 
 /// Reads DOA: enterprise, type, location, media type, and data or `-`.
-pub(super) fn doa(data: &mut Data<'_, '_>) -> Result<(), Fault> {
+pub(super) fn doa(data: &mut RdataParser<'_, '_>) -> Result<(), ParseErrorKind> {
     for _ in 0..2 {
         let number: u32 = data.number("a number")?;
         data.out.extend_from_slice(&number.to_be_bytes());
@@ -78,26 +78,27 @@ pub(super) fn doa(data: &mut Data<'_, '_>) -> Result<(), Fault> {
     let location = data.number("a number up to 255")?;
     data.out.push(location);
     let media_type = unescape(data.next("a media type in quotes")?.text);
-    let media_type: Result<Vec<u8>, _> = media_type.map(|it| it.map(Octet::value)).collect();
-    data.with_length(&media_type?)?;
-    match data.joined("base 64 or -")?.as_str() {
+    let media_type: Result<Vec<u8>, _> = media_type.map(|it| it.map(DecodedOctet::value)).collect();
+    data.push_with_length(&media_type?)?;
+    match data.join_remaining("base 64 or -")?.as_str() {
         "-" => Ok(()),
         text => append_base64(data, text),
     }
 }
 
-fn append_base64(data: &mut Data<'_, '_>, text: &str) -> Result<(), Fault> {
-    let octets = base64(text).ok_or_else(|| Fault::Expected("base 64", shown(text.as_bytes())))?;
+fn append_base64(data: &mut RdataParser<'_, '_>, text: &str) -> Result<(), ParseErrorKind> {
+    let octets = base64(text)
+        .ok_or_else(|| ParseErrorKind::Expected("base 64", excerpt(text.as_bytes())))?;
     data.out.extend(octets);
     Ok(())
 }
 
 /// Reads the remaining words as the numbers of bits, and appends the shortest bitmap with them.
 fn bitmap(
-    data: &mut Data<'_, '_>,
+    data: &mut RdataParser<'_, '_>,
     expected: &'static str,
     read: impl Fn(&str) -> Option<u16>,
-) -> Result<(), Fault> {
+) -> Result<(), ParseErrorKind> {
     let start = data.out.len();
     while data.peek().is_some() {
         let bit = data.word(expected, &read)?;

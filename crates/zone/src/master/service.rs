@@ -6,9 +6,9 @@ use std::net::Ipv6Addr;
 
 use portolan_text::base64;
 
-use super::Fault;
-use super::cursor::Data;
-use super::name::Octet;
+use super::ParseErrorKind;
+use super::cursor::RdataParser;
+use super::name::DecodedOctet;
 use super::name::unescape;
 use super::time;
 use crate::parameters::ALPN;
@@ -23,7 +23,7 @@ use crate::parameters::PORT;
 
 /// Reads the parameters up to the end of the record and appends them in the order
 /// of their keys (RFC 9460 §2.2).
-pub(crate) fn parameters(data: &mut Data<'_, '_>) -> Result<(), Fault> {
+pub(crate) fn parameters(data: &mut RdataParser<'_, '_>) -> Result<(), ParseErrorKind> {
     let mut parameters = BTreeMap::new();
     while data.peek().is_some() {
         let token = data.next("")?;
@@ -40,18 +40,19 @@ pub(crate) fn parameters(data: &mut Data<'_, '_>) -> Result<(), Fault> {
         let key = str::from_utf8(key.unwrap_or_default())
             .ok()
             .and_then(key_of);
-        let key = key.ok_or_else(|| Fault::Expected("a service parameter", token.shown()))?;
+        let key =
+            key.ok_or_else(|| ParseErrorKind::Expected("a service parameter", token.excerpt()))?;
         // RFC 9460 §2.1: behind a key that is written by its number stand plain octets.
         let is_numbered = token.text.starts_with(b"key");
         let octets = read_value(key, is_numbered, value.unwrap_or_default())
             .filter(|octets| !octets.is_empty() || matches!(key, NO_DEFAULT_ALPN | 5..));
-        let octets = octets.ok_or_else(|| Fault::BadParameter(token.shown()))?;
+        let octets = octets.ok_or_else(|| ParseErrorKind::BadParameter(token.excerpt()))?;
         if parameters.insert(key, octets).is_some() {
-            return Err(Fault::RepeatedParameter(token.shown()));
+            return Err(ParseErrorKind::RepeatedParameter(token.excerpt()));
         }
     }
     for (key, octets) in parameters {
-        let length = u16::try_from(octets.len()).map_err(|_| Fault::TooMuchData)?;
+        let length = u16::try_from(octets.len()).map_err(|_| ParseErrorKind::TooMuchData)?;
         data.out.extend_from_slice(&key.to_be_bytes());
         data.out.extend_from_slice(&length.to_be_bytes());
         data.out.extend_from_slice(&octets);
@@ -61,7 +62,7 @@ pub(crate) fn parameters(data: &mut Data<'_, '_>) -> Result<(), Fault> {
 
 /// The value of a parameter in wire form.
 fn read_value(key: u16, is_numbered: bool, value: &[u8]) -> Option<Vec<u8>> {
-    let octets: Vec<Octet> = unescape(value).collect::<Result<_, _>>().ok()?;
+    let octets: Vec<DecodedOctet> = unescape(value).collect::<Result<_, _>>().ok()?;
     let plain = || {
         octets
             .iter()

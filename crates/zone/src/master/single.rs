@@ -5,10 +5,10 @@ use portolan_proto::Name;
 use portolan_proto::ReplyRecord;
 use portolan_proto::Section;
 
-use super::cursor::Data;
-use super::entry::Entries;
-use super::entry::Entry;
-use super::fault::Fault;
+use super::cursor::RdataParser;
+use super::entry::EntryLexer;
+use super::entry::MasterEntry;
+use super::error::ParseErrorKind;
 use super::mnemonic::rtype_of;
 use super::name::ROOT;
 use super::name::read_name;
@@ -20,35 +20,40 @@ use super::time;
 /// # Errors
 ///
 /// The text does not begin with a record.
-pub fn read_record(text: &str, section: Section, class: Class) -> Result<ReplyRecord, Fault> {
-    let mut entry = Entry::default();
-    let read = Entries::new(text.as_bytes()).next(&mut entry);
-    read.map_err(|(_, fault)| fault)?;
+pub fn read_record(
+    text: &str,
+    section: Section,
+    class: Class,
+) -> Result<ReplyRecord, ParseErrorKind> {
+    let mut entry = MasterEntry::default();
+    let read = EntryLexer::new(text.as_bytes()).next(&mut entry);
+    read.map_err(|(_, error)| error)?;
     let mut tokens = entry.tokens.iter();
     let mut owner = Vec::new();
     read_name(
-        tokens.next().ok_or(Fault::Missing("a record"))?,
+        tokens.next().ok_or(ParseErrorKind::Missing("a record"))?,
         ROOT,
         &mut owner,
     )?;
     let (mut ttl, mut written_class) = (None, None);
     let token = loop {
-        let token = tokens.next().ok_or(Fault::NoType)?;
+        let token = tokens.next().ok_or(ParseErrorKind::NoType)?;
         match (time::seconds(token.ascii()), token.ascii().parse()) {
             (Some(seconds), _) if ttl.is_none() => ttl = Some(seconds),
             (_, Ok(class)) if written_class.is_none() => written_class = Some(class),
             _ => break token,
         }
     };
-    let rtype = rtype_of(token.ascii()).ok_or_else(|| Fault::UnknownType(token.shown()))?;
-    let rdata = Data::read(rtype, tokens.as_slice(), ROOT, token.place);
+    let rtype =
+        rtype_of(token.ascii()).ok_or_else(|| ParseErrorKind::UnknownType(token.excerpt()))?;
+    let rdata = RdataParser::read(rtype, tokens.as_slice(), ROOT, token.position);
     Ok(ReplyRecord {
         section,
-        owner: Name::from_wire(&owner).map_err(|_| Fault::BadName("it is too long"))?,
+        owner: Name::from_wire(&owner).map_err(|_| ParseErrorKind::BadName("it is too long"))?,
         rtype,
         class: written_class.unwrap_or(class),
         ttl: ttl.unwrap_or(DEFAULT_TTL),
-        rdata: rdata.map_err(|(_, fault)| fault)?,
+        rdata: rdata.map_err(|(_, error)| error)?,
     })
 }
 

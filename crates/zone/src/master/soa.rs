@@ -9,7 +9,7 @@ use portolan_proto::{Name, Rtype};
 
 use super::entry::Token;
 use super::name::{ROOT, read_name};
-use super::{Fault, Mistake, Record, Records};
+use super::{ParseError, ParseErrorKind, ParsedRecord, ParsedZone};
 
 /// Returns whether the owner of a SOA record, written as `token` and read as `owner`, is not the
 /// apex but evidently means it.
@@ -23,33 +23,38 @@ pub(super) fn means_apex(token: &Token<'_>, owner: &Name, apex: &Name) -> bool {
 
 // === impl Records ===
 
-impl Records {
+impl ParsedZone {
     /// Drops the SOA record that was moved to the apex if the files contain a proper one too.
     pub(super) fn prefer_proper_soa(&mut self, apex: &Name) {
         let Some(moved) = self.moved_soa else {
             return;
         };
-        let is_soa = |record: &Record| record.rtype == Rtype::SOA && record.owner == *apex;
+        let is_soa = |record: &ParsedRecord| record.rtype == Rtype::SOA && record.owner == *apex;
         if self
             .records
             .iter()
-            .any(|it| is_soa(it) && it.place != moved)
+            .any(|it| is_soa(it) && it.position != moved)
         {
-            self.records.retain(|it| !is_soa(it) || it.place != moved);
+            self.records
+                .retain(|it| !is_soa(it) || it.position != moved);
         }
     }
 
     /// Returns the error for a zone without a SOA record at its apex.
-    pub(crate) fn missing_soa(&self, apex: &Name) -> Mistake {
+    pub(crate) fn missing_soa(&self, apex: &Name) -> ParseError {
         let file = |index: u16| self.files.get(usize::from(index)).map(Arc::clone);
-        let (index, place, fault) = match &self.foreign_soa {
+        let (index, position, kind) = match &self.foreign_soa {
             Some((owner, (index, line))) => {
-                let fault = Fault::ForeignSoa(apex.clone(), owner.to_string());
-                (*index, Some((*line, 1)), fault)
+                let kind = ParseErrorKind::ForeignSoa(apex.clone(), owner.to_string());
+                (*index, Some((*line, 1)), kind)
             }
-            None => (0, None, Fault::NoSoa(apex.clone())),
+            None => (0, None, ParseErrorKind::NoSoa(apex.clone())),
         };
         let file = file(index).unwrap_or_default();
-        Mistake { file, place, fault }
+        ParseError {
+            file,
+            position,
+            kind,
+        }
     }
 }

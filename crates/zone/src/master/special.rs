@@ -7,15 +7,15 @@ use std::net::Ipv6Addr;
 use portolan_proto::Rtype;
 use portolan_text::base64;
 
-use super::Fault;
-use super::cursor::Data;
+use super::ParseErrorKind;
+use super::cursor::RdataParser;
 use super::cursor::hex;
-use super::entry::shown;
+use super::entry::excerpt;
 use super::rare;
 use super::time;
 
 /// Reads the data of a type whose form is its own.
-pub(crate) fn read(rtype: Rtype, data: &mut Data<'_, '_>) -> Result<(), Fault> {
+pub(crate) fn read(rtype: Rtype, data: &mut RdataParser<'_, '_>) -> Result<(), ParseErrorKind> {
     match rtype.0 {
         11 => rare::wks(data),
         22 => nsap(data),
@@ -29,12 +29,12 @@ pub(crate) fn read(rtype: Rtype, data: &mut Data<'_, '_>) -> Result<(), Fault> {
         55 => host_identity(data),
         259 => rare::doa(data),
         260 => relay(data),
-        _ => Err(Fault::UnknownForm(rtype)),
+        _ => Err(ParseErrorKind::UnknownForm(rtype)),
     }
 }
 
 /// NSAP: digits behind `0x`, with dots anywhere (RFC 1706 §6).
-fn nsap(data: &mut Data<'_, '_>) -> Result<(), Fault> {
+fn nsap(data: &mut RdataParser<'_, '_>) -> Result<(), ParseErrorKind> {
     let octets = data.word("0x and hexadecimal digits", |text| {
         let digits = text
             .strip_prefix("0x")
@@ -46,7 +46,7 @@ fn nsap(data: &mut Data<'_, '_>) -> Result<(), Fault> {
 }
 
 /// LOC: latitude, longitude, altitude, size and precisions (RFC 1876 §3).
-fn location(data: &mut Data<'_, '_>) -> Result<(), Fault> {
+fn location(data: &mut RdataParser<'_, '_>) -> Result<(), ParseErrorKind> {
     let latitude = angle(data, "a latitude such as 52 22 23 N", ["N", "S"], 90)?;
     let longitude = angle(data, "a longitude such as 4 53 32 E", ["E", "W"], 180)?;
     let metres = |text: &str| decimal(text.strip_suffix(['m', 'M']).unwrap_or(text), 2);
@@ -72,13 +72,17 @@ fn location(data: &mut Data<'_, '_>) -> Result<(), Fault> {
 /// Reads degrees, minutes and seconds up to the direction, `[positive, negative]`,
 /// in thousandths of a second from 2^31 on.
 fn angle(
-    data: &mut Data<'_, '_>,
+    data: &mut RdataParser<'_, '_>,
     expected: &'static str,
     directions: [&str; 2],
-    most: i64,
-) -> Result<u32, Fault> {
+    max_degrees: i64,
+) -> Result<u32, ParseErrorKind> {
     let mut total = 0;
-    for (unit, places, limit) in [(3_600_000, 0, most + 1), (60_000, 0, 60), (1, 3, 60_000)] {
+    for (unit, decimals, limit) in [
+        (3_600_000, 0, max_degrees + 1),
+        (60_000, 0, 60),
+        (1, 3, 60_000),
+    ] {
         if directions
             .iter()
             .any(|d| data.peek().is_some_and(|token| token.is(d)))
@@ -87,7 +91,7 @@ fn angle(
         }
         total += unit
             * data.word(expected, |text| {
-                decimal(text, places).filter(|number| (0..limit).contains(number))
+                decimal(text, decimals).filter(|number| (0..limit).contains(number))
             })?;
     }
     let is_negative = data.word(expected, |text| {
@@ -96,12 +100,12 @@ fn angle(
     let offset = if is_negative { -total } else { total };
     u32::try_from((1 << 31) + offset)
         .ok()
-        .filter(|_| total <= most * 3_600_000)
-        .ok_or(Fault::Missing(expected))
+        .filter(|_| total <= max_degrees * 3_600_000)
+        .ok_or(ParseErrorKind::Missing(expected))
 }
 
 /// A decimal number as a multiple of its last place.
-fn decimal(text: &str, places: u32) -> Option<i64> {
+fn decimal(text: &str, decimals: u32) -> Option<i64> {
     let (sign, text) = match text.strip_prefix('-') {
         Some(text) => (-1, text),
         None => (1, text),
@@ -109,14 +113,14 @@ fn decimal(text: &str, places: u32) -> Option<i64> {
     let (whole, part) = text.split_once('.').unwrap_or((text, ""));
     let length = u32::try_from(part.len())
         .ok()
-        .filter(|length| *length <= places)?;
+        .filter(|length| *length <= decimals)?;
     let part = if part.is_empty() {
         0
     } else {
         time::number::<i64>(part)?
     };
     let whole = i64::from(time::number::<u32>(whole)?);
-    Some(sign * (whole * 10_i64.pow(places) + part * 10_i64.pow(places - length)))
+    Some(sign * (whole * 10_i64.pow(decimals) + part * 10_i64.pow(decimals - length)))
 }
 
 /// Centimetres as a digit and a power of ten (RFC 1876 §2).
@@ -133,7 +137,7 @@ fn power(centimetres: i64) -> Option<u8> {
 }
 
 /// APL: prefixes such as `!1:192.0.2.0/24` (RFC 3123 §5).
-fn prefixes(data: &mut Data<'_, '_>) -> Result<(), Fault> {
+fn prefixes(data: &mut RdataParser<'_, '_>) -> Result<(), ParseErrorKind> {
     while data.peek().is_some() {
         let octets = data.word("a prefix such as 1:192.0.2.0/24", prefix)?;
         data.out.extend_from_slice(&octets);
@@ -150,7 +154,7 @@ fn prefix(text: &str) -> Option<Vec<u8>> {
     let (family, text) = text.split_once(':')?;
     let (address, length) = text.split_once('/')?;
     let length: u8 = time::number(length)?;
-    let (number, most, mut octets) = match (family, address.parse().ok()?) {
+    let (number, max_length, mut octets) = match (family, address.parse().ok()?) {
         ("1", IpAddr::V4(v4)) => (1, 32, v4.octets().to_vec()),
         ("2", IpAddr::V6(v6)) => (2, 128, v6.octets().to_vec()),
         _ => return None,
@@ -161,25 +165,26 @@ fn prefix(text: &str) -> Option<Vec<u8>> {
     }
     let count = u8::try_from(octets.len()).ok()?;
     let head = [0, number, length, negation | count];
-    (length <= most).then(|| [&head[..], &octets].concat())
+    (length <= max_length).then(|| [&head[..], &octets].concat())
 }
 
 /// IPSECKEY: precedence, kind of gateway, algorithm, gateway, key (RFC 4025 §3.1).
-fn ipsec_key(data: &mut Data<'_, '_>) -> Result<(), Fault> {
+fn ipsec_key(data: &mut RdataParser<'_, '_>) -> Result<(), ParseErrorKind> {
     let precedence: u8 = data.number("a precedence")?;
     let kind: u8 = data.number("the type of the gateway")?;
     let algorithm: u8 = data.number("the number of an algorithm")?;
     data.out.extend_from_slice(&[precedence, kind, algorithm]);
     gateway(kind, data)?;
-    let key = data.joined("")?;
-    let octets = base64(&key).ok_or_else(|| Fault::Expected("base 64", shown(key.as_bytes())))?;
+    let key = data.join_remaining("")?;
+    let octets =
+        base64(&key).ok_or_else(|| ParseErrorKind::Expected("base 64", excerpt(key.as_bytes())))?;
     data.out.extend(octets);
     Ok(())
 }
 
 /// AMTRELAY: precedence, whether it may be looked for, its kind, the relay
 /// (RFC 8777 §4.3).
-fn relay(data: &mut Data<'_, '_>) -> Result<(), Fault> {
+fn relay(data: &mut RdataParser<'_, '_>) -> Result<(), ParseErrorKind> {
     let precedence: u8 = data.number("a precedence")?;
     let optional = data.word("0 or 1", |text| {
         time::number::<u8>(text).filter(|bit| *bit < 2)
@@ -193,7 +198,7 @@ fn relay(data: &mut Data<'_, '_>) -> Result<(), Fault> {
 }
 
 /// A gateway of a kind: none, an address, a name.
-fn gateway(kind: u8, data: &mut Data<'_, '_>) -> Result<(), Fault> {
+fn gateway(kind: u8, data: &mut RdataParser<'_, '_>) -> Result<(), ParseErrorKind> {
     let expected = "a gateway of that type";
     match kind {
         0 => data.word(expected, |text| (text == ".").then_some(())),
@@ -208,17 +213,17 @@ fn gateway(kind: u8, data: &mut Data<'_, '_>) -> Result<(), Fault> {
             Ok(())
         }
         3 => data.name(),
-        _ => Err(Fault::Missing("a gateway of type 0 to 3")),
+        _ => Err(ParseErrorKind::Missing("a gateway of type 0 to 3")),
     }
 }
 
 /// HIP: algorithm, tag, key, rendezvous servers (RFC 8005 §6).
-fn host_identity(data: &mut Data<'_, '_>) -> Result<(), Fault> {
+fn host_identity(data: &mut RdataParser<'_, '_>) -> Result<(), ParseErrorKind> {
     let algorithm: u8 = data.number("the number of an algorithm")?;
     let tag = data.word("hexadecimal digits", hex)?;
     let key = data.word("base 64", base64)?;
-    let tag_length = u8::try_from(tag.len()).map_err(|_| Fault::TooMuchData)?;
-    let key_length = u16::try_from(key.len()).map_err(|_| Fault::TooMuchData)?;
+    let tag_length = u8::try_from(tag.len()).map_err(|_| ParseErrorKind::TooMuchData)?;
+    let key_length = u16::try_from(key.len()).map_err(|_| ParseErrorKind::TooMuchData)?;
     data.out.extend_from_slice(&[tag_length, algorithm]);
     data.out.extend_from_slice(&key_length.to_be_bytes());
     data.out.extend_from_slice(&tag);

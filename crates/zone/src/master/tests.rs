@@ -4,12 +4,12 @@ use portolan_proto::Section;
 use proptest::prelude::*;
 
 use super::*;
-use crate::Loaded;
+use crate::LoadedZone;
 use crate::Zone;
 
 /// Reads a zone that may include other files.
-fn read_with(octets: &[u8], files: &[(&str, &str)]) -> Result<Loaded, Mistake> {
-    let source = |name: &str, octets: &[u8]| Source {
+fn read_with(octets: &[u8], files: &[(&str, &str)]) -> Result<LoadedZone, ParseError> {
+    let source = |name: &str, octets: &[u8]| InputFile {
         name: name.into(),
         octets: octets.to_vec(),
     };
@@ -27,12 +27,12 @@ fn read_with(octets: &[u8], files: &[(&str, &str)]) -> Result<Loaded, Mistake> {
 }
 
 /// Reads a zone of one file.
-fn read(text: &str) -> Result<Loaded, Mistake> {
+fn read(text: &str) -> Result<LoadedZone, ParseError> {
     read_with(text.as_bytes(), &[])
 }
 
 /// The records, as texts.
-fn shown(loaded: &Loaded) -> Vec<String> {
+fn rrset_lines(loaded: &LoadedZone) -> Vec<String> {
     let sets = loaded.zone.rrsets();
     let shown = sets.map(|(owner, set)| {
         let rdata: Vec<String> = set
@@ -58,17 +58,17 @@ fn a_forgotten_final_dot_is_a_warning() {
         ("myexample.org TXT example.org", 0),
     ] {
         let warnings = read(&format!("{ZONE}{line}\n")).unwrap().warnings;
-        let told = |it: &&Warning| {
+        let is_expected = |it: &&ZoneWarning| {
             it.to_string()
                 .starts_with("db:5: this name expands to one that ends in")
         };
-        assert_eq!(warnings.iter().filter(told).count(), count, "{line}");
+        assert_eq!(warnings.iter().filter(is_expected).count(), count, "{line}");
     }
 }
 
 #[test]
-fn a_file_reads_alike_however_it_is_saved() {
-    let expected = shown(&read(ZONE).unwrap());
+fn encoding_and_line_endings_do_not_affect_parsing() {
+    let expected = rrset_lines(&read(ZONE).unwrap());
     assert_eq!(expected.len(), 4);
     let utf16 =
         |text: &str| -> Vec<u8> { text.encode_utf16().flat_map(u16::to_le_bytes).collect() };
@@ -97,7 +97,7 @@ fn a_file_reads_alike_however_it_is_saved() {
         ),
     ] {
         assert_eq!(
-            shown(&read_with(&octets, &[]).unwrap()),
+            rrset_lines(&read_with(&octets, &[]).unwrap()),
             expected,
             "{saved}"
         );
@@ -105,7 +105,7 @@ fn a_file_reads_alike_however_it_is_saved() {
 }
 
 #[test]
-fn the_ttl_is_the_nearest_that_is_written() {
+fn a_missing_ttl_is_inherited() {
     let ttl = |text: &str| {
         let loaded = read(text).unwrap();
         let www = "www.example.org".parse().unwrap();
@@ -135,8 +135,8 @@ fn the_ttl_is_the_nearest_that_is_written() {
 }
 
 #[test]
-fn a_mistake_is_told_with_its_place_and_a_remedy() {
-    for (line, place, part) in [
+fn errors_report_their_position_and_a_remedy() {
+    for (line, position, part) in [
         (
             "www A 192.0.2.256",
             (5, 7),
@@ -216,35 +216,35 @@ fn a_mistake_is_told_with_its_place_and_a_remedy() {
         ),
     ] {
         // RFC 1035 §5.2: what is wrong in one place makes the whole file worthless.
-        let mistake = read(&format!("{ZONE}{line}\nlast A 192.0.2.9\n")).map(|_| ());
-        let said = mistake.expect_err(line).to_string();
-        assert!(said.contains(part), "{line}: {said}");
-        let (row, column) = place;
+        let error = read(&format!("{ZONE}{line}\nlast A 192.0.2.9\n")).map(|_| ());
+        let message = error.expect_err(line).to_string();
+        assert!(message.contains(part), "{line}: {message}");
+        let (row, column) = position;
         assert!(
-            said.starts_with(&format!("db:{row}:{column}: ")),
-            "{line}: {said}"
+            message.starts_with(&format!("db:{row}:{column}: ")),
+            "{line}: {message}"
         );
     }
 }
 
 #[test]
 fn a_zone_needs_a_soa() {
-    let mistake = read("www 60 A 192.0.2.1").map(|_| ()).unwrap_err();
-    let said = mistake.to_string();
+    let error = read("www 60 A 192.0.2.1").map(|_| ()).unwrap_err();
+    let message = error.to_string();
     assert!(
-        said.starts_with("db: the zone example.org. has no SOA record: write "),
-        "{said}"
+        message.starts_with("db: the zone example.org. has no SOA record: write "),
+        "{message}"
     );
 }
 
 #[test]
 fn the_soa_of_another_zone_is_named_with_its_line() {
     for owner in ["example.com.", "sub.example.org."] {
-        let mistake = read(&format!("$TTL 60\n{owner} SOA a b 1 2 3 4 5")).unwrap_err();
-        let said = mistake.to_string();
+        let error = read(&format!("$TTL 60\n{owner} SOA a b 1 2 3 4 5")).unwrap_err();
+        let message = error.to_string();
         assert!(
-            said.starts_with("db:2:1: ") && said.contains(owner),
-            "{said}"
+            message.starts_with("db:2:1: ") && message.contains(owner),
+            "{message}"
         );
     }
 }
@@ -253,7 +253,7 @@ fn the_soa_of_another_zone_is_named_with_its_line() {
 fn the_exports_of_cloudflare_load_with_a_warning() {
     let servers = "example.org.\t86400\tIN\tNS\tREPLACE&ME$WITH^YOUR@NAMESERVER.\n";
     let load = |soa: &str| read(&format!(";; SOA Record\n{soa} 1 2 3 4 5\n{servers}")).unwrap();
-    let expected = shown(&load("@ 3600 SOA a.ns.example.net. root.example.org."));
+    let expected = rrset_lines(&load("@ 3600 SOA a.ns.example.net. root.example.org."));
     for (soa, line) in [
         (
             "example.org\t3600\tIN\tSOA\ta.ns.example.net. root.example.org.",
@@ -270,10 +270,10 @@ fn the_exports_of_cloudflare_load_with_a_warning() {
         ("example.org 3600 SOA a.ns.example.net. root", 2),
     ] {
         let loaded = load(soa);
-        assert_eq!(shown(&loaded), expected, "{soa}");
-        let warning = Warning {
-            place: Some(("db".into(), line)),
-            doubt: Doubt::MovedSoa(loaded.zone.apex().clone()),
+        assert_eq!(rrset_lines(&loaded), expected, "{soa}");
+        let warning = ZoneWarning {
+            position: Some(("db".into(), line)),
+            kind: WarningKind::MovedSoa(loaded.zone.apex().clone()),
         };
         assert_eq!(loaded.warnings, [warning], "{soa}");
     }
@@ -282,7 +282,7 @@ fn the_exports_of_cloudflare_load_with_a_warning() {
 #[test]
 fn a_proper_soa_wins_over_one_without_its_final_dot() {
     let loaded = read(&format!("example.org 300 SOA a. b. 9 9 9 9 9\n{ZONE}")).unwrap();
-    assert_eq!(shown(&loaded), shown(&read(ZONE).unwrap()));
+    assert_eq!(rrset_lines(&loaded), rrset_lines(&read(ZONE).unwrap()));
 }
 
 #[test]
@@ -304,14 +304,14 @@ fn doubled_quotes_are_read_as_single_ones() {
     ] {
         let [loaded, expected] =
             [written, meant].map(|it| read(&format!("{ZONE}x {it}\n")).unwrap());
-        assert_eq!(shown(&loaded), shown(&expected), "{written}");
+        assert_eq!(rrset_lines(&loaded), rrset_lines(&expected), "{written}");
         assert_eq!(loaded.warnings.len(), warnings, "{written}");
     }
 }
 
 #[test]
 fn a_digest_of_the_wrong_length_is_reported_with_its_line_and_left_out_if_bind_rejects_it() {
-    let without = shown(&read(ZONE).unwrap());
+    let without = rrset_lines(&read(ZONE).unwrap());
     for (start, length) in [
         ("DS 1 13 1", 20),
         ("DS 1 13 2", 32),
@@ -339,7 +339,7 @@ fn a_digest_of_the_wrong_length_is_reported_with_its_line_and_left_out_if_bind_r
                 "{start}"
             );
             let is_served = matches!(rtype, "TLSA" | "SMIMEA");
-            assert_eq!(shown(&loaded) != without, is_served, "{start}");
+            assert_eq!(rrset_lines(&loaded) != without, is_served, "{start}");
         }
     }
     for (record, warnings) in [
@@ -362,7 +362,7 @@ fn a_transfer_keeps_a_tlsa_record_whose_digest_has_the_wrong_length() {
         "example.org. TLSA 3 1 1 ab",
     ];
     let records = records.map(|it| single::read_record(it, Section::Answer, Class::IN).unwrap());
-    assert!(is_sound(records[1].rtype, &records[1].rdata));
+    assert!(is_valid_record(records[1].rtype, &records[1].rdata));
     let loaded = Zone::from_records(&records[0].owner.clone(), records).unwrap();
     assert_eq!(loaded.zone.record_count(), 2);
 }
@@ -374,14 +374,17 @@ fn a_transfer_cannot_bring_a_digest_of_the_wrong_length() {
         "example.org. SSHFP 4 2 ab",
     ];
     let records = records.map(|it| single::read_record(it, Section::Answer, Class::IN).unwrap());
-    assert!(!is_sound(Rtype::SSHFP, &records[1].rdata));
+    assert!(!is_valid_record(Rtype::SSHFP, &records[1].rdata));
     let loaded = Zone::from_records(&records[0].owner.clone(), records).unwrap();
     assert_eq!(loaded.zone.record_count(), 1);
-    assert!(matches!(loaded.warnings[0].doubt, Doubt::DigestLength(..)));
+    assert!(matches!(
+        loaded.warnings[0].kind,
+        WarningKind::DigestLength(..)
+    ));
 }
 
 #[test]
-fn what_is_left_out_is_told() {
+fn skipped_and_corrected_records_produce_warnings() {
     for (line, expected) in [
         (
             "www.example.com. A 192.0.2.1",
@@ -413,12 +416,12 @@ fn what_is_left_out_is_told() {
         ),
     ] {
         let loaded = read(&format!("{ZONE}{line}\n")).unwrap();
-        let said: Vec<String> = loaded.warnings.iter().map(Warning::to_string).collect();
+        let message: Vec<String> = loaded.warnings.iter().map(ZoneWarning::to_string).collect();
         assert!(
-            said.iter().any(|said| said.starts_with(expected)),
-            "{line}: {said:?}"
+            message.iter().any(|message| message.starts_with(expected)),
+            "{line}: {message:?}"
         );
-        assert_eq!(said.len(), 1, "{line}: {said:?}");
+        assert_eq!(message.len(), 1, "{line}: {message:?}");
     }
     let alone = read("@ 60 SOA a b 1 2 3 4 5").unwrap();
     assert!(alone.warnings[0].to_string().contains("no NS record"));
@@ -441,17 +444,17 @@ fn files_include_others() {
 }
 
 #[test]
-fn a_mistake_in_an_included_file_names_that_file() {
+fn an_error_in_an_included_file_names_that_file() {
     let text = format!("{ZONE}$INCLUDE more\n");
-    let mistake = read_with(text.as_bytes(), &[("more", "\na B c")]);
-    assert!(mistake.unwrap_err().to_string().starts_with("more:2:3: "));
+    let error = read_with(text.as_bytes(), &[("more", "\na B c")]);
+    assert!(error.unwrap_err().to_string().starts_with("more:2:3: "));
 }
 
 #[test]
-fn files_that_include_themselves_come_to_an_end() {
+fn recursive_includes_hit_the_depth_limit() {
     let text = format!("{ZONE}$INCLUDE me\n");
-    let mistake = read_with(text.as_bytes(), &[("me", "$INCLUDE me")]);
-    assert!(mistake.unwrap_err().to_string().contains("7 levels"));
+    let error = read_with(text.as_bytes(), &[("me", "$INCLUDE me")]);
+    assert!(error.unwrap_err().to_string().contains("7 levels"));
 }
 
 #[test]
@@ -462,7 +465,7 @@ fn warnings_are_bounded() {
 }
 
 #[test]
-fn a_set_that_no_message_holds_is_cut() {
+fn an_oversized_rrset_is_truncated() {
     let texts = (0..1_000).map(|number| format!("big TXT \"{number:0>200}\"\n"));
     let loaded = read(&format!("{ZONE}{}", texts.collect::<String>())).unwrap();
     let big = "big.example.org".parse().unwrap();
@@ -484,7 +487,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(300))]
 
     #[test]
-    fn a_damaged_file_is_a_mistake_or_a_zone(
+    fn a_corrupted_file_yields_an_error_or_a_valid_zone(
         file in prop::sample::select(vec![TYPES, SYNTAX]),
         damage in prop::collection::vec((any::<prop::sample::Index>(), any::<u8>(), 0..4), 0..8),
     ) {
@@ -500,13 +503,13 @@ proptest! {
         }
         if let Ok(loaded) = read_with(&octets, &[("included.db", "x A 192.0.2.1")]) {
             for (owner, set) in loaded.zone.rrsets() {
-                prop_assert!(set.rdata().all(|rdata| fields::is_sound(set.rtype(), rdata)), "{} {}", owner, set.rtype());
+                prop_assert!(set.rdata().all(|rdata| fields::matches_layout(set.rtype(), rdata)), "{} {}", owner, set.rtype());
             }
         }
     }
 
     #[test]
-    fn any_words_are_read_or_refused(
+    fn arbitrary_tokens_do_not_panic(
         lines in prop::collection::vec("(@|a|\\$GENERATE|\\$INCLUDE|)( [-0-9a-zA-Z.$\\\\\"(){}#=,/:*]{1,8}){0,6}", 0..8),
     ) {
         let _ = read(&format!("{ZONE}{}", lines.join("\n")));

@@ -3,7 +3,7 @@
 use portolan_proto::{Rcode, Section};
 
 use super::*;
-use crate::{Difference, Question, Source, Zone};
+use crate::{InputFile, Zone, ZoneDiff, ZoneQuery};
 
 /// The hashes of `example`, `a.example` and `ns1.example` in RFC 5155 appendix A.
 const APEX: &str = "0p9mhaveqvm6t7vbl5lop2u3t2rp3tom";
@@ -18,7 +18,7 @@ fn zone(lines: &str) -> Zone {
         "$TTL 60\n@ SOA a b 1 2 3 4 5\n@ RRSIG SOA 13 1 60 20300101000000 20200101000000 1 @ AAAA\n\
          a A 192.0.2.1\nns1 A 192.0.2.2\n{lines}"
     );
-    let source = Source {
+    let source = InputFile {
         name: "db".into(),
         octets: text.into_bytes(),
     };
@@ -37,12 +37,12 @@ fn chain(parameters: &str, hashes: &[&str]) -> String {
 }
 
 /// Returns the response code for a TXT query, and the hashes of the NSEC3 records in the response.
-fn ask(zone: &Zone, label: &str, dnssec_ok: bool) -> (Rcode, Vec<String>) {
-    let question = Question {
+fn query(zone: &Zone, label: &str, dnssec_ok: bool) -> (Rcode, Vec<String>) {
+    let question = ZoneQuery {
         qname: &format!("{label}.example").parse().unwrap(),
         qtype: Rtype::TXT,
         dnssec_ok,
-        is_closer: &|_| false,
+        has_closer_zone: &|_| false,
     };
     let reply = zone.answer(question).unwrap().reply;
     let records = reply.records.iter();
@@ -59,10 +59,13 @@ fn the_proofs_come_from_the_cheapest_chain_without_flags() {
         chain("13 -", &[&"v".repeat(32)]),
     ));
     assert_eq!(zone.check_nsec3(), Ok(()));
-    assert_eq!(ask(&zone, "a", true), (Rcode::NOERROR, vec![A.to_owned()]));
-    assert_eq!(ask(&zone, "NS1", true).1, [NS1]);
+    assert_eq!(
+        query(&zone, "a", true),
+        (Rcode::NOERROR, vec![A.to_owned()])
+    );
+    assert_eq!(query(&zone, "NS1", true).1, [NS1]);
     // The hash of `*.example` begins with j, and that of `x.example` with b.
-    assert_eq!(ask(&zone, "x", true).1, [APEX, A]);
+    assert_eq!(query(&zone, "x", true).1, [APEX, A]);
 }
 
 #[test]
@@ -71,8 +74,8 @@ fn the_owner_of_an_nsec3_record_does_not_exist() {
         "{PARAMETERS}{}",
         chain("12 aabbccdd", &[APEX, A, NS1])
     ));
-    assert_eq!(ask(&zone, A, false), (Rcode::NXDOMAIN, vec![]));
-    assert_eq!(ask(&zone, A, true).0, Rcode::NXDOMAIN);
+    assert_eq!(query(&zone, A, false), (Rcode::NXDOMAIN, vec![]));
+    assert_eq!(query(&zone, A, true).0, Rcode::NXDOMAIN);
 }
 
 #[test]
@@ -92,12 +95,16 @@ fn an_incremental_change_gives_the_answers_of_a_full_transfer() {
     .map(|lines| zone(&lines));
     for old in &versions {
         for new in &versions {
-            let changed = Difference::between(old, new, 100)
+            let changed = ZoneDiff::between(old, new, 100)
                 .unwrap()
                 .apply(old)
                 .unwrap();
             for label in ["a", "ns1", "x", "y.x", A, NS1] {
-                assert_eq!(ask(&changed, label, true), ask(new, label, true), "{label}");
+                assert_eq!(
+                    query(&changed, label, true),
+                    query(new, label, true),
+                    "{label}"
+                );
             }
         }
     }
@@ -132,6 +139,6 @@ fn names_are_not_hashed_beyond_the_limit_of_iterations() {
     assert_eq!(zone.check_nsec3(), Err(Nsec3Error::TooManyIterations(151)));
     for number in 0..50 {
         let expected = (Rcode::NXDOMAIN, vec![A.to_owned()]);
-        assert_eq!(ask(&zone, &format!("n{number}"), true), expected);
+        assert_eq!(query(&zone, &format!("n{number}"), true), expected);
     }
 }

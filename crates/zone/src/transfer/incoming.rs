@@ -11,18 +11,18 @@ use portolan_proto::ReplyRecord;
 use portolan_proto::Rtype;
 use portolan_proto::Section;
 
-use crate::Difference;
-use crate::Loaded;
+use crate::LoadedZone;
 use crate::MAX_OCTETS;
 use crate::MAX_RECORDS;
-use crate::Mistake;
+use crate::ParseError;
 use crate::Zone;
+use crate::ZoneDiff;
 use crate::is_newer;
 use crate::zone::serial_of;
 
 /// Puts the messages of a transfer together. Nothing of it counts before its end.
 #[derive(Debug)]
-pub struct Incoming {
+pub struct TransferDecoder {
     /// The zone.
     apex: Name,
     /// The copy that changes are asked for.
@@ -32,42 +32,42 @@ pub struct Incoming {
     /// Records so far.
     records: usize,
     /// What they are.
-    state: State,
+    state: DecoderState,
 }
 
 /// How far a transfer is.
 #[derive(Debug)]
-enum State {
+enum DecoderState {
     /// Nothing has come.
-    Nothing,
+    Start,
     /// The SOA has come that the transfer ends with, too.
-    Begun(ReplyRecord),
+    OpeningSoa(ReplyRecord),
     /// All records of the zone are coming.
-    Whole(Vec<ReplyRecord>),
+    Full(Vec<ReplyRecord>),
     /// Changes are coming.
-    Steps {
+    Incremental {
         /// Serial of the last version.
         last: u32,
         /// Those that are complete.
-        steps: Vec<Difference>,
+        steps: Vec<ZoneDiff>,
         /// The one in hand. It has come to what is new if there is something.
-        step: Difference,
+        step: ZoneDiff,
     },
     /// All records of the zone have come.
-    AllRecords(Vec<ReplyRecord>),
+    FullDone(Vec<ReplyRecord>),
     /// All changes have come.
-    AllSteps(Vec<Difference>),
+    IncrementalDone(Vec<ZoneDiff>),
 }
 
 /// What a message has led to.
 #[derive(Debug)]
-pub enum Progress {
+pub enum TransferProgress {
     /// There is more to come.
     More,
     /// The copy is as new as the primary's.
     Unchanged,
     /// The zone, whole.
-    Whole(Box<Loaded>),
+    Full(Box<LoadedZone>),
     /// The zone after changes.
     Changed(Box<Zone>),
 }
@@ -75,7 +75,7 @@ pub enum Progress {
 /// Why a transfer is not taken.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
-pub enum Broken {
+pub enum TransferError {
     /// The primary refuses it.
     #[error("the primary answers {0}")]
     Refused(Rcode),
@@ -87,15 +87,15 @@ pub enum Broken {
     TooLarge,
     /// The changes are not about the copy that is there.
     #[error("the incremental changes do not match the local copy")]
-    Unfit,
+    BaseMismatch,
     /// A record is not sound.
     #[error("{0}")]
-    Mistake(Mistake),
+    InvalidRecord(ParseError),
 }
 
 // === impl Incoming ===
 
-impl Incoming {
+impl TransferDecoder {
     /// Expects the answer to a question for a zone; for changes of `base`, if there is
     /// one.
     pub fn new(apex: Name, base: Option<Arc<Zone>>) -> Self {
@@ -104,7 +104,7 @@ impl Incoming {
             base,
             octets: 0,
             records: 0,
-            state: State::Nothing,
+            state: DecoderState::Start,
         }
     }
 
@@ -113,9 +113,9 @@ impl Incoming {
     /// # Errors
     ///
     /// See [`Broken`]. The transfer is over then.
-    pub fn take(&mut self, message: &Message) -> Result<Progress, Broken> {
+    pub fn push(&mut self, message: &Message) -> Result<TransferProgress, TransferError> {
         if message.rcode() != Rcode::NOERROR {
-            return Err(Broken::Refused(message.rcode()));
+            return Err(TransferError::Refused(message.rcode()));
         }
         self.octets += message.wire().len();
         let mut answers = message
@@ -123,18 +123,18 @@ impl Incoming {
             .filter(|record| record.section == Section::Answer)
             .peekable();
         if answers.peek().is_none() {
-            return Err(Broken::Malformed("a message has no answer records"));
+            return Err(TransferError::Malformed("a message has no answer records"));
         }
         for record in answers {
             self.records += 1;
             // The SOA is sent twice (RFC 5936 §2.2).
             if self.octets > MAX_OCTETS || self.records > MAX_RECORDS + 1 {
-                return Err(Broken::TooLarge);
+                return Err(TransferError::TooLarge);
             }
             let names = record.owner().zip(record.expanded_rdata());
-            let (owner, rdata) = names.ok_or(Broken::Malformed("a name cannot be read"))?;
+            let (owner, rdata) = names.ok_or(TransferError::Malformed("a name cannot be read"))?;
             if record.class != Class::IN {
-                return Err(Broken::Malformed("a record has the wrong class"));
+                return Err(TransferError::Malformed("a record has the wrong class"));
             }
             let record = ReplyRecord {
                 section: Section::Answer,
@@ -144,86 +144,92 @@ impl Incoming {
                 ttl: record.ttl,
                 rdata,
             };
-            self.state = self.next(record)?;
+            self.state = self.next_state(record)?;
         }
         self.progress()
     }
 
     /// Takes the next record.
-    fn next(&mut self, record: ReplyRecord) -> Result<State, Broken> {
+    fn next_state(&mut self, record: ReplyRecord) -> Result<DecoderState, TransferError> {
         let is_soa = record.rtype == Rtype::SOA && record.owner == self.apex;
         let serial = is_soa.then(|| serial_of(&record.rdata)).flatten();
-        let state = mem::replace(&mut self.state, State::Nothing);
+        let state = mem::replace(&mut self.state, DecoderState::Start);
         Ok(match (state, serial) {
-            (State::Nothing, Some(_)) => State::Begun(record),
-            (State::Nothing, None) => {
-                return Err(Broken::Malformed("it does not begin with the SOA"));
+            (DecoderState::Start, Some(_)) => DecoderState::OpeningSoa(record),
+            (DecoderState::Start, None) => {
+                return Err(TransferError::Malformed("it does not begin with the SOA"));
             }
-            (State::Begun(soa), Some(serial)) => match serial_of(&soa.rdata) {
+            (DecoderState::OpeningSoa(soa), Some(serial)) => match serial_of(&soa.rdata) {
                 // A zone that has nothing else.
-                Some(last) if last == serial => State::AllRecords(vec![soa]),
-                Some(last) if self.base.is_some() => State::Steps {
+                Some(last) if last == serial => DecoderState::FullDone(vec![soa]),
+                Some(last) if self.base.is_some() => DecoderState::Incremental {
                     last,
                     steps: Vec::new(),
-                    step: Difference {
+                    step: ZoneDiff {
                         removed: vec![record],
                         added: Vec::new(),
                     },
                 },
                 _ => {
-                    return Err(Broken::Malformed(
+                    return Err(TransferError::Malformed(
                         "it contains incremental changes that were not requested",
                     ));
                 }
             },
-            (State::Begun(soa), None) => State::Whole(vec![soa, record]),
-            (State::Whole(mut records), None) => {
+            (DecoderState::OpeningSoa(soa), None) => DecoderState::Full(vec![soa, record]),
+            (DecoderState::Full(mut records), None) => {
                 records.push(record);
-                State::Whole(records)
+                DecoderState::Full(records)
             }
-            (State::Whole(records), Some(serial)) => {
+            (DecoderState::Full(records), Some(serial)) => {
                 let first = records.first().and_then(|soa| serial_of(&soa.rdata));
                 if first != Some(serial) {
-                    return Err(Broken::Malformed("it ends with a different SOA record"));
+                    return Err(TransferError::Malformed(
+                        "it ends with a different SOA record",
+                    ));
                 }
-                State::AllRecords(records)
+                DecoderState::FullDone(records)
             }
-            (State::Steps { last, steps, step }, serial) => {
+            (DecoderState::Incremental { last, steps, step }, serial) => {
                 next_step(last, steps, step, record, serial)?
             }
-            (State::AllRecords(_) | State::AllSteps(_), _) => {
-                return Err(Broken::Malformed("data follows the final SOA record"));
+            (DecoderState::FullDone(_) | DecoderState::IncrementalDone(_), _) => {
+                return Err(TransferError::Malformed(
+                    "data follows the final SOA record",
+                ));
             }
         })
     }
 
     /// What the records so far lead to.
-    fn progress(&mut self) -> Result<Progress, Broken> {
-        match mem::replace(&mut self.state, State::Nothing) {
-            State::AllRecords(records) => Zone::from_records(&self.apex, records)
-                .map(|loaded| Progress::Whole(Box::new(loaded)))
-                .map_err(Broken::Mistake),
-            State::AllSteps(steps) => {
-                let base = self.base.as_ref().ok_or(Broken::Unfit)?;
+    fn progress(&mut self) -> Result<TransferProgress, TransferError> {
+        match mem::replace(&mut self.state, DecoderState::Start) {
+            DecoderState::FullDone(records) => Zone::from_records(&self.apex, records)
+                .map(|loaded| TransferProgress::Full(Box::new(loaded)))
+                .map_err(TransferError::InvalidRecord),
+            DecoderState::IncrementalDone(steps) => {
+                let base = self.base.as_ref().ok_or(TransferError::BaseMismatch)?;
                 let first = Zone::clone(base);
                 let last = steps.iter().try_fold(first, |zone, step| step.apply(&zone));
                 let last = last.filter(|zone| zone.record_count() <= MAX_RECORDS);
-                Ok(Progress::Changed(Box::new(last.ok_or(Broken::Unfit)?)))
+                Ok(TransferProgress::Changed(Box::new(
+                    last.ok_or(TransferError::BaseMismatch)?,
+                )))
             }
-            State::Begun(soa) => {
+            DecoderState::OpeningSoa(soa) => {
                 // RFC 1995 §2, §4: a SOA alone says that there is nothing newer. If there
                 // is, it is the beginning.
                 let base = self.base.as_ref().map(|base| base.soa().serial);
                 let serials = serial_of(&soa.rdata).zip(base);
-                self.state = State::Begun(soa);
+                self.state = DecoderState::OpeningSoa(soa);
                 Ok(match serials {
-                    Some((new, old)) if !is_newer(new, old) => Progress::Unchanged,
-                    _ => Progress::More,
+                    Some((new, old)) if !is_newer(new, old) => TransferProgress::Unchanged,
+                    _ => TransferProgress::More,
                 })
             }
             more => {
                 self.state = more;
-                Ok(Progress::More)
+                Ok(TransferProgress::More)
             }
         }
     }
@@ -233,11 +239,11 @@ impl Incoming {
 /// comes (RFC 1995 §4).
 fn next_step(
     last: u32,
-    mut steps: Vec<Difference>,
-    mut step: Difference,
+    mut steps: Vec<ZoneDiff>,
+    mut step: ZoneDiff,
     record: ReplyRecord,
     serial: Option<u32>,
-) -> Result<State, Broken> {
+) -> Result<DecoderState, TransferError> {
     let reached = step.added.first().and_then(|soa| serial_of(&soa.rdata));
     match (serial, reached) {
         (None, None) => step.removed.push(record),
@@ -246,17 +252,17 @@ fn next_step(
             // The next change begins where this one ends, and behind the last one the
             // SOA closes the transfer.
             if serial != reached {
-                return Err(Broken::Malformed("a change is missing"));
+                return Err(TransferError::Malformed("a change is missing"));
             }
             steps.push(step);
             if reached == last {
-                return Ok(State::AllSteps(steps));
+                return Ok(DecoderState::IncrementalDone(steps));
             }
-            step = Difference {
+            step = ZoneDiff {
                 removed: vec![record],
                 added: Vec::new(),
             };
         }
     }
-    Ok(State::Steps { last, steps, step })
+    Ok(DecoderState::Incremental { last, steps, step })
 }

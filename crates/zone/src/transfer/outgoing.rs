@@ -13,18 +13,18 @@ use portolan_proto::Rrset;
 use portolan_proto::RrsetRef;
 use portolan_proto::Rtype;
 
-use crate::Difference;
 use crate::Zone;
+use crate::ZoneDiff;
 use crate::fields;
-use crate::fields::Field;
+use crate::fields::RdataField;
 
 /// What a secondary gets.
 #[derive(Clone, Debug)]
-pub enum Content {
+pub enum TransferContent {
     /// All of a zone.
-    Whole(Arc<Zone>),
+    Full(Arc<Zone>),
     /// What has changed, the oldest change first, up to this version.
-    Steps(Arc<Zone>, Vec<Arc<Difference>>),
+    Incremental(Arc<Zone>, Vec<Arc<ZoneDiff>>),
     /// The SOA alone: there is nothing new, or the client has to come over TCP.
     Soa(Arc<Zone>),
 }
@@ -32,7 +32,7 @@ pub enum Content {
 /// Writes the messages of one transfer. It holds the version of the zone that it began
 /// with, whatever becomes of it.
 #[derive(Debug)]
-pub struct Outgoing {
+pub struct TransferEncoder {
     /// Header and question, the same for all messages.
     head: Vec<u8>,
     /// The OPT of all messages, if the query has one.
@@ -42,7 +42,7 @@ pub struct Outgoing {
     /// The SOA that stands at both ends.
     soa: Option<Rrset>,
     /// What is left to be written.
-    rest: Rest,
+    rest: RemainingContent,
     /// Records that come next, with their owners.
     next: VecDeque<(Name, Rrset)>,
     /// Octets of the first of them that were written.
@@ -51,18 +51,18 @@ pub struct Outgoing {
 
 /// What a transfer has after the records in hand.
 #[derive(Debug)]
-enum Rest {
+enum RemainingContent {
     /// Names of a zone, from this key on.
     Names(Arc<Zone>, Vec<u8>),
     /// Changes.
-    Steps(std::vec::IntoIter<Arc<Difference>>),
+    Steps(std::vec::IntoIter<Arc<ZoneDiff>>),
     /// Nothing more than the SOA, if it is still to come.
     End,
 }
 
 /// Names of a message that others point to.
 #[derive(Debug, Default)]
-struct Places {
+struct CompressionOffsets {
     /// Where the apex stands, as the zone spells it.
     apex: Option<u16>,
     /// The owner that was written last, and where.
@@ -71,13 +71,17 @@ struct Places {
 
 // === impl Outgoing ===
 
-impl Outgoing {
+impl TransferEncoder {
     /// Begins to answer a query.
-    pub fn new(query: &Query<'_>, content: Content) -> Self {
+    pub fn new(query: &Query<'_>, content: TransferContent) -> Self {
         let (zone, rest) = match content {
-            Content::Whole(zone) => (Arc::clone(&zone), Rest::Names(zone, Vec::new())),
-            Content::Steps(zone, steps) => (zone, Rest::Steps(steps.into_iter())),
-            Content::Soa(zone) => (zone, Rest::End),
+            TransferContent::Full(zone) => {
+                (Arc::clone(&zone), RemainingContent::Names(zone, Vec::new()))
+            }
+            TransferContent::Incremental(zone, steps) => {
+                (zone, RemainingContent::Steps(steps.into_iter()))
+            }
+            TransferContent::Soa(zone) => (zone, RemainingContent::End),
         };
         let apex = zone.apex().clone();
         let soa = zone.rrset(&apex, Rtype::SOA).map(RrsetRef::to_rrset);
@@ -93,7 +97,7 @@ impl Outgoing {
             head,
             opt: query.edns.as_ref().map_or_else(Vec::new, opt),
             next: soa.iter().map(|soa| (apex.clone(), soa.clone())).collect(),
-            soa: soa.filter(|_| !matches!(rest, Rest::End)),
+            soa: soa.filter(|_| !matches!(rest, RemainingContent::End)),
             apex,
             rest,
             written: 0,
@@ -102,15 +106,15 @@ impl Outgoing {
 
     /// The next message; `None` after the last one. `room` octets are left free for a
     /// signature.
-    pub fn message(&mut self, room: usize) -> Option<Vec<u8>> {
+    pub fn next_message(&mut self, reserved: usize) -> Option<Vec<u8>> {
         self.refill();
         self.next.front()?;
-        let mut message = Vec::with_capacity(MESSAGE);
+        let mut message = Vec::with_capacity(MAX_MESSAGE_BYTES);
         message.extend_from_slice(&self.head);
-        let mut places = Places {
+        let mut offsets = CompressionOffsets {
             // RFC 5936 §3.4: the case of names is kept. That of the question may be another.
             apex: (self.head.get(HEADER_LEN..self.head.len() - 4) == Some(self.apex.as_wire()))
-                .then_some(QNAME),
+                .then_some(QNAME_OFFSET),
             owner: None,
         };
         let mut count = 0_u16;
@@ -119,8 +123,8 @@ impl Outgoing {
             let left = RrsetRef::from_wire(records.get(self.written..).unwrap_or_default());
             let record = left.record(0);
             let start = message.len();
-            places.write(&mut message, owner, record, &self.apex);
-            if count > 0 && message.len() + self.opt.len() + room > MESSAGE {
+            offsets.write(&mut message, owner, record, &self.apex);
+            if count > 0 && message.len() + self.opt.len() + reserved > MAX_MESSAGE_BYTES {
                 message.truncate(start);
                 break;
             }
@@ -134,8 +138,12 @@ impl Outgoing {
         }
         message.extend_from_slice(&self.opt);
         let counts = [count, 0, u16::from(!self.opt.is_empty())];
-        let places = message.get_mut(HEADER_LEN - 6..HEADER_LEN);
-        for (octets, count) in places.unwrap_or_default().chunks_exact_mut(2).zip(counts) {
+        let count_fields = message.get_mut(HEADER_LEN - 6..HEADER_LEN);
+        for (octets, count) in count_fields
+            .unwrap_or_default()
+            .chunks_exact_mut(2)
+            .zip(counts)
+        {
             octets.copy_from_slice(&count.to_be_bytes());
         }
         Some(message)
@@ -145,10 +153,10 @@ impl Outgoing {
     fn refill(&mut self) {
         while self.next.is_empty() {
             match &mut self.rest {
-                Rest::Names(zone, from) => {
-                    let names = zone.tree().some_from(from);
+                RemainingContent::Names(zone, from) => {
+                    let names = zone.tree().leaf_from(from);
                     let Some(last) = names.last() else {
-                        self.rest = Rest::End;
+                        self.rest = RemainingContent::End;
                         continue;
                     };
                     for node in names.iter().map(|entry| &entry.node) {
@@ -163,14 +171,14 @@ impl Outgoing {
                     // No key is between this one and the same with a zero behind it.
                     *from = [last.node.key.octets(), &[0]].concat();
                 }
-                Rest::Steps(steps) => match steps.next() {
+                RemainingContent::Steps(steps) => match steps.next() {
                     Some(step) => {
                         let records = step.removed.iter().chain(&step.added);
-                        self.next.extend(records.map(alone));
+                        self.next.extend(records.map(single_record_rrset));
                     }
-                    None => self.rest = Rest::End,
+                    None => self.rest = RemainingContent::End,
                 },
-                Rest::End => match self.soa.take() {
+                RemainingContent::End => match self.soa.take() {
                     Some(soa) => self.next.push_back((self.apex.clone(), soa)),
                     None => return,
                 },
@@ -181,14 +189,14 @@ impl Outgoing {
 
 /// The OPT of a response to a query with one (RFC 6891 §6.1.1): version 0, DO as asked.
 fn opt(query: &Edns<'_>) -> Vec<u8> {
-    let [p0, p1] = PAYLOAD.to_be_bytes();
+    let [p0, p1] = UDP_PAYLOAD_SIZE.to_be_bytes();
     let dnssec_ok = u8::from(query.dnssec_ok) << 7;
     vec![0, 0, 41, p0, p1, 0, 0, dnssec_ok, 0, 0, 0]
 }
 
 // === impl Places ===
 
-impl Places {
+impl CompressionOffsets {
     /// Appends a record of an owner. Names at and below the apex point to that, and an
     /// owner to the same one before it.
     fn write(&mut self, message: &mut Vec<u8>, owner: &Name, record: &[u8], apex: &Name) {
@@ -196,7 +204,7 @@ impl Places {
         if let Some((_, at)) = before.filter(|(before, _)| before == owner) {
             message.extend_from_slice(&(POINTER | at).to_be_bytes());
         } else {
-            self.owner = place(message.len()).map(|at| (owner.clone(), at));
+            self.owner = pointer_offset(message.len()).map(|at| (owner.clone(), at));
             self.write_name(message, owner.as_wire(), apex);
         }
         let rtype = RrsetRef::from_wire(record).rtype();
@@ -209,7 +217,7 @@ impl Places {
         message.extend_from_slice(fixed);
         let rdata_at = message.len();
         for (field, part) in fields::parts(rtype, rdata) {
-            if field == Field::Name {
+            if field == RdataField::Name {
                 self.write_name(message, part, apex);
             } else {
                 message.extend_from_slice(part);
@@ -226,15 +234,16 @@ impl Places {
         let apex = apex.as_wire();
         let labels = name.len().checked_sub(apex.len());
         let split = labels.and_then(|labels| name.split_at_checked(labels));
-        let below =
-            split.filter(|(labels, end)| apex.len() > 1 && *end == apex && is_whole(labels));
+        let below = split.filter(|(labels, end)| {
+            apex.len() > 1 && *end == apex && ends_at_label_boundary(labels)
+        });
         match (below, self.apex) {
             (Some((labels, _)), Some(at)) => {
                 message.extend_from_slice(labels);
                 message.extend_from_slice(&(POINTER | at).to_be_bytes());
             }
             (below, known) => {
-                let here = || place(message.len() + below?.0.len());
+                let here = || pointer_offset(message.len() + below?.0.len());
                 self.apex = known.or_else(here);
                 message.extend_from_slice(name);
             }
@@ -243,7 +252,7 @@ impl Places {
 }
 
 /// A record as the only one of its set.
-fn alone(record: &ReplyRecord) -> (Name, Rrset) {
+fn single_record_rrset(record: &ReplyRecord) -> (Name, Rrset) {
     let mut octets = Vec::new();
     Rrset::write_record(&mut octets, record.rtype, record.ttl, &record.rdata);
     (
@@ -253,7 +262,7 @@ fn alone(record: &ReplyRecord) -> (Name, Rrset) {
 }
 
 /// Whether octets are whole labels: the end of a long one may look like the apex.
-fn is_whole(labels: &[u8]) -> bool {
+fn ends_at_label_boundary(labels: &[u8]) -> bool {
     let mut at = 0;
     while let Some(length) = labels.get(at) {
         at += 1 + usize::from(*length);
@@ -262,21 +271,21 @@ fn is_whole(labels: &[u8]) -> bool {
 }
 
 /// A place in a message, if a pointer can reach it.
-fn place(at: usize) -> Option<u16> {
-    u16::try_from(at).ok().filter(|at| *at < REACH)
+fn pointer_offset(at: usize) -> Option<u16> {
+    u16::try_from(at).ok().filter(|at| *at < POINTER_LIMIT)
 }
 
 /// Octets of a message: names further behind could not be pointed to.
-const MESSAGE: usize = 16 * 1024;
+const MAX_MESSAGE_BYTES: usize = 16 * 1024;
 
 /// The bits that tell a pointer from a label (RFC 1035 §4.1.4).
 const POINTER: u16 = 0xc000;
 
 /// Octets that a pointer reaches.
-const REACH: u16 = 0x4000;
+const POINTER_LIMIT: u16 = 0x4000;
 
 /// Where the name of the question stands.
-const QNAME: u16 = 12;
+const QNAME_OFFSET: u16 = 12;
 
 /// What the server takes over UDP, as it says elsewhere.
-const PAYLOAD: u16 = 1232;
+const UDP_PAYLOAD_SIZE: u16 = 1232;

@@ -9,15 +9,15 @@ use portolan_proto::ResponseWriter;
 use portolan_proto::Rtype;
 
 use super::*;
+use crate::InputFile;
 use crate::Journal;
 use crate::MAX_OCTETS;
 use crate::MAX_RECORDS;
-use crate::Source;
 use crate::Zone;
 
 /// The zone `example.org` with these records beside its SOA.
 fn zone(serial: u32, records: &str) -> Arc<Zone> {
-    let source = Source {
+    let source = InputFile {
         name: "db".into(),
         octets: format!("$TTL 60\n@ SOA ns a.b {serial} 2 3 4 5\n{records}").into_bytes(),
     };
@@ -31,12 +31,12 @@ fn apex() -> Name {
 }
 
 /// The messages that a secondary gets, read as it does. They leave room for a signature.
-fn messages(content: Content) -> Vec<Message> {
+fn messages(content: TransferContent) -> Vec<Message> {
     let mut query = Vec::new();
     let question = b"\x07Example\x03org\0\0\xfc\0\x01";
     ResponseWriter::query(&mut query, 7, 0x0100, question, Some((1232, true)));
-    let mut outgoing = Outgoing::new(&Query::read(&query).unwrap(), content);
-    let messages = std::iter::from_fn(|| outgoing.message(100));
+    let mut outgoing = TransferEncoder::new(&Query::read(&query).unwrap(), content);
+    let messages = std::iter::from_fn(|| outgoing.next_message(100));
     let parse = |message: Vec<u8>| {
         assert!(message.len() <= 16 * 1024 - 100, "{}", message.len());
         assert_eq!(message[..4], [0, 7, 0x85, 0]);
@@ -48,18 +48,21 @@ fn messages(content: Content) -> Vec<Message> {
 }
 
 /// What a secondary makes of messages.
-fn result(base: Option<&Arc<Zone>>, messages: &[Message]) -> Result<Progress, Broken> {
-    let mut incoming = Incoming::new(apex(), base.cloned());
-    let mut progress = Progress::More;
+fn decode(
+    base: Option<&Arc<Zone>>,
+    messages: &[Message],
+) -> Result<TransferProgress, TransferError> {
+    let mut incoming = TransferDecoder::new(apex(), base.cloned());
+    let mut progress = TransferProgress::More;
     for message in messages {
-        assert!(matches!(progress, Progress::More), "{progress:?}");
-        progress = incoming.take(message)?;
+        assert!(matches!(progress, TransferProgress::More), "{progress:?}");
+        progress = incoming.push(message)?;
     }
     Ok(progress)
 }
 
 #[test]
-fn a_zone_arrives_as_it_was() {
+fn a_full_transfer_reproduces_the_zone() {
     let mut records = String::from(
         "@ NS ns\n@ MX 10 mail\nmail A 192.0.2.1\n*.x CNAME mail\n\
          _sip._tcp SRV 0 5 5060 mail\nd DNAME other\nxexample A 192.0.2.2\n\
@@ -72,7 +75,7 @@ fn a_zone_arrives_as_it_was() {
     // A record that fills a message by itself.
     let texts = format!("\"{text}\" ").repeat(120);
     writeln!(records, "large 7 TXT {texts}").unwrap();
-    for (zone, least) in [
+    for (zone, min_messages) in [
         (zone(1, ""), 1),
         (zone(1, "@ NS ns\n"), 1),
         (zone(9, &records), 50),
@@ -80,12 +83,12 @@ fn a_zone_arrives_as_it_was() {
         let mut query = Vec::new();
         let question = b"\x07example\x03org\0\0\xfc\0\x01";
         ResponseWriter::query(&mut query, 7, 0, question, None);
-        let content = Content::Whole(Arc::clone(&zone));
-        let mut outgoing = Outgoing::new(&Query::read(&query).unwrap(), content);
-        let messages = std::iter::from_fn(|| outgoing.message(0));
+        let content = TransferContent::Full(Arc::clone(&zone));
+        let mut outgoing = TransferEncoder::new(&Query::read(&query).unwrap(), content);
+        let messages = std::iter::from_fn(|| outgoing.next_message(0));
         let messages: Vec<_> = messages.map(|m| Message::parse(m).unwrap()).collect();
-        assert!(messages.len() >= least, "{}", messages.len());
-        let Ok(Progress::Whole(loaded)) = result(None, &messages) else {
+        assert!(messages.len() >= min_messages, "{}", messages.len());
+        let Ok(TransferProgress::Full(loaded)) = decode(None, &messages) else {
             panic!("it is not whole");
         };
         // Without name servers there is a warning.
@@ -102,11 +105,11 @@ fn a_zone_arrives_as_it_was() {
 }
 
 #[test]
-fn names_within_the_zone_cost_a_pointer() {
+fn names_within_the_zone_are_compressed() {
     let records: String = (0..1000)
         .map(|n| format!("h{n:03} A 192.0.2.1\n"))
         .collect();
-    let messages = messages(Content::Whole(zone(1, &records)));
+    let messages = messages(TransferContent::Full(zone(1, &records)));
     let octets: usize = messages.iter().map(|message| message.wire().len()).sum();
     // A label of four, a pointer, ten for type to length, the address.
     assert!(octets < 1000 * (5 + 2 + 10 + 4) + 300, "{octets}");
@@ -123,26 +126,29 @@ fn changes_arrive_in_order() {
     let journal = others
         .iter()
         .fold(Journal::new(Arc::clone(first)), |journal, zone| {
-            journal.followed_by(Arc::clone(zone))
+            journal.with_version(Arc::clone(zone))
         });
     let last = &versions[2];
     for base in &versions[..2] {
         let steps = journal.since(base.soa().serial).unwrap();
-        let messages = messages(Content::Steps(Arc::clone(last), steps));
-        let Ok(Progress::Changed(zone)) = result(Some(base), &messages) else {
+        let messages = messages(TransferContent::Incremental(Arc::clone(last), steps));
+        let Ok(TransferProgress::Changed(zone)) = decode(Some(base), &messages) else {
             panic!("there are no changes");
         };
         assert_eq!((zone.digest(), zone.soa()), (last.digest(), last.soa()));
         // Another copy with the same serial: all of the zone has to be asked for.
         let other = self::zone(base.soa().serial, "x A 192.0.2.9\n");
-        assert_eq!(result(Some(&other), &messages).unwrap_err(), Broken::Unfit);
-        assert!(result(None, &messages).is_err());
+        assert_eq!(
+            decode(Some(&other), &messages).unwrap_err(),
+            TransferError::BaseMismatch
+        );
+        assert!(decode(None, &messages).is_err());
     }
 }
 
 #[test]
-fn a_soa_alone_is_nothing_new_or_a_beginning() {
-    let soa = messages(Content::Soa(zone(2, "a A 192.0.2.1\n")));
+fn a_lone_soa_means_unchanged_or_starts_a_transfer() {
+    let soa = messages(TransferContent::Soa(zone(2, "a A 192.0.2.1\n")));
     assert_eq!((soa.len(), soa[0].records().count()), (1, 1));
     for (base, is_unchanged) in [
         (Some(2), true),
@@ -151,14 +157,14 @@ fn a_soa_alone_is_nothing_new_or_a_beginning() {
         (None, false),
     ] {
         let base = base.map(|serial| zone(serial, ""));
-        let progress = result(base.as_ref(), &soa).unwrap();
+        let progress = decode(base.as_ref(), &soa).unwrap();
         assert_eq!(
-            matches!(progress, Progress::Unchanged),
+            matches!(progress, TransferProgress::Unchanged),
             is_unchanged,
             "{base:?}"
         );
         assert_eq!(
-            matches!(progress, Progress::More),
+            matches!(progress, TransferProgress::More),
             !is_unchanged,
             "{base:?}"
         );
@@ -192,7 +198,7 @@ fn response(rcode: Rcode, answers: &[(&[u8], Rtype, &[u8])]) -> Message {
 }
 
 #[test]
-fn what_is_no_transfer_changes_nothing() {
+fn invalid_transfers_are_rejected() {
     let name: &[u8] = b"\x07example\x03org\0";
     let [one, two, three] = [1, 2, 3].map(|serial| {
         let mut rdata = [0; 22];
@@ -229,18 +235,18 @@ fn what_is_no_transfer_changes_nothing() {
         ),
         (&[soa(&two), (name, Rtype::AXFR, &[]), soa(&two)], "AXFR"),
     ] {
-        let error = result(Some(&base), &[response(Rcode::NOERROR, answers)]).unwrap_err();
+        let error = decode(Some(&base), &[response(Rcode::NOERROR, answers)]).unwrap_err();
         assert!(error.to_string().contains(expected), "{error}: {expected}");
     }
-    let refused = result(Some(&base), &[response(Rcode::REFUSED, &[])]).unwrap_err();
+    let refused = decode(Some(&base), &[response(Rcode::REFUSED, &[])]).unwrap_err();
     assert_eq!(refused.to_string(), "the primary answers REFUSED");
 }
 
 /// Returns a transfer that has received its first SOA.
-fn begun() -> Incoming {
-    let mut incoming = Incoming::new(apex(), None);
+fn started_decoder() -> TransferDecoder {
+    let mut incoming = TransferDecoder::new(apex(), None);
     incoming
-        .take(&messages(Content::Soa(zone(1, "")))[0])
+        .push(&messages(TransferContent::Soa(zone(1, "")))[0])
         .unwrap();
     incoming
 }
@@ -248,12 +254,15 @@ fn begun() -> Incoming {
 #[test]
 fn a_transfer_with_too_many_records_is_refused() {
     let address: (&[u8], Rtype, &[u8]) = (b"\0", Rtype::A, &[192, 0, 2, 1]);
-    let (mut incoming, message) = (begun(), response(Rcode::NOERROR, &[address; 250]));
+    let (mut incoming, message) = (started_decoder(), response(Rcode::NOERROR, &[address; 250]));
     for _ in 0..MAX_RECORDS / 250 {
-        incoming.take(&message).unwrap();
+        incoming.push(&message).unwrap();
     }
     let one_more = response(Rcode::NOERROR, &[address]);
-    assert_eq!(incoming.take(&one_more).unwrap_err(), Broken::TooLarge);
+    assert_eq!(
+        incoming.push(&one_more).unwrap_err(),
+        TransferError::TooLarge
+    );
 }
 
 #[test]
@@ -264,9 +273,12 @@ fn a_transfer_with_too_many_bytes_is_refused() {
     wire[11] = 1;
     wire.extend([0, 0xff, 0, 0, 1, 0, 0, 0, 0, 0xea, 0x60]);
     wire.extend(vec![0; 60_000]);
-    let (mut incoming, message) = (begun(), Message::parse(wire).unwrap());
+    let (mut incoming, message) = (started_decoder(), Message::parse(wire).unwrap());
     for _ in 0..MAX_OCTETS / message.wire().len() {
-        incoming.take(&message).unwrap();
+        incoming.push(&message).unwrap();
     }
-    assert_eq!(incoming.take(&message).unwrap_err(), Broken::TooLarge);
+    assert_eq!(
+        incoming.push(&message).unwrap_err(),
+        TransferError::TooLarge
+    );
 }

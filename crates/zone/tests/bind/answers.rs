@@ -8,22 +8,22 @@ use std::process::Command;
 
 use anyhow::Context as _;
 use anyhow::ensure;
+use portolan_proto::DecodedReply;
 use portolan_proto::Flags;
 use portolan_proto::Message;
 use portolan_proto::Name;
-use portolan_proto::Reply;
 use portolan_proto::Rtype;
-use portolan_testkit::client::Client;
-use portolan_testkit::client::Connection;
-use portolan_testkit::process::Launch;
+use portolan_testkit::client::DnsClient;
+use portolan_testkit::client::DnsTcpConnection;
+use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::process::free_port;
-use portolan_zone::Question;
-use portolan_zone::Source;
+use portolan_zone::InputFile;
 use portolan_zone::Zone;
+use portolan_zone::ZoneQuery;
 
 use crate::APEX;
 use crate::directory;
-use crate::is_there;
+use crate::is_installed;
 
 /// What is said beside the answer is left out, as this crate does.
 const CONFIGURATION: &str = "\
@@ -65,7 +65,7 @@ const TYPES: [&str; 15] = [
 
 #[test]
 fn answers_are_those_of_bind() -> anyhow::Result<()> {
-    if !is_there("/usr/sbin/named") {
+    if !is_installed("/usr/sbin/named") {
         return Ok(());
     }
     let text = std::fs::read_to_string(directory().join("answers.db"))?;
@@ -91,15 +91,18 @@ fn answers_with_salted_nsec3_and_opt_out_are_those_of_bind() -> anyhow::Result<(
 
 /// Signs the zone with these options of `dnssec-signzone`, and compares the answers with DO.
 fn compare_signed(options: &[&str]) -> anyhow::Result<()> {
-    if !is_there("/usr/sbin/named") || !is_there("/usr/bin/dnssec-signzone") {
+    if !is_installed("/usr/sbin/named") || !is_installed("/usr/bin/dnssec-signzone") {
         return Ok(());
     }
-    let place = tempfile::TempDir::new()?;
+    let work_dir = tempfile::TempDir::new()?;
     let run = |program: &str, arguments: &[&str]| {
         let mut command = Command::new(program);
-        let output = command.current_dir(place.path()).args(arguments).output()?;
-        let said = String::from_utf8_lossy(&output.stderr).into_owned();
-        ensure!(output.status.success(), "{program}: {said}");
+        let output = command
+            .current_dir(work_dir.path())
+            .args(arguments)
+            .output()?;
+        let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
+        ensure!(output.status.success(), "{program}: {stderr}");
         anyhow::Ok(())
     };
     let file = directory().join("answers.db");
@@ -109,7 +112,7 @@ fn compare_signed(options: &[&str]) -> anyhow::Result<()> {
         "dnssec-signzone",
         &[options, &["-S", "-z", "-o", APEX, "-f", "signed", file]].concat(),
     )?;
-    let text = std::fs::read_to_string(place.path().join("signed"))?;
+    let text = std::fs::read_to_string(work_dir.path().join("signed"))?;
     compare(&text, true)?;
     Ok(())
 }
@@ -117,13 +120,13 @@ fn compare_signed(options: &[&str]) -> anyhow::Result<()> {
 /// Asks BIND and this crate the same questions about a zone; gives their number.
 fn compare(text: &str, dnssec_ok: bool) -> anyhow::Result<usize> {
     let apex: Name = APEX.parse()?;
-    let source = Source {
+    let source = InputFile {
         name: Path::new("zone.db").to_string_lossy().into(),
         octets: text.as_bytes().to_vec(),
     };
     let zone = Zone::read(&apex, source, &mut |_, path| Err(path.to_owned()))?.zone;
     let port = free_port();
-    let named = Launch::new("/usr/sbin/named")
+    let named = ProcessBuilder::new("/usr/sbin/named")
         .unconfined()
         .args(["-g", "-n", "1", "-c", "named.conf"])
         .file(
@@ -134,21 +137,21 @@ fn compare(text: &str, dnssec_ok: bool) -> anyhow::Result<usize> {
         .start()?;
     named.wait_for_line("all zones loaded")?;
     let addr = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-    let mut connection = Client::tcp(addr).connect()?;
+    let mut connection = DnsClient::tcp(addr).connect()?;
     let mut wrong = Vec::new();
     let names = names(&zone)?;
     for qname in &names {
         for qtype in TYPES {
             let qtype: Rtype = qtype.parse()?;
-            let expected = ask(&mut connection, qname, qtype, dnssec_ok)?;
-            let question = Question {
+            let expected = query_bind(&mut connection, qname, qtype, dnssec_ok)?;
+            let question = ZoneQuery {
                 qname,
                 qtype,
                 dnssec_ok,
-                is_closer: &|_| false,
+                has_closer_zone: &|_| false,
             };
             let answer = zone.answer(question).context("the name is in the zone")?;
-            let (found, expected) = (shown(&answer.reply), shown(&expected));
+            let (found, expected) = (reply_lines(&answer.reply), reply_lines(&expected));
             // BIND keeps what is below a cut from mail servers; they would ask for it next.
             let is_glue = |line: &&String| qtype == Rtype::MX && line.starts_with("Additional ");
             let more = found.difference(&expected);
@@ -180,12 +183,12 @@ fn names(zone: &Zone) -> anyhow::Result<BTreeSet<Name>> {
 }
 
 /// Asks BIND.
-fn ask(
-    connection: &mut Connection,
+fn query_bind(
+    connection: &mut DnsTcpConnection,
     qname: &Name,
     qtype: Rtype,
     dnssec_ok: bool,
-) -> anyhow::Result<Reply> {
+) -> anyhow::Result<DecodedReply> {
     let mut query = b"\0\x01\0\0\0\x01\0\0\0\0\0\x01".to_vec();
     query.extend_from_slice(qname.as_wire());
     query.extend_from_slice(&qtype.0.to_be_bytes());
@@ -193,11 +196,11 @@ fn ask(
     query.extend_from_slice(&[if dnssec_ok { 0x80 } else { 0 }, 0, 0, 0]);
     connection.send(&query)?;
     let response = connection.receive()?.context("the connection was closed")?;
-    Ok(Reply::of(&Message::parse(response)?))
+    Ok(DecodedReply::from_message(&Message::parse(response)?))
 }
 
 /// A reply, line by line, in an order that does not matter.
-fn shown(reply: &Reply) -> BTreeSet<String> {
+fn reply_lines(reply: &DecodedReply) -> BTreeSet<String> {
     let records = reply.records.iter().map(|record| {
         let rdata = record.rdata.to_ascii_lowercase().escape_ascii().to_string();
         let (section, owner) = (record.section, &record.owner);

@@ -11,15 +11,15 @@ use portolan_zone::Zone;
 use portolan_zone::disk;
 
 /// A record: owner, type, TTL, data in lower case.
-type Record = (String, u16, u32, Vec<u8>);
+type ComparableRecord = (String, u16, u32, Vec<u8>);
 
 #[test]
 fn files_are_read_as_bind_reads_them() {
-    for (file, least) in [("types.db", 80), ("syntax.db", 45), ("minimum.db", 4)] {
+    for (file, min_records) in [("types.db", 80), ("syntax.db", 45), ("minimum.db", 4)] {
         let Some(expected) = compiled(file) else {
             return;
         };
-        assert!(expected.len() >= least, "{file}: {}", expected.len());
+        assert!(expected.len() >= min_records, "{file}: {}", expected.len());
         let found = read(file);
         let missing: Vec<_> = expected.difference(&found).collect();
         let more: Vec<_> = found.difference(&expected).collect();
@@ -33,7 +33,7 @@ fn files_are_read_as_bind_reads_them() {
 #[test]
 fn the_sample_file_contains_every_type_that_bind_reads() {
     const CHECKER: &str = "/usr/bin/named-rrchecker";
-    if !is_there(CHECKER) {
+    if !is_installed(CHECKER) {
         return;
     }
     let listed = Command::new(CHECKER).arg("-T").output().expect("it runs");
@@ -47,13 +47,13 @@ fn the_sample_file_contains_every_type_that_bind_reads() {
 }
 
 /// The records of a file, as this crate reads them.
-fn read(file: &str) -> BTreeSet<Record> {
+fn read(file: &str) -> BTreeSet<ComparableRecord> {
     let apex: Name = APEX.parse().expect("a name");
     let source = disk::open(&directory().join(file)).expect("the file is there");
     let loaded = Zone::read(&apex, source, &mut disk::include).expect("the file is right");
     let sets = loaded.zone.rrsets().flat_map(|(owner, set)| {
         let (rtype, ttl) = (set.rtype().0, set.ttl());
-        let records: Vec<Record> = set
+        let records: Vec<ComparableRecord> = set
             .rdata()
             .map(|rdata| (owner.to_string(), rtype, ttl, rdata.to_ascii_lowercase()))
             .collect();
@@ -63,8 +63,8 @@ fn read(file: &str) -> BTreeSet<Record> {
 }
 
 /// The records of a file, as BIND reads them; nothing where it is not installed.
-fn compiled(file: &str) -> Option<BTreeSet<Record>> {
-    if !is_there(COMPILER) {
+fn compiled(file: &str) -> Option<BTreeSet<ComparableRecord>> {
+    if !is_installed(COMPILER) {
         return None;
     }
     let lenient = ["-i", "none"].into_iter();
@@ -79,14 +79,14 @@ fn compiled(file: &str) -> Option<BTreeSet<Record>> {
         .args(["-q", "-F", "raw", "-o", "-", APEX, file])
         .output();
     let output = output.expect("it can be run");
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{file}: {said}");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{file}: {stderr}");
     Some(raw_records(&output.stdout))
 }
 
 /// Reads BIND's raw format: a header, then RRset after RRset, all numbers in network
 /// order.
-fn raw_records(mut raw: &[u8]) -> BTreeSet<Record> {
+fn raw_records(mut raw: &[u8]) -> BTreeSet<ComparableRecord> {
     // Format, version, time of the dump, flags, serial of the source, last transfer.
     take(&mut raw, 24);
     let mut records = BTreeSet::new();
@@ -125,7 +125,7 @@ fn take<'r>(raw: &mut &'r [u8], length: usize) -> &'r [u8] {
 
 /// Whether a program is installed; says so if it is not.
 #[expect(clippy::print_stderr, reason = "a test that is skipped says so")]
-fn is_there(program: &str) -> bool {
+fn is_installed(program: &str) -> bool {
     if Path::new(program).exists() {
         return true;
     }

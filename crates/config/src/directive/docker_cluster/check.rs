@@ -4,15 +4,19 @@ use std::net::IpAddr;
 
 use portolan_proto::is_private;
 
-use crate::directive::docker_cluster::cluster::Cluster;
-use crate::position::Position;
-use crate::scope::Scope;
+use crate::directive::docker_cluster::cluster::ClusterOptions;
+use crate::position::SourcePosition;
+use crate::scope::DirectiveScope;
 
 /// The number of seeds that a member uses.
 const MAX_SEEDS: usize = 64;
 
 /// Checks one cluster.
-pub(super) fn check(scope: &mut Scope<'_>, position: &Position, cluster: &Cluster) {
+pub(super) fn check(
+    scope: &mut DirectiveScope<'_>,
+    position: &SourcePosition,
+    cluster: &ClusterOptions,
+) {
     if !cluster.enabled {
         return;
     }

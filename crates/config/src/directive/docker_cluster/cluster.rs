@@ -12,14 +12,14 @@ use crate::directive::docker_cluster::secret::ClusterSecret;
 use crate::directive::docker_cluster::values;
 use crate::directive::docker_cluster::values::ClusterAddress;
 use crate::directive::docker_cluster::values::ClusterSeed;
-use crate::directive::docker_cluster::values::DISCOVERY_PORT;
+use crate::directive::docker_cluster::values::DEFAULT_DISCOVERY_PORT;
 use crate::token::Token;
-use crate::words::Words;
+use crate::words::ArgumentCursor;
 use crate::words::is_true;
 
 /// Sharing names with other servers.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Cluster {
+pub struct ClusterOptions {
     /// Whether names are shared. Default no.
     pub enabled: bool,
     /// TCP and UDP port of the membership protocol, 1..=65535. Default 7946.
@@ -56,7 +56,7 @@ pub struct Cluster {
 
 // === impl Cluster ===
 
-impl Default for Cluster {
+impl Default for ClusterOptions {
     fn default() -> Self {
         Self {
             enabled: false,
@@ -65,7 +65,7 @@ impl Default for Cluster {
             node_name: None,
             bind_address: IpAddr::V4(Ipv4Addr::UNSPECIFIED),
             advertise: None,
-            discovery_port: DISCOVERY_PORT,
+            discovery_port: DEFAULT_DISCOVERY_PORT,
             label: String::new(),
             networks: Vec::new(),
             allowed_zones: Vec::new(),
@@ -79,8 +79,8 @@ impl Default for Cluster {
 
 /// Reads a `cluster_…` property, or refuses one that nobody knows.
 pub(super) fn read_property(
-    words: &mut Words<'_>,
-    cluster: &mut Cluster,
+    words: &mut ArgumentCursor<'_>,
+    cluster: &mut ClusterOptions,
 ) -> Result<(), ConfigError> {
     match words.current().text.as_str() {
         "cluster_enabled" => cluster.enabled = is_true(&words.expect()?.text),
@@ -117,7 +117,7 @@ pub(super) fn read_property(
 }
 
 /// Reads `PATH`. The file is read later, if the environment has no secret.
-pub(super) fn read_secret_file(words: &mut Words<'_>) -> Result<Token, ConfigError> {
+pub(super) fn read_secret_file(words: &mut ArgumentCursor<'_>) -> Result<Token, ConfigError> {
     let token = words.expect()?.clone();
     words.end()?;
     Ok(token)
@@ -125,7 +125,7 @@ pub(super) fn read_secret_file(words: &mut Words<'_>) -> Result<Token, ConfigErr
 
 /// Reads the value of a property.
 fn read<T>(
-    words: &mut Words<'_>,
+    words: &mut ArgumentCursor<'_>,
     parse: impl FnOnce(&str) -> Result<T, String>,
 ) -> Result<T, ConfigError> {
     let property = words.current();
@@ -136,12 +136,12 @@ fn read<T>(
 
 /// Reads the values of a property, each of which may be a list.
 pub(super) fn read_list<T>(
-    words: &mut Words<'_>,
+    words: &mut ArgumentCursor<'_>,
     parse: impl Fn(&str) -> Result<Vec<T>, String>,
 ) -> Result<Vec<T>, ConfigError> {
     let property = words.current();
     let mut items = Vec::new();
-    for token in words.some()? {
+    for token in words.expect_rest()? {
         let more = parse(&token.text).map_err(|problem| {
             words.error_at(token, format!("invalid {}: {problem}", property.text))
         })?;

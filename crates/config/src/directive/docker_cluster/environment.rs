@@ -9,17 +9,21 @@ use crate::directive::docker_cluster::DockerCluster;
 use crate::directive::docker_cluster::DockerEndpoint;
 use crate::directive::docker_cluster::HostAddresses;
 use crate::directive::docker_cluster::bad_endpoint;
-use crate::directive::docker_cluster::cluster::Cluster;
+use crate::directive::docker_cluster::cluster::ClusterOptions;
 use crate::directive::docker_cluster::values;
 use crate::directive::unknown_action::UnknownAction;
 use crate::directive::unknown_action::VALID_ACTIONS;
-use crate::position::Position;
-use crate::scope::Scope;
+use crate::position::SourcePosition;
+use crate::scope::DirectiveScope;
 use crate::words::is_true;
 
 /// Applies every variable. What is wrong names the variable and stands at the
 /// directive it would have changed.
-pub(super) fn apply(scope: &mut Scope<'_>, position: &Position, docker: &mut DockerCluster) {
+pub(super) fn apply(
+    scope: &mut DirectiveScope<'_>,
+    position: &SourcePosition,
+    docker: &mut DockerCluster,
+) {
     apply_legacy(scope, position, docker);
     if let Some(host) = host_of_environment(scope, position) {
         docker.host = host;
@@ -43,13 +47,17 @@ pub(super) fn apply(scope: &mut Scope<'_>, position: &Position, docker: &mut Doc
         }
     }
     let zones = &mut docker.allowed_zones;
-    Setter { scope, position }.put("LABEL_ALLOWED_ZONES", zones, values::zones);
+    EnvOverrides { scope, position }.apply("LABEL_ALLOWED_ZONES", zones, values::zones);
     apply_host_name(scope, position, docker);
     apply_cluster(scope, position, &mut docker.cluster);
 }
 
 /// Applies the name of the host, which Joyride 1 published when told to.
-fn apply_host_name(scope: &mut Scope<'_>, position: &Position, docker: &mut DockerCluster) {
+fn apply_host_name(
+    scope: &mut DirectiveScope<'_>,
+    position: &SourcePosition,
+    docker: &mut DockerCluster,
+) {
     let Some(text) = scope.variable("JOYRIDE_HOSTNAME") else {
         return;
     };
@@ -69,8 +77,8 @@ fn apply_host_name(scope: &mut Scope<'_>, position: &Position, docker: &mut Dock
 
 /// What `HOSTIP` says, if it is set.
 pub(crate) fn host_of_environment(
-    scope: &mut Scope<'_>,
-    position: &Position,
+    scope: &mut DirectiveScope<'_>,
+    position: &SourcePosition,
 ) -> Option<HostAddresses> {
     let value = scope.variable("HOSTIP")?;
     let host = HostAddresses::parse(words(&value));
@@ -83,7 +91,11 @@ pub(crate) fn host_of_environment(
 }
 
 /// Applies the variables of Joyride 1, which the others beat.
-fn apply_legacy(scope: &mut Scope<'_>, position: &Position, docker: &mut DockerCluster) {
+fn apply_legacy(
+    scope: &mut DirectiveScope<'_>,
+    position: &SourcePosition,
+    docker: &mut DockerCluster,
+) {
     if let Some(value) = scope.variable("JOYRIDE_ENABLE_SERF") {
         docker.cluster.enabled = is_true(&value);
         scope.sink.warn(
@@ -105,38 +117,42 @@ fn apply_legacy(scope: &mut Scope<'_>, position: &Position, docker: &mut DockerC
 
 /// Applies the variables of the cluster, the secret apart. They are checked
 /// also when there is no cluster.
-fn apply_cluster(scope: &mut Scope<'_>, position: &Position, into: &mut Cluster) {
+fn apply_cluster(
+    scope: &mut DirectiveScope<'_>,
+    position: &SourcePosition,
+    into: &mut ClusterOptions,
+) {
     if let Some(value) = scope.variable("CLUSTER_ENABLED") {
         into.enabled = is_true(&value);
     }
-    let mut set = Setter { scope, position };
-    set.put("NODE_NAME", &mut into.node_name, |value| {
+    let mut set = EnvOverrides { scope, position };
+    set.apply("NODE_NAME", &mut into.node_name, |value| {
         values::node_name(value).map(Some)
     });
-    set.put("CLUSTER_PORT", &mut into.port, values::port);
-    set.put("CLUSTER_SEEDS", &mut into.seeds, values::seeds);
-    set.put(
+    set.apply("CLUSTER_PORT", &mut into.port, values::port);
+    set.apply("CLUSTER_SEEDS", &mut into.seeds, values::seeds);
+    set.apply(
         "CLUSTER_BIND_ADDR",
         &mut into.bind_address,
         values::bind_address,
     );
-    set.put("CLUSTER_ADVERTISE_ADDR", &mut into.advertise, |value| {
+    set.apply("CLUSTER_ADVERTISE_ADDR", &mut into.advertise, |value| {
         values::advertise_address(value).map(Some)
     });
-    set.put(
+    set.apply(
         "DISCOVERY_PORT",
         &mut into.discovery_port,
         values::discovery_port,
     );
-    set.put("CLUSTER_LABEL", &mut into.label, values::label);
-    set.put("CLUSTER_NETWORKS", &mut into.networks, values::networks);
-    set.put(
+    set.apply("CLUSTER_LABEL", &mut into.label, values::label);
+    set.apply("CLUSTER_NETWORKS", &mut into.networks, values::networks);
+    set.apply(
         "CLUSTER_ALLOWED_ZONES",
         &mut into.allowed_zones,
         values::zones,
     );
-    set.put("CLUSTER_DEAD_HOLD", &mut into.dead_hold, values::dead_hold);
-    set.put(
+    set.apply("CLUSTER_DEAD_HOLD", &mut into.dead_hold, values::dead_hold);
+    set.apply(
         "CLUSTER_LEAVE_HOLD",
         &mut into.leave_hold,
         values::leave_hold,
@@ -144,18 +160,23 @@ fn apply_cluster(scope: &mut Scope<'_>, position: &Position, into: &mut Cluster)
 }
 
 /// Puts variables in the place of what the file says.
-struct Setter<'s, 'a> {
+struct EnvOverrides<'s, 'a> {
     /// The surroundings of the directive.
-    scope: &'s mut Scope<'a>,
+    scope: &'s mut DirectiveScope<'a>,
     /// Where mistakes stand.
-    position: &'s Position,
+    position: &'s SourcePosition,
 }
 
 // === impl Setter ===
 
-impl Setter<'_, '_> {
+impl EnvOverrides<'_, '_> {
     /// Reads a variable, if it is set.
-    fn put<T>(&mut self, name: &str, into: &mut T, parse: impl FnOnce(&str) -> Result<T, String>) {
+    fn apply<T>(
+        &mut self,
+        name: &str,
+        into: &mut T,
+        parse: impl FnOnce(&str) -> Result<T, String>,
+    ) {
         let Some(value) = self.scope.variable(name) else {
             return;
         };

@@ -1,31 +1,31 @@
 //! Names of containers that no label of ours has, and where names point.
 
 use portolan_proto::Name;
-use portolan_text::Part;
-use portolan_text::Pattern;
+use portolan_text::LabelSelector;
+use portolan_text::NamePattern;
+use portolan_text::PatternSegment;
 use portolan_text::Placeholder;
-use portolan_text::Selector;
 
 use crate::diagnostic::ConfigError;
 use crate::directive::docker_cluster::DockerCluster;
-use crate::scope::Scope;
+use crate::scope::DirectiveScope;
 use crate::suggestion::suggestion;
 use crate::token::Token;
-use crate::words::Words;
+use crate::words::ArgumentCursor;
 
 /// Reads one of the properties of such names.
 pub(super) fn read_property(
-    words: &mut Words<'_>,
-    scope: &mut Scope<'_>,
+    words: &mut ArgumentCursor<'_>,
+    scope: &mut DirectiveScope<'_>,
     docker: &mut DockerCluster,
 ) -> Result<(), ConfigError> {
     match words.current().text.as_str() {
         "names" => {
-            for token in words.some()? {
+            for token in words.expect_rest()? {
                 let pattern = read_pattern(&token.text)
                     .map_err(|problem| error(words, token, "names pattern", &problem))?;
-                if let Some(doubt) = doubt(&pattern) {
-                    let message = format!("names {}: {doubt}", token.text);
+                if let Some(warning) = pattern_warning(&pattern) {
+                    let message = format!("names {}: {warning}", token.text);
                     scope.sink.warn(&token.position, message);
                 }
                 docker.names.push(pattern);
@@ -41,7 +41,7 @@ pub(super) fn read_property(
                 "container" => {
                     let networks = words.rest();
                     if networks.is_empty() {
-                        scope.sink.warn(&token.position, BRIDGES);
+                        scope.sink.warn(&token.position, BRIDGE_NETWORK_WARNING);
                     }
                     let names = networks.iter().map(|network| network.text.clone());
                     Some(names.collect())
@@ -54,13 +54,14 @@ pub(super) fn read_property(
             };
         }
         "names_of" => {
-            for token in words.some()? {
+            for token in words.expect_rest()? {
                 match token.text.as_str() {
                     "traefik" => docker.traefik_labels = true,
                     "nginx-proxy" => docker.nginx_proxy = true,
                     text => {
                         let prefix = caddy_prefix(text).ok_or_else(|| {
-                            let message = format!("invalid names_of: {text}{}", tool_like(text));
+                            let message =
+                                format!("invalid names_of: {text}{}", tool_suggestion(text));
                             words.error_at(token, message)
                         })?;
                         docker.caddy_labels.push(prefix.to_owned());
@@ -69,13 +70,13 @@ pub(super) fn read_property(
             }
         }
         _ => {
-            for token in words.some()? {
-                let selector: Selector = token
+            for token in words.expect_rest()? {
+                let selector: LabelSelector = token
                     .text
                     .parse()
                     .map_err(|problem| error(words, token, "selector", &problem))?;
-                if let Some(doubt) = selector_doubt(&token.text, &selector) {
-                    let message = format!("only {}: {doubt}", token.text);
+                if let Some(warning) = selector_warning(&token.text, &selector) {
+                    let message = format!("only {}: {warning}", token.text);
                     scope.sink.warn(&token.position, message);
                 }
                 docker.only.push(selector);
@@ -91,7 +92,7 @@ pub(super) fn is_tool(text: &str) -> bool {
 }
 
 /// Says which tool is probably meant by a word that is none, or which there are.
-fn tool_like(text: &str) -> String {
+fn tool_suggestion(text: &str) -> String {
     let tools = ["traefik", "caddy", "nginx-proxy"];
     let mut begun = tools.iter().filter(|tool| tool.starts_with(text));
     match begun.next() {
@@ -105,7 +106,7 @@ fn tool_like(text: &str) -> String {
 
 /// What may surprise about a selector: that it is about labels, and about nothing else that
 /// is known of a container.
-fn selector_doubt(text: &str, selector: &Selector) -> Option<String> {
+fn selector_warning(text: &str, selector: &LabelSelector) -> Option<String> {
     if let Some(key) = selector.keys().find(|key| key.contains(['{', '}', ':'])) {
         return Some(format!(
             "'{key}' is not a label name: write the name of a label, as in traefik.enable=true or \
@@ -125,7 +126,7 @@ fn selector_doubt(text: &str, selector: &Selector) -> Option<String> {
 }
 
 /// Reads a pattern.
-fn read_pattern(text: &str) -> Result<Pattern, String> {
+fn read_pattern(text: &str) -> Result<NamePattern, String> {
     if is_tool(text) {
         return Err(format!(
             "to use the host names from that tool's labels, write 'names_of {text}'"
@@ -138,15 +139,15 @@ fn read_pattern(text: &str) -> Result<Pattern, String> {
             .split_once('}')
             .ok_or_else(|| format!("'{{{after}' lacks a closing brace"))?;
         if !before.is_empty() {
-            parts.push(Part::Text(before.to_owned()));
+            parts.push(PatternSegment::Text(before.to_owned()));
         }
-        parts.push(Part::Value(read_placeholder(word)?));
+        parts.push(PatternSegment::Value(read_placeholder(word)?));
         rest = next;
     }
     if !rest.is_empty() {
-        parts.push(Part::Text(rest.to_owned()));
+        parts.push(PatternSegment::Text(rest.to_owned()));
     }
-    let pattern = Pattern(parts);
+    let pattern = NamePattern(parts);
     if pattern.placeholders().next().is_none() {
         return Err(
             "it has no placeholder, such as {service}: every container would \
@@ -156,8 +157,8 @@ fn read_pattern(text: &str) -> Result<Pattern, String> {
     }
     // A value is one label, as far as this can be told.
     let sample = pattern.0.iter().map(|part| match part {
-        Part::Text(text) => text.as_str(),
-        Part::Value(_) => "x",
+        PatternSegment::Text(text) => text.as_str(),
+        PatternSegment::Value(_) => "x",
     });
     let sample: String = sample.collect();
     let is_odd = |c: &char| c.is_ascii() && !c.is_ascii_alphanumeric() && !"-_.*".contains(*c);
@@ -201,16 +202,16 @@ fn read_placeholder(text: &str) -> Result<Placeholder, String> {
 }
 
 /// What may surprise about a pattern.
-fn doubt(pattern: &Pattern) -> Option<&'static str> {
+fn pattern_warning(pattern: &NamePattern) -> Option<&'static str> {
     // A host has one container of a name.
-    let mut tells_apart = [
+    let mut distinguishing = [
         Placeholder::Project,
         Placeholder::Container,
         Placeholder::Name,
     ]
     .iter();
     let end = match pattern.0.last() {
-        Some(Part::Text(text)) => text.trim_end_matches('.').to_ascii_lowercase(),
+        Some(PatternSegment::Text(text)) => text.trim_end_matches('.').to_ascii_lowercase(),
         _ => String::new(),
     };
     if !end.contains('.') {
@@ -223,7 +224,7 @@ fn doubt(pattern: &Pattern) -> Option<&'static str> {
             "clients resolve .local names with multicast DNS and do not query this server: write \
              .home.arpa",
         )
-    } else if pattern.has(&Placeholder::Service) && !tells_apart.any(|it| pattern.has(it)) {
+    } else if pattern.has(&Placeholder::Service) && !distinguishing.any(|it| pattern.has(it)) {
         Some(
             "services in two projects can have the same name: use {service}.{project} to \
              distinguish them",
@@ -243,7 +244,7 @@ fn caddy_prefix(text: &str) -> Option<&str> {
 
 /// Says what is wrong with a word.
 fn error(
-    words: &Words<'_>,
+    words: &ArgumentCursor<'_>,
     token: &Token,
     what: &str,
     problem: &dyn std::fmt::Display,
@@ -252,7 +253,7 @@ fn error(
 }
 
 /// What may surprise about addresses of containers.
-const BRIDGES: &str = "target container: addresses on bridge networks (Docker's default) are reachable only from \
+const BRIDGE_NETWORK_WARNING: &str = "target container: addresses on bridge networks (Docker's default) are reachable only from \
      this host; list networks that other hosts can reach, as in 'target container lan'";
 
 /// The placeholders, but for `{label:KEY}`.
@@ -274,26 +275,26 @@ mod tests {
 
     #[test]
     fn a_pattern_is_read_part_by_part() {
-        let text = |text: &str| Part::Text(text.to_owned());
+        let text = |text: &str| PatternSegment::Text(text.to_owned());
         for (written, expected) in [
             (
                 "{service}.lan",
-                vec![Part::Value(Placeholder::Service), text(".lan")],
+                vec![PatternSegment::Value(Placeholder::Service), text(".lan")],
             ),
             (
                 "*.a-{label:x.y}",
                 vec![
                     text("*.a-"),
-                    Part::Value(Placeholder::Label("x.y".to_owned())),
+                    PatternSegment::Value(Placeholder::Label("x.y".to_owned())),
                 ],
             ),
         ] {
-            assert_eq!(read_pattern(written), Ok(Pattern(expected)));
+            assert_eq!(read_pattern(written), Ok(NamePattern(expected)));
         }
     }
 
     #[test]
-    fn what_is_no_pattern_is_refused_with_a_remedy() {
+    fn an_invalid_pattern_is_rejected_with_a_remedy() {
         for (written, expected) in [
             ("lan", "it has no placeholder"),
             (
@@ -318,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn what_may_surprise_is_told() {
+    fn risky_patterns_get_a_warning() {
         for (written, expected) in [
             ("{service}.{project}.home.arpa", None),
             ("{container}.lan", None),
@@ -328,12 +329,12 @@ mod tests {
             ("{container}.local", Some("multicast")),
             ("{service}.lan", Some("{service}.{project}")),
         ] {
-            let doubt = doubt(&read_pattern(written).unwrap());
-            let is_expected = match (doubt, expected) {
-                (Some(doubt), Some(part)) => doubt.contains(part),
-                (doubt, expected) => doubt == expected,
+            let warning = pattern_warning(&read_pattern(written).unwrap());
+            let is_expected = match (warning, expected) {
+                (Some(warning), Some(part)) => warning.contains(part),
+                (warning, expected) => warning == expected,
             };
-            assert!(is_expected, "{written}: {doubt:?}");
+            assert!(is_expected, "{written}: {warning:?}");
         }
     }
 }

@@ -3,9 +3,9 @@
 use std::fmt;
 use std::path::Path;
 
-use crate::position::Position;
-use crate::scope::Scope;
-use crate::secret_file::ReadError;
+use crate::position::SourcePosition;
+use crate::scope::DirectiveScope;
+use crate::secret_file::SecretFileError;
 use crate::secret_file::read_file;
 use crate::token::Token;
 
@@ -37,10 +37,10 @@ pub(crate) enum SecretError {
 
 /// Why a file gives no secrets.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum FileError {
+pub(crate) enum ClusterSecretFileError {
     /// It cannot be read.
     #[error(transparent)]
-    Read(#[from] ReadError),
+    Read(#[from] SecretFileError),
     /// No line has anything in it.
     #[error("the file contains no secret: {FILE_RULE}")]
     Empty,
@@ -63,18 +63,18 @@ impl ClusterSecret {
     /// Reads the value of `CLUSTER_SECRET`: a key, unless it says that it is
     /// a passphrase. A text of another length than a key's is refused, as in
     /// Joyride: it is more likely a mistake than a passphrase.
-    fn of_variable(text: &str) -> Result<Self, SecretError> {
-        match text.strip_prefix(PREFIX) {
+    fn from_variable(text: &str) -> Result<Self, SecretError> {
+        match text.strip_prefix(PASSPHRASE_PREFIX) {
             Some(phrase) => Self::passphrase(phrase),
             None => Self::key(text.as_bytes()).ok_or(SecretError::NotKey(text.len())),
         }
     }
 
     /// Reads a line of a file: a key, or else a passphrase.
-    fn of_line(line: &[u8]) -> Result<Self, SecretError> {
+    fn from_line(line: &[u8]) -> Result<Self, SecretError> {
         let text = std::str::from_utf8(line);
         if let Ok(text) = text
-            && let Some(phrase) = text.strip_prefix(PREFIX)
+            && let Some(phrase) = text.strip_prefix(PASSPHRASE_PREFIX)
         {
             return Self::passphrase(phrase);
         }
@@ -90,7 +90,7 @@ impl ClusterSecret {
 
     /// Whether an editor has put a byte order mark before it. It stays: the
     /// other members may have the same file.
-    fn has_mark(&self) -> bool {
+    fn has_bom(&self) -> bool {
         let octets = match self {
             Self::Key(octets) => octets,
             Self::Passphrase(text) => text.as_bytes(),
@@ -126,31 +126,35 @@ impl fmt::Debug for ClusterSecret {
 /// Finds the secrets: in the environment, else in the file that the
 /// configuration names. There are none after a mistake.
 pub(super) fn find(
-    scope: &mut Scope<'_>,
-    position: &Position,
+    scope: &mut DirectiveScope<'_>,
+    position: &SourcePosition,
     file: Option<&Token>,
 ) -> Vec<ClusterSecret> {
     let variables = (
         scope.variable("CLUSTER_SECRET"),
         scope.variable("CLUSTER_SECRET_FILE"),
     );
-    let (place, secrets) = match (variables, file) {
+    let (source_position, secrets) = match (variables, file) {
         ((Some(_), Some(_)), _) => {
             let message = "CLUSTER_SECRET and CLUSTER_SECRET_FILE are both set: unset one of them";
             (position, Err(message.to_owned()))
         }
-        ((Some(value), None), _) => (position, of_variable(&value)),
-        ((None, Some(path)), _) => (position, of_file("CLUSTER_SECRET_FILE env var", &path)),
-        ((None, None), Some(token)) => {
-            (&token.position, of_file("cluster_secret_file", &token.text))
-        }
+        ((Some(value), None), _) => (position, parse_variable(&value)),
+        ((None, Some(path)), _) => (
+            position,
+            read_secrets_file("CLUSTER_SECRET_FILE env var", &path),
+        ),
+        ((None, None), Some(token)) => (
+            &token.position,
+            read_secrets_file("cluster_secret_file", &token.text),
+        ),
         ((None, None), None) => return Vec::new(),
     };
     match secrets {
         Ok(secrets) => {
-            if secrets.iter().any(ClusterSecret::has_mark) {
+            if secrets.iter().any(ClusterSecret::has_bom) {
                 scope.sink.warn(
-                    place,
+                    source_position,
                     "a secret begins with a byte order mark, which counts as part of the secret, \
                      so members whose secret lacks the mark cannot communicate with this member: \
                      save the file without a byte order mark",
@@ -159,34 +163,34 @@ pub(super) fn find(
             secrets
         }
         Err(message) => {
-            scope.error_in(place, message);
+            scope.error_in(source_position, message);
             Vec::new()
         }
     }
 }
 
 /// The secret of `CLUSTER_SECRET`.
-fn of_variable(value: &str) -> Result<Vec<ClusterSecret>, String> {
-    ClusterSecret::of_variable(value)
+fn parse_variable(value: &str) -> Result<Vec<ClusterSecret>, String> {
+    ClusterSecret::from_variable(value)
         .map(|secret| vec![secret])
         .map_err(|problem| {
             format!(
                 "invalid CLUSTER_SECRET env var: {problem} \
-                 (or write {PREFIX}TEXT, or name a file in CLUSTER_SECRET_FILE)"
+                 (or write {PASSPHRASE_PREFIX}TEXT, or name a file in CLUSTER_SECRET_FILE)"
             )
         })
 }
 
 /// The secrets of a file that a variable or a property names.
-fn of_file(what: &str, path: &str) -> Result<Vec<ClusterSecret>, String> {
+fn read_secrets_file(what: &str, path: &str) -> Result<Vec<ClusterSecret>, String> {
     read_file(Path::new(path))
-        .map_err(FileError::from)
+        .map_err(ClusterSecretFileError::from)
         .and_then(|octets| read_lines(&octets))
         .map_err(|problem| format!("invalid {what}: {path}: {problem}"))
 }
 
 /// Reads one secret a line; empty lines do not matter.
-fn read_lines(octets: &[u8]) -> Result<Vec<ClusterSecret>, FileError> {
+fn read_lines(octets: &[u8]) -> Result<Vec<ClusterSecret>, ClusterSecretFileError> {
     let mut secrets = Vec::new();
     for (index, line) in octets.split(|octet| *octet == b'\n').enumerate() {
         let mut line = line;
@@ -197,22 +201,23 @@ fn read_lines(octets: &[u8]) -> Result<Vec<ClusterSecret>, FileError> {
             continue;
         }
         if secrets.len() == MAX_SECRETS {
-            return Err(FileError::TooMany);
+            return Err(ClusterSecretFileError::TooMany);
         }
-        let secret = ClusterSecret::of_line(line).map_err(|problem| FileError::Line {
-            line: index + 1,
-            problem,
-        })?;
+        let secret =
+            ClusterSecret::from_line(line).map_err(|problem| ClusterSecretFileError::Line {
+                line: index + 1,
+                problem,
+            })?;
         secrets.push(secret);
     }
     if secrets.is_empty() {
-        return Err(FileError::Empty);
+        return Err(ClusterSecretFileError::Empty);
     }
     Ok(secrets)
 }
 
 /// What stands before a passphrase.
-const PREFIX: &str = "passphrase:";
+const PASSPHRASE_PREFIX: &str = "passphrase:";
 
 /// So long, in octets, is the shortest passphrase.
 const MIN_PASSPHRASE: usize = 8;
@@ -239,26 +244,26 @@ mod tests {
     }
 
     #[test]
-    fn a_variable_is_a_key_or_says_that_it_is_a_passphrase() {
+    fn a_variable_is_a_key_unless_it_has_the_passphrase_prefix() {
         for good in ["k".repeat(16), "k".repeat(24), "k".repeat(32)] {
-            assert_eq!(ClusterSecret::of_variable(&good), Ok(key(&good)));
+            assert_eq!(ClusterSecret::from_variable(&good), Ok(key(&good)));
         }
         assert_eq!(
-            ClusterSecret::of_variable("passphrase:horse battery"),
+            ClusterSecret::from_variable("passphrase:horse battery"),
             Ok(phrase("horse battery"))
         );
         // The prefix counts also where the whole has the length of a key.
         assert_eq!(
-            ClusterSecret::of_variable("passphrase:correct horse"),
+            ClusterSecret::from_variable("passphrase:correct horse"),
             Ok(phrase("correct horse"))
         );
         assert_eq!(
-            ClusterSecret::of_variable("passphrase:horse"),
+            ClusterSecret::from_variable("passphrase:horse"),
             Err(SecretError::WeakPassphrase(5))
         );
         for bad in ["x", "your-shared-secret-key", "0123456789abcde"] {
             assert_eq!(
-                ClusterSecret::of_variable(bad),
+                ClusterSecret::from_variable(bad),
                 Err(SecretError::NotKey(bad.len()))
             );
         }
@@ -287,19 +292,22 @@ mod tests {
     fn a_key_may_be_any_octets_and_a_passphrase_only_text() {
         let key = [0xff; 16];
         assert_eq!(
-            ClusterSecret::of_line(&key),
+            ClusterSecret::from_line(&key),
             Ok(ClusterSecret::Key(key.to_vec()))
         );
         assert_eq!(
-            ClusterSecret::of_line(&key[..15]),
+            ClusterSecret::from_line(&key[..15]),
             Err(SecretError::NotText(15))
         );
     }
 
     #[test]
-    fn a_file_has_a_secret_and_not_too_many() {
+    fn a_file_must_contain_between_one_and_sixteen_secrets() {
         for empty in [&b""[..], b"\n", b"\r\n\r\n"] {
-            assert!(matches!(read_lines(empty), Err(FileError::Empty)));
+            assert!(matches!(
+                read_lines(empty),
+                Err(ClusterSecretFileError::Empty)
+            ));
         }
         let line = "0123456789abcdef\n\n";
         assert_eq!(
@@ -308,12 +316,12 @@ mod tests {
         );
         assert!(matches!(
             read_lines(line.repeat(17).as_bytes()),
-            Err(FileError::TooMany)
+            Err(ClusterSecretFileError::TooMany)
         ));
     }
 
     #[test]
-    fn a_secret_is_not_shown() {
+    fn debug_output_hides_the_secret() {
         let shown = format!("{:?}", [key("0123456789abcdef"), phrase("horse battery")]);
         assert_eq!(shown, "[Key(…), Passphrase(…)]");
     }

@@ -16,7 +16,7 @@ use portolan_text::words;
 use crate::address::split_host_port;
 use crate::duration::SignedDuration;
 use crate::words::parse_integer;
-use crate::zone::zones_of;
+use crate::zone::parse_zones;
 
 /// A member to join.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -76,7 +76,11 @@ pub(super) fn discovery_port(text: &str) -> Result<u16, String> {
     let port = parse_integer(text)
         .and_then(|port| u16::try_from(port).ok())
         .ok_or_else(|| text.to_owned())?;
-    Ok(if port == 0 { DISCOVERY_PORT } else { port })
+    Ok(if port == 0 {
+        DEFAULT_DISCOVERY_PORT
+    } else {
+        port
+    })
 }
 
 /// The members of a list; empty parts count for nothing.
@@ -164,7 +168,7 @@ pub(super) fn zones(text: &str) -> Result<Vec<Name>, String> {
                  name that they point to)"
             ));
         }
-        zones.extend(zones_of(item).map_err(|error| error.to_string())?);
+        zones.extend(parse_zones(item).map_err(|error| error.to_string())?);
     }
     not_empty(text, zones)
 }
@@ -185,18 +189,18 @@ pub(super) fn max_records(text: &str) -> Result<usize, String> {
         .and_then(|number| usize::try_from(number).ok())
         .filter(|number| MAX_RECORDS.contains(number))
         .ok_or_else(|| {
-            let (least, most) = (MAX_RECORDS.start(), MAX_RECORDS.end());
-            format!("{text} ({least} to {most})")
+            let (min, max) = (MAX_RECORDS.start(), MAX_RECORDS.end());
+            format!("{text} ({min} to {max})")
         })
 }
 
 /// A duration of zero up to a longest one, which is also given as text.
-fn hold(text: &str, longest: Duration, shown: &str) -> Result<Duration, String> {
+fn hold(text: &str, max: Duration, max_text: &str) -> Result<Duration, String> {
     let duration = SignedDuration::parse(text).map_err(|error| error.to_string())?;
     duration
         .non_negative()
-        .filter(|duration| *duration <= longest)
-        .ok_or_else(|| format!("{text} (0s to {shown})"))
+        .filter(|duration| *duration <= max)
+        .ok_or_else(|| format!("{text} (0s to {max_text})"))
 }
 
 /// Refuses a list without items: what restricts must not come to mean no
@@ -236,7 +240,7 @@ fn is_host_name(text: &str) -> bool {
 }
 
 /// The port of discovery where none is given.
-pub(super) const DISCOVERY_PORT: u16 = 8889;
+pub(super) const DEFAULT_DISCOVERY_PORT: u16 = 8889;
 
 #[cfg(test)]
 mod tests {
@@ -378,7 +382,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_has_a_name_that_can_be_shown() {
+    fn a_member_name_must_be_printable() {
         for good in ["node-1", "host.example.org", "é"] {
             assert_eq!(node_name(good), Ok(good.to_owned()));
         }
@@ -388,7 +392,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_to_bind_is_one_of_a_host() {
+    fn a_bind_address_must_not_be_multicast_or_broadcast() {
         for good in ["0.0.0.0", "::", "192.0.2.1", "::1"] {
             assert!(bind_address(good).is_ok(), "{good}");
         }
@@ -398,7 +402,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hold_ends_at_its_bound() {
+    fn hold_durations_have_an_upper_limit() {
         for (text, expected) in [("0", 0), ("0s", 0), ("1m", 60_000), ("400ms", 400)] {
             assert_eq!(leave_hold(text), Ok(Duration::from_millis(expected)));
         }
@@ -415,7 +419,7 @@ mod tests {
     }
 
     #[test]
-    fn records_are_counted_from_one_to_a_million() {
+    fn max_records_is_between_one_and_a_million() {
         assert_eq!(
             (max_records("1"), max_records("1000000")),
             (Ok(1), Ok(1_000_000))

@@ -11,21 +11,24 @@ use portolan_proto::Rcode;
 use crate::diagnostic::ConfigError;
 use crate::directive::forward::AllowFrom;
 use crate::directive::forward::DohMethod;
-use crate::directive::forward::Forward;
 use crate::directive::forward::ForwardPolicy;
+use crate::directive::forward::ForwardStanza;
 use crate::directive::forward::HealthCheck;
 use crate::directive::forward::TlsFiles;
 use crate::directive::loadbalance::network;
-use crate::form::Missing;
-use crate::form::Part;
-use crate::form::Property;
+use crate::foreign_syntax;
+use crate::form::ArgumentFallback;
+use crate::form::ArgumentForm;
+use crate::form::PropertyForm;
 use crate::mnemonic;
-use crate::notation;
 use crate::token::Token;
-use crate::words::Words;
+use crate::words::ArgumentCursor;
 
 /// Reads one property.
-pub(super) fn read(words: &mut Words<'_>, forward: &mut Forward) -> Result<(), ConfigError> {
+pub(super) fn read(
+    words: &mut ArgumentCursor<'_>,
+    forward: &mut ForwardStanza,
+) -> Result<(), ConfigError> {
     let property = words.current();
     if let Some(flag) = flag(forward, &property.text) {
         words.end()?;
@@ -34,7 +37,7 @@ pub(super) fn read(words: &mut Words<'_>, forward: &mut Forward) -> Result<(), C
     }
     match property.text.as_str() {
         "except" => {
-            let tokens = words.some()?;
+            let tokens = words.expect_rest()?;
             forward.except.extend(words.zones(tokens)?);
         }
         "expire" => forward.expire = words.duration("expire")?,
@@ -70,13 +73,13 @@ pub(super) fn read(words: &mut Words<'_>, forward: &mut Forward) -> Result<(), C
             }
             forward.failover.extend(codes);
         }
-        _ => return read_rare(words, forward),
+        _ => return read_connection_property(words, forward),
     }
     Ok(())
 }
 
 /// The property of this name, if it has no value.
-fn flag<'f>(forward: &'f mut Forward, property: &str) -> Option<&'f mut bool> {
+fn flag<'f>(forward: &'f mut ForwardStanza, property: &str) -> Option<&'f mut bool> {
     Some(match property {
         "force_tcp" => &mut forward.force_tcp,
         "prefer_udp" => &mut forward.prefer_udp,
@@ -89,7 +92,10 @@ fn flag<'f>(forward: &'f mut Forward, property: &str) -> Option<&'f mut bool> {
 }
 
 /// Reads a property of encrypted upstreams, of addresses or of clients.
-fn read_rare(words: &mut Words<'_>, forward: &mut Forward) -> Result<(), ConfigError> {
+fn read_connection_property(
+    words: &mut ArgumentCursor<'_>,
+    forward: &mut ForwardStanza,
+) -> Result<(), ConfigError> {
     match words.current().text.as_str() {
         "tls" => forward.tls = Some(read_tls(words)?),
         "tls_servername" => forward.tls_server_name = Some(words.expect()?.text.clone()),
@@ -117,7 +123,7 @@ fn read_rare(words: &mut Words<'_>, forward: &mut Forward) -> Result<(), ConfigE
             forward.source_address = Some(address);
         }
         "resolver" => {
-            for token in words.some()? {
+            for token in words.expect_rest()? {
                 forward.resolvers.push(read_resolver(words, token)?);
             }
         }
@@ -128,7 +134,7 @@ fn read_rare(words: &mut Words<'_>, forward: &mut Forward) -> Result<(), ConfigE
 }
 
 /// Reads `DURATION [no_rec] [domain FQDN] [strict]`.
-fn read_health_check(words: &mut Words<'_>) -> Result<HealthCheck, ConfigError> {
+fn read_health_check(words: &mut ArgumentCursor<'_>) -> Result<HealthCheck, ConfigError> {
     let mut check = HealthCheck {
         interval: words.duration("health_check")?,
         recursion_desired: true,
@@ -159,7 +165,7 @@ fn read_health_check(words: &mut Words<'_>) -> Result<HealthCheck, ConfigError> 
 }
 
 /// Reads the name of a policy.
-fn read_policy(words: &mut Words<'_>) -> Result<ForwardPolicy, ConfigError> {
+fn read_policy(words: &mut ArgumentCursor<'_>) -> Result<ForwardPolicy, ConfigError> {
     let token = words.expect()?;
     Ok(match token.text.as_str() {
         "random" => ForwardPolicy::Random,
@@ -175,9 +181,9 @@ fn read_policy(words: &mut Words<'_>) -> Result<ForwardPolicy, ConfigError> {
 }
 
 /// Reads `RCODE…`.
-fn read_rcodes(words: &mut Words<'_>) -> Result<BTreeSet<Rcode>, ConfigError> {
+fn read_rcodes(words: &mut ArgumentCursor<'_>) -> Result<BTreeSet<Rcode>, ConfigError> {
     words
-        .some()?
+        .expect_rest()?
         .iter()
         .map(|token| {
             mnemonic::rcode(&token.text).ok_or_else(|| {
@@ -188,7 +194,7 @@ fn read_rcodes(words: &mut Words<'_>) -> Result<BTreeSet<Rcode>, ConfigError> {
 }
 
 /// Reads `[CERT KEY] [CA]`.
-fn read_tls(words: &mut Words<'_>) -> Result<TlsFiles, ConfigError> {
+fn read_tls(words: &mut ArgumentCursor<'_>) -> Result<TlsFiles, ConfigError> {
     let path = |token: &Token| PathBuf::from(&token.text);
     Ok(match words.rest() {
         [] => TlsFiles::default(),
@@ -209,7 +215,7 @@ fn read_tls(words: &mut Words<'_>) -> Result<TlsFiles, ConfigError> {
 }
 
 /// The address of a resolver, whose port is 53 unless given.
-fn read_resolver(words: &Words<'_>, token: &Token) -> Result<SocketAddr, ConfigError> {
+fn read_resolver(words: &ArgumentCursor<'_>, token: &Token) -> Result<SocketAddr, ConfigError> {
     let text = token.text.as_str();
     text.parse::<SocketAddr>()
         .or_else(|_| {
@@ -217,8 +223,8 @@ fn read_resolver(words: &Words<'_>, token: &Token) -> Result<SocketAddr, ConfigE
                 .map(|address| SocketAddr::new(address, 53))
         })
         .map_err(|_| {
-            let remedy =
-                notation::translated(text).filter(|text| text.parse::<SocketAddr>().is_ok());
+            let remedy = foreign_syntax::translate_upstream(text)
+                .filter(|text| text.parse::<SocketAddr>().is_ok());
             let remedy = remedy.map_or_else(String::new, |text| format!(" (write {text})"));
             let message = format!("resolver: invalid IP address: {text:?}{remedy}");
             words.error_at(token, message)
@@ -227,17 +233,17 @@ fn read_resolver(words: &Words<'_>, token: &Token) -> Result<SocketAddr, ConfigE
 
 /// Reads `any`, `local` or `CIDR…`.
 pub(crate) fn read_allow_from(
-    words: &mut Words<'_>,
+    words: &mut ArgumentCursor<'_>,
     allow_from: &mut Option<AllowFrom>,
 ) -> Result<(), ConfigError> {
-    for token in words.some()? {
+    for token in words.expect_rest()? {
         if token.text == "any" {
             *allow_from = Some(AllowFrom::Any);
             continue;
         }
         let is_local = token.text == "local";
         let network = (!is_local)
-            .then(|| network(words, token).map_err(|error| name_clients(words, token, error)))
+            .then(|| network(words, token).map_err(|error| suggest_clients(words, token, error)))
             .transpose()?;
         *allow_from = Some(match allow_from.take() {
             Some(AllowFrom::Any) => AllowFrom::Any,
@@ -263,7 +269,7 @@ pub(crate) fn read_allow_from(
 }
 
 /// Names the word for clients whom other programs have another word for.
-fn name_clients(words: &Words<'_>, token: &Token, error: ConfigError) -> ConfigError {
+fn suggest_clients(words: &ArgumentCursor<'_>, token: &Token, error: ConfigError) -> ConfigError {
     let lower = token.text.to_ascii_lowercase();
     let remedy = match lower.as_str() {
         "*" | "all" | "everybody" | "everyone" | "public" | "world" => {
@@ -280,40 +286,44 @@ fn name_clients(words: &Words<'_>, token: &Token, error: ConfigError) -> ConfigE
 }
 
 /// How they are written.
-pub(super) const PROPERTIES: &[Property] = &[
-    Property::words("except NAME..."),
-    Property::word("policy random|round_robin|sequential|fastest"),
-    Property::flag("case_randomization"),
-    Property::flag("forward_special_names"),
-    Property::flag("force_tcp"),
-    Property::flag("prefer_udp"),
-    Property::word("expire DURATION"),
-    Property::word("max_age DURATION"),
-    Property::word("max_idle_conns COUNT"),
-    Property::table(
+pub(super) const PROPERTIES: &[PropertyForm] = &[
+    PropertyForm::words("except NAME..."),
+    PropertyForm::word("policy random|round_robin|sequential|fastest"),
+    PropertyForm::flag("case_randomization"),
+    PropertyForm::flag("forward_special_names"),
+    PropertyForm::flag("force_tcp"),
+    PropertyForm::flag("prefer_udp"),
+    PropertyForm::word("expire DURATION"),
+    PropertyForm::word("max_age DURATION"),
+    PropertyForm::word("max_idle_conns COUNT"),
+    PropertyForm::table(
         "tls [CERTIFICATE KEY] [AUTHORITY]",
-        &[Part::word("cert"), Part::word("key"), Part::word("ca")],
-    ),
-    Property::word("tls_servername NAME"),
-    Property::word("doh_method POST|GET"),
-    Property::word("read_timeout DURATION"),
-    Property::word("max_fails COUNT"),
-    Property::word("max_connect_attempts COUNT"),
-    Property::word("max_concurrent COUNT"),
-    Property::table(
-        "health_check DURATION [no_rec] [domain NAME] [strict]",
         &[
-            Part::word("interval").or(Missing::Always("500ms")),
-            Part::flag("no-rec"),
-            Part::named("domain"),
-            Part::flag("strict"),
+            ArgumentForm::word("cert"),
+            ArgumentForm::word("key"),
+            ArgumentForm::word("ca"),
         ],
     ),
-    Property::words("failover RCODE..."),
-    Property::words("next RCODE..."),
-    Property::flag("next_on_nodata"),
-    Property::flag("failfast_all_unhealthy_upstreams"),
-    Property::word("source_address ADDRESS"),
-    Property::words("resolver ADDRESS[:PORT]..."),
-    Property::words("allow_from any | [local] RANGE..."),
+    PropertyForm::word("tls_servername NAME"),
+    PropertyForm::word("doh_method POST|GET"),
+    PropertyForm::word("read_timeout DURATION"),
+    PropertyForm::word("max_fails COUNT"),
+    PropertyForm::word("max_connect_attempts COUNT"),
+    PropertyForm::word("max_concurrent COUNT"),
+    PropertyForm::table(
+        "health_check DURATION [no_rec] [domain NAME] [strict]",
+        &[
+            ArgumentForm::word("interval").or(ArgumentFallback::Always("500ms")),
+            ArgumentForm::flag("no-rec"),
+            ArgumentForm::named("domain"),
+            ArgumentForm::flag("strict"),
+        ],
+    ),
+    PropertyForm::words("failover RCODE..."),
+    PropertyForm::words("next RCODE..."),
+    PropertyForm::flag("next_on_nodata"),
+    PropertyForm::flag("failfast_all_unhealthy_upstreams"),
+    PropertyForm::word("source_address ADDRESS"),
+    PropertyForm::words("resolver ADDRESS[:PORT]..."),
+    PropertyForm::words("allow_from any | [local] RANGE..."),
 ];

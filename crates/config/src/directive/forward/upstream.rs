@@ -7,10 +7,10 @@ use std::path::PathBuf;
 
 use portolan_proto::Name;
 
-use crate::diagnostic::Sink;
-use crate::notation;
-use crate::notation::hostname;
-use crate::position::Position;
+use crate::diagnostic::Diagnostics;
+use crate::foreign_syntax;
+use crate::foreign_syntax::hostname;
+use crate::position::SourcePosition;
 
 /// One thing to forward to.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -89,7 +89,7 @@ impl Upstream {
         }
         UpstreamServer::parse(transport, rest)
             .map(Self::Server)
-            .map_err(|message| match notation::translated(text) {
+            .map_err(|message| match foreign_syntax::translate_upstream(text) {
                 Some(remedy) => format!("{message} (write {remedy})"),
                 None => message,
             })
@@ -107,7 +107,7 @@ impl Upstream {
 
     /// How many servers this stands for. A file that cannot be read counts
     /// as one: it may be there when the server starts.
-    pub(super) fn count(&self, position: &Position, sink: &mut Sink) -> usize {
+    pub(super) fn count(&self, position: &SourcePosition, sink: &mut Diagnostics) -> usize {
         let Self::ResolvConf(path) = self else {
             return 1;
         };
@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn addresses_take_scheme_zone_and_port() {
+    fn addresses_accept_a_scheme_zone_and_port() {
         use UpstreamTransport::Dns;
         use UpstreamTransport::Https;
         use UpstreamTransport::Tls;
@@ -336,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_are_refused() {
+    fn invalid_upstreams_are_rejected() {
         for (text, fragment) in [
             ("", "invalid address: \"\""),
             ("tls://", "invalid address"),

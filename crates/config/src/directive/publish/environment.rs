@@ -8,17 +8,17 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use portolan_tsig::Algorithm;
-use portolan_tsig::Key;
+use portolan_tsig::TsigAlgorithm;
+use portolan_tsig::TsigKey;
 
 use super::Publish;
 use super::PublishAdopt;
 use super::PublishKey;
 use super::secret;
-use super::secret::Named;
+use super::secret::KeyIdentity;
 use super::values;
 use crate::diagnostic::ConfigError;
-use crate::diagnostic::Sink;
+use crate::diagnostic::Diagnostics;
 use crate::directive::docker_cluster::DockerCluster;
 use crate::directive::docker_cluster::DockerEndpoint;
 use crate::directive::docker_cluster::parse_ttl;
@@ -27,16 +27,16 @@ use crate::duration::SignedDuration;
 use crate::environment::Env;
 use crate::key::DEFAULT_PORT;
 use crate::position::Located;
-use crate::zone::zones_of;
+use crate::zone::parse_zones;
 
 /// What the flags of a server begin with, and those of one zone of several.
-const SERVER: &str = "rfc2136-";
+const SERVER_FLAG_PREFIX: &str = "rfc2136-";
 
 /// What the flags of one zone of several begin with; then comes its name.
-const ZONES: &str = "rfc2136-zone-";
+const ZONE_FLAG_PREFIX: &str = "rfc2136-zone-";
 
 /// What the flags of one zone end in; the longer ones first.
-const FIELDS: [&str; 9] = [
+const ZONE_FLAG_SUFFIXES: [&str; 9] = [
     "-tsig-secret-file",
     "-tsig-secret",
     "-tsig-key",
@@ -49,7 +49,7 @@ const FIELDS: [&str; 9] = [
 ];
 
 /// The flags that are read and belong to no server.
-const COMMON: [&str; 11] = [
+const COMMON_FLAGS: [&str; 11] = [
     "owner-id",
     "interval",
     "debounce",
@@ -66,10 +66,10 @@ const COMMON: [&str; 11] = [
 ];
 
 /// The owner of whoever has not chosen one.
-const OWNER: &str = "external-dns-docker";
+const DEFAULT_OWNER: &str = "external-dns-docker";
 
 /// Flags that mean nothing here, unless they have this value, and what to do instead.
-const IDLE: [(&str, &str, &str); 6] = [
+const IGNORED_FLAGS: [(&str, &str, &str); 6] = [
     (
         "rfc2136-config-file",
         "",
@@ -95,27 +95,27 @@ const IDLE: [(&str, &str, &str); 6] = [
 ];
 
 /// The variables of external-dns-docker.
-struct Variables<'a> {
+struct PrefixedEnv<'a> {
     /// The environment.
     env: Env<'a>,
     /// What those that are read begin with.
-    beginning: String,
+    prefix: String,
 }
 
 /// The publishers that the environment asks for, of the names of a `docker-cluster`, which
 /// may get its engine from there.
-pub(crate) fn of_environment(
+pub(crate) fn from_environment(
     docker: &mut Located<DockerCluster>,
     env: Env<'_>,
-    sink: &mut Sink,
+    sink: &mut Diagnostics,
 ) -> Vec<Located<Publish>> {
-    let all = Variables {
+    let all = PrefixedEnv {
         env,
-        beginning: variable(""),
+        prefix: variable_name(""),
     };
     let servers = all.servers();
     let position = docker.position.clone();
-    for message in all.unknown(&servers) {
+    for message in all.unknown_variable_warnings(&servers) {
         sink.warn(&position, message);
     }
     let Some(first) = servers.first() else {
@@ -125,7 +125,7 @@ pub(crate) fn of_environment(
         let message = format!(
             "{}... has no effect: in a cluster one member publishes for all, so write the same \
              'publish' into the Corefile of each member",
-            variable(SERVER)
+            variable_name(SERVER_FLAG_PREFIX)
         );
         sink.warn(&position, message);
         return Vec::new();
@@ -136,8 +136,8 @@ pub(crate) fn of_environment(
     if servers.len() > 1 && first.0.is_none() {
         refuse(format!(
             "{}HOST and {}... are both set: unset one of them",
-            variable(SERVER),
-            variable(ZONES)
+            variable_name(SERVER_FLAG_PREFIX),
+            variable_name(ZONE_FLAG_PREFIX)
         ));
         return Vec::new();
     }
@@ -154,30 +154,33 @@ pub(crate) fn of_environment(
         }
     }
     let mut publishers = Vec::new();
-    for (name, beginning) in servers {
-        let one = Variables { env, beginning };
-        match publisher(name.as_deref(), &all, &one) {
+    for (name, prefix) in servers {
+        let one = PrefixedEnv { env, prefix };
+        match build_publisher(name.as_deref(), &all, &one) {
             Ok(publish) => publishers.push(Located::new(publish, &position)),
             Err(message) => refuse(message),
         }
     }
     let owner = all.text("owner-id");
-    if owner.as_deref().is_none_or(|it| plain(it) == OWNER) {
+    if owner
+        .as_deref()
+        .is_none_or(|it| sanitize_owner(it) == DEFAULT_OWNER)
+    {
         let state = owner.map_or("is not set", |_| "has the default value");
         let message = format!(
             "{} {state}: hosts that share a zone delete each other's names unless each has its \
              own owner ID; before you change it, run 'portolan publish --withdraw', or the old \
              owner's records are left behind",
-            variable("owner-id")
+            variable_name("owner-id")
         );
         sink.warn(&position, message);
     }
-    for (name, idle, remedy) in IDLE {
+    for (name, harmless_value, remedy) in IGNORED_FLAGS {
         if all
             .text(name)
-            .is_some_and(|value| !value.eq_ignore_ascii_case(idle))
+            .is_some_and(|value| !value.eq_ignore_ascii_case(harmless_value))
         {
-            let message = format!("{} has no effect: {remedy}", variable(name));
+            let message = format!("{} has no effect: {remedy}", variable_name(name));
             sink.warn(&position, message);
         }
     }
@@ -185,10 +188,10 @@ pub(crate) fn of_environment(
 }
 
 /// The publisher that variables ask for: `all` of them, and those of `one` server.
-fn publisher(
+fn build_publisher(
     name: Option<&str>,
-    all: &Variables<'_>,
-    one: &Variables<'_>,
+    all: &PrefixedEnv<'_>,
+    one: &PrefixedEnv<'_>,
 ) -> Result<Publish, String> {
     let mut publish = Publish::new();
     if let Some(name) = name {
@@ -196,7 +199,7 @@ fn publisher(
     }
     let host = one.text("host").ok_or_else(|| one.missing("host"))?;
     let mut server =
-        values::server(&host, DEFAULT_PORT).map_err(|error| one.invalid("host", &error))?;
+        values::parse_server(&host, DEFAULT_PORT).map_err(|error| one.invalid("host", &error))?;
     if let Some(port) = one.text("port") {
         let port = port.parse().ok().filter(|port| *port != 0);
         server.port =
@@ -204,30 +207,34 @@ fn publisher(
     }
     publish.servers.push(server);
     let zone = one.text("zone").ok_or_else(|| one.missing("zone"))?;
-    publish.zones = zones_of(&zone).map_err(|error| one.invalid("zone", &error.to_string()))?;
-    publish.key = key(one)?;
+    publish.zones = parse_zones(&zone).map_err(|error| one.invalid("zone", &error.to_string()))?;
+    publish.key = read_key(one)?;
     if let Some(ttl) = one.text("min-ttl") {
         let ttl = parse_ttl(&ttl);
         publish.min_ttl = ttl.ok_or_else(|| one.invalid("min-ttl", "seconds"))?;
     }
-    let timeout = one.time("timeout", "timeout", values::TIMEOUT)?;
+    let timeout = one.duration("timeout", "timeout", values::TIMEOUT_BOUNDS)?;
     publish.timeout = timeout.unwrap_or(publish.timeout);
-    let owner = all.text("owner-id").unwrap_or_else(|| OWNER.to_owned());
-    publish.owner = plain(&owner);
+    let owner = all
+        .text("owner-id")
+        .unwrap_or_else(|| DEFAULT_OWNER.to_owned());
+    publish.owner = sanitize_owner(&owner);
     publish.adopt.push(PublishAdopt::ExternalDnsDocker(owner));
     publish.linger = Duration::ZERO;
-    let interval = all.time("interval", "interval", values::INTERVAL)?;
+    let interval = all.duration("interval", "interval", values::INTERVAL_BOUNDS)?;
     publish.interval = interval.unwrap_or(publish.interval);
-    let debounce = all.time("debounce", "debounce", values::DEBOUNCE)?;
+    let debounce = all.duration("debounce", "debounce", values::DEBOUNCE_BOUNDS)?;
     publish.debounce = debounce.unwrap_or(Duration::from_secs(5));
     let (base, max) = publish.backoff;
-    let base_asked = all.time("reconcile-backoff-base", "backoff", values::BACKOFF)?;
-    let max_asked = all.time("reconcile-backoff-max", "backoff", values::BACKOFF)?;
-    let base = base_asked.unwrap_or(base);
-    publish.backoff = (base, max_asked.unwrap_or(max).max(base));
+    let configured_base =
+        all.duration("reconcile-backoff-base", "backoff", values::BACKOFF_BOUNDS)?;
+    let configured_max =
+        all.duration("reconcile-backoff-max", "backoff", values::BACKOFF_BOUNDS)?;
+    let base = configured_base.unwrap_or(base);
+    publish.backoff = (base, configured_max.unwrap_or(max).max(base));
     if let Some(flag) = all.text("dry-run") {
         publish.dry_run =
-            truth(&flag).ok_or_else(|| all.invalid("dry-run", "expected true or false"))?;
+            parse_go_bool(&flag).ok_or_else(|| all.invalid("dry-run", "expected true or false"))?;
     }
     let port = all.text("health-port").map(|port| {
         let port = port.parse().ok();
@@ -239,35 +246,37 @@ fn publisher(
 }
 
 /// The key of a server.
-fn key(one: &Variables<'_>) -> Result<Option<PublishKey>, String> {
+fn read_key(one: &PrefixedEnv<'_>) -> Result<Option<PublishKey>, String> {
     let Some(name) = one.text("tsig-key") else {
         return Ok(None);
     };
-    let name = tsig::name_of(&name);
+    let name = tsig::parse_key_name(&name);
     let name = name.ok_or_else(|| one.invalid("tsig-key", "not a valid domain name"))?;
-    let algorithm = one.text("tsig-alg").map(|text| text.parse::<Algorithm>());
+    let algorithm = one
+        .text("tsig-alg")
+        .map(|text| text.parse::<TsigAlgorithm>());
     let algorithm = algorithm.transpose();
     let algorithm = algorithm.map_err(|error| one.invalid("tsig-alg", &error.to_string()))?;
     let algorithm = algorithm.unwrap_or_default();
-    let named = Named { name, algorithm };
+    let named = KeyIdentity { name, algorithm };
     match (one.text("tsig-secret"), one.text("tsig-secret-file")) {
         (Some(_), Some(_)) => Err(format!(
             "{0}TSIG_SECRET and {0}TSIG_SECRET_FILE are both set: unset one of them",
-            one.beginning
+            one.prefix
         )),
         (None, None) => Err(one.missing("tsig-secret-file")),
         (Some(secret), None) => {
-            let secret = tsig::decode(secret.trim());
+            let secret = tsig::decode_secret(secret.trim());
             let secret = secret
                 .ok_or_else(|| one.invalid("tsig-secret", "the value is not valid base64"))?;
             Ok(Some(PublishKey {
-                key: Key::new(named.name, named.algorithm, &secret),
+                key: TsigKey::new(named.name, named.algorithm, &secret),
                 file: None,
             }))
         }
         (None, Some(file)) => {
             let file = PathBuf::from(file);
-            let key = secret::of_file(&file, Some(named));
+            let key = secret::read_key_file(&file, Some(named));
             let key = key.map_err(|error| one.invalid("tsig-secret-file", &error))?;
             let file = Some(file);
             Ok(Some(PublishKey { key, file }))
@@ -277,7 +286,7 @@ fn key(one: &Variables<'_>) -> Result<Option<PublishKey>, String> {
 
 // === impl Variables ===
 
-impl Variables<'_> {
+impl PrefixedEnv<'_> {
     /// A variable that is set and not empty.
     fn text(&self, flag: &str) -> Option<String> {
         let value = self.env.value(&self.name(flag))?;
@@ -287,20 +296,22 @@ impl Variables<'_> {
 
     /// The name of the variable that stands for a flag.
     fn name(&self, flag: &str) -> String {
-        format!("{}{}", self.beginning, capitals(flag))
+        format!("{}{}", self.prefix, upper_snake_case(flag))
     }
 
     /// What the variables of each server begin with, and the name that it has among several.
     fn servers(&self) -> Vec<(Option<String>, String)> {
         let mut servers = Vec::new();
-        let has = |flag: &str| self.text(&format!("{SERVER}{flag}")).is_some();
+        let has = |flag: &str| self.text(&format!("{SERVER_FLAG_PREFIX}{flag}")).is_some();
         if has("host") || has("zone") {
-            servers.push((None, variable(SERVER)));
+            servers.push((None, variable_name(SERVER_FLAG_PREFIX)));
         }
-        let beginning = variable(ZONES);
+        let prefix = variable_name(ZONE_FLAG_PREFIX);
         let zone = |name: &str| {
-            let rest = name.strip_prefix(&beginning)?;
-            let mut fields = FIELDS.iter().map(|field| capitals(field));
+            let rest = name.strip_prefix(&prefix)?;
+            let mut fields = ZONE_FLAG_SUFFIXES
+                .iter()
+                .map(|field| upper_snake_case(field));
             let zone = fields.find_map(|field| rest.strip_suffix(&field))?;
             (!zone.is_empty()).then(|| zone.to_owned())
         };
@@ -311,31 +322,35 @@ impl Variables<'_> {
             .filter_map(|name| zone(name))
             .collect();
         servers.extend(zones.into_iter().map(|zone| {
-            let beginning = format!("{beginning}{zone}_");
-            (Some(zone), beginning)
+            let prefix = format!("{prefix}{zone}_");
+            (Some(zone), prefix)
         }));
         servers
     }
 
     /// What is to be said of the variables that nothing reads. Without `servers` they may be
     /// for another program, and only those are told that are nearly known.
-    fn unknown(&self, servers: &[(Option<String>, String)]) -> Vec<String> {
-        let flags = COMMON.into_iter().chain(IDLE.map(|(flag, ..)| flag));
-        let mut known: Vec<String> = flags.map(variable).collect();
-        let single = variable(SERVER);
-        for beginning in servers.iter().map(|(_, it)| it).chain([&single]) {
-            let beginning = beginning.trim_end_matches('_');
-            known.extend(FIELDS.map(|field| format!("{beginning}{}", capitals(field))));
+    fn unknown_variable_warnings(&self, servers: &[(Option<String>, String)]) -> Vec<String> {
+        let flags = COMMON_FLAGS
+            .into_iter()
+            .chain(IGNORED_FLAGS.map(|(flag, ..)| flag));
+        let mut known: Vec<String> = flags.map(variable_name).collect();
+        let single = variable_name(SERVER_FLAG_PREFIX);
+        for prefix in servers.iter().map(|(_, it)| it).chain([&single]) {
+            let prefix = prefix.trim_end_matches('_');
+            known.extend(
+                ZONE_FLAG_SUFFIXES.map(|field| format!("{prefix}{}", upper_snake_case(field))),
+            );
         }
         let mut names = self.env.names();
-        names.retain(|name| name.starts_with(&self.beginning) && !known.contains(name));
+        names.retain(|name| name.starts_with(&self.prefix) && !known.contains(name));
         names.sort_unstable();
-        let told = |name: &String| {
+        let warning_for = |name: &String| {
             let distances = known
                 .iter()
                 .map(|it| (strsim::damerau_levenshtein(name, it), it));
             let is_near = |(distance, it): &(usize, &String)| {
-                *distance <= it.len().saturating_sub(self.beginning.len()) / 3
+                *distance <= it.len().saturating_sub(self.prefix.len()) / 3
             };
             let unknown = format!("{name} is not known, and has no effect");
             match distances.filter(is_near).min() {
@@ -343,15 +358,15 @@ impl Variables<'_> {
                 None => (!servers.is_empty()).then_some(unknown),
             }
         };
-        names.iter().filter_map(told).collect()
+        names.iter().filter_map(warning_for).collect()
     }
 
     /// A time that has bounds.
-    fn time(
+    fn duration(
         &self,
         flag: &str,
         what: &str,
-        bounds: values::Bounds,
+        bounds: values::DurationBounds,
     ) -> Result<Option<Duration>, String> {
         let Some(text) = self.text(flag) else {
             return Ok(None);
@@ -375,17 +390,17 @@ impl Variables<'_> {
 }
 
 /// The variable that stands for a flag.
-fn variable(flag: &str) -> String {
-    format!("EXTERNAL_DNS_{}", capitals(flag))
+fn variable_name(flag: &str) -> String {
+    format!("EXTERNAL_DNS_{}", upper_snake_case(flag))
 }
 
 /// A flag as variables have it.
-fn capitals(flag: &str) -> String {
+fn upper_snake_case(flag: &str) -> String {
     flag.to_ascii_uppercase().replace('-', "_")
 }
 
 /// A truth value as Go writes them.
-fn truth(text: &str) -> Option<bool> {
+fn parse_go_bool(text: &str) -> Option<bool> {
     match text {
         "1" | "t" | "T" | "true" | "True" | "TRUE" => Some(true),
         "0" | "f" | "F" | "false" | "False" | "FALSE" => Some(false),
@@ -394,7 +409,7 @@ fn truth(text: &str) -> Option<bool> {
 }
 
 /// An owner of that program as one of ours, which has fewer characters.
-fn plain(owner: &str) -> String {
+fn sanitize_owner(owner: &str) -> String {
     let owner = owner.to_ascii_lowercase();
     let owner = owner.chars().map(|c| match c {
         'a'..='z' | '0'..='9' | '.' | '_' | '-' => c,

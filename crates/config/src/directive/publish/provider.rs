@@ -14,14 +14,14 @@ use super::read_all;
 use super::values;
 use crate::diagnostic::ConfigError;
 use crate::key::DEFAULT_PORT;
-use crate::scope::Scope;
-use crate::words::Words;
+use crate::scope::DirectiveScope;
+use crate::words::ArgumentCursor;
 
 /// The port of DNS over TLS (RFC 9103 §7.3).
 const TLS_PORT: u16 = 853;
 
 /// Stands for the type in `txt_prefix`.
-const TYPE: &str = "%{record_type}";
+const TYPE_PLACEHOLDER: &str = "%{record_type}";
 
 // === impl PublishProvider ===
 
@@ -45,7 +45,7 @@ impl PublishProvider {
     }
 
     /// Gives a publisher this provider and its defaults.
-    pub(super) fn choose(self, publish: &mut Publish) {
+    pub(super) fn apply_to(self, publish: &mut Publish) {
         publish.provider = self;
         publish.name = self.name().to_owned();
         if self == Self::Cloudflare {
@@ -54,7 +54,7 @@ impl PublishProvider {
     }
 
     /// The usual variable of its token, if it is a public service.
-    pub(super) fn variable(self) -> Option<&'static str> {
+    pub(super) fn token_variable(self) -> Option<&'static str> {
         match self {
             Self::Cloudflare => Some("CF_API_TOKEN"),
             Self::Gandi => Some("GANDI_PAT"),
@@ -63,7 +63,7 @@ impl PublishProvider {
     }
 
     /// Refuses a property that only other providers have.
-    pub(super) fn check(self, property: &str) -> Result<(), String> {
+    pub(super) fn check_property(self, property: &str) -> Result<(), String> {
         let providers: &[Self] = match property {
             "key" | "key_file" | "no_axfr" | "tls" => &[Self::Rfc2136],
             "token_file" => &[Self::Cloudflare, Self::Gandi],
@@ -86,13 +86,13 @@ impl PublishProvider {
 
 /// Reads what stands behind the provider, once the properties are known.
 pub(super) fn read_addresses(
-    words: &mut Words<'_>,
+    words: &mut ArgumentCursor<'_>,
     publish: &mut Publish,
 ) -> Result<(), ConfigError> {
-    let usual = match publish.provider {
+    let default_url = match publish.provider {
         PublishProvider::Rfc2136 => {
             let port = if publish.tls { TLS_PORT } else { DEFAULT_PORT };
-            publish.servers = read_all(words, |text| values::server(text, port))?;
+            publish.servers = read_all(words, |text| values::parse_server(text, port))?;
             return Ok(());
         }
         PublishProvider::Cloudflare => "https://api.cloudflare.com/client/v4",
@@ -100,15 +100,18 @@ pub(super) fn read_addresses(
         PublishProvider::Webhook => "http://127.0.0.1:8888",
     };
     // What was written is not repeated: it may have a password.
-    let url = url(words.take().map_or(usual, |token| &token.text));
-    let url = url
-        .ok_or_else(|| words.error(format!("write a URL as in {usual}, without user or query")))?;
+    let url = parse_url(words.take().map_or(default_url, |token| &token.text));
+    let url = url.ok_or_else(|| {
+        words.error(format!(
+            "write a URL as in {default_url}, without user or query"
+        ))
+    })?;
     let is_local = url
         .server
         .host
         .parse()
         .is_ok_and(|it: IpAddr| it.is_loopback());
-    if publish.provider.variable().is_some() && !url.is_encrypted && !is_local {
+    if publish.provider.token_variable().is_some() && !url.is_encrypted && !is_local {
         return Err(words.error("the token would cross the network unencrypted: write https://"));
     }
     publish.url = Some(url);
@@ -117,15 +120,17 @@ pub(super) fn read_addresses(
 
 /// Reads a property that concerns the provider, or the marks there.
 pub(super) fn read_property(
-    words: &mut Words<'_>,
-    scope: &Scope<'_>,
+    words: &mut ArgumentCursor<'_>,
+    scope: &DirectiveScope<'_>,
     publish: &mut Publish,
 ) -> Result<(), ConfigError> {
     match words.current().text.as_str() {
-        "ownership" => publish.ownership = read(words, |text| ownership(text, publish.provider))?,
-        "txt_prefix" => publish.txt_label = read(words, prefix)?,
-        "txt_wildcard" => publish.txt_wildcard = read(words, label)?,
-        "txt_suffix" => publish.txt_suffix = Some(read(words, suffix)?),
+        "ownership" => {
+            publish.ownership = read(words, |text| parse_ownership(text, publish.provider))?
+        }
+        "txt_prefix" => publish.txt_label = read(words, parse_txt_prefix)?,
+        "txt_wildcard" => publish.txt_wildcard = read(words, parse_label)?,
+        "txt_suffix" => publish.txt_suffix = Some(read(words, parse_txt_suffix)?),
         "tls" => {
             publish.tls = true;
             publish.authorities = words.take().map(|file| scope.path(&file.text));
@@ -136,27 +141,31 @@ pub(super) fn read_property(
             }
         }
         "zone_id" => loop {
-            let zone = read(words, values::domain)?.name;
-            publish.zone_ids.push((zone.clone(), read(words, label)?));
+            let zone = read(words, values::parse_domain)?.name;
+            publish
+                .zone_ids
+                .push((zone.clone(), read(words, parse_label)?));
             publish.zones.push(zone);
-            if words.left() == 0 {
+            if words.remaining() == 0 {
                 break;
             }
         },
-        "proxied" if words.left() == 0 => publish.proxied.push(PublishDomain {
+        "proxied" if words.remaining() == 0 => publish.proxied.push(PublishDomain {
             name: Name::root(),
             is_below: false,
         }),
-        "proxied" => publish.proxied.extend(read_all(words, values::domain)?),
+        "proxied" => publish
+            .proxied
+            .extend(read_all(words, values::parse_domain)?),
         "comment" => publish.comment.clone_from(&words.expect()?.text),
-        "sharing_id" => publish.sharing_id = Some(read(words, label)?),
+        "sharing_id" => publish.sharing_id = Some(read(words, parse_label)?),
         _ => return Err(words.unknown_property()),
     }
     Ok(())
 }
 
 /// A URL of HTTP or HTTPS.
-fn url(text: &str) -> Option<PublishUrl> {
+fn parse_url(text: &str) -> Option<PublishUrl> {
     let (is_encrypted, port, rest) = match text.split_once("://")? {
         ("https", rest) => (true, 443, rest),
         ("http", rest) => (false, 80, rest),
@@ -165,7 +174,7 @@ fn url(text: &str) -> Option<PublishUrl> {
     let is_plain = |octet: u8| octet.is_ascii_alphanumeric() || b"/-._~%:[]".contains(&octet);
     let (server, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
     let address = server.strip_prefix('[').and_then(|it| it.strip_suffix(']'));
-    let server = values::server(address.unwrap_or(server), port).ok()?;
+    let server = values::parse_server(address.unwrap_or(server), port).ok()?;
     let path = path.trim_end_matches('/').to_owned();
     rest.bytes().all(is_plain).then_some(PublishUrl {
         is_encrypted,
@@ -175,8 +184,8 @@ fn url(text: &str) -> Option<PublishUrl> {
 }
 
 /// What says that a record is ours.
-fn ownership(text: &str, provider: PublishProvider) -> Result<PublishOwnership, String> {
-    provider.check(&format!("ownership {text}"))?;
+fn parse_ownership(text: &str, provider: PublishProvider) -> Result<PublishOwnership, String> {
+    provider.check_property(&format!("ownership {text}"))?;
     match text {
         "txt" => Ok(PublishOwnership::Txt),
         "comment" => Ok(PublishOwnership::Comment),
@@ -186,34 +195,36 @@ fn ownership(text: &str, provider: PublishProvider) -> Result<PublishOwnership, 
 }
 
 /// The label of a prefix. With the type in a label of its own, a mark tells whose it is.
-fn prefix(text: &str) -> Result<String, String> {
-    let is_good = |it: &&str| it.contains(TYPE) && label(&it.replace(TYPE, "cname")).is_ok();
+fn parse_txt_prefix(text: &str) -> Result<String, String> {
+    let is_good = |it: &&str| {
+        it.contains(TYPE_PLACEHOLDER) && parse_label(&it.replace(TYPE_PLACEHOLDER, "cname")).is_ok()
+    };
     let good = text.strip_suffix('.').filter(is_good).map(str::to_owned);
     good.ok_or_else(|| {
         format!(
             "write one label that contains the type placeholder and ends with a dot, as in \
-             portolan-{TYPE}."
+             portolan-{TYPE_PLACEHOLDER}."
         )
     })
 }
 
 /// A suffix. The sign before the type keeps `appaaa` with `a` apart from `app` with `aaaa`.
-fn suffix(text: &str) -> Result<String, String> {
+fn parse_txt_suffix(text: &str) -> Result<String, String> {
     let has_type = text
-        .split_once(TYPE)
+        .split_once(TYPE_PLACEHOLDER)
         .is_some_and(|(before, _)| before.ends_with(['-', '_', '.']));
-    let longest = format!("x{}", text.replace(TYPE, "cname"));
-    match has_type && longest.split('.').all(|it| label(it).is_ok()) {
+    let longest = format!("x{}", text.replace(TYPE_PLACEHOLDER, "cname"));
+    match has_type && longest.split('.').all(|it| parse_label(it).is_ok()) {
         true => Ok(text.to_owned()),
         false => Err(format!(
             "write the type placeholder after '-', '_' or '.', without a final dot, as in \
-             -portolan-{TYPE}"
+             -portolan-{TYPE_PLACEHOLDER}"
         )),
     }
 }
 
 /// A word that fits into a name and into a URL.
-fn label(text: &str) -> Result<String, String> {
+fn parse_label(text: &str) -> Result<String, String> {
     let is_plain = |octet: u8| matches!(octet, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_');
     match (1..=63).contains(&text.len()) && text.bytes().all(is_plain) {
         true => Ok(text.to_owned()),

@@ -78,7 +78,7 @@ pub struct Publish {
     /// How long a name stays that nobody wants any more. Default 5 minutes.
     pub linger: Duration,
     /// How much may be deleted at a time. Default half.
-    pub max_delete: PublishLimit,
+    pub max_delete: PublishDeleteLimit,
     /// How often zones are looked at. Default 1 minute.
     pub interval: Duration,
     /// How long wishes have to stay the same. Default 1 s.
@@ -182,14 +182,14 @@ pub enum PublishTarget {
     /// These addresses.
     Addresses(Vec<IpAddr>),
     /// The public address, perhaps beside others.
-    Public(Vec<portolan_target::Target>),
+    Public(Vec<portolan_target::AddressTarget>),
     /// An alias of this name.
     Alias(Name),
 }
 
 /// How much may be deleted at a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PublishLimit {
+pub enum PublishDeleteLimit {
     /// So many percent.
     Share(u8),
     /// So many RRsets.

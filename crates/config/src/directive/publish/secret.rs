@@ -5,32 +5,32 @@ use std::path::Path;
 use std::path::PathBuf;
 
 use portolan_proto::Name;
-use portolan_tsig::Algorithm;
-use portolan_tsig::Key;
+use portolan_tsig::TsigAlgorithm;
+use portolan_tsig::TsigKey;
 
 use crate::diagnostic::ConfigError;
 use crate::directive::tsig;
 use crate::directive::tsig::key_file;
-use crate::scope::Scope;
-use crate::token::Directive;
+use crate::scope::DirectiveScope;
+use crate::token::RawDirective;
 use crate::token::Token;
-use crate::words::Words;
+use crate::words::ArgumentCursor;
 
 /// What messages are signed with.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PublishKey {
     /// The key, as it was read.
-    pub key: Key,
+    pub key: TsigKey,
     /// The file that has its secret, if one has.
     pub file: Option<PathBuf>,
 }
 
 /// A key as `key` names it, without its secret.
-pub(super) struct Named {
+pub(super) struct KeyIdentity {
     /// Its name.
     pub(super) name: Name,
     /// Its algorithm.
-    pub(super) algorithm: Algorithm,
+    pub(super) algorithm: TsigAlgorithm,
 }
 
 /// What external-dns encrypts its marks with. Not shown.
@@ -75,7 +75,8 @@ impl AdoptKey {
         let text = text.map_err(|error| format!("{}: {error}", path.display()))?;
         let octets = text.trim().as_bytes().to_vec();
         let decoded = text.trim().replace('-', "+").replace('_', "/");
-        let is_key = octets.len() == 32 || tsig::decode(&decoded).is_some_and(|it| it.len() == 32);
+        let is_key =
+            octets.len() == 32 || tsig::decode_secret(&decoded).is_some_and(|it| it.len() == 32);
         match is_key {
             true => Ok(Self(octets)),
             false => Err(format!(
@@ -101,50 +102,52 @@ impl fmt::Debug for AdoptKey {
 
 impl PublishKey {
     /// The key as its file has it now; `None` if it cannot be read.
-    pub fn read_again(&self) -> Option<Key> {
-        let named = Named {
+    pub fn read_again(&self) -> Option<TsigKey> {
+        let named = KeyIdentity {
             name: self.key.name().clone(),
             algorithm: self.key.algorithm(),
         };
-        of_file(self.file.as_deref()?, Some(named)).ok()
+        read_key_file(self.file.as_deref()?, Some(named)).ok()
     }
 }
 
 /// Reads `NAME [ALGORITHM]`.
-pub(super) fn named(words: &mut Words<'_>) -> Result<Named, ConfigError> {
+pub(super) fn read_key_identity(
+    words: &mut ArgumentCursor<'_>,
+) -> Result<KeyIdentity, ConfigError> {
     let name = words.expect()?;
-    let parsed = tsig::name_of(&name.text);
+    let parsed = tsig::parse_key_name(&name.text);
     let parsed = parsed.ok_or_else(|| words.error("the key name is not a valid domain name"))?;
     let algorithm = words.take().map(|token| {
-        let algorithm = token.text.parse::<Algorithm>();
+        let algorithm = token.text.parse::<TsigAlgorithm>();
         algorithm.map_err(|error| words.error_at(token, format!("the algorithm is {error}")))
     });
-    Ok(Named {
+    Ok(KeyIdentity {
         name: parsed,
         algorithm: algorithm.transpose()?.unwrap_or_default(),
     })
 }
 
 /// The key of a publisher: its secret is in a file or in a variable.
-pub(super) fn key(
-    scope: &mut Scope<'_>,
-    directive: &Directive,
+pub(super) fn publisher_key(
+    scope: &mut DirectiveScope<'_>,
+    directive: &RawDirective,
     publisher: &str,
-    named: Option<(Token, Named)>,
+    named: Option<(Token, KeyIdentity)>,
     file: Option<Token>,
 ) -> Result<Option<PublishKey>, ConfigError> {
     let plugin = scope.plugin.name();
     let error =
         |token: &Token, message: String| ConfigError::plugin(plugin, &token.position, message);
-    let variable = variable_of(publisher);
+    let variable = secret_variable_name(publisher);
     let text = scope.variable(&variable);
     let in_variable = text.as_ref().and_then(|text| text.strip_prefix("file:"));
     let file = file.as_ref().map(|token| (token, token.text.as_str()));
     if let Some((token, file)) = file.or_else(|| in_variable.map(|file| (&directive.name, file))) {
         let path = scope.path(file);
-        let key = of_file(&path, named.map(|(_, named)| named));
+        let key = read_key_file(&path, named.map(|(_, named)| named));
         let key = key.map_err(|message| error(token, message))?;
-        warn_of_readers(scope, token, &path);
+        warn_if_world_readable(scope, token, &path);
         return Ok(Some(PublishKey {
             key,
             file: Some(path),
@@ -162,24 +165,24 @@ pub(super) fn key(
         error(&token, message)
     };
     let text = text.ok_or_else(missing)?;
-    let secret = tsig::decode(text.trim()).ok_or_else(|| {
+    let secret = tsig::decode_secret(text.trim()).ok_or_else(|| {
         error(
             &token,
             format!("the variable {variable} does not contain a valid base64 secret"),
         )
     })?;
     Ok(Some(PublishKey {
-        key: Key::new(named.name, named.algorithm, &secret),
+        key: TsigKey::new(named.name, named.algorithm, &secret),
         file: None,
     }))
 }
 
 /// The token of a publisher: in a file, in its own variable, or in the provider's `usual` one.
-pub(super) fn token(
-    scope: &mut Scope<'_>,
-    directive: &Directive,
+pub(super) fn publisher_token(
+    scope: &mut DirectiveScope<'_>,
+    directive: &RawDirective,
     publisher: &str,
-    usual: &str,
+    provider_variable: &str,
     file: Option<Token>,
 ) -> Result<PublishToken, ConfigError> {
     let (plugin, at) = (
@@ -187,8 +190,10 @@ pub(super) fn token(
         file.as_ref().unwrap_or(&directive.name),
     );
     let error = |message: String| ConfigError::plugin(plugin, &at.position, message);
-    let own = variable_of(publisher);
-    let text = scope.variable(&own).or_else(|| scope.variable(usual));
+    let own = secret_variable_name(publisher);
+    let text = scope
+        .variable(&own)
+        .or_else(|| scope.variable(provider_variable));
     let named = text.as_ref().and_then(|text| text.strip_prefix("file:"));
     let file = file
         .as_ref()
@@ -197,11 +202,11 @@ pub(super) fn token(
         .map(|it| scope.path(it));
     let text = match &file {
         Some(path) => {
-            warn_of_readers(scope, at, path);
+            warn_if_world_readable(scope, at, path);
             key_file::read_text(path).map_err(|why| format!("{}: {why}", path.display()))
         }
         None => text.ok_or_else(|| {
-            format!("no token: write 'token_file FILE', or set the variable {usual} or {own}")
+            format!("no token: write 'token_file FILE', or set the variable {provider_variable} or {own}")
         }),
     };
     let secret = bare_token(&text.map_err(error)?);
@@ -218,7 +223,7 @@ fn bare_token(text: &str) -> Option<String> {
 }
 
 /// The variable that may have the secret of a publisher.
-fn variable_of(publisher: &str) -> String {
+fn secret_variable_name(publisher: &str) -> String {
     let name = publisher.to_ascii_uppercase();
     let name = name.replace(|c: char| !c.is_ascii_alphanumeric(), "_");
     format!("PORTOLAN_{name}_SECRET")
@@ -226,34 +231,35 @@ fn variable_of(publisher: &str) -> String {
 
 /// The key of a file: a secret in base 64 whose name stands elsewhere, or a key as
 /// `tsig-keygen` prints it. The error has nothing of a secret.
-pub(super) fn of_file(path: &Path, named: Option<Named>) -> Result<Key, String> {
-    let shown = path.display();
-    let text = key_file::read_text(path).map_err(|error| format!("{shown}: {error}"))?;
-    if let Some(secret) = tsig::decode(text.trim()) {
+pub(super) fn read_key_file(path: &Path, named: Option<KeyIdentity>) -> Result<TsigKey, String> {
+    let file_name = path.display();
+    let text = key_file::read_text(path).map_err(|error| format!("{file_name}: {error}"))?;
+    if let Some(secret) = tsig::decode_secret(text.trim()) {
         let named = named.ok_or_else(|| {
-            format!("{shown} contains only a secret: write 'key NAME' with the name of the key")
+            format!("{file_name} contains only a secret: write 'key NAME' with the name of the key")
         })?;
-        return Ok(Key::new(named.name, named.algorithm, &secret));
+        return Ok(TsigKey::new(named.name, named.algorithm, &secret));
     }
     let keys = key_file::keys(&text);
-    let mut keys = keys.map_err(|(line, error)| format!("{shown}:{line}: {error}"))?;
+    let mut keys = keys.map_err(|(line, error)| format!("{file_name}:{line}: {error}"))?;
     let Some(named) = named else {
         return match keys.len() {
             1 => Ok(keys.remove(0)),
-            _ => Err(format!("{shown} has several keys: write 'key NAME'")),
+            _ => Err(format!("{file_name} has several keys: write 'key NAME'")),
         };
     };
     let key = keys.into_iter().find(|key| *key.name() == named.name);
-    key.ok_or_else(|| format!("{shown} has no key {}", named.name))
+    key.ok_or_else(|| format!("{file_name} has no key {}", named.name))
 }
 
 /// Warns of a file that everybody on this host can read.
-fn warn_of_readers(scope: &mut Scope<'_>, token: &Token, path: &Path) {
+fn warn_if_world_readable(scope: &mut DirectiveScope<'_>, token: &Token, path: &Path) {
     use std::os::unix::fs::PermissionsExt as _;
     let mode = std::fs::metadata(path).map(|file| file.permissions().mode());
     if mode.is_ok_and(|mode| mode & 0o004 != 0) {
-        let shown = path.display();
-        let message = format!("all users on this host can read {shown}: run chmod o-r {shown}");
+        let file_name = path.display();
+        let message =
+            format!("all users on this host can read {file_name}: run chmod o-r {file_name}");
         scope.sink.warn(&token.position, message);
     }
 }

@@ -8,50 +8,50 @@ use portolan_proto::Name;
 use portolan_proto::Rtype;
 
 use super::PublishAdopt;
+use super::PublishDeleteLimit;
 use super::PublishDomain;
-use super::PublishLimit;
 use super::PublishNetwork;
 use super::PublishPolicy;
 use super::PublishServer;
 use super::PublishTarget;
 use crate::address::split_host_port;
-use crate::notation::hostname;
+use crate::foreign_syntax::hostname;
 
 /// The shortest and the longest that a time may be.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Bounds(u64, u64);
+pub(super) struct DurationBounds(u64, u64);
 
 /// Bounds of `interval`, in seconds.
-pub(super) const INTERVAL: Bounds = Bounds(10, 86_400);
+pub(super) const INTERVAL_BOUNDS: DurationBounds = DurationBounds(10, 86_400);
 
 /// Bounds of `debounce`.
-pub(super) const DEBOUNCE: Bounds = Bounds(0, 60);
+pub(super) const DEBOUNCE_BOUNDS: DurationBounds = DurationBounds(0, 60);
 
 /// Bounds of `timeout`.
-pub(super) const TIMEOUT: Bounds = Bounds(1, 60);
+pub(super) const TIMEOUT_BOUNDS: DurationBounds = DurationBounds(1, 60);
 
 /// Bounds of `backoff`.
-pub(super) const BACKOFF: Bounds = Bounds(1, 86_400);
+pub(super) const BACKOFF_BOUNDS: DurationBounds = DurationBounds(1, 86_400);
 
 /// The longest name of an owner.
-const MOST_OCTETS: usize = 40;
+const MAX_IDENTIFIER_LEN: usize = 40;
 
 // === impl Bounds ===
 
-impl Bounds {
+impl DurationBounds {
     /// Checks a time.
     pub(super) fn check(self, what: &str, time: Duration) -> Result<Duration, String> {
-        let Self(least, most) = self;
-        let is_within = (Duration::from_secs(least)..=Duration::from_secs(most)).contains(&time);
+        let Self(min, max) = self;
+        let is_within = (Duration::from_secs(min)..=Duration::from_secs(max)).contains(&time);
         match is_within {
             true => Ok(time),
-            false => Err(format!("{what} must be between {least}s and {most}s")),
+            false => Err(format!("{what} must be between {min}s and {max}s")),
         }
     }
 }
 
 /// A server, with a port or without.
-pub(super) fn server(text: &str, default_port: u16) -> Result<PublishServer, String> {
+pub(super) fn parse_server(text: &str, default_port: u16) -> Result<PublishServer, String> {
     let wrong = || {
         format!(
             "'{text}' is not a valid server: write an address or a name, as in 192.0.2.53 or \
@@ -73,7 +73,7 @@ pub(super) fn server(text: &str, default_port: u16) -> Result<PublishServer, Str
 }
 
 /// Who we are in a zone.
-pub(super) fn owner(text: &str) -> Result<String, String> {
+pub(super) fn parse_owner(text: &str) -> Result<String, String> {
     if text == "default" {
         return Err(
             "the owner 'default' is shared by all installations that have not chosen an owner: \
@@ -81,28 +81,28 @@ pub(super) fn owner(text: &str) -> Result<String, String> {
                 .to_owned(),
         );
     }
-    word("owner", text)
+    parse_identifier("owner", text)
 }
 
 /// The name of a publisher.
-pub(super) fn name(text: &str) -> Result<String, String> {
-    word("name", text)
+pub(super) fn parse_publisher_name(text: &str) -> Result<String, String> {
+    parse_identifier("name", text)
 }
 
 /// A word that is a part of marks, metrics and labels.
-fn word(what: &str, text: &str) -> Result<String, String> {
+fn parse_identifier(what: &str, text: &str) -> Result<String, String> {
     let is_fine =
         |octet: u8| octet.is_ascii_lowercase() || octet.is_ascii_digit() || b"._-".contains(&octet);
-    if (1..=MOST_OCTETS).contains(&text.len()) && text.bytes().all(is_fine) {
+    if (1..=MAX_IDENTIFIER_LEN).contains(&text.len()) && text.bytes().all(is_fine) {
         return Ok(text.to_owned());
     }
     Err(format!(
-        "invalid {what}: {text} (1 to {MOST_OCTETS} of a-z 0-9 . _ -)"
+        "invalid {what}: {text} (1 to {MAX_IDENTIFIER_LEN} of a-z 0-9 . _ -)"
     ))
 }
 
 /// Which changes are made.
-pub(super) fn policy(text: &str) -> Result<PublishPolicy, String> {
+pub(super) fn parse_policy(text: &str) -> Result<PublishPolicy, String> {
     match text {
         "sync" => Ok(PublishPolicy::Sync),
         "upsert-only" => Ok(PublishPolicy::UpsertOnly),
@@ -114,7 +114,7 @@ pub(super) fn policy(text: &str) -> Result<PublishPolicy, String> {
 }
 
 /// Whether all names are published.
-pub(super) fn names(text: &str) -> Result<bool, String> {
+pub(super) fn parse_names(text: &str) -> Result<bool, String> {
     match text {
         "labelled" => Ok(false),
         "all" => Ok(true),
@@ -123,7 +123,7 @@ pub(super) fn names(text: &str) -> Result<bool, String> {
 }
 
 /// A domain; with a dot before it, those below it.
-pub(super) fn domain(text: &str) -> Result<PublishDomain, String> {
+pub(super) fn parse_domain(text: &str) -> Result<PublishDomain, String> {
     let below = text.strip_prefix('.').filter(|below| !below.is_empty());
     let name = Name::from_ascii_or_idn(below.unwrap_or(text));
     let name = name.map_err(|error| format!("'{text}': {error}"))?;
@@ -134,12 +134,12 @@ pub(super) fn domain(text: &str) -> Result<PublishDomain, String> {
 }
 
 /// The types that are published by default.
-pub(super) const TYPES: [Rtype; 3] = [Rtype::A, Rtype::AAAA, Rtype::CNAME];
+pub(super) const DEFAULT_TYPES: [Rtype; 3] = [Rtype::A, Rtype::AAAA, Rtype::CNAME];
 
 /// A type that is published.
-pub(super) fn rtype(text: &str) -> Result<Rtype, String> {
+pub(super) fn publishable_type(text: &str) -> Result<Rtype, String> {
     let rtype = text.parse::<Rtype>().ok();
-    let known = rtype.filter(|rtype| TYPES.contains(rtype) || *rtype == Rtype::PTR);
+    let known = rtype.filter(|rtype| DEFAULT_TYPES.contains(rtype) || *rtype == Rtype::PTR);
     known.ok_or_else(|| {
         format!(
             "'{text}' records cannot be published: the supported types are A, AAAA, CNAME and PTR"
@@ -148,7 +148,7 @@ pub(super) fn rtype(text: &str) -> Result<Rtype, String> {
 }
 
 /// Some addresses.
-pub(super) fn network(text: &str) -> Result<PublishNetwork, String> {
+pub(super) fn parse_network(text: &str) -> Result<PublishNetwork, String> {
     match text {
         "any" => Ok(PublishNetwork::Any),
         "public" => Ok(PublishNetwork::Public),
@@ -159,7 +159,7 @@ pub(super) fn network(text: &str) -> Result<PublishNetwork, String> {
 }
 
 /// What is published in the place of addresses that others are not told.
-pub(super) fn target(texts: &[&str]) -> Result<PublishTarget, String> {
+pub(super) fn parse_target(texts: &[&str]) -> Result<PublishTarget, String> {
     let addresses: Result<Vec<IpAddr>, _> = texts.iter().map(|text| text.parse()).collect();
     match (addresses, texts) {
         (Ok(addresses), _) => Ok(PublishTarget::Addresses(addresses)),
@@ -174,13 +174,13 @@ pub(super) fn target(texts: &[&str]) -> Result<PublishTarget, String> {
 }
 
 /// How much may be deleted at a time.
-pub(super) fn limit(text: &str) -> Result<PublishLimit, String> {
+pub(super) fn delete_limit(text: &str) -> Result<PublishDeleteLimit, String> {
     let limit = match text.strip_suffix('%') {
         Some(share) => {
             let share = share.parse().ok().filter(|share| *share <= 100);
-            share.map(PublishLimit::Share)
+            share.map(PublishDeleteLimit::Share)
         }
-        None => text.parse().ok().map(PublishLimit::Count),
+        None => text.parse().ok().map(PublishDeleteLimit::Count),
     };
     limit.ok_or_else(|| {
         format!("invalid max_delete: {text} (a percentage such as 50%, or a number)")
@@ -188,7 +188,7 @@ pub(super) fn limit(text: &str) -> Result<PublishLimit, String> {
 }
 
 /// Whose records are taken over.
-pub(super) fn adopt(texts: &[&str]) -> Result<PublishAdopt, String> {
+pub(super) fn parse_adopt(texts: &[&str]) -> Result<PublishAdopt, String> {
     match texts {
         ["external-dns-docker", owner] => Ok(PublishAdopt::ExternalDnsDocker((*owner).to_owned())),
         ["external-dns", owner, affixes @ ..] if affixes.len() <= 3 => {

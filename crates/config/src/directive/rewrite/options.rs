@@ -5,11 +5,11 @@ use portolan_proto::OPTION_SUBNET;
 
 use crate::diagnostic::ConfigError;
 use crate::token::Token;
-use crate::words::Words;
+use crate::words::ArgumentCursor;
 
 /// Puts an EDNS option into the query, or takes it out.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct OptionRule {
+pub struct EdnsOptionRule {
     /// Code of the option.
     pub code: u16,
     /// What is done.
@@ -62,7 +62,7 @@ pub enum OptionVariable {
 }
 
 /// Reads `local ACTION CODE [DATA]`, `nsid ACTION` or `subnet ACTION [BITS BITS]`.
-pub(super) fn read(words: &mut Words<'_>) -> Result<OptionRule, ConfigError> {
+pub(super) fn read(words: &mut ArgumentCursor<'_>) -> Result<EdnsOptionRule, ConfigError> {
     let kind = words.expect()?.text.to_lowercase();
     let action = words.expect()?.text.to_lowercase();
     let action = match action.as_str() {
@@ -104,11 +104,11 @@ pub(super) fn read(words: &mut Words<'_>) -> Result<OptionRule, ConfigError> {
     if words.peek().is_some_and(|word| word.text == "revert") {
         words.take();
     }
-    Ok(OptionRule { code, action, data })
+    Ok(EdnsOptionRule { code, action, data })
 }
 
 /// Reads the code of an option, in any of Go's notations.
-fn read_code(words: &mut Words<'_>) -> Result<u16, ConfigError> {
+fn read_code(words: &mut ArgumentCursor<'_>) -> Result<u16, ConfigError> {
     let token = words.expect()?;
     let code = portolan_gotemplate::parse_integer(&token.text);
     code.and_then(|code| code.try_into().ok()).ok_or_else(|| {
@@ -121,11 +121,11 @@ fn read_code(words: &mut Words<'_>) -> Result<u16, ConfigError> {
 }
 
 /// Reads what an option says: octets behind `0x`, a variable in braces, or text.
-fn read_data(words: &mut Words<'_>) -> Result<OptionData, ConfigError> {
+fn read_data(words: &mut ArgumentCursor<'_>) -> Result<OptionData, ConfigError> {
     let token = words.expect()?;
     let text = token.text.as_str();
     if let Some(digits) = text.strip_prefix("0x") {
-        let octets = octets_of(digits).ok_or_else(|| {
+        let octets = decode_hex(digits).ok_or_else(|| {
             words.error(format!(
                 "invalid data {text:?}: 0x must be followed by two hexadecimal digits for each \
                  byte"
@@ -134,13 +134,17 @@ fn read_data(words: &mut Words<'_>) -> Result<OptionData, ConfigError> {
         return Ok(OptionData::Octets(octets));
     }
     match text.strip_prefix('{').and_then(|it| it.strip_suffix('}')) {
-        Some(name) => Ok(OptionData::Variable(variable(words, token, name)?)),
+        Some(name) => Ok(OptionData::Variable(parse_variable(words, token, name)?)),
         None => Ok(OptionData::Octets(text.as_bytes().to_vec())),
     }
 }
 
 /// The variable with a name.
-fn variable(words: &Words<'_>, token: &Token, name: &str) -> Result<OptionVariable, ConfigError> {
+fn parse_variable(
+    words: &ArgumentCursor<'_>,
+    token: &Token,
+    name: &str,
+) -> Result<OptionVariable, ConfigError> {
     Ok(match name {
         "qname" => OptionVariable::Qname,
         "qtype" => OptionVariable::Qtype,
@@ -160,7 +164,7 @@ fn variable(words: &Words<'_>, token: &Token, name: &str) -> Result<OptionVariab
 }
 
 /// The octets that hexadecimal digits stand for.
-fn octets_of(digits: &str) -> Option<Vec<u8>> {
+fn decode_hex(digits: &str) -> Option<Vec<u8>> {
     if !digits.len().is_multiple_of(2) {
         return None;
     }
@@ -172,12 +176,12 @@ fn octets_of(digits: &str) -> Option<Vec<u8>> {
 }
 
 /// Reads how many bits of an address are told.
-fn read_bits(words: &mut Words<'_>, most: u8) -> Result<u8, ConfigError> {
+fn read_bits(words: &mut ArgumentCursor<'_>, max: u8) -> Result<u8, ConfigError> {
     let token = words.expect()?;
     let bits = portolan_gotemplate::parse_integer(&token.text);
-    let bits = bits.and_then(|bits| u8::try_from(bits).ok().filter(|bits| *bits <= most));
+    let bits = bits.and_then(|bits| u8::try_from(bits).ok().filter(|bits| *bits <= max));
     bits.ok_or_else(|| {
-        let message = format!("invalid length {:?}: write 0 to {most}", token.text);
+        let message = format!("invalid length {:?}: write 0 to {max}", token.text);
         words.error(message)
     })
 }

@@ -4,26 +4,26 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 use portolan_text::file;
-use portolan_tsig::Algorithm;
-use portolan_tsig::Key;
+use portolan_tsig::TsigAlgorithm;
+use portolan_tsig::TsigKey;
 
-use super::decode;
-use super::name_of;
+use super::decode_secret;
+use super::parse_key_name;
 
 /// A word of a file, or a sign, and its line.
-type Word = (u32, String);
+type KeyFileToken = (u32, String);
 
 /// Reads the keys of a file. The error has the file, and nothing of a secret.
-pub(super) fn read(path: &Path) -> Result<Vec<Key>, String> {
-    let shown = path.display();
-    let text = read_text(path).map_err(|error| format!("{shown}: {error}"))?;
-    keys(&text).map_err(|(line, error)| format!("{shown}:{line}: {error}"))
+pub(super) fn read(path: &Path) -> Result<Vec<TsigKey>, String> {
+    let file_name = path.display();
+    let text = read_text(path).map_err(|error| format!("{file_name}: {error}"))?;
+    keys(&text).map_err(|(line, error)| format!("{file_name}:{line}: {error}"))
 }
 
 /// Reads a text that is not too long.
 pub(crate) fn read_text(path: &Path) -> Result<String, String> {
-    let octets = file::read(path, MOST_OCTETS).map_err(|error| match error.kind() {
-        ErrorKind::FileTooLarge => format!("larger than {MOST_OCTETS} bytes"),
+    let octets = file::read(path, MAX_FILE_SIZE).map_err(|error| match error.kind() {
+        ErrorKind::FileTooLarge => format!("larger than {MAX_FILE_SIZE} bytes"),
         _ if file::is_not_regular(&error) => "not a regular file".to_owned(),
         _ => format!("cannot read the keys: {error}"),
     })?;
@@ -31,12 +31,12 @@ pub(crate) fn read_text(path: &Path) -> Result<String, String> {
 }
 
 /// The keys of a text; the error has its line.
-pub(crate) fn keys(text: &str) -> Result<Vec<Key>, (u32, String)> {
-    let mut words = words(text).into_iter();
+pub(crate) fn keys(text: &str) -> Result<Vec<TsigKey>, (u32, String)> {
+    let mut words = tokens(text).into_iter();
     let mut keys = Vec::new();
     while let Some((line, word)) = words.next() {
         let mut next = || words.next().map(|(_, word)| word).unwrap_or_default();
-        let wrong = |what: &str| (line, format!("{what}: {FORM}"));
+        let wrong = |what: &str| (line, format!("{what}: {SYNTAX_HINT}"));
         if word == ";" {
             continue;
         }
@@ -44,8 +44,8 @@ pub(crate) fn keys(text: &str) -> Result<Vec<Key>, (u32, String)> {
         if word != "key" || brace != "{" {
             return Err(wrong("expected a key"));
         }
-        let name = name_of(&name).ok_or_else(|| wrong("the key has no name"))?;
-        let (mut algorithm, mut secret) = (Algorithm::default(), None);
+        let name = parse_key_name(&name).ok_or_else(|| wrong("the key has no name"))?;
+        let (mut algorithm, mut secret) = (TsigAlgorithm::default(), None);
         loop {
             let (property, value) = match next() {
                 end if end == "}" => break,
@@ -60,21 +60,21 @@ pub(crate) fn keys(text: &str) -> Result<Vec<Key>, (u32, String)> {
                     algorithm =
                         parsed.map_err(|error| wrong(&format!("the algorithm is {error}")))?;
                 }
-                "secret" => secret = decode(&value),
+                "secret" => secret = decode_secret(&value),
                 _ => return Err(wrong("a key needs an algorithm and a secret")),
             }
         }
         let secret = secret.ok_or_else(|| wrong("the secret is missing or not base64"))?;
-        keys.push(Key::new(name, algorithm, &secret));
+        keys.push(TsigKey::new(name, algorithm, &secret));
     }
     if keys.is_empty() {
-        return Err((1, format!("there is no key: {FORM}")));
+        return Err((1, format!("there is no key: {SYNTAX_HINT}")));
     }
     Ok(keys)
 }
 
 /// The words and signs of a text, without its comments and quotes.
-fn words(text: &str) -> Vec<Word> {
+fn tokens(text: &str) -> Vec<KeyFileToken> {
     let mut words = Vec::new();
     let mut rest = text;
     let mut line = 1;
@@ -109,29 +109,33 @@ fn words(text: &str) -> Vec<Word> {
 }
 
 /// What a file of keys looks like.
-const FORM: &str = "write 'key \"NAME\" { algorithm hmac-sha256; secret \"SECRET\"; };'";
+const SYNTAX_HINT: &str = "write 'key \"NAME\" { algorithm hmac-sha256; secret \"SECRET\"; };'";
 
 /// Longest file that is read.
-const MOST_OCTETS: u64 = 1 << 20;
+const MAX_FILE_SIZE: u64 = 1 << 20;
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn keys_of_bind_are_read() {
+    fn parses_bind_key_syntax() {
         let text = "# made by tsig-keygen\nkey \"one.example.\" {\n\talgorithm hmac-sha512;\n\
                     \tsecret \"c2VjcmV0\";\n};\n/* two\nlines */ key two{secret c2VjcmV0;} // end";
         let expected = [
-            Key::new("one.example".parse().unwrap(), Algorithm::Sha512, b"secret"),
-            Key::new("two".parse().unwrap(), Algorithm::Sha256, b"secret"),
+            TsigKey::new(
+                "one.example".parse().unwrap(),
+                TsigAlgorithm::Sha512,
+                b"secret",
+            ),
+            TsigKey::new("two".parse().unwrap(), TsigAlgorithm::Sha256, b"secret"),
         ];
         assert_eq!(keys(text).unwrap(), expected);
         assert_eq!(keys(&text.replace(';', " ")).unwrap(), expected);
     }
 
     #[test]
-    fn a_mistake_has_its_line_and_no_secret() {
+    fn errors_include_the_line_but_never_the_secret() {
         for (text, line, expected) in [
             ("", 1, "there is no key"),
             ("\nzone \"x\" {};", 2, "expected a key"),

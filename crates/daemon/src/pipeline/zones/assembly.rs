@@ -6,65 +6,65 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_cluster::{Versions, ZoneVersion};
+use portolan_cluster::{ZoneVersion, ZoneVersionExchange};
 use portolan_proto::Name;
-use portolan_server::{ServedZones, Startup};
-use portolan_zone::dnssec::{Chained, Signer};
-use portolan_zone::{Absence, Merged, Zone, Zones};
+use portolan_server::{ServedZones, StartupProgress};
+use portolan_zone::dnssec::{ChainedZone, Signer};
+use portolan_zone::{MergedZone, Unavailable, Zone, ZoneMap};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::clock::Now;
+use super::clock::ClockReading;
 use super::hidden::HiddenNames;
-use super::metrics::{Families, ZoneGauges};
-use super::names::Names;
-use super::numbers::{Draft, Numbers, Origin};
-use super::signing::Signers;
-use super::zone_set::ZoneSet;
-use super::{Given, Numbering};
+use super::metrics::{ZoneGauges, ZoneMetrics};
+use super::names::LocalNameTracker;
+use super::serials::{BlockSerials, ZoneDraft, ZoneProvenance};
+use super::signing::SignerFactory;
+use super::zone_set::ZoneCoverage;
+use super::{DirectiveZones, SerialSource};
 
 /// The zones of a block.
-pub(super) struct Assembly {
+pub(super) struct ZoneAssembler {
     /// The zones of each directive. The first that has a zone counts.
-    given: Vec<Given>,
+    directive_zones: Vec<DirectiveZones>,
     /// The names of its local stages.
-    names: Names,
+    names: LocalNameTracker,
     /// The zones by apex.
-    zones: BTreeMap<Name, Assembled>,
+    zones: BTreeMap<Name, AssembledZone>,
     /// Their serials, which outlast a configuration.
-    numbers: Numbers,
+    serials: BlockSerials,
     /// How far the sources of its local stages have come.
-    startup: Startup,
+    startup: StartupProgress,
     /// Whether secondaries are still being asked for their serials.
-    is_asking: bool,
+    awaits_secondaries: bool,
     /// Other members of its cluster, which number the zones alike.
-    versions: Option<Versions>,
+    versions: Option<ZoneVersionExchange>,
     /// Where they are served.
     served: ServedZones,
     /// Where their figures go.
-    families: Families,
+    families: ZoneMetrics,
     /// What signs them, if any is signed here.
-    signers: Option<Signers>,
+    signers: Option<SignerFactory>,
     /// What queries see.
-    now: Zones,
+    current: ZoneMap,
     /// When the next version may come.
-    next: Option<Instant>,
+    next_version_at: Option<Instant>,
     /// The local names that the zones hide.
     hidden: HiddenNames,
 }
 
 /// A zone with the names of other stages.
-struct Assembled {
+struct AssembledZone {
     /// The zone as its directive has it.
     base: Arc<Zone>,
     /// The zone with them.
-    merged: Merged,
+    merged: MergedZone,
     /// What signs it, if it is signed here.
     signer: Option<Arc<Signer>>,
     /// The zone with keys and NSEC chain, as it was served last.
-    chained: Option<Chained>,
+    chained: Option<ChainedZone>,
     /// Where it and its serials come from.
-    origin: Origin,
+    origin: ZoneProvenance,
     /// Whether it differs from its last version.
     has_changed: bool,
     /// Its figures.
@@ -72,62 +72,62 @@ struct Assembled {
 }
 
 /// What an update leads to.
-pub(super) struct Updated {
+pub(super) struct ZoneUpdateResult {
     /// When the next version is due, if there has to be one.
     pub(super) due: Option<Instant>,
     /// What is served no more, to be freed when no query has it.
-    pub(super) replaced: Vec<Arc<Zones>>,
+    pub(super) replaced: Vec<Arc<ZoneMap>>,
 }
 
 // === impl Assembly ===
 
-impl Assembly {
+impl ZoneAssembler {
     /// Serves nothing yet.
     pub(super) fn new(
-        mut given: Vec<Given>,
-        names: Names,
-        (startup, versions): (Startup, Option<Versions>),
-        numbers: Numbers,
+        mut directive_zones: Vec<DirectiveZones>,
+        names: LocalNameTracker,
+        (startup, versions): (StartupProgress, Option<ZoneVersionExchange>),
+        serials: BlockSerials,
         served: ServedZones,
-        families: Families,
-        signers: Option<Signers>,
+        families: ZoneMetrics,
+        signers: Option<SignerFactory>,
     ) -> Self {
-        for given in &mut given {
-            given.zones.mark_changed();
+        for directive_zones in &mut directive_zones {
+            directive_zones.zones.mark_changed();
         }
         Self {
-            given,
+            directive_zones,
             names,
             zones: BTreeMap::new(),
-            numbers,
+            serials,
             startup,
-            is_asking: false,
+            awaits_secondaries: false,
             versions,
             served,
             families,
             signers,
-            now: Zones::default(),
-            next: None,
+            current: ZoneMap::default(),
+            next_version_at: None,
             hidden: HiddenNames::default(),
         }
     }
 
     /// After a start, holds back the first version of zones that are numbered here until
     /// [`end_asking`](Self::end_asking).
-    pub(super) fn begin_asking(&mut self) {
-        self.is_asking = self.numbers.is_unused();
+    pub(super) fn begin_secondary_wait(&mut self) {
+        self.awaits_secondaries = self.serials.is_unused();
     }
 
     /// Ends the wait for the serials of the secondaries.
-    pub(super) fn end_asking(&mut self) {
-        self.is_asking = false;
+    pub(super) fn end_secondary_wait(&mut self) {
+        self.awaits_secondaries = false;
     }
 
     /// Returns the zones `within` some others for which a secondary has not told its serial yet.
-    pub(super) fn unanswered(&self, within: &ZoneSet, server: SocketAddr) -> Vec<Name> {
-        let apexes = self.now.iter().map(|(apex, _)| apex);
+    pub(super) fn unanswered(&self, within: &ZoneCoverage, server: SocketAddr) -> Vec<Name> {
+        let apexes = self.current.iter().map(|(apex, _)| apex);
         let apexes = apexes.filter(|apex| within.covers(apex));
-        let open = apexes.filter(|apex| !self.numbers.has_answered(server, apex));
+        let open = apexes.filter(|apex| !self.serials.has_answered(server, apex));
         open.cloned().collect()
     }
 
@@ -138,7 +138,7 @@ impl Assembly {
         apex: &Name,
         serial: Option<u32>,
     ) -> bool {
-        let is_ahead = self.numbers.secondary_answered(server, apex, serial);
+        let is_ahead = self.serials.secondary_answered(server, apex, serial);
         if let Some(zone) = self.zones.get_mut(apex) {
             zone.has_changed |= is_ahead;
         }
@@ -148,35 +148,40 @@ impl Assembly {
     /// Gives a new version to the zones whose serial is to catch up with the clock.
     pub(super) fn catch_up(&mut self) {
         for (apex, zone) in &mut self.zones {
-            zone.has_changed |= self.numbers.catch_up(apex);
+            zone.has_changed |= self.serials.catch_up(apex);
         }
     }
 
     /// Returns when the block was first served, which may have been before a reload.
     pub(super) fn started(&self) -> Instant {
-        self.numbers.started()
+        self.serials.started()
     }
 
     /// Returns the versions that are published.
-    pub(super) fn published(&self) -> watch::Receiver<Arc<Zones>> {
+    pub(super) fn published(&self) -> watch::Receiver<Arc<ZoneMap>> {
         self.served.versions()
     }
 
     /// Other members of the cluster, which are heard.
-    pub(super) fn versions(&self) -> Option<&Versions> {
+    pub(super) fn versions(&self) -> Option<&ZoneVersionExchange> {
         self.versions.as_ref()
     }
 
     /// What signs the zones.
-    pub(super) fn signers(&self) -> Option<&Signers> {
+    pub(super) fn signers(&self) -> Option<&SignerFactory> {
         self.signers.as_ref()
     }
 
     /// Another member has a version of a zone.
-    pub(super) fn hear(&mut self, member: &Arc<str>, version: &ZoneVersion, now: Instant) {
+    pub(super) fn on_member_version(
+        &mut self,
+        member: &Arc<str>,
+        version: &ZoneVersion,
+        now: Instant,
+    ) {
         let zone = self.zones.get_mut(&version.zone);
         let plugin = zone.as_ref().map(|zone| zone.origin.plugin);
-        if self.numbers.hear(member, version, plugin, now)
+        if self.serials.on_member_version(member, version, plugin, now)
             && let Some(zone) = zone
         {
             zone.has_changed = true;
@@ -184,9 +189,9 @@ impl Assembly {
     }
 
     /// Notices of changes by the directives.
-    pub(super) fn changes(&self) -> Vec<watch::Receiver<Zones>> {
-        let changes = self.given.iter().map(|given| {
-            let mut changes = given.zones.clone();
+    pub(super) fn changes(&self) -> Vec<watch::Receiver<ZoneMap>> {
+        let changes = self.directive_zones.iter().map(|directive_zones| {
+            let mut changes = directive_zones.zones.clone();
             changes.mark_unchanged();
             changes
         });
@@ -195,41 +200,44 @@ impl Assembly {
 
     /// Takes over what directives and stages say now. Queries see it at once; the version
     /// follows within [`PACE`].
-    pub(super) fn update(&mut self, now: Now) -> Updated {
-        let others = self.take_zones();
-        let mut touched = self.take_names(&others);
-        touched.extend(self.take_keys(&others, now.seconds));
-        touched.extend(others);
+    pub(super) fn update(&mut self, now: ClockReading) -> ZoneUpdateResult {
+        let replaced_zones = self.sync_zones();
+        let mut touched = self.sync_names(&replaced_zones);
+        touched.extend(self.sync_signers(&replaced_zones, now.seconds));
+        touched.extend(replaced_zones);
         let has_changed = self.zones.values().any(|zone| zone.has_changed);
         // A version without the names that were there before a restart would take them
         // from all secondaries.
-        let is_numbered_here = |zone: &Assembled| !zone.has_own_serial();
+        let is_numbered_here = |zone: &AssembledZone| !zone.has_own_serial();
         let waits_for_clock =
-            |zone: &Assembled| zone.has_changed && self.numbers.must_wait(&zone.draft(), now);
+            |zone: &AssembledZone| zone.has_changed && self.serials.must_wait(&zone.draft(), now);
         let is_early = !self.startup.is_over()
-            || self.is_asking && self.zones.values().any(is_numbered_here)
+            || self.awaits_secondaries && self.zones.values().any(is_numbered_here)
             || self.zones.values().any(waits_for_clock);
         if is_early {
-            self.next = self.next.max(Some(now.instant + LOOK));
+            self.next_version_at = self
+                .next_version_at
+                .max(Some(now.instant + RECHECK_INTERVAL));
         }
-        let is_due = has_changed && self.next.is_none_or(|next| next <= now.instant);
+        let is_due = has_changed && self.next_version_at.is_none_or(|next| next <= now.instant);
         if is_due {
-            touched.extend(self.number(now));
-            self.next = Some(now.instant + PACE);
+            touched.extend(self.assign_serials(now));
+            self.next_version_at = Some(now.instant + MIN_VERSION_INTERVAL);
         }
         let mut replaced = Vec::new();
         if !touched.is_empty() {
             for apex in touched {
                 if let Some(zone) = self.zones.get_mut(&apex) {
                     if zone.has_changed {
-                        let serial = self.numbers.provisional(&zone.draft(), now);
+                        let serial = self.serials.provisional(&zone.draft(), now);
                         zone.merged = zone.merged.with_serial(serial);
                     }
-                    self.now.insert(apex, Ok(Arc::new(zone.served().clone())));
+                    self.current
+                        .insert(apex, Ok(Arc::new(zone.served().clone())));
                 }
             }
-            let zones = Arc::new(self.now.clone());
-            replaced.push(self.served.show(Arc::clone(&zones)));
+            let zones = Arc::new(self.current.clone());
+            replaced.push(self.served.set_current(Arc::clone(&zones)));
             // What has no serial needs none: that a zone is gone or absent.
             if is_due || !has_changed {
                 replaced.push(self.served.publish(zones));
@@ -238,62 +246,65 @@ impl Assembly {
                 replaced.push(self.served.publish(Arc::new(self.not_ready())));
             }
         }
-        Updated {
-            due: self.next.filter(|_| has_changed && !is_due),
+        ZoneUpdateResult {
+            due: self.next_version_at.filter(|_| has_changed && !is_due),
             replaced,
         }
     }
 
     /// The zones, none of which has a version yet.
-    fn not_ready(&self) -> Zones {
-        let mut zones = Zones::default();
-        for (apex, _) in self.now.iter() {
-            zones.insert(apex.clone(), Err(Absence::NotReady));
+    fn not_ready(&self) -> ZoneMap {
+        let mut zones = ZoneMap::default();
+        for (apex, _) in self.current.iter() {
+            zones.insert(apex.clone(), Err(Unavailable::NotReady));
         }
         zones
     }
 
     /// Takes over the zones of the directives. Gives the apexes whose zones are others.
-    fn take_zones(&mut self) -> BTreeSet<Name> {
+    fn sync_zones(&mut self) -> BTreeSet<Name> {
         let mut touched = BTreeSet::new();
         // One that is told no more may have been told a last time.
-        let is_told = |given: &Given| given.zones.has_changed().unwrap_or(true);
-        if !self.given.iter().any(is_told) {
+        let has_update =
+            |directive_zones: &DirectiveZones| directive_zones.zones.has_changed().unwrap_or(true);
+        if !self.directive_zones.iter().any(has_update) {
             return touched;
         }
-        let (mut given, mut origins) = (Zones::default(), BTreeMap::new());
-        for directive in &mut self.given {
+        let (mut directive_zones, mut origins) = (ZoneMap::default(), BTreeMap::new());
+        for directive in &mut self.directive_zones {
             let zones = directive.zones.borrow_and_update();
             for (apex, _) in zones.iter() {
-                origins.entry(apex.clone()).or_insert_with(|| Origin {
-                    numbering: directive.numbering,
-                    plugin: directive.plugin,
-                    file_serial: zones.file_serial(apex),
-                    takes_local_names: self.names.overlap(apex),
-                });
+                origins
+                    .entry(apex.clone())
+                    .or_insert_with(|| ZoneProvenance {
+                        serial_source: directive.serial_source,
+                        plugin: directive.plugin,
+                        file_serial: zones.file_serial(apex),
+                        takes_local_names: self.names.overlap(apex),
+                    });
             }
-            given.join(&zones);
+            directive_zones.join(&zones);
         }
-        let known = self.now.iter().map(|(apex, _)| apex);
+        let known = self.current.iter().map(|(apex, _)| apex);
         let gone = known.filter(|apex| !origins.contains_key(*apex));
         for apex in gone.cloned().collect::<Vec<Name>>() {
-            self.now.remove(&apex);
+            self.current.remove(&apex);
             self.zones.remove(&apex);
-            self.numbers.clear_problem(&apex);
+            self.serials.clear_problem(&apex);
             touched.insert(apex);
         }
-        for (apex, zone) in given.iter() {
+        for (apex, zone) in directive_zones.iter() {
             let origin = origins.get(apex).copied().unwrap_or_default();
             let known = self.zones.get(apex).filter(|known| known.origin == origin);
             match zone {
                 Ok(base) if known.is_none_or(|known| !Arc::ptr_eq(&known.base, base)) => {
-                    let assembled = self.assembled(apex, base, origin);
+                    let assembled = self.assemble(apex, base, origin);
                     self.zones.insert(apex.clone(), assembled);
-                    self.now.insert(apex.clone(), Ok(Arc::clone(base)));
+                    self.current.insert(apex.clone(), Ok(Arc::clone(base)));
                 }
-                Err(absence) if self.now.absence(apex) != Some(absence) => {
+                Err(unavailable) if self.current.unavailable_reason(apex) != Some(unavailable) => {
                     self.zones.remove(apex);
-                    self.now.insert(apex.clone(), Err(absence));
+                    self.current.insert(apex.clone(), Err(unavailable));
                 }
                 _ => continue,
             }
@@ -303,10 +314,10 @@ impl Assembly {
     }
 
     /// A zone as a directive has it now.
-    fn assembled(&self, apex: &Name, base: &Arc<Zone>, origin: Origin) -> Assembled {
-        Assembled {
+    fn assemble(&self, apex: &Name, base: &Arc<Zone>, origin: ZoneProvenance) -> AssembledZone {
+        AssembledZone {
             base: Arc::clone(base),
-            merged: Merged::new((**base).clone()),
+            merged: MergedZone::new((**base).clone()),
             signer: None,
             chained: self.zones.get(apex).and_then(|known| known.chained.clone()),
             origin,
@@ -317,15 +328,15 @@ impl Assembly {
 
     /// Takes over the names of the local stages: those that changed, and all for the zones
     /// that are others. Gives the apexes of the zones that they change.
-    fn take_names(&mut self, others: &BTreeSet<Name>) -> BTreeSet<Name> {
+    fn sync_names(&mut self, replaced_zones: &BTreeSet<Name>) -> BTreeSet<Name> {
         let mut by_apex: BTreeMap<Name, BTreeMap<_, _>> = BTreeMap::new();
-        let mut names = self.names.take(!others.is_empty());
-        if !others.is_empty() {
+        let mut names = self.names.take_changes(!replaced_zones.is_empty());
+        if !replaced_zones.is_empty() {
             // A hidden name may have gone at the same time, and is not among all names then.
             names.extend(self.hidden.iter().cloned());
         }
         for name in names {
-            let apex = self.now.apex_of(&name);
+            let apex = self.current.apex_of(&name);
             if let Some(apex) = apex.filter(|apex| self.zones.contains_key(*apex)) {
                 let claims = self.names.claims(&name);
                 by_apex
@@ -342,7 +353,7 @@ impl Assembly {
                 continue;
             };
             let before = zone.merged.zone().digest();
-            let (merged, hidden) = zone.merged.with(&claims);
+            let (merged, hidden) = zone.merged.with_claims(&claims);
             zone.merged = merged;
             if zone.merged.zone().digest() != before {
                 zone.has_changed = true;
@@ -363,18 +374,22 @@ impl Assembly {
 
     /// Gives signers to the zones that are others, or to all if keys or times have changed.
     /// Gives the apexes of the zones that are signed differently now.
-    fn take_keys(&mut self, others: &BTreeSet<Name>, seconds: u32) -> Vec<Name> {
+    fn sync_signers(&mut self, replaced_zones: &BTreeSet<Name>, seconds: u32) -> Vec<Name> {
         let mut touched = Vec::new();
         let Some(signers) = &mut self.signers else {
             return touched;
         };
-        for apex in others.iter().filter(|apex| !self.zones.contains_key(*apex)) {
+        for apex in replaced_zones
+            .iter()
+            .filter(|apex| !self.zones.contains_key(*apex))
+        {
             signers.clear_problem(apex);
         }
         let has_changed = signers.take_change();
         let zones = self.zones.iter_mut();
-        for (apex, zone) in zones.filter(|(apex, _)| has_changed || others.contains(*apex)) {
-            let signer = signers.of(&zone.base, seconds);
+        for (apex, zone) in zones.filter(|(apex, _)| has_changed || replaced_zones.contains(*apex))
+        {
+            let signer = signers.signer_for(&zone.base, seconds);
             if signer != zone.signer {
                 (zone.signer, zone.has_changed) = (signer, true);
                 touched.push(apex.clone());
@@ -384,12 +399,12 @@ impl Assembly {
     }
 
     /// Gives the zones that have changed their next serials, and says which these are.
-    fn number(&mut self, now: Now) -> Vec<Name> {
+    fn assign_serials(&mut self, now: ClockReading) -> Vec<Name> {
         let changed = self.zones.iter_mut().filter(|(_, zone)| zone.has_changed);
         let numbered = changed.map(|(apex, zone)| {
             zone.has_changed = false;
             let serial = self
-                .numbers
+                .serials
                 .next(&zone.draft(), now, self.versions.as_ref());
             zone.merged = zone.merged.with_serial(serial);
             let served = zone.served().clone();
@@ -402,21 +417,21 @@ impl Assembly {
 
 // === impl Assembled ===
 
-impl Assembled {
+impl AssembledZone {
     /// The zone as queries are to see it now.
     fn served(&mut self) -> &Zone {
         let (plain, before) = (self.merged.zone(), self.chained.take());
         match &self.signer {
             Some(signer) => self
                 .chained
-                .insert(Chained::new(plain, signer, before.as_ref()))
+                .insert(ChainedZone::new(plain, signer, before.as_ref()))
                 .zone(),
             None => plain,
         }
     }
 
-    fn draft(&self) -> Draft<'_> {
-        Draft {
+    fn draft(&self) -> ZoneDraft<'_> {
+        ZoneDraft {
             base: &self.base,
             merged: self.merged.zone(),
             signer: self.signer.as_deref(),
@@ -426,14 +441,14 @@ impl Assembled {
 
     /// Whether its serial is that of its origin, for it has no other names.
     fn has_own_serial(&self) -> bool {
-        self.origin.numbering != Numbering::Clock
+        self.origin.serial_source != SerialSource::Clock
             && self.signer.is_none()
             && self.merged.zone().digest() == self.base.digest()
     }
 }
 
 /// Versions of a zone are at least so far apart.
-const PACE: Duration = Duration::from_secs(1);
+const MIN_VERSION_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How often it is looked whether a start is over.
-const LOOK: Duration = Duration::from_millis(50);
+const RECHECK_INTERVAL: Duration = Duration::from_millis(50);

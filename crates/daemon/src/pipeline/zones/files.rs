@@ -5,23 +5,23 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use anyhow::Context as _;
 use portolan_config as config;
-use portolan_config::{Position, ServerBlock};
-use portolan_files::zones::{Config, Finding, Naming, ZoneTask, examine};
+use portolan_config::{ServerBlock, SourcePosition};
+use portolan_files::zones::{ZoneFileConfig, ZoneFileFinding, ZoneFileTask, ZoneNaming, examine};
 use portolan_proto::Name;
-use portolan_zone::Zones;
+use portolan_zone::ZoneMap;
 use regex::Regex;
 use tokio::sync::watch;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 
-use super::{Given, Numbering};
-use crate::place::Place;
+use super::{DirectiveZones, SerialSource};
+use crate::location::ConfigLocation;
 use crate::translate;
 
 /// The zone files that are followed. A reload keeps those of a directive that did not
 /// change, with what they served last.
-pub(super) struct ZoneFiles {
-    running: Mutex<Index>,
+pub(super) struct ZoneFileTasks {
+    running: Mutex<ZoneFileIndex>,
     /// The tasks that follow them.
     tasks: TaskTracker,
     /// Ends them all.
@@ -30,25 +30,25 @@ pub(super) struct ZoneFiles {
 
 /// The directives whose files are followed, by their zones.
 #[derive(Default)]
-struct Index {
-    by_zones: BTreeMap<Vec<Name>, Vec<Weak<Running>>>,
+struct ZoneFileIndex {
+    by_zones: BTreeMap<Vec<Name>, Vec<Weak<RunningZoneFiles>>>,
     /// The number of insertions after which the entries of ended directives are removed.
     until_cleanup: usize,
 }
 
 /// The zone files of one directive.
-struct Running {
+struct RunningZoneFiles {
     /// What they were made from.
-    directive: Directive,
+    directive: ZoneFileDirective,
     /// Their zones.
-    zones: watch::Receiver<Zones>,
+    zones: watch::Receiver<ZoneMap>,
     /// Ends the task that follows them.
     _stop: DropGuard,
 }
 
 /// What zone files are made from; the same again has the same files.
 #[derive(Clone, Debug, PartialEq)]
-enum Directive {
+enum ZoneFileDirective {
     /// `file`.
     File(config::ZoneFile),
     /// `auto`.
@@ -57,7 +57,7 @@ enum Directive {
 
 // === impl ZoneFiles ===
 
-impl ZoneFiles {
+impl ZoneFileTasks {
     /// Follows none yet.
     pub(super) fn new(tasks: &TaskTracker, stop: &CancellationToken) -> Self {
         Self {
@@ -68,37 +68,43 @@ impl ZoneFiles {
     }
 
     /// The zones of a block's directives, the first one first.
-    pub(super) async fn of(&self, block: &ServerBlock) -> anyhow::Result<Vec<Given>> {
-        let mut given = Vec::new();
-        for (directive, place) in directives(block) {
-            let running = self.follow(directive).await;
-            let running = running.with_context(|| place.to_string())?;
-            given.push(Given {
+    pub(super) async fn for_block(
+        &self,
+        block: &ServerBlock,
+    ) -> anyhow::Result<Vec<DirectiveZones>> {
+        let mut provided = Vec::new();
+        for (directive, location) in directives(block) {
+            let running = self.reuse_or_start(directive).await;
+            let running = running.with_context(|| location.to_string())?;
+            provided.push(DirectiveZones {
                 plugin: running.directive.files().plugin,
                 zones: running.zones.clone(),
-                numbering: Numbering::Origin,
+                serial_source: SerialSource::Origin,
                 fallthrough: Vec::new(),
                 _origin: running,
             });
         }
-        for (given, file) in given.iter_mut().zip(&block.file) {
+        for (provided, file) in provided.iter_mut().zip(&block.file) {
             let fallthrough = translate::fallthrough(file.fallthrough.as_ref());
             let zones = file.zones.iter().cloned();
             let fallthrough = zones.map(|zone| (zone, fallthrough.clone()));
-            given.fallthrough = fallthrough.collect();
+            provided.fallthrough = fallthrough.collect();
         }
-        Ok(given)
+        Ok(provided)
     }
 
     /// The files of a directive: those that are followed already, or new ones.
-    async fn follow(&self, directive: Directive) -> anyhow::Result<Arc<Running>> {
+    async fn reuse_or_start(
+        &self,
+        directive: ZoneFileDirective,
+    ) -> anyhow::Result<Arc<RunningZoneFiles>> {
         let known = self.index().get(&directive);
         if let Some(known) = known {
             return Ok(known);
         }
         let stop = self.stop.child_token();
-        let task = ZoneTask::start(directive.files(), &self.tasks, stop.clone());
-        let running = Arc::new(Running {
+        let task = ZoneFileTask::start(directive.files(), &self.tasks, stop.clone());
+        let running = Arc::new(RunningZoneFiles {
             zones: task.await?,
             directive,
             _stop: stop.drop_guard(),
@@ -107,21 +113,21 @@ impl ZoneFiles {
         Ok(running)
     }
 
-    fn index(&self) -> MutexGuard<'_, Index> {
+    fn index(&self) -> MutexGuard<'_, ZoneFileIndex> {
         self.running.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 // === impl Index ===
 
-impl Index {
-    fn get(&self, directive: &Directive) -> Option<Arc<Running>> {
+impl ZoneFileIndex {
+    fn get(&self, directive: &ZoneFileDirective) -> Option<Arc<RunningZoneFiles>> {
         let same_zones = self.by_zones.get(directive.zones())?.iter();
         let mut running = same_zones.filter_map(Weak::upgrade);
         running.find(|it| it.directive == *directive)
     }
 
-    fn insert(&mut self, running: &Arc<Running>) {
+    fn insert(&mut self, running: &Arc<RunningZoneFiles>) {
         if self.until_cleanup == 0 {
             self.by_zones.retain(|_, entries| {
                 entries.retain(|it| it.strong_count() > 0);
@@ -138,7 +144,7 @@ impl Index {
 
 // === impl Directive ===
 
-impl Directive {
+impl ZoneFileDirective {
     fn zones(&self) -> &[Name] {
         match self {
             Self::File(file) => &file.zones,
@@ -147,15 +153,15 @@ impl Directive {
     }
 
     /// Its files.
-    fn files(&self) -> Config {
+    fn files(&self) -> ZoneFileConfig {
         match self {
-            Self::File(file) => Config {
+            Self::File(file) => ZoneFileConfig {
                 plugin: "file",
                 path: file.path.to_string_lossy().into_owned(),
-                naming: Naming::Fixed(file.zones.clone()),
+                naming: ZoneNaming::Fixed(file.zones.clone()),
                 reload: file.reload,
             },
-            Self::Auto(auto) => Config {
+            Self::Auto(auto) => ZoneFileConfig {
                 plugin: "auto",
                 path: auto.path.to_string_lossy().into_owned(),
                 naming: naming(auto),
@@ -167,29 +173,32 @@ impl Directive {
 
 /// The directives of a block that have zone files, and where they stand. The first that
 /// has a zone counts.
-fn directives(block: &ServerBlock) -> impl Iterator<Item = (Directive, Place)> {
+fn directives(block: &ServerBlock) -> impl Iterator<Item = (ZoneFileDirective, ConfigLocation)> {
     let files = block.file.iter().map(|file| {
         // What goes on is a matter of the stage.
         let directive = config::ZoneFile {
             fallthrough: None,
             ..file.value.clone()
         };
-        (Directive::File(directive), Place::of("file", file))
+        (
+            ZoneFileDirective::File(directive),
+            ConfigLocation::directive("file", file),
+        )
     });
     let directories = block.auto.iter().map(|auto| {
-        let directive = Directive::Auto(auto.value.clone());
-        (directive, Place::of("auto", auto))
+        let directive = ZoneFileDirective::Auto(auto.value.clone());
+        (directive, ConfigLocation::directive("auto", auto))
     });
     files.chain(directories)
 }
 
 /// How the files of a directory tell their zones.
-fn naming(auto: &config::ZoneDirectory) -> Naming {
+fn naming(auto: &config::ZoneDirectory) -> ZoneNaming {
     // The pattern compiled when the configuration was read.
     let pattern = Regex::new(&auto.pattern).ok();
     let template = auto.template.replace('{', "${");
     let zones = auto.zones.clone();
-    Naming::ByFile(Arc::new(move |file| {
+    ZoneNaming::ByFile(Arc::new(move |file| {
         let mut zone = String::new();
         pattern
             .as_ref()?
@@ -202,15 +211,15 @@ fn naming(auto: &config::ZoneDirectory) -> Naming {
 
 /// Reads the zone files of a block once, and tells what is wrong with them, each with the
 /// position of its directive.
-pub(crate) fn check(block: &ServerBlock) -> Vec<(Finding, &Position)> {
+pub(crate) fn check(block: &ServerBlock) -> Vec<(ZoneFileFinding, &SourcePosition)> {
     let files = block
         .file
         .iter()
-        .map(|it| (Directive::File(it.value.clone()), &it.position));
+        .map(|it| (ZoneFileDirective::File(it.value.clone()), &it.position));
     let directories = block
         .auto
         .iter()
-        .map(|it| (Directive::Auto(it.value.clone()), &it.position));
+        .map(|it| (ZoneFileDirective::Auto(it.value.clone()), &it.position));
     let mut findings = Vec::new();
     for (directive, position) in files.chain(directories) {
         findings.extend(

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use portolan_problems::Reporter;
+use portolan_problems::ProblemReporter;
 use portolan_proto::{Name, Rrset};
-use portolan_zone::{Claims, Zone};
+use portolan_zone::{StageClaims, Zone};
 use tracing::warn;
 
 use super::problems;
@@ -16,7 +16,7 @@ const MAX_REPORTED: usize = 1_000;
 #[derive(Default)]
 pub(super) struct HiddenNames {
     names: BTreeSet<Name>,
-    reporter: Reporter,
+    reporter: ProblemReporter,
 }
 
 // === impl HiddenNames ===
@@ -31,7 +31,7 @@ impl HiddenNames {
     pub(super) fn insert(
         &mut self,
         name: &Name,
-        claims: &Claims,
+        claims: &StageClaims,
         zone: &Zone,
         plugin: &'static str,
     ) {
@@ -41,13 +41,7 @@ impl HiddenNames {
             own.is_some_and(|own| values.all(|value| own.rdata().any(|it| it == value)))
         };
         // Nothing is lost if the zone has the same records.
-        if claims
-            .before
-            .iter()
-            .chain(&claims.behind)
-            .flatten()
-            .all(has)
-        {
+        if claims.before.iter().chain(&claims.after).flatten().all(has) {
             return self.remove(name);
         }
         if self.names.len() < MAX_REPORTED && self.names.insert(name.clone()) {

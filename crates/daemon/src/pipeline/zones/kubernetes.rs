@@ -3,43 +3,43 @@
 use std::sync::Arc;
 
 use anyhow::Context as _;
-use portolan_config::{K8sGateway, MadeZone, ServerBlock, ZoneServer, ZoneTimes};
-use portolan_kubernetes::{Handle, PLUGIN, ZoneRecords};
+use portolan_config::{K8sGateway, ServerBlock, SynthesizedZone, ZoneServer, ZoneTimes};
+use portolan_kubernetes::{KubernetesHandle, PLUGIN, ZoneRecords};
 use portolan_proto::{Class, ReplyRecord, Rtype, Section};
-use portolan_zone::{Zone, Zones};
+use portolan_zone::{Zone, ZoneMap};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::{Given, Numbering, made};
-use crate::place::Place;
+use super::{DirectiveZones, SerialSource, synthesized};
+use crate::location::ConfigLocation;
 use crate::translate;
 
 /// The zones of a block's directives, which have these `sources`. They follow until `stop`.
-pub(super) fn of(
+pub(super) fn for_block(
     block: &ServerBlock,
-    sources: &[Arc<Handle>],
+    sources: &[Arc<KubernetesHandle>],
     tasks: &TaskTracker,
     stop: &CancellationToken,
-) -> anyhow::Result<Vec<Given>> {
-    let mut given = Vec::new();
+) -> anyhow::Result<Vec<DirectiveZones>> {
+    let mut directive_zones = Vec::new();
     for (directive, source) in block.answering_gateways().zip(sources) {
         let mut records = source.records();
         let mut cuts = delegations(&records.borrow_and_update());
-        let first =
-            make(directive, &cuts).with_context(|| Place::of(PLUGIN, directive).to_string())?;
-        let (teller, zones) = watch::channel(first);
+        let first = build_zones(directive, &cuts)
+            .with_context(|| ConfigLocation::directive(PLUGIN, directive).to_string())?;
+        let (zones_tx, zones) = watch::channel(first);
         let fallthrough = translate::fallthrough(directive.fallthrough.as_ref());
-        given.push(Given {
+        directive_zones.push(DirectiveZones {
             plugin: PLUGIN,
             zones,
-            numbering: Numbering::Clock,
+            serial_source: SerialSource::Clock,
             fallthrough: directive
                 .zones
                 .iter()
                 .map(|zone| (zone.clone(), fallthrough.clone()))
                 .collect(),
-            _origin: Arc::new(teller.clone()),
+            _origin: Arc::new(zones_tx.clone()),
         });
         let directive = directive.value.clone();
         tasks.spawn(stop.clone().run_until_cancelled_owned(async move {
@@ -47,25 +47,25 @@ pub(super) fn of(
                 let before =
                     std::mem::replace(&mut cuts, delegations(&records.borrow_and_update()));
                 // The notice also has the records of other types merged in.
-                teller.send_modify(|zones| {
+                zones_tx.send_modify(|zones| {
                     if before != cuts
-                        && let Ok(made) = make(&directive, &cuts)
+                        && let Ok(rebuilt) = build_zones(&directive, &cuts)
                     {
-                        *zones = made;
+                        *zones = rebuilt;
                     }
                 });
             }
         }));
     }
-    Ok(given)
+    Ok(directive_zones)
 }
 
 /// The zones of a directive. The root is none: it would take the targets of all aliases.
-fn make(directive: &K8sGateway, cuts: &[ReplyRecord]) -> anyhow::Result<Zones> {
-    let mut zones = Zones::default();
+fn build_zones(directive: &K8sGateway, cuts: &[ReplyRecord]) -> anyhow::Result<ZoneMap> {
+    let mut zones = ZoneMap::default();
     for apex in directive.zones.iter().filter(|zone| !zone.is_root()) {
         let servers = directive.servers_of(apex).into_iter();
-        let zone = MadeZone {
+        let zone = SynthesizedZone {
             zones: Vec::new(),
             servers: servers
                 .map(|name| ZoneServer {
@@ -80,7 +80,7 @@ fn make(directive: &K8sGateway, cuts: &[ReplyRecord]) -> anyhow::Result<Zones> {
             },
             aliases: Vec::new(),
         };
-        let mut records = made::records(&zone, apex);
+        let mut records = synthesized::records(&zone, apex);
         records.extend(cuts.iter().filter(|it| it.owner.is_within(apex)).cloned());
         zones.insert(
             apex.clone(),

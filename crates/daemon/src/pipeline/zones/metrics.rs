@@ -13,13 +13,13 @@ use crate::addresses;
 
 /// Metric families of the zones of a block. Cloning is cheap, and the clones count together.
 #[derive(Clone, Debug)]
-pub(super) struct Families {
+pub(super) struct ZoneMetrics {
     /// Records by server, zone and view.
     records: IntGaugeVec,
     /// Serials by the same.
     serial: IntGaugeVec,
     /// How many have a series: of one block two while the configuration is read again.
-    holders: Arc<Mutex<BTreeMap<Labels, usize>>>,
+    holders: Arc<Mutex<BTreeMap<ZoneLabels, usize>>>,
     /// The first listener of the block, and its view.
     block: [String; 2],
 }
@@ -29,17 +29,17 @@ pub(super) struct Families {
 #[derive(Debug)]
 pub(super) struct ZoneGauges {
     /// The families, to leave them.
-    families: Families,
+    families: ZoneMetrics,
     /// What tells the zone from others.
-    labels: Labels,
+    labels: ZoneLabels,
 }
 
 /// Server, zone and view.
-type Labels = [String; 3];
+type ZoneLabels = [String; 3];
 
 // === impl Families ===
 
-impl Families {
+impl ZoneMetrics {
     /// Creates the families and adds them to a registry.
     ///
     /// # Errors
@@ -63,7 +63,7 @@ impl Families {
     }
 
     /// The same for a block.
-    pub(super) fn of_block(&self, block: &ServerBlock) -> anyhow::Result<Self> {
+    pub(super) fn for_block(&self, block: &ServerBlock) -> anyhow::Result<Self> {
         let first = block.keys.first();
         let (scheme, port) = first
             .map(|key| (key.value.scheme, key.value.port))

@@ -3,39 +3,39 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use portolan_kubernetes::{Handle, ZoneRecords};
+use portolan_kubernetes::{KubernetesHandle, ZoneRecords};
 use portolan_proto::{Name, Rrset, Rtype};
 use portolan_server::LocalLayer;
-use portolan_table::{Snapshot, Table};
-use portolan_zone::Claims;
+use portolan_table::{RecordTable, TableSnapshot};
+use portolan_zone::StageClaims;
 
-use super::zone_set::ZoneSet;
+use super::zone_set::ZoneCoverage;
 
 /// The names of a block's local stages, and how far zones have taken them over.
-pub(super) struct Names {
+pub(super) struct LocalNameTracker {
     /// Where they are.
-    table: Arc<Table>,
+    table: Arc<RecordTable>,
     /// The stages in their order.
     layers: Vec<LocalLayer>,
     /// The zones of all stages.
-    zones: ZoneSet,
+    zones: ZoneCoverage,
     /// Zones that have the names of another one too: the zone and the other one.
     aliases: Vec<(Name, Name)>,
     /// The sources that have records of other types, and those records as they are taken over.
-    gateways: Vec<(Arc<Handle>, Arc<ZoneRecords>)>,
+    gateways: Vec<(Arc<KubernetesHandle>, Arc<ZoneRecords>)>,
     /// The names as they are taken over.
-    taken: Option<Arc<Snapshot>>,
+    snapshot: Option<Arc<TableSnapshot>>,
 }
 
 // === impl Names ===
 
-impl Names {
+impl LocalNameTracker {
     /// Nothing is taken over yet.
     pub(super) fn new(
-        table: Arc<Table>,
+        table: Arc<RecordTable>,
         layers: Vec<LocalLayer>,
         aliases: Vec<(Name, Name)>,
-        gateways: &[Arc<Handle>],
+        gateways: &[Arc<KubernetesHandle>],
     ) -> Self {
         Self {
             gateways: gateways
@@ -46,28 +46,28 @@ impl Names {
             zones: layers.iter().flat_map(|layer| &layer.zones).collect(),
             layers,
             aliases,
-            taken: None,
+            snapshot: None,
         }
     }
 
     /// Takes the names over as they are now. Gives those that have changed since the last
     /// time, or all if `is_anew`.
-    pub(super) fn take(&mut self, is_anew: bool) -> BTreeSet<Name> {
+    pub(super) fn take_changes(&mut self, include_all: bool) -> BTreeSet<Name> {
         let now = self.table.load_full();
-        let before = self.taken.replace(Arc::clone(&now));
+        let before = self.snapshot.replace(Arc::clone(&now));
         let mut names = BTreeSet::new();
         let mut note = |name: &[u8]| {
             let Ok(name) = Name::from_wire(name) else {
                 return;
             };
             let aliases = self.aliases.iter();
-            names.extend(aliases.filter_map(|(alias, zone)| moved(&name, zone, alias)));
+            names.extend(aliases.filter_map(|(alias, zone)| rebase(&name, zone, alias)));
             names.insert(name);
         };
-        now.changes_since(before.as_deref().filter(|_| !is_anew), &mut note);
+        now.changes_since(before.as_deref().filter(|_| !include_all), &mut note);
         for (gateway, taken) in &mut self.gateways {
             let before = std::mem::replace(taken, Arc::clone(&gateway.records().borrow()));
-            if is_anew || !Arc::ptr_eq(&before, taken) {
+            if include_all || !Arc::ptr_eq(&before, taken) {
                 for name in before.keys().chain(taken.keys()) {
                     note(name.as_wire());
                 }
@@ -83,18 +83,18 @@ impl Names {
     }
 
     /// What each stage says about a name.
-    pub(super) fn claims(&self, name: &Name) -> Claims {
-        let mut claims = Claims::default();
-        let Some(now) = &self.taken else {
+    pub(super) fn claims(&self, name: &Name) -> StageClaims {
+        let mut claims = StageClaims::default();
+        let Some(now) = &self.snapshot else {
             return claims;
         };
         let aliases = self.aliases.iter();
-        let others = aliases.filter_map(|(alias, zone)| moved(name, alias, zone));
+        let others = aliases.filter_map(|(alias, zone)| rebase(name, alias, zone));
         for name in std::iter::once(name.clone()).chain(others) {
-            let holdings = now.find(name.as_wire());
+            let entries = now.find(name.as_wire());
             for layer in &self.layers {
                 let is_served = layer.zones.iter().any(|zone| name.is_within(zone));
-                let sets = holdings.rrsets(layer.layer);
+                let sets = entries.rrsets(layer.layer);
                 let sets = sets.filter(|set| {
                     // CoreDNS gives the addresses of `hosts` names back, whatever its zones.
                     is_served || layer.is_hosts && set.rtype() == Rtype::PTR
@@ -105,7 +105,7 @@ impl Names {
                     () if layer.is_hosts || matches!(layer.plugin, "pool" | "k8s_gateway") => {
                         claims.before.push(sets);
                     }
-                    () => claims.behind.push(sets),
+                    () => claims.after.push(sets),
                 }
             }
             for sets in self
@@ -123,7 +123,7 @@ impl Names {
 }
 
 /// A name of one zone as it is in another; `None` if it is not within the one.
-pub(crate) fn moved(name: &Name, from: &Name, to: &Name) -> Option<Name> {
+pub(crate) fn rebase(name: &Name, from: &Name, to: &Name) -> Option<Name> {
     let own = name.as_wire().len().checked_sub(from.as_wire().len())?;
     let own = name.as_wire().get(..own).filter(|_| name.is_within(from))?;
     Name::from_wire(&[own, to.as_wire()].concat()).ok()
@@ -134,9 +134,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_has_its_place_in_another_zone() {
+    fn a_name_is_rebased_onto_another_zone() {
         let name = |text: &str| text.parse::<Name>().unwrap();
-        let moved = |text| moved(&name(text), &name("example.org"), &name("a.test"));
+        let moved = |text| rebase(&name(text), &name("example.org"), &name("a.test"));
         assert_eq!(moved("x.y.example.org"), Some(name("x.y.a.test")));
         assert_eq!(moved("example.org"), Some(name("a.test")));
         assert_eq!(moved("example.com"), None);

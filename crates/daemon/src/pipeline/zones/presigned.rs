@@ -2,40 +2,44 @@
 
 use std::time::Duration;
 
-use portolan_problems::{MAX_PER_KIND, Reporter};
+use portolan_problems::{MAX_PER_KIND, ProblemReporter};
 use portolan_proto::Rtype;
 use portolan_zone::{Zone, is_newer};
 
 use super::problems;
+use crate::active_zones::ActiveZones;
 use crate::dnssec::now;
-use crate::zones_at_work::ZonesAtWork;
 
 /// How often the signatures are checked. A timer for their expiry would miss a change of the clock.
-const INTERVAL: Duration = Duration::from_secs(2);
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Keeps a problem raised for each zone with expired signatures or unusable NSEC3 records, until
 /// the future is dropped.
-pub(super) async fn report_expiry(zones: ZonesAtWork) {
-    let reporter = Reporter::new();
+pub(super) async fn report_expiry(zones: ActiveZones) {
+    let reporter = ProblemReporter::new();
     loop {
         report(&reporter, &zones, now());
-        tokio::time::sleep(INTERVAL).await;
+        tokio::time::sleep(CHECK_INTERVAL).await;
     }
 }
 
-fn report(reporter: &Reporter, zones: &ZonesAtWork, now: u32) {
-    let served = zones.served.now();
+fn report(reporter: &ProblemReporter, zones: &ActiveZones, now: u32) {
+    let served = zones.served.current();
     let expired = served.iter().filter_map(|(apex, zone)| {
         let zone = zone.ok()?;
         let mut types = [Rtype::SOA, Rtype::DNSKEY].into_iter();
         let (rtype, time) = types.find_map(|it| Some((it, expired_at(zone, it, now)?)))?;
-        let plugin = zones.around(apex)?.plugin;
+        let plugin = zones.enclosing(apex)?.plugin;
         Some(problems::signatures_expired(apex, rtype, time, plugin))
     });
     reporter.replace(problems::SIGNATURES_EXPIRED, expired.take(MAX_PER_KIND));
     let unusable = served.iter().filter_map(|(apex, zone)| {
         let error = zone.ok()?.check_nsec3().err()?;
-        Some(problems::bad_nsec3(apex, error, zones.around(apex)?.plugin))
+        Some(problems::bad_nsec3(
+            apex,
+            error,
+            zones.enclosing(apex)?.plugin,
+        ))
     });
     reporter.replace(problems::BAD_NSEC3, unusable.take(MAX_PER_KIND));
 }

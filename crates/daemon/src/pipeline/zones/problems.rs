@@ -2,18 +2,18 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use portolan_problems::{Kind, Problem};
+use portolan_problems::{Problem, ProblemKind};
 use portolan_proto::{Name, Rtype};
 use portolan_zone::dnssec::{InactiveKey, SignError};
 use portolan_zone::{MAX_NSEC3_ITERATIONS, Nsec3Error};
 
-pub(super) const CANNOT_SIGN: Kind = Kind::critical("cannot_sign");
-pub(super) const SIGNATURES_EXPIRED: Kind = Kind::critical("signatures_expired");
-pub(super) const BAD_DNSSEC_KEY: Kind = Kind::warning("bad_dnssec_key");
-pub(super) const BAD_NSEC3: Kind = Kind::warning("bad_nsec3");
-pub(super) const ZONE_DIFFERS: Kind = Kind::warning("zone_differs");
-pub(super) const NAME_HIDDEN: Kind = Kind::notice("name_hidden");
-pub(super) const DNSSEC_KEY_EXPOSED: Kind = Kind::info("dnssec_key_exposed");
+pub(super) const CANNOT_SIGN: ProblemKind = ProblemKind::critical("cannot_sign");
+pub(super) const SIGNATURES_EXPIRED: ProblemKind = ProblemKind::critical("signatures_expired");
+pub(super) const BAD_DNSSEC_KEY: ProblemKind = ProblemKind::warning("bad_dnssec_key");
+pub(super) const BAD_NSEC3: ProblemKind = ProblemKind::warning("bad_nsec3");
+pub(super) const ZONE_DIFFERS: ProblemKind = ProblemKind::warning("zone_differs");
+pub(super) const NAME_HIDDEN: ProblemKind = ProblemKind::notice("name_hidden");
+pub(super) const DNSSEC_KEY_EXPOSED: ProblemKind = ProblemKind::info("dnssec_key_exposed");
 
 /// Members repeat their versions every second, so one that is silent for this long has left or no
 /// longer has the zone.

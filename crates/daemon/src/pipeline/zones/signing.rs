@@ -10,10 +10,10 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use portolan_config::{Dnssec, ServerBlock};
-use portolan_problems::Reporter;
+use portolan_problems::ProblemReporter;
 use portolan_server::{ServedZones, SigningQueue, ZoneSigning};
-use portolan_zone::Zones;
-use portolan_zone::dnssec::{Policy, RENEWAL_PERIOD, SignatureCache, ZoneKey};
+use portolan_zone::ZoneMap;
+use portolan_zone::dnssec::{RENEWAL_PERIOD, SignatureCache, SigningPolicy, ZoneKey};
 use prometheus::Registry;
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
@@ -21,40 +21,40 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::warn;
 
-use self::metrics::{Entries, Families};
-use self::versions::Versions;
-use super::{Given, LocalNames, Numbering, problems};
-use crate::dnssec::{KeyFiles, PRESIGNED, earliest, now};
-use crate::place::Place;
+use self::metrics::{CacheEntriesGauge, SigningMetrics};
+use self::versions::SignedVersions;
+use super::{DirectiveZones, LocalNames, SerialSource, problems};
+use crate::dnssec::{KeyFiles, PRESIGNED, earliest_plausible, now};
+use crate::location::ConfigLocation;
 
-pub(super) use self::signers::Signers;
+pub(super) use self::signers::SignerFactory;
 
 /// What signing has in common, whatever the configuration in effect.
-pub(super) struct Signing {
+pub(super) struct SigningServices {
     /// The queue of the signing thread, once a block has needed it.
     queue: Mutex<Option<SigningQueue>>,
     /// What a reload keeps of each block.
-    kept: Mutex<BTreeMap<String, Weak<Kept>>>,
+    retained: Mutex<BTreeMap<String, Weak<RetainedSigning>>>,
     /// What is counted.
-    families: Families,
+    families: SigningMetrics,
 }
 
 /// What a reload keeps of a block.
-struct Kept {
+struct RetainedSigning {
     /// The keys as they were read last.
     keys: Mutex<Vec<KeyFiles>>,
     /// The signatures.
     cache: Arc<SignatureCache>,
     /// How many they are.
-    entries: Entries,
+    entries: CacheEntriesGauge,
     /// What secondaries get.
-    versions: Arc<Versions>,
+    versions: Arc<SignedVersions>,
 }
 
 /// The parts of a block that signs.
 pub(super) struct BlockSigning {
     /// For whoever puts its zones together.
-    pub(super) signers: Signers,
+    pub(super) signers: SignerFactory,
     /// For whoever answers from them.
     pub(super) stage: ZoneSigning,
     /// The versions for secondaries.
@@ -62,31 +62,31 @@ pub(super) struct BlockSigning {
 }
 
 /// Looks after the keys and the cache of a block.
-struct Upkeep {
+struct KeyMaintenance {
     /// The directive.
     dnssec: Dnssec,
     /// Its keys.
     keys: Vec<KeyFiles>,
     /// How far time had come when they were last told.
-    told_at: Option<(usize, u32, bool)>,
+    last_sent: Option<(usize, u32, bool)>,
     /// Tells them.
-    teller: watch::Sender<Vec<Arc<ZoneKey>>>,
+    keys_tx: watch::Sender<Vec<Arc<ZoneKey>>>,
     /// The zones.
     served: ServedZones,
     /// What a reload keeps.
-    kept: Arc<Kept>,
-    reporter: Reporter,
+    retained: Arc<RetainedSigning>,
+    reporter: ProblemReporter,
 }
 
 // === impl Signing ===
 
-impl Signing {
+impl SigningServices {
     /// Signs nothing yet.
     pub(super) fn new(metrics: &Registry) -> prometheus::Result<Self> {
         Ok(Self {
             queue: Mutex::default(),
-            kept: Mutex::default(),
-            families: Families::register(metrics)?,
+            retained: Mutex::default(),
+            families: SigningMetrics::register(metrics)?,
         })
     }
 
@@ -107,8 +107,8 @@ impl Signing {
         let (directive, before) = (dnssec.value.clone(), self.known_keys());
         let keys = spawn_blocking(move || KeyFiles::load(&directive, &before)).await?;
         let keys = keys.context("plugin/dnssec")?;
-        let kept = self.kept_of(block, server);
-        let policy = Policy {
+        let retained = self.retained_for(block, server);
+        let policy = SigningPolicy {
             is_compact: dnssec.is_compact,
             has_cds: dnssec.has_cds,
             is_shared: !block.transfer.is_empty() || local.versions.is_some(),
@@ -116,12 +116,12 @@ impl Signing {
                 || !block.pool.is_empty()
                 || block.answering_gateways().next().is_some()
             {
-                NEGATIVE_TTL
+                MAX_NEGATIVE_TTL
             } else {
                 u32::MAX
             },
-            earliest: earliest(),
-            cache: Arc::clone(&kept.cache),
+            earliest: earliest_plausible(),
+            cache: Arc::clone(&retained.cache),
         };
         let transferred = ServedZones::default();
         if !block.transfer.is_empty() {
@@ -130,35 +130,35 @@ impl Signing {
                 .iter()
                 .flat_map(|it| it.zones.clone())
                 .collect();
-            let (cache, capacity) = (Arc::clone(&kept.cache), dnssec.cache_capacity);
-            let follow = Arc::clone(&kept.versions).follow(
+            let (cache, capacity) = (Arc::clone(&retained.cache), dnssec.cache_capacity);
+            let follow = Arc::clone(&retained.versions).run(
                 within,
-                move |zones| make_room(&cache, zones, capacity),
+                move |zones| resize_cache(&cache, zones, capacity),
                 served.versions(),
                 transferred.clone(),
                 stop.clone(),
             );
             tasks.spawn(stop.clone().run_until_cancelled_owned(follow));
         }
-        let (teller, told) = watch::channel(Vec::new());
-        let mut upkeep = Upkeep {
+        let (keys_tx, keys_rx) = watch::channel(Vec::new());
+        let mut maintenance = KeyMaintenance {
             dnssec: dnssec.value.clone(),
             keys,
-            told_at: None,
-            teller,
+            last_sent: None,
+            keys_tx,
             served: served.clone(),
-            kept,
-            reporter: Reporter::new(),
+            retained,
+            reporter: ProblemReporter::new(),
         };
-        upkeep.report();
-        upkeep.tell();
-        tasks.spawn(stop.clone().run_until_cancelled_owned(upkeep.run()));
+        maintenance.report();
+        maintenance.send_keys();
+        tasks.spawn(stop.clone().run_until_cancelled_owned(maintenance.run()));
         Ok(Some(BlockSigning {
-            signers: Signers::new(
+            signers: SignerFactory::new(
                 dnssec.value.clone(),
                 policy,
-                told,
-                self.families.made.clone(),
+                keys_rx,
+                self.families.signatures.clone(),
             ),
             stage: ZoneSigning {
                 queue: self.queue()?,
@@ -172,29 +172,29 @@ impl Signing {
 
     /// The keys that any block has.
     fn known_keys(&self) -> Vec<KeyFiles> {
-        let all = lock(&self.kept);
+        let all = lock(&self.retained);
         all.values()
             .filter_map(Weak::upgrade)
-            .flat_map(|kept| lock(&kept.keys).clone())
+            .flat_map(|retained| lock(&retained.keys).clone())
             .collect()
     }
 
     /// What a block had before the reload; nothing if it is new.
-    fn kept_of(&self, block: &ServerBlock, server: &str) -> Arc<Kept> {
-        let mut all = lock(&self.kept);
-        all.retain(|_, kept| kept.strong_count() > 0);
+    fn retained_for(&self, block: &ServerBlock, server: &str) -> Arc<RetainedSigning> {
+        let mut all = lock(&self.retained);
+        all.retain(|_, retained| retained.strong_count() > 0);
         let identity = format!("{:?} {:?} {}", block.keys, block.bind, block.view_name());
         let known = all.entry(identity).or_default();
-        let kept = known.upgrade().unwrap_or_else(|| {
-            Arc::new(Kept {
+        let retained = known.upgrade().unwrap_or_else(|| {
+            Arc::new(RetainedSigning {
                 keys: Mutex::default(),
                 cache: Arc::default(),
                 entries: self.families.entries(server),
-                versions: Arc::new(Versions::new(self.families.expiries.clone())),
+                versions: Arc::new(SignedVersions::new(self.families.expiries.clone())),
             })
         });
-        *known = Arc::downgrade(&kept);
-        kept
+        *known = Arc::downgrade(&retained);
+        retained
     }
 
     /// The queue of the signing thread, which is started if need be.
@@ -209,13 +209,13 @@ impl Signing {
 
 // === impl Upkeep ===
 
-impl Upkeep {
+impl KeyMaintenance {
     /// Looks again and again. No timer would do: the clock may be set.
     async fn run(mut self) {
         loop {
-            tokio::time::sleep(LOOK).await;
-            match spawn_blocking(move || self.look()).await {
-                Ok(upkeep) => self = upkeep,
+            tokio::time::sleep(POLL_INTERVAL).await;
+            match spawn_blocking(move || self.poll()).await {
+                Ok(maintenance) => self = maintenance,
                 // The process is ending.
                 Err(_) => return,
             }
@@ -223,20 +223,20 @@ impl Upkeep {
     }
 
     /// Takes up what has changed on disk, and gives the cache room for the zones as they are.
-    fn look(mut self) -> Self {
+    fn poll(mut self) -> Self {
         for files in &mut self.keys {
             if files.refresh(&self.dnssec) {
-                self.told_at = None;
+                self.last_sent = None;
             }
         }
         self.report();
-        self.tell();
-        make_room(
-            &self.kept.cache,
-            &self.served.now(),
+        self.send_keys();
+        resize_cache(
+            &self.retained.cache,
+            &self.served.current(),
             self.dnssec.cache_capacity,
         );
-        self.kept.entries.set(self.kept.cache.entries());
+        self.retained.entries.set(self.retained.cache.entries());
         self
     }
 
@@ -254,7 +254,7 @@ impl Upkeep {
                     warn!(%error, problem, hint, "key not loaded, keeping the last");
                 });
         }
-        let exposed = self.keys.iter().filter_map(KeyFiles::exposed);
+        let exposed = self.keys.iter().filter_map(KeyFiles::world_readable_path);
         let exposed = exposed.map(|path| problems::exposed_key(&path.to_string_lossy()));
         self.reporter
             .replace_with(problems::DNSSEC_KEY_EXPOSED, exposed, |problem| {
@@ -265,17 +265,17 @@ impl Upkeep {
     }
 
     /// Tells the keys, if zones are signed differently by now.
-    fn tell(&mut self) {
+    fn send_keys(&mut self) {
         let now = now();
         let passed = self
             .keys
             .iter()
             .map(|files| files.key.times_passed(now))
             .sum();
-        let progress = (passed, now / RENEWAL_PERIOD, now < earliest());
-        if self.told_at.replace(progress) != Some(progress) {
-            lock(&self.kept.keys).clone_from(&self.keys);
-            self.teller.send_replace(
+        let progress = (passed, now / RENEWAL_PERIOD, now < earliest_plausible());
+        if self.last_sent.replace(progress) != Some(progress) {
+            lock(&self.retained.keys).clone_from(&self.keys);
+            self.keys_tx.send_replace(
                 self.keys
                     .iter()
                     .map(|files| Arc::clone(&files.key))
@@ -286,20 +286,23 @@ impl Upkeep {
 }
 
 /// Refuses a block that is to sign a zone file with signatures of its own.
-pub(super) fn refuse_presigned(block: &ServerBlock, given: &[Given]) -> anyhow::Result<()> {
+pub(super) fn refuse_presigned(
+    block: &ServerBlock,
+    provided: &[DirectiveZones],
+) -> anyhow::Result<()> {
     let Some(dnssec) = &block.dnssec else {
         return Ok(());
     };
     // What a primary sends must not keep this server from starting.
-    for given in given
+    for provided in provided
         .iter()
-        .filter(|given| given.numbering != Numbering::Copied)
+        .filter(|provided| provided.serial_source != SerialSource::Primary)
     {
-        for (apex, zone) in given.zones.borrow().iter() {
+        for (apex, zone) in provided.zones.borrow().iter() {
             if dnssec.covers(apex) && zone.is_ok_and(|zone| zone.is_presigned()) {
                 bail!(
                     "{}: the zone {apex} {PRESIGNED}",
-                    Place::of("dnssec", dnssec)
+                    ConfigLocation::directive("dnssec", dnssec)
                 );
             }
         }
@@ -308,7 +311,7 @@ pub(super) fn refuse_presigned(block: &ServerBlock, given: &[Given]) -> anyhow::
 }
 
 /// Gives a cache room for all signatures of some zones, and for `capacity` more.
-fn make_room(cache: &SignatureCache, zones: &Zones, capacity: u32) {
+fn resize_cache(cache: &SignatureCache, zones: &ZoneMap, capacity: u32) {
     let zones = zones.iter().filter_map(|(_, zone)| zone.ok());
     let signed = zones.filter(|zone| zone.signer().is_some());
     let records: usize = signed.map(|zone| zone.record_count()).sum();
@@ -321,8 +324,8 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 /// How often the clock and the files of keys are looked at.
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Most seconds that a denial is believed where names come and go: with an NSEC, resolvers
 /// deny names that they never asked for (RFC 8198).
-const NEGATIVE_TTL: u32 = 5;
+const MAX_NEGATIVE_TTL: u32 = 5;

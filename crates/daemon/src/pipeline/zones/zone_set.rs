@@ -7,13 +7,13 @@ use portolan_proto::Name;
 
 /// A set of zones.
 #[derive(Clone, Debug, Default)]
-pub(super) struct ZoneSet {
+pub(super) struct ZoneCoverage {
     zones: HashSet<Name>,
     /// The names above the zones.
     ancestors: HashSet<Name>,
 }
 
-impl ZoneSet {
+impl ZoneCoverage {
     pub(super) fn is_empty(&self) -> bool {
         self.zones.is_empty()
     }
@@ -29,7 +29,7 @@ impl ZoneSet {
     }
 }
 
-impl<'n> FromIterator<&'n Name> for ZoneSet {
+impl<'n> FromIterator<&'n Name> for ZoneCoverage {
     fn from_iter<I: IntoIterator<Item = &'n Name>>(zones: I) -> Self {
         let zones: HashSet<Name> = zones.into_iter().cloned().collect();
         let above = |zone: &Name| successors(zone.parent(), Name::parent);
@@ -44,7 +44,7 @@ mod tests {
 
     #[test]
     fn a_zone_covers_its_subdomains_and_overlaps_its_ancestors() {
-        let set = ZoneSet::from_iter([&"lab.example.org".parse().unwrap()]);
+        let set = ZoneCoverage::from_iter([&"lab.example.org".parse().unwrap()]);
         for (name, covers, overlaps) in [
             ("lab.example.org", true, true),
             ("a.b.lab.example.org", true, true),

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use portolan_docker as docker;
 use tokio::sync::watch;
 
-use super::super::host_ips::{AddressReport, problems};
+use super::super::host_ips::{AddressReporter, problems};
 use super::PLUGIN;
 
 /// Warns if an address that was found out is that of a container, once an engine
@@ -13,11 +13,11 @@ use super::PLUGIN;
 /// know better.
 pub(super) async fn warn(
     mut found: watch::Receiver<Vec<IpAddr>>,
-    engine: docker::Endpoint,
-    mut sync: watch::Receiver<docker::SyncState>,
-    mut report: AddressReport,
+    engine: docker::EngineEndpoint,
+    mut sync: watch::Receiver<docker::InitialSyncState>,
+    mut report: AddressReporter,
 ) {
-    let is_synced = |state: &docker::SyncState| *state == docker::SyncState::Synced;
+    let is_synced = |state: &docker::InitialSyncState| *state == docker::InitialSyncState::Synced;
     if sync.wait_for(is_synced).await.is_err() {
         return;
     }
@@ -25,7 +25,7 @@ pub(super) async fn warn(
         let addresses = found.borrow_and_update().clone();
         let mut wrong = Vec::new();
         for address in addresses {
-            let Some(container) = docker::container_with(&engine, address).await else {
+            let Some(container) = docker::container_owning_address(&engine, address).await else {
                 continue;
             };
             let problem = problems::container_address(PLUGIN, address);

@@ -14,7 +14,7 @@ const DEFAULT_ENDPOINT: &str = "unix:///var/run/docker.sock";
 /// socket. Each has the name that provenance shows.
 pub(super) fn endpoints(
     directive: &config::DockerCluster,
-) -> anyhow::Result<Vec<(Arc<str>, docker::Endpoint)>> {
+) -> anyhow::Result<Vec<(Arc<str>, docker::EngineEndpoint)>> {
     let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
     let cert_path = variable("DOCKER_CERT_PATH").map(PathBuf::from);
     if !directive.endpoints.is_empty() {
@@ -23,7 +23,7 @@ pub(super) fn endpoints(
             .iter()
             .map(|endpoint| {
                 let url = endpoint.as_str();
-                let parsed = docker::Endpoint::parse(url, cert_path.as_deref())
+                let parsed = docker::EngineEndpoint::parse(url, cert_path.as_deref())
                     .with_context(|| format!("docker_socket {url}"))?;
                 Ok((Arc::from(url), parsed))
             })
@@ -33,12 +33,12 @@ pub(super) fn endpoints(
     let verify = variable("DOCKER_TLS_VERIFY");
     let cert_path = cert_path.map(|path| path.to_string_lossy().into_owned());
     let from_env =
-        docker::Endpoint::from_env(host.as_deref(), verify.as_deref(), cert_path.as_deref())
+        docker::EngineEndpoint::from_env(host.as_deref(), verify.as_deref(), cert_path.as_deref())
             .context("DOCKER_HOST")?;
     match (from_env, host) {
         (Some(endpoint), Some(host)) => Ok(vec![(Arc::from(host), endpoint)]),
         _ => {
-            let endpoint = docker::Endpoint::parse(DEFAULT_ENDPOINT, None)
+            let endpoint = docker::EngineEndpoint::parse(DEFAULT_ENDPOINT, None)
                 .context("the default Docker socket")?;
             Ok(vec![(Arc::from(DEFAULT_ENDPOINT), endpoint)])
         }

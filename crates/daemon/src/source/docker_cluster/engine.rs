@@ -5,25 +5,25 @@ use std::sync::Arc;
 
 use portolan_config as config;
 use portolan_docker as docker;
-use portolan_docker::SyncState;
+use portolan_docker::InitialSyncState;
 use portolan_table::LayerId;
 use tokio::sync::watch;
 
-use super::super::context::Context;
-use super::super::directive::Load;
-use super::super::host_ips::AddressReport;
-use super::super::tellers::Engine;
+use super::super::context::SourceContext;
+use super::super::directive::LoadProgress;
+use super::super::host_ips::AddressReporter;
+use super::super::inspector::EngineHandle;
 use super::{container_address, names};
 
 /// What the source of an engine is told. Provenance shows the engine by `name`.
 pub(super) fn config(
     directive: &config::DockerCluster,
     name: Arc<str>,
-    endpoint: docker::Endpoint,
+    endpoint: docker::EngineEndpoint,
     host_ips: &watch::Receiver<Vec<IpAddr>>,
     layer: LayerId,
-) -> docker::Config {
-    docker::Config {
+) -> docker::DockerConfig {
+    docker::DockerConfig {
         host_ips: host_ips.clone(),
         labels: directive.labels.clone(),
         traefik_labels: directive.traefik_labels,
@@ -43,29 +43,29 @@ pub(super) fn config(
         host_is_wan: directive
             .host
             .public
-            .contains(&portolan_target::Target::Wan),
+            .contains(&portolan_target::AddressTarget::Wan),
         reverse: directive.reverse,
         max_names: directive.max_names,
-        ..docker::Config::new(layer, name, endpoint, Vec::new())
+        ..docker::DockerConfig::new(layer, name, endpoint, Vec::new())
     }
 }
 
 /// Follows an engine for as long as the source is there. `detects_host` says that
 /// addresses of this host were found out, which may be those of a container.
-pub(super) fn follow(
-    config: docker::Config,
+pub(super) fn start(
+    config: docker::DockerConfig,
     detects_host: bool,
-    families: &docker::Families,
-    context: &Context<'_>,
-) -> (Load, Engine) {
+    families: &docker::DockerMetrics,
+    context: &SourceContext<'_>,
+) -> (LoadProgress, EngineHandle) {
     let (tasks, stop) = (&context.parts.tasks, &context.stop);
     let (name, endpoint) = (Arc::clone(&config.member), config.endpoint.clone());
-    let config = docker::Config {
+    let config = docker::DockerConfig {
         public: context.parts.wan.public(),
         prober: Some(context.parts.prober.clone()),
         ..config
     };
-    let report = AddressReport::of_users(config.host_users.subscribe());
+    let report = AddressReporter::new(config.host_users.subscribe());
     let failing = config.failing.subscribe();
     let engine = docker::DockerTask::spawn(
         config,
@@ -79,38 +79,38 @@ pub(super) fn follow(
         let check = container_address::warn(found, endpoint, engine.ready.clone(), report);
         tasks.spawn(stop.clone().run_until_cancelled_owned(check));
     }
-    let (over, is_over) = watch::channel(false);
+    let (finished, is_finished) = watch::channel(false);
     let (complete, is_complete) = watch::channel(false);
-    let first = note_first_sync(engine.ready, over, complete);
+    let first = note_first_sync(engine.ready, finished, complete);
     tasks.spawn(stop.clone().run_until_cancelled_owned(first));
-    let teller = Engine::new(
+    let handle = EngineHandle::new(
         name,
-        engine.reasons,
+        engine.explainer,
         failing,
         engine.connected.clone(),
         tasks,
         stop,
     );
-    let load = Load {
-        is_over,
+    let load = LoadProgress {
+        is_finished,
         is_complete,
-        in_reach: Some(engine.connected),
+        reachable: Some(engine.connected),
     };
-    (load, teller)
+    (load, handle)
 }
 
 /// Says when the first sync is `over`, served or failed and reported, and when it is
 /// `complete`; then lives on with the source.
 async fn note_first_sync(
-    mut state: watch::Receiver<SyncState>,
-    over: watch::Sender<bool>,
+    mut state: watch::Receiver<InitialSyncState>,
+    finished: watch::Sender<bool>,
     complete: watch::Sender<bool>,
 ) {
-    let is_over = |state: &SyncState| *state != SyncState::Starting;
-    if state.wait_for(is_over).await.is_ok() {
-        over.send_replace(true);
+    let is_finished = |state: &InitialSyncState| *state != InitialSyncState::Starting;
+    if state.wait_for(is_finished).await.is_ok() {
+        finished.send_replace(true);
     }
-    let is_complete = |state: &SyncState| *state == SyncState::Synced;
+    let is_complete = |state: &InitialSyncState| *state == InitialSyncState::Synced;
     if state.wait_for(is_complete).await.is_ok() {
         complete.send_replace(true);
     }

@@ -4,10 +4,10 @@ use std::net::IpAddr;
 
 use portolan_config as config;
 use portolan_proto::{Name, Rdata};
-use portolan_table::{Batch, Change, Row, Source};
+use portolan_table::{ChangeBatch, RecordRow, RecordSource, SourceChange};
 use tokio::sync::watch;
 
-use super::super::context::Context;
+use super::super::context::SourceContext;
 
 /// Serves the name of the host, if a directive gives it one, and those that it has as a
 /// server of zones, with its addresses as they change, for as long as the source is there.
@@ -15,7 +15,7 @@ pub(super) async fn serve(
     directive: &config::DockerCluster,
     servers: &[Name],
     mut host_ips: watch::Receiver<Vec<IpAddr>>,
-    context: &Context<'_>,
+    context: &SourceContext<'_>,
 ) {
     let (name, servers) = (directive.host_name.clone(), servers.to_vec());
     if name.is_none() && servers.is_empty() {
@@ -23,15 +23,15 @@ pub(super) async fn serve(
     }
     let (ttl, has_reverse, layer) = (directive.ttl, directive.reverse, context.layer);
     let is_public = !directive.host.public.is_empty();
-    let batch = move |addresses: &[IpAddr]| Batch {
-        changes: vec![Change {
+    let batch = move |addresses: &[IpAddr]| ChangeBatch {
+        changes: vec![SourceChange {
             layer,
-            source: Source::Inline,
+            source: RecordSource::Inline,
             rows: if is_public && addresses.is_empty() {
                 name.iter()
                     .chain(&servers)
                     .cloned()
-                    .map(Row::placeholder)
+                    .map(RecordRow::placeholder)
                     .collect()
             } else {
                 // The address of a host leads back to its name, and to no other.
@@ -60,10 +60,10 @@ pub(super) async fn serve(
 }
 
 /// What is asserted about a host.
-fn rows(name: &Name, addresses: &[IpAddr], ttl: u32, has_reverse: bool) -> Vec<Row> {
+fn rows(name: &Name, addresses: &[IpAddr], ttl: u32, has_reverse: bool) -> Vec<RecordRow> {
     let mut rows = Vec::new();
     for &address in addresses {
-        let mut add = |owner, rdata| rows.push(Row { owner, rdata, ttl });
+        let mut add = |owner, rdata| rows.push(RecordRow { owner, rdata, ttl });
         add(name.clone(), Rdata::from(address));
         if has_reverse {
             add(Name::reverse(address), Rdata::Ptr(name.clone()));

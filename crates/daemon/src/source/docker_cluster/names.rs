@@ -11,9 +11,9 @@ use crate::translate;
 pub(super) fn derived(
     directive: &config::DockerCluster,
     layer: LayerId,
-) -> Option<docker::Derived> {
+) -> Option<docker::DerivedNames> {
     let node = || directive.cluster.node_name.clone();
-    (!directive.names.is_empty()).then(|| docker::Derived {
+    (!directive.names.is_empty()).then(|| docker::DerivedNames {
         layer: layers::derived(layer),
         patterns: directive.names.clone(),
         node: node().unwrap_or_else(translate::host_name).into(),

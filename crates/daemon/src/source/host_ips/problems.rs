@@ -2,11 +2,12 @@
 
 use std::net::IpAddr;
 
-use portolan_problems::{Kind, Problem};
+use portolan_problems::{Problem, ProblemKind};
 
-pub(super) const LOST_HOST_ADDRESS: Kind = Kind::warning("lost_host_address");
-pub(super) const NO_HOST_ADDRESS: Kind = Kind::critical("no_host_address");
-pub(in crate::source) const WRONG_HOST_ADDRESS: Kind = Kind::critical("wrong_host_address");
+pub(super) const LOST_HOST_ADDRESS: ProblemKind = ProblemKind::warning("lost_host_address");
+pub(super) const NO_HOST_ADDRESS: ProblemKind = ProblemKind::critical("no_host_address");
+pub(in crate::source) const WRONG_HOST_ADDRESS: ProblemKind =
+    ProblemKind::critical("wrong_host_address");
 
 /// Describes a missing address. `effect` is a clause that says what `plugin` lacks without it.
 pub(super) fn no_host_address(plugin: &'static str, effect: &str) -> Problem {

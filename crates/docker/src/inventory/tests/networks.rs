@@ -14,7 +14,7 @@ fn a_network_of_compose_is_found_by_the_name_in_the_compose_file() {
             (Some(vec!["lan".to_owned()]), None),
             (None, Some("container:lan")),
         ] {
-            let mut world = World::new(|config| config.own_networks = own_networks);
+            let mut world = InventoryFixture::new(|config| config.own_networks = own_networks);
             let listed = world.listed(&[in_networks("c1", target, networks)]);
             assert_eq!(data(&listed), [expected], "{networks:?} {target:?}");
         }
@@ -23,14 +23,14 @@ fn a_network_of_compose_is_found_by_the_name_in_the_compose_file() {
 
 #[test]
 fn a_label_with_a_network_is_a_fault_until_the_container_is_in_it() {
-    let mut world = World::new(|_| {});
+    let mut world = InventoryFixture::new(|_| {});
     let container = |networks| in_networks("c1", Some("container:nonet"), networks);
     world.listed(&[container(&["shop_default", "shop_lan"])]);
     let faults = Vec::from_iter(world.inventory.faults());
     let [
-        Fault::Address {
+        InventoryProblem::Address {
             name,
-            fault: AddressFault::NotInNetwork(problems),
+            fault: AddressProblem::NotInNetwork(problems),
             ..
         },
     ] = &faults[..]
@@ -39,7 +39,7 @@ fn a_label_with_a_network_is_a_fault_until_the_container_is_in_it() {
     };
     assert_eq!((&**name, problems.count), ("name-c1", 1));
     assert_eq!(
-        problems.shown,
+        problems.descriptions,
         ["portolan.target = \"container:nonet\": its networks are shop_default, shop_lan"]
     );
     world.listed(&[container(&["nonet"])]);
@@ -49,12 +49,12 @@ fn a_label_with_a_network_is_a_fault_until_the_container_is_in_it() {
 #[test]
 fn a_network_is_a_fault_until_a_container_is_in_it() {
     let wanted = ["lan", "iott"].map(str::to_owned);
-    let mut world = World::new(|config| config.own_networks = Some(wanted.to_vec()));
+    let mut world = InventoryFixture::new(|config| config.own_networks = Some(wanted.to_vec()));
     let in_lan = in_networks("c1", None, &["shop_lan"]);
     world.listed(&[in_lan.clone(), in_networks("c2", None, &["host"])]);
     assert!(world.inventory.faults().is_empty());
     let in_iot = in_networks("c3", None, &["shop_iot"]);
-    let expected = Fault::UnknownNetwork {
+    let expected = InventoryProblem::UnknownNetwork {
         wanted: "iott".to_owned(),
         name: Arc::from("name-c3"),
         networks: "shop_iot".to_owned(),
@@ -69,7 +69,8 @@ fn a_network_is_a_fault_until_a_container_is_in_it() {
 
 #[test]
 fn containers_may_be_in_other_networks_than_those_that_names_point_to() {
-    let mut world = World::new(|config| config.own_networks = Some(vec!["lan".to_owned()]));
+    let mut world =
+        InventoryFixture::new(|config| config.own_networks = Some(vec!["lan".to_owned()]));
     let elsewhere = in_networks("c1", None, &["bridge"]);
     let listed = world.listed(&[elsewhere, in_networks("c2", None, &["lan"])]);
     assert!(world.inventory.faults().is_empty());
@@ -77,30 +78,33 @@ fn containers_may_be_in_other_networks_than_those_that_names_point_to() {
 }
 
 #[test]
-fn an_address_that_another_container_has_got_is_given_out_no_more() {
+fn address_reassigned_to_another_container_is_no_longer_served() {
     for (names, target) in [
         ("", None),
         ("b.example", Some("192.0.2.99")),
         ("b.example", Some("host")),
         ("b.example", None),
     ] {
-        let mut world = World::new(|config| {
+        let mut world = InventoryFixture::new(|config| {
             config.own_networks = Some(Vec::new());
             config.linger = Duration::from_hours(1);
         });
         world.listed(&[in_networks("c1", None, &["lan"])]);
-        let died = world.event(event("c1", Action::Die)).inspect.remove(0);
-        world.pass(60_000);
+        let died = world.event(event("c1", EventAction::Die)).inspect.remove(0);
+        world.advance(60_000);
         assert_eq!(world.served(), ["c1 web.example. (standby)"]);
         // One that has another address takes nothing.
-        world.replaced_by("c2", names, target, "192.0.2.11");
+        world.start_with_address("c2", names, target, "192.0.2.11");
         assert!(world.is_served("c1"), "{names} {target:?}");
-        world.replaced_by("c3", names, target, "192.0.2.10");
+        world.start_with_address("c3", names, target, "192.0.2.10");
         assert!(!world.is_served("c1"), "{names} {target:?}");
         // What was asked before changes nothing, and it comes back with another one.
-        world.inspected(&died, Inspected::Found(restarting("c1", "web.example")));
+        world.inspected(
+            &died,
+            InspectionResult::Found(restarting("c1", "web.example")),
+        );
         assert!(!world.is_served("c1"), "{names} {target:?}");
-        world.replaced_by("c1", "web.example", None, "192.0.2.12");
+        world.start_with_address("c1", "web.example", None, "192.0.2.12");
         assert!(world.is_served("c1"), "{names} {target:?}");
         // Nobody is inspected without a reason.
         let mut start = started("c4", "d.example");
@@ -112,13 +116,13 @@ fn an_address_that_another_container_has_got_is_given_out_no_more() {
 }
 
 #[test]
-fn a_list_tells_too_who_has_which_address() {
-    let mut world = World::new(|config| {
+fn reassigned_address_is_also_detected_from_a_list() {
+    let mut world = InventoryFixture::new(|config| {
         config.own_networks = Some(Vec::new());
         config.linger = Duration::from_hours(1);
     });
     world.listed(&[in_networks("c1", None, &["lan"])]);
-    world.event(event("c1", Action::Die));
+    world.event(event("c1", EventAction::Die));
     let mut unnamed = in_networks("c2", None, &["lan"]);
     unnamed["Labels"] = json!({});
     world.listed(&[unnamed]);
@@ -126,20 +130,20 @@ fn a_list_tells_too_who_has_which_address() {
     world.check();
 }
 
-impl World {
+impl InventoryFixture {
     /// A container starts, and has an address by an inspection if one is asked for.
-    fn replaced_by(&mut self, id: &str, names: &str, target: Option<&str>, address: &str) {
+    fn start_with_address(&mut self, id: &str, names: &str, target: Option<&str>, address: &str) {
         let mut start = started(id, names);
         let target = target.map(|it| (crate::TARGET_LABEL.to_owned(), it.to_owned()));
         start.labels.extend(target);
         let networks = json!({"Networks": {"lan": {"IPAddress": address}}});
-        let found = Observed {
+        let found = ObservedContainer {
             labels: start.labels.clone(),
             networks: Some(serde_json::from_value(networks).unwrap()),
             ..observed(id, names)
         };
         for ticket in self.event(start).inspect {
-            self.inspected(&ticket, Inspected::Found(found.clone()));
+            self.inspected(&ticket, InspectionResult::Found(found.clone()));
         }
     }
 
@@ -149,10 +153,10 @@ impl World {
     }
 
     /// The engine lists these containers.
-    fn listed(&mut self, containers: &[serde_json::Value]) -> Actions {
+    fn listed(&mut self, containers: &[serde_json::Value]) -> InventoryActions {
         self.inventory.begin_list(self.now);
         let list = serde_json::Value::from(containers).to_string();
-        let list = List::new(list.into()).unwrap();
+        let list = ContainerList::new(list.into()).unwrap();
         let actions = self.inventory.handle_list(list, self.now);
         self.apply(&actions);
         actions
@@ -183,7 +187,7 @@ fn in_networks(id: &str, target: Option<&str>, networks: &[&str]) -> serde_json:
 }
 
 /// Where the names point that the table is told of.
-fn data(actions: &Actions) -> Vec<String> {
+fn data(actions: &InventoryActions) -> Vec<String> {
     let rows = actions.changes.iter().flat_map(|change| &change.rows);
     rows.map(|row| format!("{:?}", row.rdata)).collect()
 }

@@ -1,133 +1,134 @@
 //! Tests of names that patterns make.
 
-use portolan_text::Part;
-use portolan_text::Pattern;
+use portolan_text::NamePattern;
+use portolan_text::PatternSegment;
 use portolan_text::Placeholder;
 
 use super::*;
-use crate::pattern::Derived;
+use crate::pattern::DerivedNames;
 
 /// An inventory, and the names in the two layers that it tells.
-struct Table {
-    inventory: Inventory,
-    rows: BTreeMap<(LayerId, Source), Vec<String>>,
+struct PatternFixture {
+    inventory: ContainerInventory,
+    rows: BTreeMap<(LayerId, RecordSource), Vec<String>>,
     now: Instant,
 }
 
 #[test]
 fn a_renamed_container_has_its_new_name_at_once_and_the_old_one_lingers() {
-    let mut table = Table::new(Placeholder::Container);
-    table.event("a", Action::Start);
+    let mut table = PatternFixture::new(Placeholder::Container);
+    table.event("a", EventAction::Start);
     assert_eq!(table.derived(), ["a.lan."]);
-    table.event("b", Action::Rename);
+    table.event("b", EventAction::Rename);
     assert_eq!(table.derived(), ["a.lan.", "b.lan."]);
-    table.pass(4_999);
+    table.advance(4_999);
     assert_eq!(table.derived(), ["a.lan.", "b.lan."]);
-    table.pass(1);
+    table.advance(1);
     assert_eq!(table.derived(), ["b.lan."]);
     assert_eq!(table.inventory.name_count(), 2);
 }
 
 #[test]
 fn a_name_that_comes_back_is_not_withdrawn() {
-    let mut table = Table::new(Placeholder::Container);
-    table.event("a", Action::Start);
-    table.event("b", Action::Rename);
-    table.pass(1_000);
-    table.event("a", Action::Rename);
+    let mut table = PatternFixture::new(Placeholder::Container);
+    table.event("a", EventAction::Start);
+    table.event("b", EventAction::Rename);
+    table.advance(1_000);
+    table.event("a", EventAction::Rename);
     assert_eq!(table.derived(), ["a.lan.", "b.lan."]);
-    table.pass(10_000);
+    table.advance(10_000);
     assert_eq!(table.derived(), ["a.lan."]);
-    table.event("a", Action::Die);
-    table.pass(5_000);
+    table.event("a", EventAction::Die);
+    table.advance(5_000);
     assert!(table.rows.is_empty());
-    assert!(table.inventory.containers.is_empty() && table.inventory.alarms.is_empty());
+    assert!(table.inventory.containers.is_empty() && table.inventory.deadlines.is_empty());
 }
 
 #[test]
-fn former_names_go_with_their_container_and_are_few() {
-    let mut table = Table::new(Placeholder::Container);
-    table.event("a", Action::Start);
+fn former_names_are_limited_and_removed_with_their_container() {
+    let mut table = PatternFixture::new(Placeholder::Container);
+    table.event("a", EventAction::Start);
     for name in 'b'..='z' {
-        table.event(&name.to_string(), Action::Rename);
+        table.event(&name.to_string(), EventAction::Rename);
     }
-    assert_eq!(table.derived().len(), MAX_FORMER + 1);
-    table.event("z", Action::Destroy);
-    table.pass(5_000);
+    assert_eq!(table.derived().len(), MAX_FORMER_NAMES + 1);
+    table.event("z", EventAction::Destroy);
+    table.advance(5_000);
     assert!(table.rows.is_empty(), "{:?}", table.rows);
 }
 
 #[test]
-fn a_rename_does_not_touch_names_that_others_gave() {
-    let mut table = Table::new(Placeholder::Service);
-    table.event("shop_db_1", Action::Start);
+fn rename_does_not_affect_service_names() {
+    let mut table = PatternFixture::new(Placeholder::Service);
+    table.event("shop_db_1", EventAction::Start);
     assert_eq!(table.derived(), ["db.lan."]);
-    table.event("0123456789ab_shop_db_1", Action::Rename);
+    table.event("0123456789ab_shop_db_1", EventAction::Rename);
     assert_eq!(table.derived(), ["db.lan."]);
     assert_eq!(table.rows.len(), 2);
 }
 
 #[test]
 fn a_container_without_labels_is_inspected_for_its_name() {
-    let mut table = Table::new(Placeholder::Container);
-    let start = Event {
+    let mut table = PatternFixture::new(Placeholder::Container);
+    let start = ContainerEvent {
         name: Some("plain".to_owned()),
         labels: Labels::from([("image".to_owned(), "busybox".to_owned())]),
-        ..event("c1", Action::Start)
+        ..event("c1", EventAction::Start)
     };
     let actions = table.inventory.handle_event(start, table.now);
     let [ticket] = &actions.inspect[..] else {
         panic!("{actions:?}");
     };
-    let found = Observed {
+    let found = ObservedContainer {
         name: "plain".to_owned(),
         ..observed("c1", "")
     };
-    let found = Inspected::Found(found);
+    let found = InspectionResult::Found(found);
     let actions = table.inventory.handle_inspect(ticket, found, table.now);
     table.apply(actions);
     assert_eq!(table.derived(), ["plain.lan."]);
 }
 
 #[test]
-fn names_in_networks_are_asked_for_when_they_may_have_changed() {
-    let mut table = Table::new(Placeholder::Alias);
+fn aliases_are_inspected_when_they_may_have_changed() {
+    let mut table = PatternFixture::new(Placeholder::Alias);
     let found = |aliases: &[&str]| {
-        let details = Details {
+        let details = ContainerDetails {
             aliases: aliases.iter().map(|&alias| alias.to_owned()).collect(),
-            ..Details::default()
+            ..ContainerDetails::default()
         };
-        Inspected::Found(Observed {
+        InspectionResult::Found(ObservedContainer {
             name: "a".to_owned(),
             details: Some(Arc::new(details)),
             ..observed("c1", "app.example")
         })
     };
     for (action, aliases) in [
-        (Action::Start, &["db", "shop-db-1"][..]),
-        (Action::Network, &["db"]),
-        (Action::Network, &[]),
+        (EventAction::Start, &["db", "shop-db-1"][..]),
+        (EventAction::Network, &["db"]),
+        (EventAction::Network, &[]),
     ] {
-        let asked = table.event("a", action);
-        let [ticket] = &asked[..] else {
-            panic!("{asked:?}");
+        let requested = table.event("a", action);
+        let [ticket] = &requested[..] else {
+            panic!("{requested:?}");
         };
-        let told = table
+        let actions = table
             .inventory
             .handle_inspect(ticket, found(aliases), table.now);
-        assert_eq!(told.inspect, []);
-        table.apply(told);
+        assert_eq!(actions.inspect, []);
+        table.apply(actions);
         let expected: Vec<String> = aliases.iter().map(|it| format!("{it}.lan.")).collect();
         assert_eq!(table.derived(), expected);
     }
     // Another connection does not know what it has missed.
     table.inventory.forget_requests();
-    assert_eq!(table.event("a", Action::Unpause).len(), 1);
+    assert_eq!(table.event("a", EventAction::Unpause).len(), 1);
 }
 
 #[test]
-fn services_of_two_projects_with_one_name_and_two_addresses_are_told_of_once() {
-    let mut world = World::new(|config| config.derived = Some(derived(Placeholder::Service)));
+fn name_clash_between_projects_is_reported_once() {
+    let mut world =
+        InventoryFixture::new(|config| config.derived = Some(derived(Placeholder::Service)));
     let service = |id: &str, project: &str, target: &str| {
         let labels = [
             ("com.docker.compose.service", "db"),
@@ -135,12 +136,12 @@ fn services_of_two_projects_with_one_name_and_two_addresses_are_told_of_once() {
             ("portolan.target", target),
         ];
         let labels = labels.map(|(key, value)| (key.to_owned(), value.to_owned()));
-        Event {
+        ContainerEvent {
             labels: labels.into(),
-            ..event(id, Action::Start)
+            ..event(id, EventAction::Start)
         }
     };
-    let mut told = Vec::new();
+    let mut faults = Vec::new();
     for (id, project, target, expected) in [
         ("c1", "shop", "host", 0),
         ("c2", "blog", "host", 0),
@@ -151,18 +152,18 @@ fn services_of_two_projects_with_one_name_and_two_addresses_are_told_of_once() {
         world.inventory.handle_event(start, world.now);
         world.now += Duration::from_secs(1);
         world.inventory.handle_timeout(world.now);
-        told = Vec::from_iter(world.inventory.faults());
-        assert_eq!(told.len(), expected, "{id}: {told:?}");
+        faults = Vec::from_iter(world.inventory.faults());
+        assert_eq!(faults.len(), expected, "{id}: {faults:?}");
     }
     let [
-        Fault::Clash {
+        InventoryProblem::Clash {
             name,
             projects,
             instead,
         },
-    ] = &told[..]
+    ] = &faults[..]
     else {
-        panic!("{told:?}");
+        panic!("{faults:?}");
     };
     assert_eq!(name.to_string(), "db.lan.");
     assert_eq!(projects, &["shop", "blog"]);
@@ -170,10 +171,10 @@ fn services_of_two_projects_with_one_name_and_two_addresses_are_told_of_once() {
 }
 
 #[test]
-fn names_by_patterns_follow_the_addresses_of_the_host() {
-    let mut table = Table::new(Placeholder::Container);
-    table.event("a", Action::Start);
-    table.event("b", Action::Rename);
+fn derived_names_follow_the_host_addresses() {
+    let mut table = PatternFixture::new(Placeholder::Container);
+    table.event("a", EventAction::Start);
+    table.event("b", EventAction::Rename);
     let actions = table.inventory.handle_host_ips(Vec::new());
     table.apply(actions);
     assert!(table.rows.is_empty());
@@ -184,19 +185,22 @@ fn names_by_patterns_follow_the_addresses_of_the_host() {
 }
 
 /// One pattern, a value below `lan`.
-fn derived(placeholder: Placeholder) -> Derived {
-    let parts = vec![Part::Value(placeholder), Part::Text(".lan".to_owned())];
-    Derived {
+fn derived(placeholder: Placeholder) -> DerivedNames {
+    let parts = vec![
+        PatternSegment::Value(placeholder),
+        PatternSegment::Text(".lan".to_owned()),
+    ];
+    DerivedNames {
         layer: LayerId(2),
-        patterns: vec![Pattern(parts)],
+        patterns: vec![NamePattern(parts)],
         node: "host-a".into(),
     }
 }
 
-impl Table {
+impl PatternFixture {
     /// An inventory with one pattern, a value below `lan`.
     fn new(placeholder: Placeholder) -> Self {
-        let world = World::new(|config| config.derived = Some(derived(placeholder)));
+        let world = InventoryFixture::new(|config| config.derived = Some(derived(placeholder)));
         Self {
             inventory: world.inventory,
             rows: BTreeMap::new(),
@@ -206,31 +210,31 @@ impl Table {
 
     /// Something happens to the one container, which has that name then. Gives what is
     /// asked for.
-    fn event(&mut self, name: &str, action: Action) -> Vec<Ticket> {
+    fn event(&mut self, name: &str, action: EventAction) -> Vec<InspectionRequest> {
         let mut labels = labels("app.example");
         for key in ["service", "project"] {
             labels.insert(format!("com.docker.compose.{key}"), "db".to_owned());
         }
-        let event = Event {
+        let event = ContainerEvent {
             name: Some(name.to_owned()),
             labels,
             ..event("c1", action)
         };
         let mut actions = self.inventory.handle_event(event, self.now);
-        let asked = std::mem::take(&mut actions.inspect);
+        let requested = std::mem::take(&mut actions.inspect);
         self.apply(actions);
-        asked
+        requested
     }
 
     /// Time goes by.
-    fn pass(&mut self, millis: u64) {
+    fn advance(&mut self, millis: u64) {
         self.now += Duration::from_millis(millis);
         let actions = self.inventory.handle_timeout(self.now);
         self.apply(actions);
     }
 
     /// Does what the table does.
-    fn apply(&mut self, actions: Actions) {
+    fn apply(&mut self, actions: InventoryActions) {
         for change in actions.changes {
             let at = (change.layer, change.source);
             let names = change.rows.iter().map(|row| row.owner.to_string());

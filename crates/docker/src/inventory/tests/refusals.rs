@@ -3,28 +3,28 @@
 use super::*;
 
 #[test]
-fn each_container_in_turn_is_asked_for_again_and_ever_more_seldom() {
+fn refused_containers_are_retried_in_rotation_with_backoff() {
     let mut world = refusing(&["c1", "c2", "c3"]);
-    let mut asked = Vec::new();
+    let mut requested = Vec::new();
     for _ in 0..3_600 {
-        for ticket in world.pass(1_000).inspect {
-            asked.push(ticket.id.to_string());
-            world.inspected(&ticket, Inspected::Refused);
+        for ticket in world.advance(1_000).inspect {
+            requested.push(ticket.id.to_string());
+            world.inspected(&ticket, InspectionResult::Refused);
         }
     }
-    assert_eq!(asked[..4], ["c1", "c2", "c3", "c1"]);
+    assert_eq!(requested[..4], ["c1", "c2", "c3", "c1"]);
     // After 1, 2, 4 and more seconds, and then every 5 minutes.
-    assert_eq!(asked.len(), 19);
+    assert_eq!(requested.len(), 19);
 }
 
 #[test]
-fn an_answer_for_the_container_that_is_asked_for_again_lets_the_others_be_asked() {
+fn successful_retry_triggers_inspection_of_the_other_containers() {
     let mut world = refusing(&["c1", "c2", "c3"]);
     // One that may be inspected says nothing of the others.
     let ticket = world.event(started("c4", "d.example")).inspect.remove(0);
-    let found = |id: &str| Inspected::Found(observed(id, "web.example"));
+    let found = |id: &str| InspectionResult::Found(observed(id, "web.example"));
     assert_eq!(world.inspected(&ticket, found("c4")).inspect, []);
-    let again = world.pass(1_000).inspect.remove(0);
+    let again = world.advance(1_000).inspect.remove(0);
     let others = world.inspected(&again, found("c1")).inspect;
     let others: Vec<&str> = others.iter().map(|ticket| &*ticket.id).collect();
     assert_eq!(others, ["c2", "c3"]);
@@ -34,22 +34,25 @@ fn an_answer_for_the_container_that_is_asked_for_again_lets_the_others_be_asked(
 #[test]
 fn refusals_are_forgotten_with_their_containers() {
     let mut world = refusing(&["c1"]);
-    world.event(event("c1", Action::Destroy));
-    world.pass(1_000);
+    world.event(event("c1", EventAction::Destroy));
+    world.advance(1_000);
     assert_eq!(world.inventory.poll_timeout(), None);
     // Another connection may have another proxy.
     let mut world = refusing(&["c1"]);
     world.inventory.forget_requests();
     assert_eq!(world.inventory.poll_timeout(), None);
-    assert_eq!(world.event(event("c1", Action::Unpause)).inspect.len(), 1);
+    assert_eq!(
+        world.event(event("c1", EventAction::Unpause)).inspect.len(),
+        1
+    );
 }
 
 /// Containers that run, and whose inspections have been refused.
-fn refusing(ids: &[&str]) -> World {
-    let mut world = World::new(|config| config.healthy_only = true);
+fn refusing(ids: &[&str]) -> InventoryFixture {
+    let mut world = InventoryFixture::new(|config| config.healthy_only = true);
     for id in ids {
         let ticket = world.event(started(id, "web.example")).inspect.remove(0);
-        let refused = world.inspected(&ticket, Inspected::Refused);
+        let refused = world.inspected(&ticket, InspectionResult::Refused);
         assert_eq!(refused.inspect, []);
     }
     world

@@ -50,13 +50,13 @@ fn lines_become_rows() {
         ),
     ] {
         let parsed = parse_file(text.as_bytes(), &options());
-        assert_eq!(shown(&parsed), expected, "{text:?}");
+        assert_eq!(format_rows(&parsed), expected, "{text:?}");
         assert_eq!(parsed.bad_lines, [], "{text:?}");
     }
 }
 
 #[test]
-fn the_zone_of_an_ipv6_address_is_cut() {
+fn the_zone_of_an_ipv6_address_is_removed() {
     let parsed = parse_file(b"fe80::1%eth0 a.example.org", &options());
     assert_eq!(
         parsed.rows.first().unwrap().rdata,
@@ -104,9 +104,9 @@ fn bad_lines_are_left_out_and_reported() {
 }
 
 #[test]
-fn a_bad_line_is_told_with_its_word_and_what_to_write() {
+fn a_bad_line_is_reported_with_its_word_and_a_remedy() {
     let long = format!("192.0.2.1 {}.example.org", "x".repeat(200));
-    let shown = format!(": '{}...'", "x".repeat(MAX_SHOWN));
+    let truncated = format!(": '{}...'", "x".repeat(MAX_EXCERPT_CHARS));
     for (line, expected) in [
         (
             &b"192.168.7.12:8080 ha.lan"[..],
@@ -135,28 +135,35 @@ fn a_bad_line_is_told_with_its_word_and_what_to_write() {
         (b"192.168.7.1 a\x1b[1m", "in a name: 'a\\u{1b}[1m'"),
         (b"192.168.7.1 caf\xe9 a", "not valid UTF-8: 'caf\u{fffd}'"),
         (b"192.168.7.1", "no name after the address: '192.168.7.1'"),
-        (long.as_bytes(), &shown),
+        (long.as_bytes(), &truncated),
     ] {
         let parsed = parse_file(line, &options());
-        let told = parsed.bad_lines.first().expect("a bad line").to_string();
-        assert!(told.ends_with(expected), "{}: {told}", line.escape_ascii());
+        let message = parsed.bad_lines.first().expect("a bad line").to_string();
+        assert!(
+            message.ends_with(expected),
+            "{}: {message}",
+            line.escape_ascii()
+        );
     }
 }
 
 #[test]
-fn a_name_that_points_to_the_host_itself_is_served_and_told_of() {
+fn a_loopback_name_is_served_and_reported() {
     let debian = "127.0.0.1 localhost\n127.0.1.1 a.example.org a\n::1 localhost\n";
-    let parsed = parse_file(debian.as_bytes(), &Options::new(&Config::new(LayerId(0))));
-    assert_eq!(parsed.own_line, Some(2));
+    let parsed = parse_file(
+        debian.as_bytes(),
+        &HostsParseOptions::new(&HostsConfig::new(LayerId(0))),
+    );
+    assert_eq!(parsed.loopback_line, Some(2));
     assert_eq!(parsed.rows.len(), 8);
     for served_or_meant in ["127.0.0.1 a.example.org", "127.0.1.1 a.example.com"] {
         let parsed = parse_file(served_or_meant.as_bytes(), &options());
-        assert_eq!(parsed.own_line, None, "{served_or_meant}");
+        assert_eq!(parsed.loopback_line, None, "{served_or_meant}");
     }
 }
 
 #[test]
-fn octets_that_are_no_text_are_fine_in_a_comment() {
+fn invalid_utf8_is_allowed_in_a_comment() {
     let parsed = parse_file(b"192.0.2.1 a.example.org # caf\xe9", &options());
     assert_eq!(parsed.bad_count, 0);
     assert_eq!(parsed.rows.len(), 2);
@@ -224,20 +231,20 @@ fn an_address_points_to_its_names_in_the_order_of_the_lines() {
 }
 
 #[test]
-fn a_repeated_row_stands_once_where_it_stood_first() {
+fn a_repeated_row_keeps_its_first_position() {
     let parsed = parse_file(
         b"192.0.2.2 a.example.org\n192.0.2.1 a.example.org\n192.0.2.2 a.example.org A.example.org",
         &no_reverse(),
     );
     assert_eq!(
-        shown(&parsed),
+        format_rows(&parsed),
         "a.example.org. A 192.0.2.2; a.example.org. A 192.0.2.1"
     );
 }
 
 #[test]
 fn without_zones_every_name_is_kept() {
-    let options = Options::new(&Config::new(LayerId(0)));
+    let options = HostsParseOptions::new(&HostsConfig::new(LayerId(0)));
     let parsed = parse_file(b"192.0.2.1 a b.example.com", &options);
     assert_eq!(parsed.rows.len(), 4);
     assert_eq!(parsed.rows.first().unwrap().ttl, crate::hosts::DEFAULT_TTL);
@@ -256,28 +263,28 @@ fn any_octets_are_read_without_a_panic() {
     assert!(parsed.bad_count > 0);
 }
 
-fn options() -> Options {
-    Options::new(&config())
+fn options() -> HostsParseOptions {
+    HostsParseOptions::new(&config())
 }
 
-fn no_reverse() -> Options {
-    Options::new(&Config {
+fn no_reverse() -> HostsParseOptions {
+    HostsParseOptions::new(&HostsConfig {
         reverse: false,
         ..config()
     })
 }
 
-fn config() -> Config {
-    Config {
+fn config() -> HostsConfig {
+    HostsConfig {
         zones: vec!["example.org".parse().unwrap()],
         ttl: 60,
         reload: Some(Duration::from_secs(1)),
-        ..Config::new(LayerId(0))
+        ..HostsConfig::new(LayerId(0))
     }
 }
 
 /// The rows as one line of text.
-fn shown(parsed: &Parsed) -> String {
+fn format_rows(parsed: &ParsedHosts) -> String {
     let rows: Vec<String> = parsed
         .rows
         .iter()

@@ -174,8 +174,8 @@ http:
     let parsed = read("a.yml", text);
     assert_eq!(names(&parsed), ["good.example."]);
     let missing = BTreeMap::from([("EMPTY".to_owned(), 1), ("NONE".to_owned(), 2)]);
-    assert_eq!(parsed.missing, missing);
-    assert_eq!(parsed.lacking["NONE"], ["one", "three"]);
+    assert_eq!(parsed.missing_variables, missing);
+    assert_eq!(parsed.skipped_routers["NONE"], ["one", "three"]);
     assert_eq!((parsed.bad_count, parsed.bad_routers.len()), (3, 0));
 }
 
@@ -203,7 +203,7 @@ http:
 }
 
 #[test]
-fn a_function_that_is_not_known_costs_what_depends_on_it() {
+fn an_unknown_function_affects_only_what_depends_on_it() {
     let text = r#"
 {{ if semverCompare "^3" "3.1" }}
 x: y
@@ -216,11 +216,11 @@ http:
     let parsed = read("a.yml", text);
     assert_eq!(names(&parsed), ["good.example."]);
     let unknown = BTreeMap::from([("b64dec".to_owned(), 1), ("semverCompare".to_owned(), 0)]);
-    assert_eq!((parsed.unknown, parsed.bad_count), (unknown, 1));
+    assert_eq!((parsed.unknown_functions, parsed.bad_count), (unknown, 1));
 }
 
 #[test]
-fn a_bad_router_costs_no_other() {
+fn a_bad_router_does_not_affect_others() {
     let text = "
 http:
   routers:
@@ -259,7 +259,7 @@ fn bad_routers_are_counted_and_the_first_are_reported() {
 }
 
 #[test]
-fn what_cannot_be_read_says_where() {
+fn parse_errors_report_their_line() {
     for (path, text, expected) in [
         ("a.yml", "a: b\n  c: d\n", "line 2: "),
         (
@@ -281,7 +281,7 @@ fn what_cannot_be_read_says_where() {
         assert!(error.to_string().starts_with(expected), "{text}: {error}");
     }
     let error = parse("a.yml", b"a: \xff", &variables()).unwrap_err();
-    assert!(matches!(error, FileError::NotUtf8 { line: 1 }));
+    assert!(matches!(error, TraefikFileError::NotUtf8 { line: 1 }));
 }
 
 /// Each of these would take hours or all memory if it were taken at its word.
@@ -290,7 +290,7 @@ fn what_cannot_be_read_says_where() {
     clippy::disallowed_methods,
     reason = "the time it takes is what is tested"
 )]
-fn hostile_files_are_refused_or_read_in_a_moment() {
+fn hostile_files_are_refused_or_read_quickly() {
     let laughs: String = (1..30)
         .map(|n| format!("x{n}: &x{n} {{ <<: [*x{0}, *x{0}], k{n}: 1 }}\n", n - 1))
         .collect();
@@ -333,7 +333,7 @@ fn hostile_files_are_refused_or_read_in_a_moment() {
 
 proptest! {
     #[test]
-    fn no_text_makes_it_panic(
+    fn arbitrary_input_does_not_panic(
         parts in prop::collection::vec(prop::sample::select(PARTS), 0..40),
         is_toml in prop::bool::ANY,
     ) {
@@ -342,15 +342,15 @@ proptest! {
     }
 }
 
-fn read(path: &str, text: &str) -> Parsed {
+fn read(path: &str, text: &str) -> ParsedRouters {
     parse(path, text.as_bytes(), &variables()).unwrap_or_else(|error| panic!("{path}: {error}"))
 }
 
-fn names(parsed: &Parsed) -> Vec<String> {
+fn names(parsed: &ParsedRouters) -> Vec<String> {
     parsed.names.iter().map(Name::to_string).collect()
 }
 
-fn variables() -> Variables {
+fn variables() -> EnvVariables {
     [("APP", "app"), ("DOMAIN", "example.org"), ("EMPTY", "")]
         .map(|(name, value)| (name.to_owned(), value.to_owned()))
         .into()

@@ -6,18 +6,18 @@ use portolan_table::LayerId;
 
 use super::*;
 use crate::fixture;
-use crate::fixture::Running;
-use crate::traefik::Variables;
+use crate::fixture::RunningTask;
+use crate::traefik::EnvVariables;
 
 /// Files of one test, and what is counted.
-type World = fixture::World<Families>;
+type TraefikFixture = fixture::FilesFixture<TraefikMetrics>;
 
 #[tokio::test]
 async fn all_files_come_in_the_first_batch() {
-    let mut world = World::new();
-    world.write("d/a.yml", &rule("a"));
-    world.write("d/b.yaml", &rule("b"));
-    world.write(
+    let mut fixture = TraefikFixture::new();
+    fixture.write("d/a.yml", &rule("a"));
+    fixture.write("d/b.yaml", &rule("b"));
+    fixture.write(
         "d/c.toml",
         "[http.routers.r]\nrule = \"Host(`c.example`)\"\n",
     );
@@ -28,9 +28,9 @@ async fn all_files_come_in_the_first_batch() {
         "d/middleware.yml",
         "d/.sub/x.yml",
     ] {
-        world.write(passed_over, &rule("x"));
+        fixture.write(passed_over, &rule("x"));
     }
-    let mut traefik = world.start(world.config());
+    let mut traefik = fixture.start(fixture.config());
     let batch = traefik.batch().await.expect("the first batch");
     assert!(
         !*traefik.handle.ready.borrow(),
@@ -55,18 +55,24 @@ async fn all_files_come_in_the_first_batch() {
             "c.example. 60 Aaaa(2001:db8::1)",
         ]
     );
-    assert_eq!(world.value("coredns_traefik_externals_records_total"), 3.0);
-    assert_eq!(world.value("coredns_traefik_externals_reloads_total"), 1.0);
+    assert_eq!(
+        fixture.value("coredns_traefik_externals_records_total"),
+        3.0
+    );
+    assert_eq!(
+        fixture.value("coredns_traefik_externals_reloads_total"),
+        1.0
+    );
 }
 
 #[tokio::test]
 async fn names_follow_the_address_of_the_host() {
-    let mut world = World::new();
-    world.write("d/a.yml", &rule("a"));
+    let mut fixture = TraefikFixture::new();
+    fixture.write("d/a.yml", &rule("a"));
     let (host, host_ips) = watch::channel(Vec::new());
-    let mut traefik = world.start(Config {
+    let mut traefik = fixture.start(TraefikConfig {
         host_ips,
-        ..world.config()
+        ..fixture.config()
     });
     traefik.first().await;
     for address in ["192.0.2.8", "2001:db8::8"] {
@@ -80,155 +86,161 @@ async fn names_follow_the_address_of_the_host() {
 }
 
 #[tokio::test]
-async fn names_are_not_whole_until_the_host_has_an_address() {
-    let mut world = World::new();
-    world.write("d/a.yml", &rule("a"));
+async fn names_are_incomplete_until_the_host_has_an_address() {
+    let mut fixture = TraefikFixture::new();
+    fixture.write("d/a.yml", &rule("a"));
     let (host, host_ips) = watch::channel(Vec::new());
-    let mut traefik = world.start(Config {
+    let mut traefik = fixture.start(TraefikConfig {
         host_ips,
-        ..world.config()
+        ..fixture.config()
     });
     traefik.first().await;
-    assert!(!*traefik.handle.whole.borrow());
+    assert!(!*traefik.handle.complete.borrow());
     host.send_replace(vec![[192, 0, 2, 8].into()]);
     assert_eq!(traefik.next().await, [("a.yml", "a.example.")]);
-    assert!(*traefik.handle.whole.borrow());
+    assert!(*traefik.handle.complete.borrow());
 }
 
 #[tokio::test]
-async fn a_directory_without_names_is_whole_without_an_address() {
-    let mut world = World::new();
-    world.write("d/.keep", "");
-    let mut traefik = world.start(Config {
+async fn a_directory_without_names_is_complete_without_an_address() {
+    let mut fixture = TraefikFixture::new();
+    fixture.write("d/.keep", "");
+    let mut traefik = fixture.start(TraefikConfig {
         host_ips: watch::channel(Vec::new()).1,
-        ..world.config()
+        ..fixture.config()
     });
     traefik.first().await;
-    assert!(*traefik.handle.whole.borrow());
+    assert!(*traefik.handle.complete.borrow());
 }
 
 #[tokio::test]
-async fn names_are_not_whole_until_the_variables_are_read() {
-    let mut world = World::new();
-    world.write("d/a.yml", &rule("a"));
-    let mut traefik = world.start(Config {
-        env_files: vec![world.text("env")],
-        ..world.config()
+async fn names_are_incomplete_until_the_variables_are_read() {
+    let mut fixture = TraefikFixture::new();
+    fixture.write("d/a.yml", &rule("a"));
+    let mut traefik = fixture.start(TraefikConfig {
+        env_files: vec![fixture.text("env")],
+        ..fixture.config()
     });
     traefik.first().await;
-    assert!(!*traefik.handle.whole.borrow());
-    world.write("env", "A=b\n");
+    assert!(!*traefik.handle.complete.borrow());
+    fixture.write("env", "A=b\n");
     traefik.next().await;
-    assert!(*traefik.handle.whole.borrow());
+    assert!(*traefik.handle.complete.borrow());
 }
 
 #[tokio::test]
 async fn a_directory_that_appears_late_is_read() {
-    let mut world = World::new();
-    let mut traefik = world.start(world.config());
+    let mut fixture = TraefikFixture::new();
+    let mut traefik = fixture.start(fixture.config());
     assert_eq!(traefik.first().await, []);
-    world.write("d/a.yml", &rule("a"));
+    fixture.write("d/a.yml", &rule("a"));
     assert_eq!(traefik.next().await, [("a.yml", "a.example.")]);
 }
 
 #[tokio::test]
 async fn a_rewrite_is_seen_within_a_second_by_rename_and_in_place() {
-    let mut world = World::new();
-    world.write("d/a.yml", &rule("a"));
-    let mut traefik = world.start(world.config());
+    let mut fixture = TraefikFixture::new();
+    fixture.write("d/a.yml", &rule("a"));
+    let mut traefik = fixture.start(fixture.config());
     traefik.first().await;
-    world.write("d/a.yml", &rule("b"));
+    fixture.write("d/a.yml", &rule("b"));
     assert_eq!(traefik.next().await, [("a.yml", "b.example.")]);
-    world.write("d/.new", &rule("c"));
-    fs::rename(world.path("d/.new"), world.path("d/a.yml")).unwrap();
+    fixture.write("d/.new", &rule("c"));
+    fs::rename(fixture.path("d/.new"), fixture.path("d/a.yml")).unwrap();
     assert_eq!(traefik.next().await, [("a.yml", "c.example.")]);
 }
 
 #[tokio::test]
-async fn a_file_that_cannot_be_parsed_keeps_its_names_alone() {
-    let mut world = World::new();
-    world.write("d/a.yml", &rule("a"));
-    world.write("d/b.yml", &rule("b"));
-    let mut traefik = world.start(world.config());
+async fn a_file_that_cannot_be_parsed_keeps_its_names_and_others_still_update() {
+    let mut fixture = TraefikFixture::new();
+    fixture.write("d/a.yml", &rule("a"));
+    fixture.write("d/b.yml", &rule("b"));
+    let mut traefik = fixture.start(fixture.config());
     traefik.first().await;
-    world.write("d/a.yml", "http:\n  routers: [\n");
-    world.write("d/b.yml", &rule("c"));
+    fixture.write("d/a.yml", "http:\n  routers: [\n");
+    fixture.write("d/b.yml", &rule("c"));
     assert_eq!(traefik.next().await, [("b.yml", "c.example.")]);
-    traefik.silent(Duration::from_millis(600)).await;
+    traefik.assert_no_batch(Duration::from_millis(600)).await;
     assert_eq!(
-        world.value("coredns_traefik_externals_parse_errors_total"),
+        fixture.value("coredns_traefik_externals_parse_errors_total"),
         1.0
     );
-    assert_eq!(world.value("coredns_traefik_externals_records_total"), 2.0);
-    world.write("d/a.yml", &rule("d"));
+    assert_eq!(
+        fixture.value("coredns_traefik_externals_records_total"),
+        2.0
+    );
+    fixture.write("d/a.yml", &rule("d"));
     assert_eq!(traefik.next().await, [("a.yml", "d.example.")]);
 }
 
 #[tokio::test]
 async fn a_file_that_is_half_written_keeps_its_names() {
-    let mut world = World::new();
-    world.write("d/a.yml", &rule("a"));
-    let mut traefik = world.start(world.config());
+    let mut fixture = TraefikFixture::new();
+    fixture.write("d/a.yml", &rule("a"));
+    let mut traefik = fixture.start(fixture.config());
     traefik.first().await;
-    world.write(
+    fixture.write(
         "d/a.yml",
         "http:\n  routers:\n    r:\n      rule: \"Host(`b.ex",
     );
-    traefik.silent(Duration::from_millis(1000)).await;
-    world.write("d/a.yml", &rule("b"));
+    traefik.assert_no_batch(Duration::from_millis(1000)).await;
+    fixture.write("d/a.yml", &rule("b"));
     assert_eq!(traefik.next().await, [("a.yml", "b.example.")]);
 }
 
 #[tokio::test]
 async fn a_file_beyond_the_bound_keeps_its_names() {
-    let mut world = World::new();
-    world.write("d/a.yml", &rule("a"));
-    let mut traefik = world.start(world.config());
+    let mut fixture = TraefikFixture::new();
+    fixture.write("d/a.yml", &rule("a"));
+    let mut traefik = fixture.start(fixture.config());
     traefik.first().await;
-    world.write("d/a.yml", &format!("{}{}", rule("b"), "#".repeat(1 << 20)));
-    traefik.silent(Duration::from_millis(600)).await;
+    fixture.write("d/a.yml", &format!("{}{}", rule("b"), "#".repeat(1 << 20)));
+    traefik.assert_no_batch(Duration::from_millis(600)).await;
     assert_eq!(
-        world.value("coredns_traefik_externals_parse_errors_total"),
+        fixture.value("coredns_traefik_externals_parse_errors_total"),
         1.0
     );
 }
 
 #[tokio::test]
 async fn a_removed_file_loses_its_names_after_a_grace() {
-    let mut world = World::new();
-    world.write("d/a.yml", &rule("a"));
-    world.write("d/b.yml", &rule("b"));
-    let mut traefik = world.start(world.config());
+    let mut fixture = TraefikFixture::new();
+    fixture.write("d/a.yml", &rule("a"));
+    fixture.write("d/b.yml", &rule("b"));
+    let mut traefik = fixture.start(fixture.config());
     traefik.first().await;
-    fs::remove_file(world.path("d/a.yml")).unwrap();
-    traefik.silent(Duration::from_millis(1500)).await;
+    fs::remove_file(fixture.path("d/a.yml")).unwrap();
+    traefik.assert_no_batch(Duration::from_millis(1500)).await;
     assert_eq!(traefik.next().await, [("a.yml", "")]);
-    assert_eq!(world.value("coredns_traefik_externals_records_total"), 1.0);
+    assert_eq!(
+        fixture.value("coredns_traefik_externals_records_total"),
+        1.0
+    );
 }
 
 #[tokio::test]
 async fn a_config_map_is_followed_from_version_to_version() {
-    let mut world = World::new();
-    world.write("d/..v1/a.yml", &rule("a"));
-    symlink("..v1", world.path("d/..data")).unwrap();
-    symlink("..data/a.yml", world.path("d/a.yml")).unwrap();
-    let mut traefik = world.start(world.config());
+    let mut fixture = TraefikFixture::new();
+    fixture.write("d/..v1/a.yml", &rule("a"));
+    symlink("..v1", fixture.path("d/..data")).unwrap();
+    symlink("..data/a.yml", fixture.path("d/a.yml")).unwrap();
+    let mut traefik = fixture.start(fixture.config());
     assert_eq!(traefik.first().await, [("a.yml", "a.example.")]);
-    world.write("d/..v2/a.yml", &rule("b"));
-    symlink("..v2", world.path("d/..data_tmp")).unwrap();
-    fs::rename(world.path("d/..data_tmp"), world.path("d/..data")).unwrap();
+    fixture.write("d/..v2/a.yml", &rule("b"));
+    symlink("..v2", fixture.path("d/..data_tmp")).unwrap();
+    fs::rename(fixture.path("d/..data_tmp"), fixture.path("d/..data")).unwrap();
     assert_eq!(traefik.next().await, [("a.yml", "b.example.")]);
 }
 
 #[tokio::test]
 async fn variables_come_from_the_process_and_from_a_file() {
-    let mut world = World::new();
-    world.write("d/a.yml", &templated(&["OWN", "BOTH", "FILE"]));
-    world.write("env", "FILE=file\nBOTH=file\nUNSET=file\n");
-    let mut config = world.config();
-    config.env_files = vec![world.text("env")];
+    let mut fixture = TraefikFixture::new();
+    fixture.write("d/a.yml", &templated(&["OWN", "BOTH", "FILE"]));
+    fixture.write("env", "FILE=file\nBOTH=file\nUNSET=file\n");
+    let mut config = fixture.config();
+    config.env_files = vec![fixture.text("env")];
     config.variables = variables(&[("OWN", "own"), ("BOTH", "own"), ("FILE", "")]);
-    let mut traefik = world.start(config);
+    let mut traefik = fixture.start(config);
     assert_eq!(
         traefik.first().await,
         [("a.yml", "own.example. file.example.")]
@@ -236,21 +248,21 @@ async fn variables_come_from_the_process_and_from_a_file() {
 }
 
 #[tokio::test]
-async fn files_of_variables_add_up_and_later_ones_count() {
-    let mut world = World::new();
-    world.write("d/a.yml", &templated(&["A", "B", "C", "D"]));
-    world.write("2", "A=a2\nB=b2\n");
-    world.write("1", "B=b1\nC=c1\n");
-    world.write("e/.env", "D=d-$C\n");
-    world.write("e/env.bak", "D=no\n");
-    let mut config = world.config();
-    config.env_files = ["2", "1", "e/.env*"].map(|tail| world.text(tail)).into();
-    let mut traefik = world.start(config);
+async fn env_files_are_merged_and_later_ones_override() {
+    let mut fixture = TraefikFixture::new();
+    fixture.write("d/a.yml", &templated(&["A", "B", "C", "D"]));
+    fixture.write("2", "A=a2\nB=b2\n");
+    fixture.write("1", "B=b1\nC=c1\n");
+    fixture.write("e/.env", "D=d-$C\n");
+    fixture.write("e/env.bak", "D=no\n");
+    let mut config = fixture.config();
+    config.env_files = ["2", "1", "e/.env*"].map(|tail| fixture.text(tail)).into();
+    let mut traefik = fixture.start(config);
     assert_eq!(
         traefik.first().await,
         [("a.yml", "a2.example. b1.example. c1.example. d-c1.example.")]
     );
-    world.write("2", "A=a3\nB=b3\n");
+    fixture.write("2", "A=a3\nB=b3\n");
     assert_eq!(
         traefik.next().await,
         [("a.yml", "a3.example. b1.example. c1.example. d-c1.example.")]
@@ -258,94 +270,100 @@ async fn files_of_variables_add_up_and_later_ones_count() {
 }
 
 #[tokio::test]
-async fn folders_are_looked_into_and_followed() {
-    let mut world = World::new();
-    world.write("d/nas/A.YML", &rule("a"));
-    fs::create_dir_all(world.path("d/tv/new")).unwrap();
-    let mut traefik = world.start(world.config());
+async fn subdirectories_are_searched_and_monitored() {
+    let mut fixture = TraefikFixture::new();
+    fixture.write("d/nas/A.YML", &rule("a"));
+    fs::create_dir_all(fixture.path("d/tv/new")).unwrap();
+    let mut traefik = fixture.start(fixture.config());
     assert_eq!(traefik.first().await, [("nas/A.YML", "a.example.")]);
-    world.write("d/tv/new/b.yml", &rule("b"));
+    fixture.write("d/tv/new/b.yml", &rule("b"));
     assert_eq!(traefik.next().await, [("tv/new/b.yml", "b.example.")]);
-    fs::remove_dir_all(world.path("d/nas")).unwrap();
-    traefik.silent(Duration::from_millis(1500)).await;
+    fs::remove_dir_all(fixture.path("d/nas")).unwrap();
+    traefik.assert_no_batch(Duration::from_millis(1500)).await;
     assert_eq!(traefik.next().await, [("nas/A.YML", "")]);
 }
 
 #[tokio::test]
-async fn a_change_of_the_file_of_variables_is_seen_within_a_second() {
-    let mut world = World::new();
-    world.write("d/a.yml", &templated(&["A"]));
-    world.write("d/b.yml", &rule("b"));
-    let mut config = world.config();
-    config.env_files = vec![world.text("env")];
-    let mut traefik = world.start(config);
+async fn a_change_of_an_env_file_is_seen_within_a_second() {
+    let mut fixture = TraefikFixture::new();
+    fixture.write("d/a.yml", &templated(&["A"]));
+    fixture.write("d/b.yml", &rule("b"));
+    let mut config = fixture.config();
+    config.env_files = vec![fixture.text("env")];
+    let mut traefik = fixture.start(config);
     assert_eq!(traefik.first().await, [("b.yml", "b.example.")]);
-    assert_eq!(world.value("portolan_traefik_externals_bad_routers"), 1.0);
-    world.write("env", "A=one\n");
+    assert_eq!(fixture.value("portolan_traefik_externals_bad_routers"), 1.0);
+    fixture.write("env", "A=one\n");
     assert_eq!(traefik.next().await, [("a.yml", "one.example.")]);
-    assert_eq!(world.value("portolan_traefik_externals_bad_routers"), 0.0);
-    world.write("env", "A=two # now\n");
+    assert_eq!(fixture.value("portolan_traefik_externals_bad_routers"), 0.0);
+    fixture.write("env", "A=two # now\n");
     assert_eq!(traefik.next().await, [("a.yml", "two.example.")]);
-    fs::remove_file(world.path("env")).unwrap();
-    traefik.silent(Duration::from_millis(1000)).await;
+    fs::remove_file(fixture.path("env")).unwrap();
+    traefik.assert_no_batch(Duration::from_millis(1000)).await;
 }
 
 #[tokio::test]
 async fn a_touched_file_changes_nothing() {
-    let mut world = World::new();
-    world.write("d/a.yml", &rule("a"));
-    let mut traefik = world.start(world.config());
+    let mut fixture = TraefikFixture::new();
+    fixture.write("d/a.yml", &rule("a"));
+    let mut traefik = fixture.start(fixture.config());
     traefik.first().await;
-    world.write("d/a.yml", &rule("a"));
-    traefik.silent(Duration::from_millis(600)).await;
-    world.write(
+    fixture.write("d/a.yml", &rule("a"));
+    traefik.assert_no_batch(Duration::from_millis(600)).await;
+    fixture.write(
         "d/a.yml",
         &format!("# other text, same names\n{}", rule("a")),
     );
-    traefik.silent(Duration::from_millis(600)).await;
+    traefik.assert_no_batch(Duration::from_millis(600)).await;
 }
 
 #[tokio::test]
 async fn no_more_files_are_read_than_the_bound() {
-    let mut world = World::new();
+    let mut fixture = TraefikFixture::new();
     for n in 0..=MAX_FILES {
-        world.write(&format!("d/{n:04}.yml"), &rule(&format!("n{n}")));
+        fixture.write(&format!("d/{n:04}.yml"), &rule(&format!("n{n}")));
     }
-    let mut traefik = world.start(world.config());
+    let mut traefik = fixture.start(fixture.config());
     let batch = traefik.batch().await.expect("the first batch");
     assert_eq!(batch.changes.len(), MAX_FILES);
 }
 
 #[tokio::test]
-async fn the_figures_of_a_task_go_with_it() {
-    let mut world = World::new();
-    world.write("d/a.yml", &rule("a"));
-    let mut one = world.start(world.config());
-    let mut two = world.start(world.config());
+async fn the_metrics_of_a_task_are_removed_when_it_ends() {
+    let mut fixture = TraefikFixture::new();
+    fixture.write("d/a.yml", &rule("a"));
+    let mut one = fixture.start(fixture.config());
+    let mut two = fixture.start(fixture.config());
     one.first().await;
     two.first().await;
-    assert_eq!(world.value("coredns_traefik_externals_records_total"), 2.0);
+    assert_eq!(
+        fixture.value("coredns_traefik_externals_records_total"),
+        2.0
+    );
     one.cancel.cancel();
     one.tracker.close();
     one.tracker.wait().await;
-    assert_eq!(world.value("coredns_traefik_externals_records_total"), 1.0);
+    assert_eq!(
+        fixture.value("coredns_traefik_externals_records_total"),
+        1.0
+    );
 }
 
-impl World {
+impl TraefikFixture {
     fn new() -> Self {
-        Self::with(Families::register)
+        Self::with(TraefikMetrics::register)
     }
 
     /// A directive that would find a change by polling after a minute only.
-    fn config(&self) -> Config {
+    fn config(&self) -> TraefikConfig {
         let addresses = vec!["192.0.2.1".parse().unwrap(), "2001:db8::1".parse().unwrap()];
-        Config {
+        TraefikConfig {
             reload: Duration::from_secs(60),
-            ..Config::new(LayerId(1), self.text("d"), addresses)
+            ..TraefikConfig::new(LayerId(1), self.text("d"), addresses)
         }
     }
 
-    fn start(&self, config: Config) -> Running {
+    fn start(&self, config: TraefikConfig) -> RunningTask {
         self.spawn("d", |changes, tracker, cancel| {
             TraefikTask::spawn(config, changes, self.families.clone(), tracker, cancel)
         })
@@ -374,7 +392,7 @@ fn templated(variables: &[&str]) -> String {
     format!("http:\n  routers:\n{routers}")
 }
 
-fn variables(pairs: &[(&str, &str)]) -> Arc<Variables> {
+fn variables(pairs: &[(&str, &str)]) -> Arc<EnvVariables> {
     let pairs = pairs.iter();
     Arc::new(
         pairs

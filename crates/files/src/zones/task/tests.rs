@@ -15,36 +15,36 @@ fn text(serial: u32, address: u8) -> String {
 }
 
 /// A task under test.
-struct Running {
+struct ZoneTaskFixture {
     /// The directory of its files.
     dir: TempDir,
     /// What it serves.
-    zones: watch::Receiver<Zones>,
+    zones: watch::Receiver<ZoneMap>,
     /// Ends it.
     _stop: tokio_util::sync::DropGuard,
 }
 
 // === impl Running ===
 
-impl Running {
+impl ZoneTaskFixture {
     /// Starts with these files: the one called `db`, or those of the directory.
-    async fn start(files: &[(&str, &str)], naming: Naming) -> Result<Self, Mistake> {
+    async fn start(files: &[(&str, &str)], naming: ZoneNaming) -> Result<Self, ParseError> {
         let dir = TempDir::new().unwrap();
         for (name, text) in files {
             fs::write(dir.path().join(name), text).unwrap();
         }
         let path = match naming {
-            Naming::Fixed(_) => dir.path().join("db"),
-            Naming::ByFile(_) => dir.path().to_owned(),
+            ZoneNaming::Fixed(_) => dir.path().join("db"),
+            ZoneNaming::ByFile(_) => dir.path().to_owned(),
         };
-        let config = Config {
+        let config = ZoneFileConfig {
             plugin: "file",
             path: path.to_str().unwrap().to_owned(),
             naming,
             reload: Some(Duration::from_secs(1)),
         };
         let stop = CancellationToken::new();
-        let zones = ZoneTask::start(config, &TaskTracker::new(), stop.clone()).await?;
+        let zones = ZoneFileTask::start(config, &TaskTracker::new(), stop.clone()).await?;
         Ok(Self {
             dir,
             zones,
@@ -53,8 +53,8 @@ impl Running {
     }
 
     /// The same with the one zone `a.test`.
-    async fn one(files: &[(&str, &str)]) -> Result<Self, Mistake> {
-        Self::start(files, Naming::Fixed(vec!["a.test".parse().unwrap()])).await
+    async fn one(files: &[(&str, &str)]) -> Result<Self, ParseError> {
+        Self::start(files, ZoneNaming::Fixed(vec!["a.test".parse().unwrap()])).await
     }
 
     /// Puts a text in the place of a file, as an editor does.
@@ -92,8 +92,8 @@ impl Running {
 }
 
 #[tokio::test]
-async fn a_change_is_served_and_a_mistake_is_not() {
-    let mut running = Running::one(&[("db", &text(1, 1))]).await.unwrap();
+async fn a_valid_change_is_served_and_an_invalid_one_is_not() {
+    let mut running = ZoneTaskFixture::one(&[("db", &text(1, 1))]).await.unwrap();
     assert_eq!(running.served("a.test"), Some((1, 1)));
     running.write("db", &text(5, 2));
     running.until("a.test", Some((5, 2))).await;
@@ -111,30 +111,27 @@ async fn a_change_is_served_and_a_mistake_is_not() {
 }
 
 #[tokio::test]
-async fn a_file_that_is_missing_is_waited_for_and_a_mistake_is_told() {
-    let mut running = Running::one(&[]).await.unwrap();
+async fn a_missing_file_is_awaited_and_a_parse_error_fails_the_start() {
+    let mut running = ZoneTaskFixture::one(&[]).await.unwrap();
     assert_eq!(running.served("a.test"), None);
     running.write("db", &text(1, 1));
     running.until("a.test", Some((1, 1))).await;
-    let mistake = Running::one(&[("db", "@ SOA a b 1 2 3 4 x\n")])
+    let error = ZoneTaskFixture::one(&[("db", "@ SOA a b 1 2 3 4 x\n")])
         .await
         .err()
         .unwrap();
-    assert!(
-        mistake.to_string().contains("/db:1:19: expected"),
-        "{mistake}"
-    );
+    assert!(error.to_string().contains("/db:1:19: expected"), "{error}");
 }
 
 #[tokio::test]
-async fn what_a_file_includes_is_followed() {
+async fn included_files_are_monitored() {
     let whole = text(1, 1);
     let (top, rest) = whole.rsplit_once("ns A").unwrap();
     let files = [
         ("db", &*format!("{top}$INCLUDE rest\n")),
         ("rest", &*format!("ns A{rest}")),
     ];
-    let mut running = Running::one(&files).await.unwrap();
+    let mut running = ZoneTaskFixture::one(&files).await.unwrap();
     assert_eq!(running.served("a.test"), Some((1, 1)));
     running.write("rest", "ns A 192.0.2.77\n");
     running.until("a.test", Some((2, 77))).await;
@@ -144,7 +141,7 @@ async fn what_a_file_includes_is_followed() {
 async fn a_zone_waits_for_the_writer_of_an_included_file() {
     let top = |serial| format!("$TTL 60\n@ SOA ns a {serial} 2 3 4 5\n@ NS ns\n$INCLUDE rest\n");
     let files = [("db", &*top(1)), ("rest", "ns A 192.0.2.1\n")];
-    let mut running = Running::one(&files).await.unwrap();
+    let mut running = ZoneTaskFixture::one(&files).await.unwrap();
     running.write("rest", "ns A 192.0.2.22\n");
     running.until("a.test", Some((2, 22))).await;
 
@@ -160,7 +157,7 @@ async fn a_zone_waits_for_the_writer_of_an_included_file() {
 }
 
 #[tokio::test]
-async fn a_directory_has_the_zones_of_its_files() {
+async fn a_directory_serves_the_zones_of_its_files() {
     let zone_of = |name: &str| name.strip_prefix("db.")?.parse().ok();
     let files = [
         ("db.a.test", &*text(1, 1)),
@@ -168,8 +165,8 @@ async fn a_directory_has_the_zones_of_its_files() {
         ("db.c.test~", &*text(1, 3)),
         ("notes", "no zone\n"),
     ];
-    let naming = Naming::ByFile(Arc::new(zone_of));
-    let mut running = Running::start(&files, naming).await.unwrap();
+    let naming = ZoneNaming::ByFile(Arc::new(zone_of));
+    let mut running = ZoneTaskFixture::start(&files, naming).await.unwrap();
     assert_eq!(running.served("a.test"), Some((1, 1)));
     assert_eq!(running.served("c.test"), None);
     running.write("db.b.test", &text(1, 2));
@@ -184,8 +181,8 @@ async fn a_directory_has_the_zones_of_its_files() {
 #[tokio::test]
 async fn a_mounted_config_map_is_followed_when_its_link_is_switched() {
     let zone_of = |name: &str| name.strip_prefix("db.")?.parse().ok();
-    let naming = Naming::ByFile(Arc::new(zone_of));
-    let mut running = Running::start(&[], naming).await.unwrap();
+    let naming = ZoneNaming::ByFile(Arc::new(zone_of));
+    let mut running = ZoneTaskFixture::start(&[], naming).await.unwrap();
     let mounted = running.dir.path().to_owned();
     for (version, address) in [("..1", 1), ("..2", 22)] {
         fs::create_dir(mounted.join(version)).unwrap();

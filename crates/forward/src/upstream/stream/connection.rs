@@ -35,14 +35,14 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tokio::time::timeout;
 
-use crate::upstream::error::Cause;
-use crate::upstream::error::Fault;
-use crate::upstream::error::Step;
-use crate::upstream::stream::dial::Dialed;
-use crate::upstream::stream::large_responses::LARGE;
+use crate::upstream::error::ExchangeErrorKind;
+use crate::upstream::error::ExchangeStep;
+use crate::upstream::error::StepError;
+use crate::upstream::stream::dial::DialedStream;
 use crate::upstream::stream::large_responses::LARGE_RESPONSES;
-use crate::upstream::stream::large_responses::Reservation;
-use crate::upstream::stream::large_responses::ResponseMemory;
+use crate::upstream::stream::large_responses::LARGE_THRESHOLD;
+use crate::upstream::stream::large_responses::MemoryReservation;
+use crate::upstream::stream::large_responses::ResponseMemoryBudget;
 
 /// Most queries that wait for a response on one connection.
 const MAX_WAITING: usize = 1024;
@@ -52,46 +52,46 @@ pub(crate) const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A connection on which the upstream is silent for this long while a query
 /// waits is given no other query: the peer may be gone without a word.
-pub(crate) const SILENCE: Duration = Duration::from_secs(1);
+pub(crate) const SILENCE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long before the upstream would do so a connection is closed, if that
 /// leaves half of the time.
-const MARGIN: Duration = Duration::from_millis(500);
+const KEEPALIVE_MARGIN: Duration = Duration::from_millis(500);
 
 /// How often a connection that is to be closed is checked for its last response.
-const RECHECK: Duration = Duration::from_millis(100);
+const RECHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Octets that are gathered for one write.
-const GATHER: usize = 16 * 1024;
+const WRITE_BATCH_SIZE: usize = 16 * 1024;
 
 /// A connection that carries many queries at once. Cloning shares it.
 #[derive(Clone, Debug)]
-pub(crate) struct Connection {
+pub(crate) struct PipelinedConnection {
     /// Takes queries to be written, each with its length.
     outbox: mpsc::Sender<Vec<u8>>,
     /// The state that the task and all clones share.
-    state: Arc<Mutex<State>>,
+    state: Arc<Mutex<ConnectionState>>,
     /// Notified when the idle timeout has changed.
     changed: Arc<Notify>,
     /// When the connection was begun.
-    begun: Instant,
+    created: Instant,
 }
 
 /// A query on a connection, until its response is there.
-pub(crate) struct SentQuery {
+pub(crate) struct PipelinedQuery {
     /// Takes the query off the connection when dropped.
     guard: WaiterGuard,
     /// Receives the response.
-    response: oneshot::Receiver<Response>,
+    response: oneshot::Receiver<ResponseResult>,
     /// Whether other queries waited on the connection before it.
     pub(crate) is_behind: bool,
 }
 
 /// Who waits for a response.
 #[derive(Debug)]
-struct Waiter {
+struct ResponseWaiter {
     /// Sends the response to whoever waits.
-    response: oneshot::Sender<Response>,
+    response: oneshot::Sender<ResponseResult>,
     /// Number of the query on this connection, counted from 1.
     number: u64,
     /// Since when the upstream has had the query.
@@ -99,26 +99,26 @@ struct Waiter {
 }
 
 /// The response to a query, or why there will be none.
-type Response = Result<Message, Fault>;
+type ResponseResult = Result<RawMessage, StepError>;
 
 /// A message that was read from a connection.
 #[derive(Debug)]
-struct Message {
+struct RawMessage {
     /// The message, without its length.
     octets: Vec<u8>,
     /// The memory that a large message holds until it is passed on.
-    memory: Option<Reservation>,
+    memory: Option<MemoryReservation>,
 }
 
 /// State of a connection, shared by its task and all who hold it.
 #[derive(Debug)]
-struct State {
+struct ConnectionState {
     /// Whether the connection is being made, open or closed.
-    phase: Phase,
+    phase: ConnectionPhase,
     /// Who waits for a response, by id.
-    waiting: BTreeMap<u16, Waiter>,
+    waiting: BTreeMap<u16, ResponseWaiter>,
     /// Queries that were given to the connection.
-    taken: u64,
+    sent: u64,
     /// Whether a response has overtaken that to an earlier query.
     has_overtaken: bool,
     /// Responses that have come.
@@ -128,12 +128,12 @@ struct State {
     /// When a query or a response last went through.
     used: Instant,
     /// How long the connection may be idle.
-    expire: Expire,
+    expire: IdleTimeouts,
 }
 
 /// How long a connection may be idle.
 #[derive(Clone, Copy, Debug)]
-struct Expire {
+struct IdleTimeouts {
     /// The timeout of the settings.
     own: Duration,
     /// The timeout that the latest response asked for, if it did.
@@ -142,19 +142,19 @@ struct Expire {
 
 /// Phases in the life of a connection.
 #[derive(Clone, Debug)]
-enum Phase {
+enum ConnectionPhase {
     /// It is being made.
     Dialing,
     /// It is open, from this local address.
     Open(Option<SocketAddr>),
     /// It is closed, for this reason.
-    Closed(Fault),
+    Closed(StepError),
 }
 
 /// Takes a query off its connection when dropped.
 struct WaiterGuard {
     /// State of the connection.
-    state: Arc<Mutex<State>>,
+    state: Arc<Mutex<ConnectionState>>,
     /// The id of the query.
     id: u16,
 }
@@ -169,31 +169,31 @@ pub(crate) struct ConnectionStatus {
     /// Queries that wait for a response.
     pub(crate) waiting: usize,
     /// When the connection was begun.
-    pub(crate) begun: Instant,
+    pub(crate) created: Instant,
     /// When a query or a response last went through.
     pub(crate) used: Instant,
 }
 
 // === impl Connection ===
 
-impl Connection {
+impl PipelinedConnection {
     /// A connection that `dial` makes, and the task that drives it. The
     /// connection is closed after `expire` without a query.
     pub(crate) fn new(
-        dial: impl Future<Output = Result<Dialed, Fault>> + Send + 'static,
+        dial: impl Future<Output = Result<DialedStream, StepError>> + Send + 'static,
         expire: Duration,
     ) -> (Self, impl Future<Output = ()> + Send + 'static) {
         let (outbox, frames) = mpsc::channel(MAX_WAITING);
         let now = Instant::now();
-        let state = Arc::new(Mutex::new(State {
-            phase: Phase::Dialing,
+        let state = Arc::new(Mutex::new(ConnectionState {
+            phase: ConnectionPhase::Dialing,
             waiting: BTreeMap::new(),
-            taken: 0,
+            sent: 0,
             has_overtaken: false,
             answered: 0,
             silent_since: None,
             used: now,
-            expire: Expire {
+            expire: IdleTimeouts {
                 own: expire,
                 theirs: None,
             },
@@ -203,27 +203,30 @@ impl Connection {
             outbox,
             state: Arc::clone(&state),
             changed: Arc::clone(&changed),
-            begun: now,
+            created: now,
         };
         (connection, drive(dial, state, frames, changed))
     }
 
     /// Sends the query that `frame` makes for an id, and waits for the message
     /// with that id.
-    pub(crate) async fn ask(
+    pub(crate) async fn query(
         &self,
         frame: impl FnOnce(u16) -> Vec<u8>,
-    ) -> Result<(u16, Vec<u8>), Fault> {
-        self.begin(frame)?.answer().await
+    ) -> Result<(u16, Vec<u8>), StepError> {
+        self.send(frame)?.answer().await
     }
 
     /// Sends the query that `frame` makes for an id.
-    pub(crate) fn begin(&self, frame: impl FnOnce(u16) -> Vec<u8>) -> Result<SentQuery, Fault> {
-        let asked = self.enter()?;
+    pub(crate) fn send(
+        &self,
+        frame: impl FnOnce(u16) -> Vec<u8>,
+    ) -> Result<PipelinedQuery, StepError> {
+        let sent_query = self.register_query()?;
         self.outbox
-            .try_send(frame(asked.guard.id))
-            .map_err(|_| Fault::new(Step::Write, Cause::Closed))?;
-        Ok(asked)
+            .try_send(frame(sent_query.guard.id))
+            .map_err(|_| StepError::new(ExchangeStep::Write, ExchangeErrorKind::Closed))?;
+        Ok(sent_query)
     }
 
     /// Takes in for how long the upstream lets the connection be idle, in
@@ -240,15 +243,15 @@ impl Connection {
         let state = lock(&self.state);
         let speaks = state
             .silent_since
-            .is_none_or(|since| now.saturating_duration_since(since) < SILENCE);
+            .is_none_or(|since| now.saturating_duration_since(since) < SILENCE_TIMEOUT);
         ConnectionStatus {
             usable: speaks
                 && !state.expire.is_over()
-                && !matches!(state.phase, Phase::Closed(_))
+                && !matches!(state.phase, ConnectionPhase::Closed(_))
                 && state.waiting.len() < MAX_WAITING,
-            open: matches!(state.phase, Phase::Open(_)),
+            open: matches!(state.phase, ConnectionPhase::Open(_)),
             waiting: state.waiting.len(),
-            begun: self.begun,
+            created: self.created,
             used: state.used,
         }
     }
@@ -262,26 +265,29 @@ impl Connection {
     /// The local address, once there is one.
     pub(crate) fn local(&self) -> Option<SocketAddr> {
         match lock(&self.state).phase {
-            Phase::Open(local) => local,
-            Phase::Dialing | Phase::Closed(_) => None,
+            ConnectionPhase::Open(local) => local,
+            ConnectionPhase::Dialing | ConnectionPhase::Closed(_) => None,
         }
     }
 
     /// Whether the upstream closed the connection after one response, though
     /// others were to come.
-    pub(crate) fn took_one_query_only(&self) -> bool {
+    pub(crate) fn closed_after_one_response(&self) -> bool {
         let state = lock(&self.state);
-        matches!(state.phase, Phase::Closed(_)) && state.answered == 1
+        matches!(state.phase, ConnectionPhase::Closed(_)) && state.answered == 1
     }
 
     /// Adds a query to those that wait.
-    fn enter(&self) -> Result<SentQuery, Fault> {
+    fn register_query(&self) -> Result<PipelinedQuery, StepError> {
         let mut state = lock(&self.state);
-        if let Phase::Closed(fault) = &state.phase {
-            return Err(fault.clone());
+        if let ConnectionPhase::Closed(error) = &state.phase {
+            return Err(error.clone());
         }
         if state.waiting.len() >= MAX_WAITING {
-            return Err(Fault::new(Step::Write, Cause::Closed));
+            return Err(StepError::new(
+                ExchangeStep::Write,
+                ExchangeErrorKind::Closed,
+            ));
         }
         let now = Instant::now();
         state.used = now;
@@ -296,14 +302,14 @@ impl Connection {
                 break id;
             }
         };
-        state.taken += 1;
-        let waiter = Waiter {
+        state.sent += 1;
+        let waiter = ResponseWaiter {
             response: sender,
-            number: state.taken,
+            number: state.sent,
             since: now,
         };
         state.waiting.insert(id, waiter);
-        Ok(SentQuery {
+        Ok(PipelinedQuery {
             guard: WaiterGuard {
                 state: Arc::clone(&self.state),
                 id,
@@ -316,37 +322,41 @@ impl Connection {
 
 // === impl SentQuery ===
 
-impl SentQuery {
+impl PipelinedQuery {
     /// Waits for the message with the id of the query. Cancel safe.
-    pub(crate) async fn answer(&mut self) -> Result<(u16, Vec<u8>), Fault> {
+    pub(crate) async fn answer(&mut self) -> Result<(u16, Vec<u8>), StepError> {
         match (&mut self.response).await {
-            Ok(result) => result.map(|Message { octets, memory }| {
+            Ok(result) => result.map(|RawMessage { octets, memory }| {
                 // From here on the message is passed on without a pause.
                 drop(memory);
                 (self.guard.id, octets)
             }),
-            Err(_) => Err(Fault::new(Step::Read, Cause::Closed)),
+            Err(_) => Err(StepError::new(
+                ExchangeStep::Read,
+                ExchangeErrorKind::Closed,
+            )),
         }
     }
 
     /// Whether the upstream has had the query for at least `patience`, and an
     /// earlier one that it may have to answer first.
-    pub(crate) fn is_held_up(&self, patience: Duration, now: Instant) -> bool {
+    pub(crate) fn is_held_up(&self, stall_timeout: Duration, now: Instant) -> bool {
         let state = lock(&self.guard.state);
         let own = state.waiting.get(&self.guard.id);
-        matches!(state.phase, Phase::Open(_))
+        matches!(state.phase, ConnectionPhase::Open(_))
             && own.is_some_and(|own| {
-                now.saturating_duration_since(own.since) >= patience && state.has_before(own.number)
+                now.saturating_duration_since(own.since) >= stall_timeout
+                    && state.has_before(own.number)
             })
     }
 }
 
 // === impl State ===
 
-impl State {
+impl ConnectionState {
     /// Notes that the connection is open, from a local address.
     fn open(&mut self, local: Option<SocketAddr>, now: Instant) {
-        self.phase = Phase::Open(local);
+        self.phase = ConnectionPhase::Open(local);
         for waiter in self.waiting.values_mut() {
             waiter.since = now;
         }
@@ -359,7 +369,7 @@ impl State {
 
     /// Hands a message to the query that has its id. A message that nobody waits
     /// for any more is a sign of life all the same.
-    fn hand_out(&mut self, message: Message, now: Instant) {
+    fn dispatch(&mut self, message: RawMessage, now: Instant) {
         let id = message
             .octets
             .first_chunk::<2>()
@@ -375,21 +385,23 @@ impl State {
     }
 
     /// Closes the connection, and fails all queries that wait on it.
-    fn close(&mut self, fault: &Fault) {
-        self.phase = Phase::Closed(fault.clone());
+    fn close(&mut self, error: &StepError) {
+        self.phase = ConnectionPhase::Closed(error.clone());
         while let Some((_, waiter)) = self.waiting.pop_first() {
-            waiter.response.send(Err(fault.clone())).ok();
+            waiter.response.send(Err(error.clone())).ok();
         }
     }
 }
 
 // === impl Expire ===
 
-impl Expire {
+impl IdleTimeouts {
     /// The shorter of the two, a little less than theirs (RFC 7828 §3.2.2: the
     /// client closes before that time).
     fn duration(self) -> Duration {
-        let theirs = self.theirs.map(|theirs| theirs - MARGIN.min(theirs / 2));
+        let theirs = self
+            .theirs
+            .map(|theirs| theirs - KEEPALIVE_MARGIN.min(theirs / 2));
         theirs.map_or(self.own, |theirs| theirs.min(self.own))
     }
 
@@ -409,54 +421,59 @@ impl Drop for WaiterGuard {
 }
 
 /// Locks the state of a connection.
-fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
+fn lock(state: &Mutex<ConnectionState>) -> MutexGuard<'_, ConnectionState> {
     state.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Makes the connection and carries messages until it is closed.
 async fn drive(
-    dial: impl Future<Output = Result<Dialed, Fault>> + Send,
-    state: Arc<Mutex<State>>,
+    dial: impl Future<Output = Result<DialedStream, StepError>> + Send,
+    state: Arc<Mutex<ConnectionState>>,
     frames: mpsc::Receiver<Vec<u8>>,
     changed: Arc<Notify>,
 ) {
     let dialed = match timeout(DIAL_TIMEOUT, dial).await {
         Ok(Ok(dialed)) => dialed,
-        Ok(Err(fault)) => return lock(&state).close(&fault),
-        Err(_) => return lock(&state).close(&Fault::new(Step::Dial, Cause::Timeout)),
+        Ok(Err(error)) => return lock(&state).close(&error),
+        Err(_) => {
+            return lock(&state).close(&StepError::new(
+                ExchangeStep::Dial,
+                ExchangeErrorKind::Timeout,
+            ));
+        }
     };
     lock(&state).open(dialed.local, Instant::now());
     let (reader, writer) = tokio::io::split(dialed.stream);
-    let fault = tokio::select! {
-        fault = read(reader, &state) => fault,
-        fault = write(writer, frames) => fault,
-        () = idle(&state, &changed) => Fault::new(Step::Read, Cause::Closed),
+    let error = tokio::select! {
+        error = read(reader, &state) => error,
+        error = write(writer, frames) => error,
+        () = idle(&state, &changed) => StepError::new(ExchangeStep::Read, ExchangeErrorKind::Closed),
     };
-    lock(&state).close(&fault);
+    lock(&state).close(&error);
 }
 
 /// Reads messages until the connection ends.
-async fn read(reader: impl AsyncRead + Unpin, state: &Mutex<State>) -> Fault {
+async fn read(reader: impl AsyncRead + Unpin, state: &Mutex<ConnectionState>) -> StepError {
     let mut reader = BufReader::new(reader);
     loop {
-        match message(&mut reader, &LARGE_RESPONSES).await {
-            Ok(message) => lock(state).hand_out(message, Instant::now()),
+        match read_message(&mut reader, &LARGE_RESPONSES).await {
+            Ok(message) => lock(state).dispatch(message, Instant::now()),
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
-                return Fault::new(Step::Read, Cause::Closed);
+                return StepError::new(ExchangeStep::Read, ExchangeErrorKind::Closed);
             }
-            Err(error) => return Fault::new(Step::Read, error.into()),
+            Err(error) => return StepError::new(ExchangeStep::Read, error.into()),
         }
     }
 }
 
 /// Reads one message behind its length (RFC 1035 §4.2.2), a large one once
 /// there is memory for it.
-async fn message(
+async fn read_message(
     reader: &mut (impl AsyncBufRead + Unpin),
-    memory: &'static ResponseMemory,
-) -> io::Result<Message> {
+    memory: &'static ResponseMemoryBudget,
+) -> io::Result<RawMessage> {
     let length = reader.read_u16().await?;
-    if usize::from(length) >= LARGE {
+    if usize::from(length) >= LARGE_THRESHOLD {
         // A message that is announced and does not come takes no memory from
         // others.
         reader.fill_buf().await?;
@@ -467,17 +484,20 @@ async fn message(
         Ok::<_, io::Error>(octets)
     };
     let (octets, memory) = memory.read(length, reading).await;
-    Ok(Message {
+    Ok(RawMessage {
         octets: octets?,
         memory,
     })
 }
 
 /// Writes queries until the connection is closed or nobody is left to ask.
-async fn write(mut writer: impl AsyncWrite + Unpin, mut frames: mpsc::Receiver<Vec<u8>>) -> Fault {
+async fn write(
+    mut writer: impl AsyncWrite + Unpin,
+    mut frames: mpsc::Receiver<Vec<u8>>,
+) -> StepError {
     while let Some(mut octets) = frames.recv().await {
         // Queries that have come meanwhile go in the same segment.
-        while octets.len() < GATHER
+        while octets.len() < WRITE_BATCH_SIZE
             && let Ok(frame) = frames.try_recv()
         {
             octets.extend_from_slice(&frame);
@@ -487,14 +507,14 @@ async fn write(mut writer: impl AsyncWrite + Unpin, mut frames: mpsc::Receiver<V
             writer.flush().await
         };
         if let Err(error) = written.await {
-            return Fault::new(Step::Write, error.into());
+            return StepError::new(ExchangeStep::Write, error.into());
         }
     }
-    Fault::new(Step::Write, Cause::Closed)
+    StepError::new(ExchangeStep::Write, ExchangeErrorKind::Closed)
 }
 
 /// Waits until the connection has been idle for as long as it may be.
-async fn idle(state: &Mutex<State>, changed: &Notify) {
+async fn idle(state: &Mutex<ConnectionState>, changed: &Notify) {
     loop {
         let due = {
             let state = lock(state);
@@ -505,7 +525,7 @@ async fn idle(state: &Mutex<State>, changed: &Notify) {
             if state.waiting.is_empty() {
                 state.used + expire
             } else {
-                Instant::now() + expire.max(RECHECK)
+                Instant::now() + expire.max(RECHECK_INTERVAL)
             }
         };
         tokio::select! {
@@ -528,8 +548,8 @@ mod tests {
     async fn responses_come_in_any_order() {
         let (connection, mut peer) = open(Duration::from_secs(10)).await;
         let (a, b) = (
-            connection.ask(|id| frame(id, b'a')),
-            connection.ask(|id| frame(id, b'b')),
+            connection.query(|id| frame(id, b'a')),
+            connection.query(|id| frame(id, b'b')),
         );
         let serve = async {
             let first = next(&mut peer).await;
@@ -545,43 +565,48 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn queries_wait_for_the_connection_and_share_its_fault() {
+    async fn queries_wait_for_the_connection_and_share_its_error() {
         let refused = async {
             tokio::task::yield_now().await;
-            Err(Fault::new(Step::Dial, Cause::Timeout))
+            Err(StepError::new(
+                ExchangeStep::Dial,
+                ExchangeErrorKind::Timeout,
+            ))
         };
-        let (connection, driver) = Connection::new(refused, Duration::from_secs(10));
+        let (connection, driver) = PipelinedConnection::new(refused, Duration::from_secs(10));
         let (a, b, ()) = tokio::join!(
-            connection.ask(|id| frame(id, b'a')),
-            connection.ask(|id| frame(id, b'b')),
+            connection.query(|id| frame(id, b'a')),
+            connection.query(|id| frame(id, b'b')),
             driver
         );
-        assert!(matches!(a.unwrap_err().cause, Cause::Timeout));
-        assert!(matches!(b.unwrap_err().cause, Cause::Timeout));
+        assert!(matches!(a.unwrap_err().cause, ExchangeErrorKind::Timeout));
+        assert!(matches!(b.unwrap_err().cause, ExchangeErrorKind::Timeout));
         assert!(!connection.status(Instant::now()).usable);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_query_is_held_up_by_an_earlier_one_alone() {
+    async fn a_query_is_held_up_only_by_an_earlier_one() {
         let (connection, mut peer) = open(Duration::from_secs(10)).await;
-        let patience = Duration::from_millis(50);
-        let mut asked: Vec<_> = (0..3)
-            .map(|_| connection.begin(|id| frame(id, b'a')).unwrap())
+        let stall_timeout = Duration::from_millis(50);
+        let mut queries: Vec<_> = (0..3)
+            .map(|_| connection.send(|id| frame(id, b'a')).unwrap())
             .collect();
-        let held_up = |asked: &[SentQuery]| {
+        let held_up = |queries: &[PipelinedQuery]| {
             let now = Instant::now();
-            let held_up = asked.iter().map(|asked| asked.is_held_up(patience, now));
+            let held_up = queries
+                .iter()
+                .map(|queries| queries.is_held_up(stall_timeout, now));
             held_up.collect::<Vec<_>>()
         };
-        assert_eq!(held_up(&asked), [false; 3], "not yet");
-        tokio::time::advance(patience).await;
-        assert_eq!(held_up(&asked), [false, true, true]);
+        assert_eq!(held_up(&queries), [false; 3], "not yet");
+        tokio::time::advance(stall_timeout).await;
+        assert_eq!(held_up(&queries), [false, true, true]);
         for overtakes in [false, true] {
             let index = usize::from(overtakes);
-            let query = [&asked[index].guard.id.to_be_bytes()[..], b"a"].concat();
+            let query = [&queries[index].guard.id.to_be_bytes()[..], b"a"].concat();
             peer.write_u16(3).await.unwrap();
             peer.write_all(&query).await.unwrap();
-            asked.remove(index).answer().await.unwrap();
+            queries.remove(index).answer().await.unwrap();
             assert_eq!(connection.has_overtaken(), overtakes);
         }
     }
@@ -589,13 +614,13 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_connection_that_falls_silent_is_not_used_again() {
         let (connection, _peer) = open(Duration::from_secs(10)).await;
-        let asked = connection.ask(|id| frame(id, b'a'));
-        timeout(Duration::from_millis(300), asked)
+        let sent_query = connection.query(|id| frame(id, b'a'));
+        timeout(Duration::from_millis(300), sent_query)
             .await
             .unwrap_err();
         let status = connection.status(Instant::now());
         assert!(status.usable && status.waiting == 0);
-        tokio::time::advance(SILENCE).await;
+        tokio::time::advance(SILENCE_TIMEOUT).await;
         assert!(!connection.status(Instant::now()).usable);
     }
 
@@ -609,9 +634,9 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_connection_ends_before_the_time_of_the_upstream_is_up() {
+    async fn a_connection_closes_before_the_keepalive_timeout_of_the_upstream() {
         // Own time, what the upstream says of its own, both in ms.
-        for (own, said, is, is_not) in [
+        for (own, announced, is, is_not) in [
             (10_000, Some(20), 1_400, 1_600),
             (10_000, Some(4), 150, 250),
             (2_000, Some(600), 1_900, 2_100),
@@ -621,19 +646,19 @@ mod tests {
             // The connection sleeps towards its own end.
             tokio::time::sleep(Duration::from_millis(10)).await;
             connection.keep_alive(Some(1_000));
-            connection.keep_alive(said);
+            connection.keep_alive(announced);
             let usable = || connection.status(Instant::now()).usable;
             tokio::time::sleep(Duration::from_millis(is - 10)).await;
-            assert!(usable(), "{said:?} after {is} ms");
+            assert!(usable(), "{announced:?} after {is} ms");
             tokio::time::sleep(Duration::from_millis(is_not - is)).await;
-            assert!(!usable(), "{said:?} after {is_not} ms");
+            assert!(!usable(), "{announced:?} after {is_not} ms");
         }
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_connection_that_is_to_end_takes_no_query_and_waits_for_responses() {
+    async fn a_closing_connection_accepts_no_query_and_waits_for_responses() {
         let (connection, mut peer) = open(Duration::from_secs(10)).await;
-        let ask = connection.ask(|id| frame(id, b'a'));
+        let response = connection.query(|id| frame(id, b'a'));
         let serve = async {
             let query = next(&mut peer).await;
             connection.keep_alive(Some(0));
@@ -642,16 +667,16 @@ mod tests {
             peer.write_u16(3).await.unwrap();
             peer.write_all(&query).await.unwrap();
         };
-        let (answer, ()) = tokio::join!(ask, serve);
+        let (answer, ()) = tokio::join!(response, serve);
         assert_eq!(answer.unwrap().1[2], b'a');
         let mut rest = Vec::new();
         assert_eq!(peer.read_to_end(&mut rest).await.unwrap(), 0, "closed");
     }
 
     #[tokio::test]
-    async fn a_connection_that_nobody_holds_ends() {
+    async fn a_connection_ends_when_its_last_handle_is_dropped() {
         let (near, mut peer) = tokio::io::duplex(1024);
-        let (connection, driver) = Connection::new(dialed(near), Duration::from_secs(10));
+        let (connection, driver) = PipelinedConnection::new(dialed(near), Duration::from_secs(10));
         drop(connection);
         driver.await;
         assert_eq!(peer.read(&mut [0]).await.unwrap(), 0);
@@ -659,7 +684,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn large_messages_are_read_once_there_is_memory() {
-        let memory: &'static ResponseMemory = Box::leak(Box::new(ResponseMemory::new(9_000)));
+        let memory: &'static ResponseMemoryBudget =
+            Box::leak(Box::new(ResponseMemoryBudget::new(9_000)));
         let wait = Duration::from_millis(100);
         let (mut near, far) = tokio::io::duplex(64 * 1024);
         let mut far = BufReader::new(far);
@@ -667,10 +693,10 @@ mod tests {
             near.write_u16(length).await.unwrap();
             near.write_all(&vec![7; usize::from(length)]).await.unwrap();
         }
-        let first = message(&mut far, memory).await.unwrap();
+        let first = read_message(&mut far, memory).await.unwrap();
         assert_eq!(memory.free(), 4_000);
         let second = {
-            let mut second = pin!(message(&mut far, memory));
+            let mut second = pin!(read_message(&mut far, memory));
             timeout(wait, &mut second).await.unwrap_err();
             drop(first);
             timeout(wait, second).await.unwrap().unwrap()
@@ -678,38 +704,42 @@ mod tests {
         assert_eq!(second.octets, [7; 5_000]);
         assert_eq!(memory.free(), 4_000);
         // A small one needs none.
-        let small = timeout(wait, message(&mut far, memory)).await.unwrap();
+        let small = timeout(wait, read_message(&mut far, memory)).await.unwrap();
         assert!(small.unwrap().memory.is_none());
         drop(second);
         assert_eq!(memory.free(), 9_000);
-        assert_eq!(message(&mut far, memory).await.unwrap().octets, [7; 5_000]);
+        assert_eq!(
+            read_message(&mut far, memory).await.unwrap().octets,
+            [7; 5_000]
+        );
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_large_message_that_stalls_keeps_no_memory() {
-        let memory: &'static ResponseMemory = Box::leak(Box::new(ResponseMemory::new(9_000)));
+        let memory: &'static ResponseMemoryBudget =
+            Box::leak(Box::new(ResponseMemoryBudget::new(9_000)));
         let (mut near, far) = tokio::io::duplex(64 * 1024);
         let mut far = BufReader::new(far);
-        let mut reading = pin!(message(&mut far, memory));
+        let mut reading = pin!(read_message(&mut far, memory));
         near.write_u16(5_000).await.unwrap();
-        timeout(HALF, &mut reading).await.unwrap_err();
+        timeout(HALF_STALL, &mut reading).await.unwrap_err();
         assert_eq!(memory.free(), 9_000, "nothing came yet");
         near.write_all(&[7; 4_000]).await.unwrap();
-        timeout(HALF, &mut reading).await.unwrap_err();
+        timeout(HALF_STALL, &mut reading).await.unwrap_err();
         assert_eq!(memory.free(), 4_000);
-        timeout(2 * HALF, &mut reading).await.unwrap_err();
+        timeout(2 * HALF_STALL, &mut reading).await.unwrap_err();
         assert_eq!(memory.free(), 9_000);
         near.write_all(&[7; 1_000]).await.unwrap();
         assert_eq!(reading.await.unwrap().octets, [7; 5_000]);
     }
 
     #[tokio::test]
-    async fn a_response_that_was_taken_or_given_up_leaves_its_memory() {
+    async fn a_delivered_or_abandoned_response_releases_its_memory() {
         let (connection, mut peer) = open(Duration::from_secs(10)).await;
         let large = |id: u16| [&id.to_be_bytes()[..], &[0; 59_998]].concat();
         // More than there is memory for, if any of it were kept.
         for turn in 0..2 * LARGE_RESPONSES.free() / 60_000 {
-            let ask = connection.ask(|id| frame(id, b'a'));
+            let response = connection.query(|id| frame(id, b'a'));
             let serve = async {
                 let query = next(&mut peer).await;
                 peer.write_u16(60_000).await.unwrap();
@@ -722,8 +752,8 @@ mod tests {
                 }
                 peer.write_all(&large(id)).await.unwrap();
             };
-            let patience = Duration::from_secs(30);
-            let (answer, ()) = timeout(patience, async { tokio::join!(ask, serve) })
+            let limit = Duration::from_secs(30);
+            let (answer, ()) = timeout(limit, async { tokio::join!(response, serve) })
                 .await
                 .unwrap();
             assert_eq!(answer.unwrap().1.len(), 60_000);
@@ -731,7 +761,7 @@ mod tests {
     }
 
     /// Half of the time that a response may stall.
-    const HALF: Duration = Duration::from_millis(500);
+    const HALF_STALL: Duration = Duration::from_millis(500);
 
     /// The next message at the other end.
     async fn next(peer: &mut DuplexStream) -> Vec<u8> {
@@ -742,9 +772,9 @@ mod tests {
     }
 
     /// A connection to a peer in memory.
-    async fn open(expire: Duration) -> (Connection, DuplexStream) {
+    async fn open(expire: Duration) -> (PipelinedConnection, DuplexStream) {
         let (near, far) = tokio::io::duplex(64 * 1024);
-        let (connection, driver) = Connection::new(dialed(near), expire);
+        let (connection, driver) = PipelinedConnection::new(dialed(near), expire);
         TaskTracker::new().spawn(driver);
         while !connection.status(Instant::now()).open {
             tokio::task::yield_now().await;
@@ -753,8 +783,8 @@ mod tests {
     }
 
     /// A connection that is there already.
-    fn dialed(stream: DuplexStream) -> std::future::Ready<Result<Dialed, Fault>> {
-        std::future::ready(Ok(Dialed {
+    fn dialed(stream: DuplexStream) -> std::future::Ready<Result<DialedStream, StepError>> {
+        std::future::ready(Ok(DialedStream {
             stream: Box::new(stream),
             local: None,
         }))

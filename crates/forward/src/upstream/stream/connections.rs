@@ -10,11 +10,11 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::upstream::stream::connection::Connection;
 use crate::upstream::stream::connection::ConnectionStatus;
+use crate::upstream::stream::connection::PipelinedConnection;
 
 /// Queries that wait on a connection before another connection is opened.
-const DEPTH: usize = 8;
+const PIPELINE_DEPTH: usize = 8;
 
 /// Most connections to one upstream that takes many queries on each.
 const MAX_CONNECTIONS: usize = 16;
@@ -24,18 +24,18 @@ const MAX_SERIAL_CONNECTIONS: usize = 512;
 
 /// The connections to one upstream.
 #[derive(Debug)]
-pub(crate) struct Connections {
+pub(crate) struct ConnectionPool {
     /// All that are open or being made, oldest first.
-    connections: Mutex<Vec<Connection>>,
+    connections: Mutex<Vec<PipelinedConnection>>,
     /// Bounds of each connection and of those that are idle.
-    limits: Limits,
+    limits: ConnectionLimits,
     /// Whether the upstream closes a connection after one response.
     is_serial: AtomicBool,
 }
 
 /// Bounds of the connections.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Limits {
+pub(crate) struct ConnectionLimits {
     /// How long a connection may be idle.
     pub(crate) expire: Duration,
     /// Age from which on a connection is given no more queries.
@@ -45,18 +45,18 @@ pub(crate) struct Limits {
 }
 
 /// The connection that a query takes.
-pub(crate) struct Chosen {
+pub(crate) struct ChosenConnection {
     /// The connection.
-    pub(crate) connection: Connection,
+    pub(crate) connection: PipelinedConnection,
     /// Whether it was open already.
     pub(crate) reused: bool,
 }
 
 // === impl Connections ===
 
-impl Connections {
+impl ConnectionPool {
     /// No connections yet.
-    pub(crate) fn new(limits: Limits) -> Self {
+    pub(crate) fn new(limits: ConnectionLimits) -> Self {
         Self {
             connections: Mutex::default(),
             limits,
@@ -67,13 +67,17 @@ impl Connections {
     /// The connection that the next query takes: the one on which the fewest
     /// queries wait, the youngest of several so that the surplus expires, or a
     /// new one.
-    pub(crate) fn choose(&self, now: Instant, open: impl FnOnce() -> Connection) -> Chosen {
+    pub(crate) fn choose(
+        &self,
+        now: Instant,
+        open: impl FnOnce() -> PipelinedConnection,
+    ) -> ChosenConnection {
         let mut connections = self.lock();
         connections.retain(|connection| self.limits.allow(connection.status(now), now));
-        let (depth, most) = if self.is_serial.load(Ordering::Relaxed) {
+        let (depth, limit) = if self.is_serial.load(Ordering::Relaxed) {
             (1, MAX_SERIAL_CONNECTIONS)
         } else {
-            (DEPTH, MAX_CONNECTIONS)
+            (PIPELINE_DEPTH, MAX_CONNECTIONS)
         };
         let best = connections
             .iter()
@@ -81,11 +85,11 @@ impl Connections {
             .map(|connection| (connection, connection.status(now)))
             .min_by_key(|(_, status)| status.waiting);
         if let Some((connection, status)) = best
-            && (status.waiting < depth || connections.len() >= most)
+            && (status.waiting < depth || connections.len() >= limit)
         {
-            return Chosen::known(connection, status);
+            return ChosenConnection::known(connection, status);
         }
-        Chosen::opened(open(), &mut connections)
+        ChosenConnection::opened(open(), &mut connections)
     }
 
     /// A connection for a query that waits behind another one: an idle or a new
@@ -94,10 +98,10 @@ impl Connections {
     pub(crate) fn choose_idle(
         &self,
         now: Instant,
-        open: impl FnOnce() -> Connection,
-    ) -> Option<Chosen> {
+        open: impl FnOnce() -> PipelinedConnection,
+    ) -> Option<ChosenConnection> {
         let mut connections = self.lock();
-        if connections.iter().any(Connection::has_overtaken) {
+        if connections.iter().any(PipelinedConnection::has_overtaken) {
             return None;
         }
         connections.retain(|connection| self.limits.allow(connection.status(now), now));
@@ -107,13 +111,14 @@ impl Connections {
             .map(|connection| (connection, connection.status(now)));
         let idle = statuses.filter(|(_, status)| status.waiting == 0);
         if let Some((connection, status)) = idle.max_by_key(|(_, status)| status.open) {
-            return Some(Chosen::known(connection, status));
+            return Some(ChosenConnection::known(connection, status));
         }
-        (connections.len() < MAX_CONNECTIONS).then(|| Chosen::opened(open(), &mut connections))
+        (connections.len() < MAX_CONNECTIONS)
+            .then(|| ChosenConnection::opened(open(), &mut connections))
     }
 
     /// Adds a connection that was opened for another purpose.
-    pub(crate) fn add(&self, connection: Connection) {
+    pub(crate) fn add(&self, connection: PipelinedConnection) {
         self.lock().push(connection);
     }
 
@@ -124,22 +129,22 @@ impl Connections {
             return;
         }
         let mut connections = self.lock();
-        let is_idle = |connection: &Connection| connection.status(now).waiting == 0;
+        let is_idle = |connection: &PipelinedConnection| connection.status(now).waiting == 0;
         let mut surplus = connections
             .iter()
             .filter(|connection| is_idle(connection))
             .count()
             .saturating_sub(self.limits.max_idle);
         connections.retain(|connection| {
-            let goes = surplus > 0 && is_idle(connection);
-            surplus -= usize::from(goes);
-            !goes
+            let is_surplus = surplus > 0 && is_idle(connection);
+            surplus -= usize::from(is_surplus);
+            !is_surplus
         });
     }
 
     /// Notes that a query was lost with its connection.
-    pub(crate) fn lost(&self, connection: &Connection) {
-        if connection.took_one_query_only() {
+    pub(crate) fn lost(&self, connection: &PipelinedConnection) {
+        if connection.closed_after_one_response() {
             self.is_serial.store(true, Ordering::Relaxed);
         }
     }
@@ -155,7 +160,7 @@ impl Connections {
     }
 
     /// The connections.
-    fn lock(&self) -> MutexGuard<'_, Vec<Connection>> {
+    fn lock(&self) -> MutexGuard<'_, Vec<PipelinedConnection>> {
         self.connections
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
@@ -164,9 +169,9 @@ impl Connections {
 
 // === impl Chosen ===
 
-impl Chosen {
+impl ChosenConnection {
     /// Chooses a connection that there is.
-    fn known(connection: &Connection, status: ConnectionStatus) -> Self {
+    fn known(connection: &PipelinedConnection, status: ConnectionStatus) -> Self {
         Self {
             connection: connection.clone(),
             reused: status.open,
@@ -174,7 +179,7 @@ impl Chosen {
     }
 
     /// Chooses a new connection, and adds it to the others.
-    fn opened(connection: Connection, connections: &mut Vec<Connection>) -> Self {
+    fn opened(connection: PipelinedConnection, connections: &mut Vec<PipelinedConnection>) -> Self {
         connections.push(connection.clone());
         Self {
             connection,
@@ -185,12 +190,12 @@ impl Chosen {
 
 // === impl Limits ===
 
-impl Limits {
+impl ConnectionLimits {
     /// Whether a connection may be given another query.
     fn allow(&self, status: ConnectionStatus, now: Instant) -> bool {
         let young = self
             .max_age
-            .is_none_or(|age| now.saturating_duration_since(status.begun) < age);
+            .is_none_or(|age| now.saturating_duration_since(status.created) < age);
         let idle = status.waiting == 0 && now.saturating_duration_since(status.used) >= self.expire;
         status.usable && young && !idle
     }
@@ -202,19 +207,19 @@ mod tests {
     use tokio_util::task::TaskTracker;
 
     use super::*;
-    use crate::upstream::stream::dial::Dialed;
+    use crate::upstream::stream::dial::DialedStream;
 
     #[tokio::test]
     async fn queries_share_a_connection_until_it_is_full() {
         let connections = connections(None, 0);
-        for _ in 0..2 * DEPTH {
+        for _ in 0..2 * PIPELINE_DEPTH {
             wait_on(&connections).await;
         }
         assert_eq!(connections.lock().len(), 2);
     }
 
     #[tokio::test]
-    async fn an_upstream_that_closes_after_one_response_gets_one_query_a_connection() {
+    async fn an_upstream_that_closes_after_one_response_gets_one_query_per_connection() {
         let connections = connections(None, 0);
         connections.is_serial.store(true, Ordering::Relaxed);
         for _ in 0..3 {
@@ -227,7 +232,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_waits_behind_others_has_an_idle_connection_or_one_of_few_new_ones() {
+    async fn a_blocked_query_gets_an_idle_or_new_connection_within_the_limit() {
         let connections = connections(None, 0);
         let now = Instant::now();
         connections.add(open());
@@ -246,7 +251,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_old_connection_is_given_no_more() {
+    async fn an_old_connection_gets_no_more_queries() {
         let connections = connections(Some(Duration::from_millis(500)), 0);
         wait_on(&connections).await;
         tokio::time::advance(Duration::from_millis(400)).await;
@@ -271,8 +276,8 @@ mod tests {
     }
 
     /// Connections that expire after 10 s.
-    fn connections(max_age: Option<Duration>, max_idle: usize) -> Connections {
-        Connections::new(Limits {
+    fn connections(max_age: Option<Duration>, max_idle: usize) -> ConnectionPool {
+        ConnectionPool::new(ConnectionLimits {
             expire: Duration::from_secs(10),
             max_age,
             max_idle,
@@ -280,34 +285,34 @@ mod tests {
     }
 
     /// Has a query wait for ever.
-    async fn wait_on(connections: &Connections) {
+    async fn wait_on(connections: &ConnectionPool) {
         hold(connections.choose(Instant::now(), open).connection).await;
     }
 
     /// Has a query wait on a connection for ever.
-    async fn hold(connection: Connection) {
+    async fn hold(connection: PipelinedConnection) {
         TaskTracker::new().spawn(async move {
             let frame = |id: u16| [&[0, 2][..], &id.to_be_bytes()].concat();
-            connection.ask(frame).await.ok();
+            connection.query(frame).await.ok();
         });
         yield_now().await;
         yield_now().await;
     }
 
     /// A connection to a peer that says nothing.
-    fn open() -> Connection {
+    fn open() -> PipelinedConnection {
         let dialed = async {
             let (near, far) = tokio::io::duplex(64 * 1024);
             TaskTracker::new().spawn(async move {
                 let _far = far;
                 std::future::pending::<()>().await;
             });
-            Ok(Dialed {
+            Ok(DialedStream {
                 stream: Box::new(near),
                 local: None,
             })
         };
-        let (connection, driver) = Connection::new(dialed, Duration::from_secs(10));
+        let (connection, driver) = PipelinedConnection::new(dialed, Duration::from_secs(10));
         TaskTracker::new().spawn(driver);
         connection
     }

@@ -37,27 +37,27 @@ use tokio_util::task::TaskTracker;
 
 use crate::DohMethod;
 use crate::Question;
-use crate::question::Hop;
+use crate::question::UpstreamHop;
 use crate::question::response_rcode;
-use crate::upstream::error::Cause;
 use crate::upstream::error::ExchangeError;
-use crate::upstream::error::Fault;
-use crate::upstream::error::Step;
-use crate::upstream::exchange::Exchanged;
+use crate::upstream::error::ExchangeErrorKind;
+use crate::upstream::error::ExchangeStep;
+use crate::upstream::error::StepError;
+use crate::upstream::exchange::ExchangeResponse;
 use crate::upstream::exchange::UDP_PAYLOAD;
 use crate::upstream::stream::connection::DIAL_TIMEOUT;
-use crate::upstream::stream::connection::SILENCE;
-use crate::upstream::stream::connections::Limits;
-use crate::upstream::stream::dial::Dialer;
+use crate::upstream::stream::connection::SILENCE_TIMEOUT;
+use crate::upstream::stream::connections::ConnectionLimits;
+use crate::upstream::stream::dial::UpstreamDialer;
 use crate::upstream::stream::https::message::MEDIA_TYPE;
 use crate::upstream::stream::https::message::age;
 use crate::upstream::stream::https::message::base64url;
 use crate::upstream::stream::https::message::check;
-use crate::upstream::stream::https::message::http_fault;
+use crate::upstream::stream::https::message::http_error;
 use crate::upstream::stream::https::message::read_body;
 use crate::upstream::stream::https::message::uri;
 use crate::upstream::stream::large_responses::LARGE_RESPONSES;
-use crate::upstream::stream::large_responses::ResponseMemory;
+use crate::upstream::stream::large_responses::ResponseMemoryBudget;
 use crate::upstream::stream::tcp::read;
 
 /// Most connections that may decline one query.
@@ -76,19 +76,19 @@ const ID: u16 = 0;
 #[derive(Debug)]
 pub(crate) struct HttpsTransport {
     /// Makes connections.
-    dialer: Dialer,
+    dialer: UpstreamDialer,
     /// Whether queries are sent by GET or POST.
     method: DohMethod,
     /// The URI that queries are sent to.
     uri: String,
     /// Bounds of the connection.
-    limits: Limits,
+    limits: ConnectionLimits,
     /// The connection, if there is one.
     current: Mutex<Option<HttpConnection>>,
     /// Where connections run.
-    spawner: Spawner,
+    spawner: TaskSpawner,
     /// The memory that large responses share.
-    memory: &'static ResponseMemory,
+    memory: &'static ResponseMemoryBudget,
 }
 
 /// A connection, or one that is being made. Cloning shares it.
@@ -96,27 +96,27 @@ pub(crate) struct HttpsTransport {
 struct HttpConnection {
     /// Phase of the connection. The connection is closed when every clone is
     /// gone.
-    phase: watch::Receiver<Phase>,
+    phase: watch::Receiver<HttpConnectionPhase>,
     /// How the connection is used.
-    usage: Arc<Mutex<Usage>>,
+    usage: Arc<Mutex<ConnectionUsage>>,
     /// When the connection was begun.
-    begun: Instant,
+    created: Instant,
 }
 
 /// Phases in the life of a connection.
 #[derive(Clone, Debug)]
-enum Phase {
+enum HttpConnectionPhase {
     /// It is being made.
     Dialing,
     /// It takes requests.
     Open(http2::SendRequest<Full<Bytes>>),
     /// It is closed, for this reason.
-    Closed(Fault),
+    Closed(StepError),
 }
 
 /// How a connection is used.
 #[derive(Debug)]
-struct Usage {
+struct ConnectionUsage {
     /// Queries that wait for a response.
     waiting: usize,
     /// Since when a query has waited while the upstream was silent.
@@ -134,11 +134,11 @@ struct DohResponse {
 }
 
 /// A query that waits on a connection.
-struct Waiting(Arc<Mutex<Usage>>);
+struct PendingRequestGuard(Arc<Mutex<ConnectionUsage>>);
 
 /// Runs the tasks of connections.
 #[derive(Clone, Debug)]
-struct Spawner {
+struct TaskSpawner {
     /// Where they run.
     tracker: TaskTracker,
     /// Ends them.
@@ -150,10 +150,10 @@ struct Spawner {
 impl HttpsTransport {
     /// Nothing is connected yet.
     pub(crate) fn new(
-        dialer: Dialer,
+        dialer: UpstreamDialer,
         server_name: &ServerName<'_>,
         method: DohMethod,
-        limits: Limits,
+        limits: ConnectionLimits,
         tracker: TaskTracker,
         token: CancellationToken,
     ) -> Self {
@@ -163,7 +163,7 @@ impl HttpsTransport {
             method,
             limits,
             current: Mutex::default(),
-            spawner: Spawner { tracker, token },
+            spawner: TaskSpawner { tracker, token },
             memory: &LARGE_RESPONSES,
         }
     }
@@ -175,7 +175,7 @@ impl HttpsTransport {
         question: &'a Question,
         edns: bool,
         deadline: Instant,
-    ) -> BoxFuture<'a, Result<Exchanged, ExchangeError>> {
+    ) -> BoxFuture<'a, Result<ExchangeResponse, ExchangeError>> {
         self.exchange_unboxed(question, edns, deadline).boxed()
     }
 
@@ -185,32 +185,38 @@ impl HttpsTransport {
         question: &Question,
         edns: bool,
         deadline: Instant,
-    ) -> Result<Exchanged, ExchangeError> {
+    ) -> Result<ExchangeResponse, ExchangeError> {
         let mut is_repeated = false;
         let mut declined = 0;
         loop {
             let (connection, reused) = self.choose(Instant::now());
-            let asked = self.ask(&connection, question, edns);
-            let result = match timeout_at(deadline, asked).await {
+            let pending = self.query(&connection, question, edns);
+            let result = match timeout_at(deadline, pending).await {
                 Ok(result) => result.and_then(|DohResponse { octets, age }| {
                     let mut message = read(octets, question, ID, edns)?;
                     // RFC 8484 §5.1: the time in caches is over.
                     message.map_ttls(|ttl| ttl.saturating_sub(age));
                     Ok(message)
                 }),
-                Err(_) => Err(Fault::new(connection.step(), Cause::Timeout)),
+                Err(_) => Err(StepError::new(
+                    connection.step(),
+                    ExchangeErrorKind::Timeout,
+                )),
             };
             match result {
-                Ok(message) => return Ok(Exchanged { message, reused }),
-                Err(fault) if matches!(fault.cause, Cause::Declined) && declined < MAX_DECLINED => {
+                Ok(message) => return Ok(ExchangeResponse { message, reused }),
+                Err(error)
+                    if matches!(error.cause, ExchangeErrorKind::Declined)
+                        && declined < MAX_DECLINED =>
+                {
                     declined += 1;
-                    self.leave(&connection);
+                    self.retire(&connection);
                 }
                 // The upstream closed it just now: another one may do.
-                Err(fault) if reused && !is_repeated && fault.is_connection_lost() => {
+                Err(error) if reused && !is_repeated && error.is_connection_lost() => {
                     is_repeated = true;
                 }
-                Err(fault) => return Err(self.error(fault)),
+                Err(error) => return Err(self.error(error)),
             }
         }
     }
@@ -224,19 +230,19 @@ impl HttpsTransport {
         deadline: Instant,
     ) -> Result<Rcode, ExchangeError> {
         let connection = self.open();
-        let asked = self.ask(&connection, question, false);
-        let fault = match timeout_at(deadline, asked).await {
+        let pending = self.query(&connection, question, false);
+        let error = match timeout_at(deadline, pending).await {
             Ok(Ok(response)) => match response_rcode(&response.octets, ID) {
                 Some(rcode) => {
                     *self.current() = Some(connection);
                     return Ok(rcode);
                 }
-                None => Fault::new(Step::Read, Cause::Mismatch),
+                None => StepError::new(ExchangeStep::Read, ExchangeErrorKind::Mismatch),
             },
-            Ok(Err(fault)) => fault,
-            Err(_) => Fault::new(connection.step(), Cause::Timeout),
+            Ok(Err(error)) => error,
+            Err(_) => StepError::new(connection.step(), ExchangeErrorKind::Timeout),
         };
-        Err(self.error(fault))
+        Err(self.error(error))
     }
 
     /// The connection that the next query takes, and whether it is there.
@@ -245,7 +251,7 @@ impl HttpsTransport {
         if let Some(connection) = current.as_ref()
             && connection.is_usable(&self.limits, now)
         {
-            let open = matches!(*connection.phase.borrow(), Phase::Open(_));
+            let open = matches!(*connection.phase.borrow(), HttpConnectionPhase::Open(_));
             return (connection.clone(), open);
         }
         let connection = self.open();
@@ -254,16 +260,16 @@ impl HttpsTransport {
     }
 
     /// Gives a connection no other query.
-    fn leave(&self, connection: &HttpConnection) {
+    fn retire(&self, connection: &HttpConnection) {
         let is_it = |current: &mut HttpConnection| Arc::ptr_eq(&current.usage, &connection.usage);
         self.current().take_if(is_it);
     }
 
     /// Begins a connection.
     fn open(&self) -> HttpConnection {
-        let (sender, phase) = watch::channel(Phase::Dialing);
+        let (sender, phase) = watch::channel(HttpConnectionPhase::Dialing);
         let now = Instant::now();
-        let usage = Arc::new(Mutex::new(Usage {
+        let usage = Arc::new(Mutex::new(ConnectionUsage {
             waiting: 0,
             silent_since: None,
             used: now,
@@ -271,7 +277,7 @@ impl HttpsTransport {
         let connection = HttpConnection {
             phase,
             usage: Arc::clone(&usage),
-            begun: now,
+            created: now,
         };
         let (dialer, spawner) = (self.dialer.clone(), self.spawner.clone());
         self.spawner
@@ -280,29 +286,29 @@ impl HttpsTransport {
     }
 
     /// Puts a question and waits for its response.
-    async fn ask(
+    async fn query(
         &self,
         connection: &HttpConnection,
         question: &Question,
         edns: bool,
-    ) -> Result<DohResponse, Fault> {
-        let waiting = Waiting::begin(&connection.usage);
+    ) -> Result<DohResponse, StepError> {
+        let waiting = PendingRequestGuard::begin(&connection.usage);
         let mut sender = connection.opened().await?;
         let request = self.request(question, edns)?;
-        let response = sender.send_request(request).await.map_err(lost)?;
-        waiting.heard();
+        let response = sender.send_request(request).await.map_err(request_error)?;
+        waiting.on_response();
         check(&response)?;
         let age = age(response.headers());
         let octets = read_body(response.into_body(), self.memory).await?;
-        waiting.heard();
+        waiting.on_response();
         Ok(DohResponse { octets, age })
     }
 
     /// The request for a question.
-    fn request(&self, question: &Question, edns: bool) -> Result<Request<Full<Bytes>>, Fault> {
+    fn request(&self, question: &Question, edns: bool) -> Result<Request<Full<Bytes>>, StepError> {
         let mut query = Vec::with_capacity(512);
         let edns = edns.then_some(UDP_PAYLOAD);
-        question.write_query(&mut query, ID, edns, Hop::Https);
+        question.write_query(&mut query, ID, edns, UpstreamHop::Https);
         let request = Request::builder().header(header::ACCEPT, MEDIA_TYPE);
         let request = match self.method {
             DohMethod::Post => request
@@ -315,17 +321,17 @@ impl HttpsTransport {
                 .uri(format!("{}?dns={}", self.uri, base64url(&query)))
                 .body(Full::default()),
         };
-        request.map_err(|error| http_fault(error.to_string()))
+        request.map_err(|error| http_error(error.to_string()))
     }
 
     /// An error of this transport.
-    fn error(&self, fault: Fault) -> ExchangeError {
+    fn error(&self, error: StepError) -> ExchangeError {
         ExchangeError {
-            step: fault.step,
+            step: error.step,
             network: "https",
             local: None,
             peer: self.dialer.link.peer,
-            cause: fault.cause,
+            cause: error.cause,
         }
     }
 
@@ -339,51 +345,54 @@ impl HttpsTransport {
 
 impl HttpConnection {
     /// Whether it can take another query.
-    fn is_usable(&self, limits: &Limits, now: Instant) -> bool {
+    fn is_usable(&self, limits: &ConnectionLimits, now: Instant) -> bool {
         let young = limits
             .max_age
-            .is_none_or(|age| now.saturating_duration_since(self.begun) < age);
+            .is_none_or(|age| now.saturating_duration_since(self.created) < age);
         let closed = match &*self.phase.borrow() {
-            Phase::Dialing => false,
-            Phase::Open(sender) => sender.is_closed(),
-            Phase::Closed(_) => true,
+            HttpConnectionPhase::Dialing => false,
+            HttpConnectionPhase::Open(sender) => sender.is_closed(),
+            HttpConnectionPhase::Closed(_) => true,
         };
         let usage = lock(&self.usage);
         let speaks = usage
             .silent_since
-            .is_none_or(|since| now.saturating_duration_since(since) < SILENCE);
+            .is_none_or(|since| now.saturating_duration_since(since) < SILENCE_TIMEOUT);
         young && !closed && speaks
     }
 
     /// Waits until it takes requests.
-    async fn opened(&self) -> Result<http2::SendRequest<Full<Bytes>>, Fault> {
+    async fn opened(&self) -> Result<http2::SendRequest<Full<Bytes>>, StepError> {
         let mut phase = self.phase.clone();
         let phase = phase
-            .wait_for(|phase| !matches!(phase, Phase::Dialing))
+            .wait_for(|phase| !matches!(phase, HttpConnectionPhase::Dialing))
             .await
-            .map_err(|_| Fault::new(Step::Dial, Cause::Closed))?
+            .map_err(|_| StepError::new(ExchangeStep::Dial, ExchangeErrorKind::Closed))?
             .clone();
         match phase {
-            Phase::Open(sender) => Ok(sender),
-            Phase::Closed(fault) => Err(fault),
-            Phase::Dialing => Err(Fault::new(Step::Dial, Cause::Closed)),
+            HttpConnectionPhase::Open(sender) => Ok(sender),
+            HttpConnectionPhase::Closed(error) => Err(error),
+            HttpConnectionPhase::Dialing => Err(StepError::new(
+                ExchangeStep::Dial,
+                ExchangeErrorKind::Closed,
+            )),
         }
     }
 
     /// At which step a query is that gets no response.
-    fn step(&self) -> Step {
+    fn step(&self) -> ExchangeStep {
         match *self.phase.borrow() {
-            Phase::Dialing => Step::Dial,
-            Phase::Open(_) | Phase::Closed(_) => Step::Read,
+            HttpConnectionPhase::Dialing => ExchangeStep::Dial,
+            HttpConnectionPhase::Open(_) | HttpConnectionPhase::Closed(_) => ExchangeStep::Read,
         }
     }
 }
 
 // === impl Waiting ===
 
-impl Waiting {
+impl PendingRequestGuard {
     /// Counts a query for as long as it waits.
-    fn begin(usage: &Arc<Mutex<Usage>>) -> Self {
+    fn begin(usage: &Arc<Mutex<ConnectionUsage>>) -> Self {
         let mut held = lock(usage);
         let now = Instant::now();
         held.waiting += 1;
@@ -393,7 +402,7 @@ impl Waiting {
     }
 
     /// Notes that the upstream responded.
-    fn heard(&self) {
+    fn on_response(&self) {
         let mut usage = lock(&self.0);
         let now = Instant::now();
         usage.used = now;
@@ -401,7 +410,7 @@ impl Waiting {
     }
 }
 
-impl Drop for Waiting {
+impl Drop for PendingRequestGuard {
     fn drop(&mut self) {
         lock(&self.0).waiting -= 1;
     }
@@ -409,7 +418,7 @@ impl Drop for Waiting {
 
 // === impl Spawner ===
 
-impl Spawner {
+impl TaskSpawner {
     /// Runs a task until it is done or the stanza ends.
     fn run(&self, work: impl Future<Output = ()> + Send + 'static) {
         let token = self.token.clone();
@@ -422,7 +431,7 @@ impl Spawner {
     }
 }
 
-impl<F> Executor<F> for Spawner
+impl<F> Executor<F> for TaskSpawner
 where
     F: Future + Send + 'static,
     F::Output: Send,
@@ -437,10 +446,10 @@ where
 /// Makes a connection and drives it until it ends, is idle for a while, or
 /// nobody holds it any more.
 async fn drive(
-    dialer: Dialer,
-    spawner: Spawner,
-    phase: watch::Sender<Phase>,
-    usage: Arc<Mutex<Usage>>,
+    dialer: UpstreamDialer,
+    spawner: TaskSpawner,
+    phase: watch::Sender<HttpConnectionPhase>,
+    usage: Arc<Mutex<ConnectionUsage>>,
     expire: Duration,
 ) {
     let connecting = async {
@@ -450,29 +459,34 @@ async fn drive(
             .initial_connection_window_size(CONNECTION_WINDOW)
             .handshake(TokioIo::new(stream))
             .await
-            .map_err(|error| Fault::new(Step::Dial, Cause::Http(text(&error).into())))
+            .map_err(|error| {
+                StepError::new(
+                    ExchangeStep::Dial,
+                    ExchangeErrorKind::Http(error_chain(&error).into()),
+                )
+            })
     };
-    let fault = match tokio::time::timeout(DIAL_TIMEOUT, connecting).await {
+    let error = match tokio::time::timeout(DIAL_TIMEOUT, connecting).await {
         Ok(Ok((sender, connection))) => {
-            phase.send_replace(Phase::Open(sender));
+            phase.send_replace(HttpConnectionPhase::Open(sender));
             tokio::select! {
                 // A query that meets this fault has not been sent.
                 result = connection => result.err().map_or_else(
-                    || Fault::new(Step::Read, Cause::Declined),
-                    |error| http_fault(text(&error)),
+                    || StepError::new(ExchangeStep::Read, ExchangeErrorKind::Declined),
+                    |error| http_error(error_chain(&error)),
                 ),
-                () = idle(&usage, expire) => Fault::new(Step::Read, Cause::Declined),
+                () = idle(&usage, expire) => StepError::new(ExchangeStep::Read, ExchangeErrorKind::Declined),
                 () = phase.closed() => return,
             }
         }
-        Ok(Err(fault)) => fault,
-        Err(_) => Fault::new(Step::Dial, Cause::Timeout),
+        Ok(Err(error)) => error,
+        Err(_) => StepError::new(ExchangeStep::Dial, ExchangeErrorKind::Timeout),
     };
-    phase.send_replace(Phase::Closed(fault));
+    phase.send_replace(HttpConnectionPhase::Closed(error));
 }
 
 /// Waits until there was nothing to do for a while.
-async fn idle(usage: &Mutex<Usage>, expire: Duration) {
+async fn idle(usage: &Mutex<ConnectionUsage>, expire: Duration) {
     loop {
         let due = {
             let usage = lock(usage);
@@ -487,21 +501,21 @@ async fn idle(usage: &Mutex<Usage>, expire: Duration) {
 }
 
 /// How a connection is used.
-fn lock(usage: &Mutex<Usage>) -> MutexGuard<'_, Usage> {
+fn lock(usage: &Mutex<ConnectionUsage>) -> MutexGuard<'_, ConnectionUsage> {
     usage.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// The fault of a request without a response.
-fn lost(error: hyper::Error) -> Fault {
+fn request_error(error: hyper::Error) -> StepError {
     let cause = error.source().and_then(|it| it.downcast_ref::<h2::Error>());
     // A request that is canceled, or meets a connection that ends, has not been
     // sent.
     if cause.is_some_and(is_declined) || error.is_canceled() || error.is_closed() {
-        Fault::new(Step::Write, Cause::Declined)
+        StepError::new(ExchangeStep::Write, ExchangeErrorKind::Declined)
     } else if error.is_incomplete_message() {
-        Fault::new(Step::Write, Cause::Closed)
+        StepError::new(ExchangeStep::Write, ExchangeErrorKind::Closed)
     } else {
-        http_fault(text(&error))
+        http_error(error_chain(&error))
     }
 }
 
@@ -514,7 +528,7 @@ fn is_declined(error: &h2::Error) -> bool {
 }
 
 /// An error with its causes.
-fn text(error: &dyn Error) -> String {
+fn error_chain(error: &dyn Error) -> String {
     let mut text = error.to_string();
     let mut source = error.source();
     while let Some(cause) = source {

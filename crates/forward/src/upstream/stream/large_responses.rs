@@ -13,33 +13,33 @@ use tokio::sync::SemaphorePermit;
 use tokio::time::timeout;
 
 /// The memory for large responses in the whole process.
-pub(crate) static LARGE_RESPONSES: ResponseMemory = ResponseMemory::new(4 << 20);
+pub(crate) static LARGE_RESPONSES: ResponseMemoryBudget = ResponseMemoryBudget::new(4 << 20);
 
 /// Octets from which on a response is large: it reserves memory before it is
 /// read.
-pub(crate) const LARGE: usize = 4096;
+pub(crate) const LARGE_THRESHOLD: usize = 4096;
 
 /// How long a large response keeps its reservation while it is being read. One
 /// that takes longer is read without, so that an upstream which stops in the midst
 /// of responses does not keep others from theirs.
-const STALLED: Duration = Duration::from_secs(1);
+const STALL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A bound on the octets of large responses. A response counts for a bounded
 /// time: until it was read, and then until whoever asked has a turn, or has
 /// gone.
 #[derive(Debug)]
-pub(crate) struct ResponseMemory(Semaphore);
+pub(crate) struct ResponseMemoryBudget(Semaphore);
 
 /// The memory that a large response takes, until dropped.
 #[derive(Debug)]
-pub(crate) struct Reservation {
+pub(crate) struct MemoryReservation {
     /// A permit for each octet.
     _permit: SemaphorePermit<'static>,
 }
 
 // === impl ResponseMemory ===
 
-impl ResponseMemory {
+impl ResponseMemoryBudget {
     /// Memory for so many octets.
     pub(crate) const fn new(octets: usize) -> Self {
         Self(Semaphore::const_new(octets))
@@ -51,16 +51,16 @@ impl ResponseMemory {
         &'static self,
         octets: u16,
         reading: impl Future<Output = T>,
-    ) -> (T, Option<Reservation>) {
-        if usize::from(octets) < LARGE {
+    ) -> (T, Option<MemoryReservation>) {
+        if usize::from(octets) < LARGE_THRESHOLD {
             return (reading.await, None);
         }
         let permit = self.0.acquire_many(u32::from(octets)).await;
-        let reservation = Reservation {
+        let reservation = MemoryReservation {
             _permit: permit.expect("it is never closed"),
         };
         let mut reading = pin!(reading);
-        match timeout(STALLED, &mut reading).await {
+        match timeout(STALL_TIMEOUT, &mut reading).await {
             Ok(read) => (read, Some(reservation)),
             Err(_) => {
                 drop(reservation);
@@ -84,9 +84,10 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn what_is_large_is_read_once_there_is_memory() {
-        let memory: &'static ResponseMemory = Box::leak(Box::new(ResponseMemory::new(9_000)));
-        let wait = STALLED * 10;
+    async fn a_large_response_waits_for_memory() {
+        let memory: &'static ResponseMemoryBudget =
+            Box::leak(Box::new(ResponseMemoryBudget::new(9_000)));
+        let wait = STALL_TIMEOUT * 10;
         let (_, first) = memory.read(5_000, ready(())).await;
         assert_eq!(memory.free(), 4_000);
         timeout(wait, memory.read(5_000, async { panic!("no memory") }))
@@ -102,12 +103,13 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn what_stalls_keeps_no_memory() {
-        let memory: &'static ResponseMemory = Box::leak(Box::new(ResponseMemory::new(9_000)));
+    async fn a_stalled_response_releases_its_memory() {
+        let memory: &'static ResponseMemoryBudget =
+            Box::leak(Box::new(ResponseMemoryBudget::new(9_000)));
         let mut stalling = pin!(memory.read(5_000, pending::<()>()));
-        timeout(STALLED / 2, &mut stalling).await.unwrap_err();
+        timeout(STALL_TIMEOUT / 2, &mut stalling).await.unwrap_err();
         assert_eq!(memory.free(), 4_000);
-        timeout(STALLED, &mut stalling).await.unwrap_err();
+        timeout(STALL_TIMEOUT, &mut stalling).await.unwrap_err();
         assert_eq!(memory.free(), 9_000);
     }
 }

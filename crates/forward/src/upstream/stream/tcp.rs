@@ -17,20 +17,20 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::Question;
-use crate::question::Hop;
+use crate::question::UpstreamHop;
 use crate::question::is_header_error;
 use crate::question::response_rcode;
 use crate::upstream::edns::is_refusal;
-use crate::upstream::error::Cause;
 use crate::upstream::error::ExchangeError;
-use crate::upstream::error::Fault;
-use crate::upstream::error::Step;
-use crate::upstream::exchange::Exchanged;
+use crate::upstream::error::ExchangeErrorKind;
+use crate::upstream::error::ExchangeStep;
+use crate::upstream::error::StepError;
+use crate::upstream::exchange::ExchangeResponse;
 use crate::upstream::exchange::UDP_PAYLOAD;
-use crate::upstream::stream::connection::Connection;
-use crate::upstream::stream::connections::Chosen;
-use crate::upstream::stream::connections::Connections;
-use crate::upstream::stream::dial::Dialer;
+use crate::upstream::stream::connection::PipelinedConnection;
+use crate::upstream::stream::connections::ChosenConnection;
+use crate::upstream::stream::connections::ConnectionPool;
+use crate::upstream::stream::dial::UpstreamDialer;
 
 /// Times that a query is given to another connection because its own was closed.
 const MAX_CONNECTIONS_LOST: u32 = 2;
@@ -39,9 +39,9 @@ const MAX_CONNECTIONS_LOST: u32 = 2;
 #[derive(Debug)]
 pub(crate) struct TcpTransport {
     /// Makes connections.
-    dialer: Dialer,
+    dialer: UpstreamDialer,
     /// Connections that are open or being made.
-    connections: Connections,
+    connections: ConnectionPool,
     /// Where connections run.
     tracker: TaskTracker,
     /// Ends connections.
@@ -53,8 +53,8 @@ pub(crate) struct TcpTransport {
 impl TcpTransport {
     /// Nothing is connected yet.
     pub(crate) fn new(
-        dialer: Dialer,
-        connections: Connections,
+        dialer: UpstreamDialer,
+        connections: ConnectionPool,
         tracker: TaskTracker,
         token: CancellationToken,
     ) -> Self {
@@ -72,22 +72,26 @@ impl TcpTransport {
         &self,
         question: &Question,
         edns: bool,
-        patience: Duration,
+        stall_timeout: Duration,
         deadline: Instant,
-    ) -> Result<Exchanged, ExchangeError> {
+    ) -> Result<ExchangeResponse, ExchangeError> {
         let mut lost = 0;
         loop {
             let mut chosen = self.connections.choose(Instant::now(), || self.open());
             let frame = |id| self.frame(question, id, edns);
-            let asked = self.ask(&mut chosen, frame, patience);
-            let asked = timeout_at(deadline, asked).await;
-            let Chosen { connection, reused } = chosen;
-            let result = match asked {
+            let pending = self.query(&mut chosen, frame, stall_timeout);
+            let pending = timeout_at(deadline, pending).await;
+            let ChosenConnection { connection, reused } = chosen;
+            let result = match pending {
                 Ok(result) => result.and_then(|(id, octets)| read(octets, question, id, edns)),
-                Err(_) if connection.local().is_none() => {
-                    Err(Fault::new(Step::Dial, Cause::Timeout))
-                }
-                Err(_) => Err(Fault::new(Step::Read, Cause::Timeout)),
+                Err(_) if connection.local().is_none() => Err(StepError::new(
+                    ExchangeStep::Dial,
+                    ExchangeErrorKind::Timeout,
+                )),
+                Err(_) => Err(StepError::new(
+                    ExchangeStep::Read,
+                    ExchangeErrorKind::Timeout,
+                )),
             };
             match result {
                 Ok(message) => {
@@ -96,50 +100,50 @@ impl TcpTransport {
                         self.connections.carried_several();
                     }
                     self.connections.drop_surplus(Instant::now());
-                    return Ok(Exchanged { message, reused });
+                    return Ok(ExchangeResponse { message, reused });
                 }
                 // A query that is lost on a new connection has failed.
-                Err(fault)
-                    if fault.is_connection_lost()
+                Err(error)
+                    if error.is_connection_lost()
                         && lost < MAX_CONNECTIONS_LOST
-                        && (reused || connection.took_one_query_only()) =>
+                        && (reused || connection.closed_after_one_response()) =>
                 {
                     self.connections.lost(&connection);
                     lost += 1;
                 }
-                Err(fault) => return Err(self.error(fault, &connection)),
+                Err(error) => return Err(self.error(error, &connection)),
             }
         }
     }
 
     /// Asks on a connection, and on another one too when the query is held up
     /// there. `chosen` is the connection that had the answer in the end.
-    async fn ask(
+    async fn query(
         &self,
-        chosen: &mut Chosen,
+        chosen: &mut ChosenConnection,
         frame: impl Fn(u16) -> Vec<u8>,
-        patience: Duration,
-    ) -> Result<(u16, Vec<u8>), Fault> {
-        let mut asked = chosen.connection.begin(&frame)?;
-        while asked.is_behind {
-            if let Ok(answer) = timeout(patience, asked.answer()).await {
+        stall_timeout: Duration,
+    ) -> Result<(u16, Vec<u8>), StepError> {
+        let mut pending = chosen.connection.send(&frame)?;
+        while pending.is_behind {
+            if let Ok(answer) = timeout(stall_timeout, pending.answer()).await {
                 return answer;
             }
             let now = Instant::now();
-            if asked.is_held_up(patience, now)
+            if pending.is_held_up(stall_timeout, now)
                 && let Some(other) = self.connections.choose_idle(now, || self.open())
             {
                 return tokio::select! {
-                    Ok(answer) = asked.answer() => Ok(answer),
-                    Ok(answer) = other.connection.ask(&frame) => {
+                    Ok(answer) = pending.answer() => Ok(answer),
+                    Ok(answer) = other.connection.query(&frame) => {
                         *chosen = other;
                         Ok(answer)
                     }
-                    else => Err(Fault::new(Step::Read, Cause::Closed)),
+                    else => Err(StepError::new(ExchangeStep::Read, ExchangeErrorKind::Closed)),
                 };
             }
         }
-        asked.answer().await
+        pending.answer().await
     }
 
     /// Sends a query on a new connection and waits until `deadline` for any
@@ -150,13 +154,15 @@ impl TcpTransport {
         deadline: Instant,
     ) -> Result<Rcode, ExchangeError> {
         let connection = self.open();
-        let asked = connection.ask(|id| self.frame(question, id, false));
-        let result = match timeout_at(deadline, asked).await {
-            Ok(Ok((id, octets))) => {
-                response_rcode(&octets, id).ok_or_else(|| Fault::new(Step::Read, Cause::Mismatch))
-            }
-            Ok(Err(fault)) => Err(fault),
-            Err(_) => Err(Fault::new(Step::Read, Cause::Timeout)),
+        let pending = connection.query(|id| self.frame(question, id, false));
+        let result = match timeout_at(deadline, pending).await {
+            Ok(Ok((id, octets))) => response_rcode(&octets, id)
+                .ok_or_else(|| StepError::new(ExchangeStep::Read, ExchangeErrorKind::Mismatch)),
+            Ok(Err(error)) => Err(error),
+            Err(_) => Err(StepError::new(
+                ExchangeStep::Read,
+                ExchangeErrorKind::Timeout,
+            )),
         };
         match result {
             Ok(rcode) => {
@@ -164,15 +170,15 @@ impl TcpTransport {
                 self.connections.drop_surplus(Instant::now());
                 Ok(rcode)
             }
-            Err(fault) => Err(self.error(fault, &connection)),
+            Err(error) => Err(self.error(error, &connection)),
         }
     }
 
     /// Opens a connection.
-    fn open(&self) -> Connection {
+    fn open(&self) -> PipelinedConnection {
         let dialer = self.dialer.clone();
         let dial = async move { dialer.dial().await };
-        let (connection, driver) = Connection::new(dial, self.connections.expire());
+        let (connection, driver) = PipelinedConnection::new(dial, self.connections.expire());
         let token = self.token.clone();
         self.tracker.spawn(async move {
             tokio::select! {
@@ -186,8 +192,8 @@ impl TcpTransport {
     /// Length and query in one buffer.
     fn frame(&self, question: &Question, id: u16, edns: bool) -> Vec<u8> {
         let hop = match self.dialer.handshake {
-            Some(_) => Hop::Tls,
-            None => Hop::Tcp,
+            Some(_) => UpstreamHop::Tls,
+            None => UpstreamHop::Tcp,
         };
         let mut query = Vec::with_capacity(512);
         question.write_query(&mut query, id, edns.then_some(UDP_PAYLOAD), hop);
@@ -199,16 +205,16 @@ impl TcpTransport {
     }
 
     /// An error of this transport.
-    fn error(&self, fault: Fault, connection: &Connection) -> ExchangeError {
+    fn error(&self, error: StepError, connection: &PipelinedConnection) -> ExchangeError {
         ExchangeError {
-            step: fault.step,
+            step: error.step,
             network: match self.dialer.handshake {
                 Some(_) => "tcp-tls",
                 None => "tcp",
             },
             local: connection.local(),
             peer: self.dialer.link.peer,
-            cause: fault.cause,
+            cause: error.cause,
         }
     }
 }
@@ -220,17 +226,17 @@ pub(crate) fn read(
     question: &Question,
     id: u16,
     edns: bool,
-) -> Result<Message, Fault> {
-    let fault = |cause| Fault::new(Step::Read, cause);
+) -> Result<Message, StepError> {
+    let read_error = |cause| StepError::new(ExchangeStep::Read, cause);
     if edns && is_header_error(&octets, id) {
-        return Err(fault(Cause::NoEdns));
+        return Err(read_error(ExchangeErrorKind::NoEdns));
     }
     if !question.is_answered_by(&octets, id) {
-        return Err(fault(Cause::Mismatch));
+        return Err(read_error(ExchangeErrorKind::Mismatch));
     }
-    let message = Message::parse(octets).map_err(|_| fault(Cause::Mismatch))?;
+    let message = Message::parse(octets).map_err(|_| read_error(ExchangeErrorKind::Mismatch))?;
     if edns && is_refusal(&message) {
-        return Err(fault(Cause::NoEdns));
+        return Err(read_error(ExchangeErrorKind::NoEdns));
     }
     Ok(message)
 }

@@ -31,7 +31,7 @@ use tokio::time::Instant;
 use crate::sockets::MIN_IDLE;
 
 /// Idle sockets that were used last, of which none is chosen.
-const RECENT: usize = 448;
+const RECENTLY_USED: usize = 448;
 
 /// Most queries on one socket.
 pub(crate) const MAX_USES: u32 = 256;
@@ -157,7 +157,7 @@ impl<S: ReusableSocket> Default for IdleSockets<S> {
             queue: VecDeque::new(),
             invalidated: None,
             min_idle: MIN_IDLE,
-            recent: RECENT,
+            recent: RECENTLY_USED,
             next: usize::MAX,
         }
     }
@@ -168,9 +168,9 @@ mod tests {
     use super::*;
 
     /// A socket, by its number.
-    struct Numbered(u32, Instant);
+    struct FakeSocket(u32, Instant);
 
-    impl ReusableSocket for Numbered {
+    impl ReusableSocket for FakeSocket {
         fn opened(&self) -> Instant {
             self.1
         }
@@ -181,17 +181,17 @@ mod tests {
     }
 
     #[test]
-    fn none_of_those_used_last_is_chosen_from_fewer_than_there_were() {
+    fn recently_used_sockets_are_not_chosen_as_the_queue_shrinks() {
         const MIN_IDLE: u32 = 32;
         const RECENT: u32 = 16;
         let now = Instant::now();
         for _ in 0..100 {
             let mut idle = IdleSockets::with_bounds(MIN_IDLE as usize, RECENT as usize);
             for number in 0..2 * MIN_IDLE {
-                assert!(idle.put_back(Numbered(number, now), now, true).is_none());
+                assert!(idle.put_back(FakeSocket(number, now), now, true).is_none());
             }
             let mut chosen = 0;
-            while let Some(Ok(Numbered(number, _))) = idle.choose(now) {
+            while let Some(Ok(FakeSocket(number, _))) = idle.choose(now) {
                 assert!(number < 2 * MIN_IDLE - RECENT, "{number}");
                 chosen += 1;
             }

@@ -17,9 +17,9 @@ use tokio::time::Instant;
 use tokio::time::timeout_at;
 
 use crate::sockets::SocketRegistration;
-use crate::sockets::Sockets;
-use crate::upstream::error::Cause;
-use crate::upstream::exchange::Link;
+use crate::sockets::SocketRegistry;
+use crate::upstream::error::ExchangeErrorKind;
+use crate::upstream::exchange::UpstreamEndpoints;
 use crate::upstream::udp::idle::IdleSockets;
 use crate::upstream::udp::idle::ReusableSocket;
 
@@ -29,17 +29,17 @@ const INTEREST: Interest = Interest::READABLE.add(Interest::ERROR);
 
 /// Octets of a datagram that are read. More than is offered, for an upstream
 /// that does not care.
-const RECEIVE: usize = 4096;
+const RECEIVE_BUFFER_SIZE: usize = 4096;
 
 /// The sockets to one upstream.
 #[derive(Debug)]
-pub(crate) struct SocketPool {
+pub(crate) struct UdpSocketPool {
     /// The address of the upstream, and the one to send from.
-    link: Link,
+    link: UpstreamEndpoints,
     /// Where open sockets are registered.
-    sockets: Sockets,
+    sockets: SocketRegistry,
     /// The idle sockets.
-    idle: Mutex<IdleSockets<AsyncSocket>>,
+    idle: Mutex<IdleSockets<AsyncUpstreamSocket>>,
     /// How often all sockets that were open have been made invalid.
     invalidations: AtomicU64,
 }
@@ -60,7 +60,7 @@ pub(crate) struct ConnectedSocket {
 
 /// A connected socket, for the query runtime.
 #[derive(Debug)]
-pub(crate) struct AsyncSocket {
+pub(crate) struct AsyncUpstreamSocket {
     /// The socket.
     io: AsyncFd<UdpSocket>,
     /// The local address.
@@ -75,9 +75,9 @@ pub(crate) struct AsyncSocket {
 
 // === impl SocketPool ===
 
-impl SocketPool {
+impl UdpSocketPool {
     /// No sockets yet.
-    pub(crate) fn new(link: Link, sockets: Sockets) -> Self {
+    pub(crate) fn new(link: UpstreamEndpoints, sockets: SocketRegistry) -> Self {
         Self {
             link,
             sockets,
@@ -92,8 +92,8 @@ impl SocketPool {
     }
 
     /// Opens a socket for the query runtime.
-    pub(crate) fn open(&self) -> io::Result<AsyncSocket> {
-        AsyncSocket::new(self.connect()?)
+    pub(crate) fn open(&self) -> io::Result<AsyncUpstreamSocket> {
+        AsyncUpstreamSocket::new(self.connect()?)
     }
 
     /// Opens a socket on a port of the system's choice, which is random.
@@ -111,14 +111,14 @@ impl SocketPool {
     }
 
     /// Sends a query from an idle socket, if there is one that can.
-    pub(crate) fn reuse(&self, query: &[u8]) -> Option<AsyncSocket> {
+    pub(crate) fn reuse(&self, query: &[u8]) -> Option<AsyncUpstreamSocket> {
         let chosen = self.lock().choose(Instant::now());
         let mut socket = chosen?.ok()?;
         (socket.is_untouched() && socket.send(query).is_ok()).then_some(socket)
     }
 
     /// Takes back a socket that has had its answer.
-    pub(crate) fn put_back(&self, socket: AsyncSocket) {
+    pub(crate) fn put_back(&self, socket: AsyncUpstreamSocket) {
         let closed = self
             .lock()
             .put_back(socket, Instant::now(), self.sockets.has_room());
@@ -128,7 +128,7 @@ impl SocketPool {
 
     /// Closes a socket that failed. If it was used before, all that are open are
     /// invalid.
-    pub(crate) fn fail(&self, socket: AsyncSocket) {
+    pub(crate) fn fail(&self, socket: AsyncUpstreamSocket) {
         if socket.is_reused() {
             self.invalidate();
         }
@@ -146,7 +146,7 @@ impl SocketPool {
     }
 
     /// Closes idle sockets that are not to be used again.
-    pub(crate) async fn tidy(&self) {
+    pub(crate) async fn sweep_idle(&self) {
         let close = || {
             let invalid = self.lock().pop_invalid(Instant::now());
             invalid.is_some()
@@ -158,14 +158,14 @@ impl SocketPool {
     }
 
     /// The idle sockets.
-    fn lock(&self) -> MutexGuard<'_, IdleSockets<AsyncSocket>> {
+    fn lock(&self) -> MutexGuard<'_, IdleSockets<AsyncUpstreamSocket>> {
         self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 // === impl AsyncSocket ===
 
-impl AsyncSocket {
+impl AsyncUpstreamSocket {
     /// Takes over a connected socket.
     pub(crate) fn new(connected: ConnectedSocket) -> io::Result<Self> {
         let ConnectedSocket {
@@ -205,12 +205,12 @@ impl AsyncSocket {
         &self,
         deadline: Instant,
         mut read: impl FnMut(&[u8]) -> Option<T>,
-    ) -> Result<T, Cause> {
+    ) -> Result<T, ExchangeErrorKind> {
         let received = async {
             loop {
                 let receive = |socket: &UdpSocket| {
                     // On the stack, and not while the query waits.
-                    let mut buffer = [0; RECEIVE];
+                    let mut buffer = [0; RECEIVE_BUFFER_SIZE];
                     let length = socket.recv(&mut buffer)?;
                     Ok(read(buffer.get(..length).unwrap_or_default()))
                 };
@@ -222,7 +222,7 @@ impl AsyncSocket {
         };
         match timeout_at(deadline, received).await {
             Ok(received) => received.map_err(|error: io::Error| error.into()),
-            Err(_) => Err(Cause::Timeout),
+            Err(_) => Err(ExchangeErrorKind::Timeout),
         }
     }
 
@@ -238,7 +238,7 @@ impl AsyncSocket {
     }
 }
 
-impl ReusableSocket for AsyncSocket {
+impl ReusableSocket for AsyncUpstreamSocket {
     fn opened(&self) -> Instant {
         self.opened
     }
@@ -254,24 +254,27 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::sockets::SocketRoom;
+    use crate::sockets::SocketBudget;
     use crate::upstream::udp::idle::MAX_AGE;
     use crate::upstream::udp::idle::MAX_USES;
 
     #[tokio::test]
-    async fn a_port_comes_back_after_many_others_and_so_often() {
+    async fn ports_are_reused_only_after_many_others_and_a_limited_number_of_times() {
         /// Enough to use sockets up.
         const QUERIES: usize = 20_000;
-        let upstream = Upstream::new();
+        let upstream = ManualUpstream::new();
         let pool = upstream.pool(1 << 20);
         let mut last = HashMap::new();
         let mut uses: HashMap<u16, u32> = HashMap::new();
         for number in 0..QUERIES {
-            let port = upstream.ask(&pool).await;
+            let port = upstream.round_trip(&pool).await;
             if let Some(before) = last.insert(port, number) {
                 // Where the system gives a port again that was closed, that
                 // is by chance; here it has thousands to choose from.
-                assert!(number - before >= FEW / 2, "{port}: {before}, {number}");
+                assert!(
+                    number - before >= TEST_MIN_IDLE / 2,
+                    "{port}: {before}, {number}"
+                );
             }
             *uses.entry(port).or_default() += 1;
         }
@@ -282,17 +285,17 @@ mod tests {
 
     #[tokio::test]
     async fn without_descriptors_every_query_has_a_new_socket() {
-        let upstream = Upstream::new();
+        let upstream = ManualUpstream::new();
         let pool = upstream.pool(64);
-        for _ in 0..2 * FEW {
-            upstream.ask(&pool).await;
+        for _ in 0..2 * TEST_MIN_IDLE {
+            upstream.round_trip(&pool).await;
         }
         assert!(pool.lock().is_empty());
     }
 
     #[tokio::test]
-    async fn a_socket_that_was_reached_while_idle_is_not_used() {
-        let upstream = Upstream::new();
+    async fn a_socket_that_received_data_while_idle_is_not_reused() {
+        let upstream = ManualUpstream::new();
         let pool = upstream.pool(1 << 20);
         let ports = upstream.fill(&pool).await;
         for port in ports {
@@ -306,7 +309,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_socket_with_an_error_is_not_used() {
-        let upstream = Upstream::new();
+        let upstream = ManualUpstream::new();
         let pool = upstream.pool(1 << 20);
         upstream.fill(&pool).await;
         drop(upstream);
@@ -317,8 +320,8 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn those_before_one_that_failed_are_not_used() {
-        let upstream = Upstream::new();
+    async fn sockets_opened_before_a_failure_are_not_reused() {
+        let upstream = ManualUpstream::new();
         let pool = upstream.pool(1 << 20);
         upstream.fill(&pool).await;
         upstream.fill(&pool).await;
@@ -326,7 +329,7 @@ mod tests {
         upstream.socket.recv_from(&mut []).unwrap();
         pool.fail(failed);
         assert!(pool.reuse(b"query").is_none());
-        pool.tidy().await;
+        pool.sweep_idle().await;
         assert!(pool.lock().is_empty());
         // Those that were opened since are as good as any.
         upstream.fill(&pool).await;
@@ -334,8 +337,8 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_new_socket_that_fails_says_nothing_of_the_others() {
-        let upstream = Upstream::new();
+    async fn a_failure_of_a_new_socket_does_not_invalidate_others() {
+        let upstream = ManualUpstream::new();
         let pool = upstream.pool(1 << 20);
         upstream.fill(&pool).await;
         pool.fail(pool.open().unwrap());
@@ -343,20 +346,20 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_old_is_closed() {
-        let upstream = Upstream::new();
+    async fn old_sockets_are_closed() {
+        let upstream = ManualUpstream::new();
         let pool = upstream.pool(1 << 20);
         upstream.fill(&pool).await;
         tokio::time::pause();
         tokio::time::advance(MAX_AGE).await;
         assert!(pool.reuse(b"query").is_none());
-        pool.tidy().await;
+        pool.sweep_idle().await;
         assert!(pool.lock().is_empty());
     }
 
     #[tokio::test]
-    async fn a_refusal_is_heard_at_once() {
-        let upstream = Upstream::new();
+    async fn a_refusal_is_reported_immediately() {
+        let upstream = ManualUpstream::new();
         let pool = upstream.pool(64);
         drop(upstream);
         let mut socket = pool.open().unwrap();
@@ -367,8 +370,8 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn strays_are_passed_over_until_the_time_is_up() {
-        let upstream = Upstream::new();
+    async fn stray_datagrams_are_ignored_until_the_deadline() {
+        let upstream = ManualUpstream::new();
         let pool = upstream.pool(64);
         let mut socket = pool.open().unwrap();
         socket.send(b"query").unwrap();
@@ -380,19 +383,19 @@ mod tests {
         socket.receive(deadline, read).await.unwrap();
         let deadline = Instant::now() + Duration::from_millis(20);
         let late = socket.receive(deadline, read).await;
-        assert!(matches!(late, Err(Cause::Timeout)), "{late:?}");
+        assert!(matches!(late, Err(ExchangeErrorKind::Timeout)), "{late:?}");
     }
 
     /// As many idle sockets are chosen from here.
-    const FEW: usize = 32;
+    const TEST_MIN_IDLE: usize = 32;
 
     /// An upstream that answers when it is told to.
-    struct Upstream {
+    struct ManualUpstream {
         /// Its socket.
         socket: UdpSocket,
     }
 
-    impl Upstream {
+    impl ManualUpstream {
         /// On a port of its own.
         fn new() -> Self {
             let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
@@ -400,20 +403,20 @@ mod tests {
         }
 
         /// A pool of sockets to it, in a process with so many descriptors.
-        fn pool(&self, descriptors: u64) -> SocketPool {
-            let link = Link {
+        fn pool(&self, descriptors: u64) -> UdpSocketPool {
+            let link = UpstreamEndpoints {
                 peer: self.socket.local_addr().unwrap(),
                 source: None,
             };
-            let room = SocketRoom::within(descriptors, u64::MAX, 1);
-            SocketPool {
-                idle: Mutex::new(IdleSockets::with_bounds(FEW, FEW / 2)),
-                ..SocketPool::new(link, Sockets::new(room))
+            let budget = SocketBudget::from_limits(descriptors, u64::MAX, 1);
+            UdpSocketPool {
+                idle: Mutex::new(IdleSockets::with_bounds(TEST_MIN_IDLE, TEST_MIN_IDLE / 2)),
+                ..UdpSocketPool::new(link, SocketRegistry::new(budget))
             }
         }
 
         /// Has a query answered. Gives the port that it came from.
-        async fn ask(&self, pool: &SocketPool) -> u16 {
+        async fn round_trip(&self, pool: &UdpSocketPool) -> u16 {
             let socket = pool.reuse(b"query").unwrap_or_else(|| {
                 let mut socket = pool.open().unwrap();
                 socket.send(b"query").unwrap();
@@ -423,7 +426,7 @@ mod tests {
         }
 
         /// Answers the query of a socket, which goes back.
-        async fn answer(&self, pool: &SocketPool, socket: AsyncSocket) -> u16 {
+        async fn answer(&self, pool: &UdpSocketPool, socket: AsyncUpstreamSocket) -> u16 {
             let (_, client) = self.socket.recv_from(&mut [0; 16]).unwrap();
             assert_eq!(client, socket.local);
             self.socket.send_to(b"answer", client).unwrap();
@@ -435,9 +438,9 @@ mod tests {
         }
 
         /// Has enough idle sockets to choose from. Gives the ports of all.
-        async fn fill(&self, pool: &SocketPool) -> Vec<u16> {
+        async fn fill(&self, pool: &UdpSocketPool) -> Vec<u16> {
             let mut ports = Vec::new();
-            for _ in 0..FEW {
+            for _ in 0..TEST_MIN_IDLE {
                 let mut socket = pool.open().unwrap();
                 socket.send(b"query").unwrap();
                 ports.push(self.answer(pool, socket).await);

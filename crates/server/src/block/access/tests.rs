@@ -3,29 +3,31 @@ use std::net::{IpAddr, Ipv4Addr};
 use proptest::prelude::*;
 
 use super::*;
-use crate::testing::{a, ask, block, cname, layer, name, shared, table};
-use crate::{Acl, AclAction, AclPolicy, AclRule, BlockParts, Guard, Routing, Tsig};
+use crate::testing::{a, block, cname, layer, name, run_query, shared, table};
+use crate::{
+    Acl, AclAction, AclPolicy, AclRule, BlockComponents, ListenerRouting, QueryFilter, TsigPolicy,
+};
 
 /// Names in two zones, which may have a server block each.
 const NAMES: [&str; 6] = ["a.one", "b.one", "c.one", "a.two", "b.two", "c.two"];
 
 /// A rule that may deny a name: `tsig` if there is no action, and `acl` otherwise.
 #[derive(Clone, Debug)]
-struct Rule {
+struct TestAccessRule {
     zone: &'static str,
     action: Option<AclAction>,
     qtype: Option<Rtype>,
     is_for_client: bool,
 }
 
-fn rules() -> impl Strategy<Value = Vec<Rule>> {
+fn rules() -> impl Strategy<Value = Vec<TestAccessRule>> {
     use AclAction::{Allow, Block, Drop, Filter};
     let zone = prop::sample::select([&NAMES[..], &["one", "two"]].concat());
     let action = prop::option::of(prop::sample::select(vec![Allow, Block, Filter, Drop]));
     let qtype = prop::option::of(prop::sample::select(vec![Rtype::A, Rtype::AAAA]));
     let rule =
         (zone, action, qtype, any::<bool>()).prop_map(|(zone, action, qtype, is_for_client)| {
-            Rule {
+            TestAccessRule {
                 zone,
                 action,
                 qtype,
@@ -35,7 +37,7 @@ fn rules() -> impl Strategy<Value = Vec<Rule>> {
     prop::collection::vec(rule, 0..3)
 }
 
-fn block_with(rules: &[Rule], families: &crate::Families) -> Arc<Block> {
+fn block_with(rules: &[TestAccessRule], families: &crate::Families) -> Arc<RuntimeBlock> {
     let acl = rules.iter().filter_map(|rule| {
         let address = Ipv4Addr::new(if rule.is_for_client { 127 } else { 10 }, 0, 0, 1);
         let policy = AclPolicy {
@@ -49,18 +51,19 @@ fn block_with(rules: &[Rule], families: &crate::Families) -> Arc<Block> {
         })
     });
     let acl: Arc<[AclRule]> = acl.collect();
-    let guard = || Arc::new(Acl::new(Arc::clone(&acl), families, "", "")) as Arc<dyn Guard>;
+    let make_filter =
+        || Arc::new(Acl::new(Arc::clone(&acl), families, "", "")) as Arc<dyn QueryFilter>;
     let tsig = rules
         .iter()
         .find(|rule| rule.action.is_none())
-        .map(|rule| Tsig {
+        .map(|rule| TsigPolicy {
             zones: vec![name(rule.zone)],
             types: rule.qtype.map(|qtype| vec![qtype]),
             opcodes: Some(Vec::new()),
-            ..Tsig::default()
+            ..TsigPolicy::default()
         });
-    Arc::new(Block::new(BlockParts {
-        guards: (!acl.is_empty()).then(guard).into_iter().collect(),
+    Arc::new(RuntimeBlock::new(BlockComponents {
+        query_filters: (!acl.is_empty()).then(make_filter).into_iter().collect(),
         tsig: tsig.map(Arc::new),
         ..block(vec![layer(0)])
     }))
@@ -82,9 +85,9 @@ proptest! {
         let shared = shared(table(&rows));
         let root = (Name::root(), block_with(&root_rules, &shared.families));
         let own = own_rules.map(|rules| (name("two"), block_with(&rules, &shared.families)));
-        let routing = Routing::new(std::iter::once(root).chain(own), None);
+        let routing = ListenerRouting::new(std::iter::once(root).chain(own), None);
         let owners = |at: usize| -> Vec<Name> {
-            let response = ask(&shared, &routing, order[at], Rtype::A);
+            let response = run_query(&shared, &routing, order[at], Rtype::A);
             let records = response.iter().flat_map(Message::records);
             records.filter_map(|record| record.owner()).collect()
         };

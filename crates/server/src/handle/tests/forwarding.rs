@@ -4,19 +4,19 @@ use std::net::SocketAddr;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering;
 
-use portolan_forward::Cache;
 use portolan_forward::CacheConfig;
 use portolan_forward::CacheLabels;
-use portolan_forward::Config;
-use portolan_forward::Context;
-use portolan_forward::Forward;
+use portolan_forward::ForwardConfig;
+use portolan_forward::ForwardContext;
+use portolan_forward::ForwardStanza;
 use portolan_forward::Resolver;
+use portolan_forward::ResponseCache;
 use portolan_forward::UpstreamConfig;
 use portolan_proto::Ede;
 use portolan_proto::HEADER_LEN;
-use portolan_testkit::upstream::Action;
 use portolan_testkit::upstream::FakeUpstream;
-use portolan_testkit::upstream::Reply;
+use portolan_testkit::upstream::ReplyBuilder;
+use portolan_testkit::upstream::UpstreamAction;
 use prometheus::Registry;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -24,10 +24,10 @@ use tokio_util::task::TaskTracker;
 use super::*;
 use crate::LookupLog;
 use crate::Transport;
-use crate::fast::Ahead;
-use crate::fast::Batch;
-use crate::fast::Scratch;
-use crate::fast::ShortWay;
+use crate::fast::FastPathContext;
+use crate::fast::FastPathResult;
+use crate::fast::ParsedBatch;
+use crate::fast::WorkerScratch;
 
 /// A resolver that asks one upstream, for clients of some networks.
 pub(super) async fn resolver(
@@ -35,22 +35,22 @@ pub(super) async fn resolver(
     allow_from: &[&str],
     cached: bool,
 ) -> Resolver {
-    let families = portolan_forward::Families::register(&Registry::new()).unwrap();
-    let context = Context::new(TaskTracker::new(), CancellationToken::new(), families);
-    let config = Config {
+    let families = portolan_forward::ForwardFamilies::register(&Registry::new()).unwrap();
+    let context = ForwardContext::new(TaskTracker::new(), CancellationToken::new(), families);
+    let config = ForwardConfig {
         upstreams: vec![UpstreamConfig::Addr(upstream.addr())],
         allow_from: allow_from.iter().map(|net| net.parse().unwrap()).collect(),
-        ..Config::default()
+        ..ForwardConfig::default()
     };
-    let stanza = Forward::build(config, &context).await.unwrap();
+    let stanza = ForwardStanza::build(config, &context).await.unwrap();
     let labels = CacheLabels::default();
-    let cache = cached.then(|| Cache::new(CacheConfig::default(), &labels, &context));
+    let cache = cached.then(|| ResponseCache::new(CacheConfig::default(), &labels, &context));
     Resolver::new(cache, vec![stanza], &context)
 }
 
 /// A block that forwards what its layers let pass.
-fn forwarding(local: Vec<LocalLayer>, resolver: Resolver, hooks: Hooks) -> Routing {
-    routing(BlockParts {
+fn forwarding(local: Vec<LocalLayer>, resolver: Resolver, hooks: BlockHooks) -> ListenerRouting {
+    routing(BlockComponents {
         resolver: Some(resolver),
         hooks,
         ..block(local)
@@ -58,7 +58,11 @@ fn forwarding(local: Vec<LocalLayer>, resolver: Resolver, hooks: Hooks) -> Routi
 }
 
 /// The response to a query for an address, and whether it had to wait.
-pub(super) async fn respond(shared: &Shared, routing: &Routing, message: &[u8]) -> (Message, bool) {
+pub(super) async fn respond(
+    shared: &ServerState,
+    routing: &ListenerRouting,
+    message: &[u8],
+) -> (Message, bool) {
     let mut out = Vec::new();
     let received = received(message, Transport::Udp);
     let waited = match handle(
@@ -70,10 +74,10 @@ pub(super) async fn respond(shared: &Shared, routing: &Routing, message: &[u8]) 
         &mut None,
         None,
     ) {
-        Step::Respond => false,
-        Step::Silent => panic!("no response"),
-        Step::Transfer(sending) => panic!("a transfer: {sending:?}"),
-        Step::Resolve(pending) => {
+        HandleResult::Respond => false,
+        HandleResult::NoResponse => panic!("no response"),
+        HandleResult::Transfer(sending) => panic!("a transfer: {sending:?}"),
+        HandleResult::Resolve(pending) => {
             pending.finish(shared, None, &mut out).await;
             true
         }
@@ -82,31 +86,31 @@ pub(super) async fn respond(shared: &Shared, routing: &Routing, message: &[u8]) 
 }
 
 /// What becomes of a query by the short way, which leads to upstreams.
-fn shortly(
-    shared: &Shared,
-    routing: &Routing,
-    received: &Received<'_>,
+fn forward_via_fast_path(
+    shared: &ServerState,
+    routing: &ListenerRouting,
+    received: &ReceivedMessage<'_>,
     out: &mut Vec<u8>,
     missed: &mut Option<Question>,
-) -> Step {
+) -> HandleResult {
     let snapshot = shared.table.load();
-    let batch = Batch {
+    let batch = FastPathContext {
         shared,
         routing,
         snapshot: &snapshot,
     };
-    let Scratch {
+    let WorkerScratch {
         mut qnames,
         mut tallies,
         ..
-    } = Scratch::default();
+    } = WorkerScratch::default();
     let (message, client) = (received.message, received.client.ip());
-    let mut ahead = Ahead::default();
-    batch.read(std::iter::once(message), &mut qnames, &mut ahead);
-    let read = ahead.queries(&qnames).next().flatten().unwrap();
-    let short_way = batch.answer(read, message.len(), client, &mut tallies, out);
-    let ShortWay::Upstreams(block) = short_way else {
-        panic!("it leads elsewhere: {short_way:?}");
+    let mut parsed = ParsedBatch::default();
+    batch.read(std::iter::once(message), &mut qnames, &mut parsed);
+    let read = parsed.queries(&qnames).next().flatten().unwrap();
+    let fast_path = batch.answer(read, message.len(), client, &mut tallies, out);
+    let FastPathResult::Upstreams(block) = fast_path else {
+        panic!("it leads elsewhere: {fast_path:?}");
     };
     assert!(out.is_empty() && !tallies.has_any());
     forward(
@@ -122,30 +126,30 @@ fn shortly(
 
 /// Counts what was looked up.
 #[derive(Default)]
-struct Lookups(AtomicUsize);
+struct LookupCounter(AtomicUsize);
 
-impl LookupLog for Lookups {
-    fn looked_up(&self, _: Rtype, plugin: Option<&'static str>) {
+impl LookupLog for LookupCounter {
+    fn record_lookup(&self, _: Rtype, plugin: Option<&'static str>) {
         assert_eq!(plugin, None);
         self.0.fetch_add(1, Ordering::Relaxed);
     }
 }
 
 /// Codes, types and owners of a response, in order.
-fn told(message: &Message) -> (Rcode, Vec<(Rtype, String)>) {
+fn summarize(message: &Message) -> (Rcode, Vec<(Rtype, String)>) {
     let records = message.records();
     let records = records.map(|record| (record.rtype, record.owner().unwrap().to_string()));
     (message.rcode(), records.collect())
 }
 
 #[tokio::test]
-async fn what_is_not_local_is_asked_for_and_remembered() {
+async fn non_local_names_are_forwarded_and_cached() {
     let upstream = FakeUpstream::answering().await.unwrap();
     let shared = shared(table(&[]));
-    let log = Arc::new(Log::default());
-    let hooks = Hooks {
+    let log = Arc::new(RecordingQueryLog::default());
+    let hooks = BlockHooks {
         log: Some(Arc::clone(&log) as Arc<_>),
-        ..Hooks::default()
+        ..BlockHooks::default()
     };
     let resolver = resolver(&upstream, &["127.0.0.0/8"], true).await;
     let routing = forwarding(Vec::new(), resolver, hooks);
@@ -164,19 +168,19 @@ async fn what_is_not_local_is_asked_for_and_remembered() {
 }
 
 #[tokio::test]
-async fn the_short_way_to_upstreams_leads_to_the_same_responses() {
+async fn forwarding_via_the_fast_path_gives_the_same_responses() {
     let upstream = FakeUpstream::answering().await.unwrap();
     let shared = shared(table(&[]));
-    let lookups = Arc::new(Lookups::default());
+    let lookups = Arc::new(LookupCounter::default());
     let mut responses = Vec::new();
-    for is_short in [false, true] {
-        let hooks = Hooks {
+    for is_fast in [false, true] {
+        let hooks = BlockHooks {
             lookups: Some(Arc::clone(&lookups) as Arc<_>),
-            ..Hooks::default()
+            ..BlockHooks::default()
         };
         let resolver = resolver(&upstream, &["127.0.0.0/8"], true).await;
         let routing = forwarding(Vec::new(), resolver, hooks);
-        let mut said = Vec::new();
+        let mut results = Vec::new();
         for (qname, client) in [
             // From the upstream, from the cache, to a client that may not ask,
             // and about a name that is for no upstream.
@@ -186,13 +190,13 @@ async fn the_short_way_to_upstreams_leads_to_the_same_responses() {
             ("a.localhost", [127, 0, 0, 1]),
         ] {
             let message = query(qname, Rtype::A);
-            let received = Received {
+            let received = ReceivedMessage {
                 client: SocketAddr::from((client, 4000)),
                 ..received(&message, Transport::Udp)
             };
             let (mut out, mut missed) = (Vec::new(), None);
-            let step = if is_short {
-                shortly(&shared, &routing, &received, &mut out, &mut missed)
+            let step = if is_fast {
+                forward_via_fast_path(&shared, &routing, &received, &mut out, &mut missed)
             } else {
                 let snapshot = shared.table.load();
                 handle(
@@ -205,15 +209,15 @@ async fn the_short_way_to_upstreams_leads_to_the_same_responses() {
                     None,
                 )
             };
-            if let Step::Resolve(pending) = &step {
+            if let HandleResult::Resolve(pending) = &step {
                 assert!(missed.is_some());
                 assert_eq!(pending.octets(), &message[HEADER_LEN..]);
                 pending.finish(&shared, None, &mut out).await;
             }
-            said.push((matches!(step, Step::Resolve(_)), out));
+            results.push((matches!(step, HandleResult::Resolve(_)), out));
         }
         assert_eq!(lookups.0.swap(0, Ordering::Relaxed), 4, "one for each");
-        responses.push(said);
+        responses.push(results);
     }
     assert_eq!(responses[0], responses[1]);
     let waited: Vec<bool> = responses[0].iter().map(|(waited, _)| *waited).collect();
@@ -222,10 +226,13 @@ async fn the_short_way_to_upstreams_leads_to_the_same_responses() {
 }
 
 #[tokio::test]
-async fn an_alias_that_leads_outside_is_followed_there() {
+async fn an_external_cname_target_is_resolved_upstream() {
     let upstream = FakeUpstream::start(|query| match query.qname.to_string().as_str() {
-        "gone.example." => Reply::to(query).rcode(Rcode::NXDOMAIN).soa(60, 60).send(),
-        _ => Reply::to(query).a([192, 0, 2, 9], 60).send(),
+        "gone.example." => ReplyBuilder::to(query)
+            .rcode(Rcode::NXDOMAIN)
+            .soa(60, 60)
+            .send(),
+        _ => ReplyBuilder::to(query).a([192, 0, 2, 9], 60).send(),
     })
     .await
     .unwrap();
@@ -236,7 +243,7 @@ async fn an_alias_that_leads_outside_is_followed_there() {
     ];
     let shared = shared(table(&rows));
     let resolver = resolver(&upstream, &["0.0.0.0/0"], true).await;
-    let routing = forwarding(vec![layer(0)], resolver, Hooks::default());
+    let routing = forwarding(vec![layer(0)], resolver, BlockHooks::default());
     let alias = |owner: &str| (Rtype::CNAME, owner.to_owned());
     let address = (Rtype::A, "edge.example.".to_owned());
     let soa = (Rtype::SOA, "gone.example.".to_owned());
@@ -256,14 +263,14 @@ async fn an_alias_that_leads_outside_is_followed_there() {
         // From the upstream, and from the cache.
         for _ in 0..2 {
             let (response, _) = respond(&shared, &routing, &query(qname, Rtype::A)).await;
-            assert_eq!(told(&response), (rcode, records.clone()), "{qname}");
+            assert_eq!(summarize(&response), (rcode, records.clone()), "{qname}");
         }
     }
     assert_eq!(upstream.count(), 2);
 }
 
 #[tokio::test]
-async fn a_client_that_may_not_ask_hears_local_names_alone() {
+async fn a_client_without_recursion_gets_only_local_names() {
     let upstream = FakeUpstream::answering().await.unwrap();
     let shared = shared(table(&[
         (0, "www.test", cname("edge.example")),
@@ -274,35 +281,35 @@ async fn a_client_that_may_not_ask_hears_local_names_alone() {
         ..layer(0)
     };
     let resolver = resolver(&upstream, &["10.0.0.0/8"], true).await;
-    let routing = forwarding(vec![passing], resolver, Hooks::default());
+    let routing = forwarding(vec![passing], resolver, BlockHooks::default());
     for (qname, rcode, records, ede) in [
         ("x.test", Rcode::NOERROR, 1, None),
         ("www.test", Rcode::NOERROR, 1, None),
         ("y.test", Rcode::REFUSED, 0, Some(Ede::PROHIBITED)),
     ] {
-        let message = query_of(qname, Rtype::A, Class::IN, &opt(0));
+        let message = query_with(qname, Rtype::A, Class::IN, &opt(0));
         let (response, waited) = respond(&shared, &routing, &message).await;
         assert!(!waited);
-        assert_eq!(told(&response).1.len(), records, "{qname}");
+        assert_eq!(summarize(&response).1.len(), records, "{qname}");
         assert_eq!((response.rcode(), response.ede()), (rcode, ede), "{qname}");
     }
     assert_eq!(upstream.count(), 0);
 }
 
 #[tokio::test]
-async fn a_failure_is_told_to_the_client_and_to_the_error_log() {
-    let upstream = FakeUpstream::start(|_| Action::Drop).await.unwrap();
-    let errors = Arc::new(Errors::default());
-    let hooks = Hooks {
+async fn an_upstream_failure_reaches_the_client_and_the_error_log() {
+    let upstream = FakeUpstream::start(|_| UpstreamAction::Drop).await.unwrap();
+    let errors = Arc::new(RecordingErrorLog::default());
+    let hooks = BlockHooks {
         errors: Some(Arc::clone(&errors) as Arc<_>),
-        ..Hooks::default()
+        ..BlockHooks::default()
     };
     let resolver = resolver(&upstream, &["0.0.0.0/0"], false).await;
     // Nobody listens there any more.
     upstream.stop().await;
     let shared = shared(table(&[]));
     let routing = forwarding(Vec::new(), resolver, hooks);
-    let message = query_of("x.test", Rtype::A, Class::IN, &opt(0));
+    let message = query_with("x.test", Rtype::A, Class::IN, &opt(0));
     let (response, _) = respond(&shared, &routing, &message).await;
     assert_eq!(response.rcode(), Rcode::SERVFAIL);
     assert_eq!(response.ede(), Some(Ede::NO_REACHABLE_AUTHORITY));
@@ -316,11 +323,11 @@ async fn a_failure_is_told_to_the_client_and_to_the_error_log() {
 
 #[tokio::test]
 async fn a_query_that_may_not_wait_fails_at_once() {
-    let upstream = FakeUpstream::start(|_| Action::Drop).await.unwrap();
-    let errors = Arc::new(Errors::default());
-    let hooks = Hooks {
+    let upstream = FakeUpstream::start(|_| UpstreamAction::Drop).await.unwrap();
+    let errors = Arc::new(RecordingErrorLog::default());
+    let hooks = BlockHooks {
         errors: Some(Arc::clone(&errors) as Arc<_>),
-        ..Hooks::default()
+        ..BlockHooks::default()
     };
     let resolver = resolver(&upstream, &["0.0.0.0/0"], false).await;
     let shared = shared(table(&[]));
@@ -336,7 +343,7 @@ async fn a_query_that_may_not_wait_fails_at_once() {
         &mut None,
         None,
     );
-    let Step::Resolve(pending) = step else {
+    let HandleResult::Resolve(pending) = step else {
         panic!("it waits: {step:?}");
     };
     pending.reject("too many queries wait", &mut out);
@@ -351,8 +358,8 @@ async fn other_classes_are_forwarded_past_local_names() {
     let upstream = FakeUpstream::answering().await.unwrap();
     let shared = shared(table(&[(0, "x.test", a(1))]));
     let resolver = resolver(&upstream, &["0.0.0.0/0"], false).await;
-    let routing = forwarding(vec![layer(0)], resolver, Hooks::default());
-    let message = query_of("x.test", Rtype::TXT, Class(3), &[]);
+    let routing = forwarding(vec![layer(0)], resolver, BlockHooks::default());
+    let message = query_with("x.test", Rtype::TXT, Class(3), &[]);
     let (response, waited) = respond(&shared, &routing, &message).await;
     assert!(waited);
     assert_eq!(response.rcode(), Rcode::NOERROR);

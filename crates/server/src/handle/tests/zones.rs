@@ -1,22 +1,22 @@
 //! Queries about names of zones.
 
 use portolan_testkit::upstream::FakeUpstream;
-use portolan_zone::Absence;
-use portolan_zone::Source;
+use portolan_zone::InputFile;
+use portolan_zone::Unavailable;
 use portolan_zone::Zone;
-use portolan_zone::Zones;
+use portolan_zone::ZoneMap;
 
 use super::forwarding::resolver;
 use super::forwarding::respond;
 use super::*;
-use crate::Bufsize;
-use crate::Minimal;
+use crate::BufsizeFilter;
+use crate::MinimalResponseFilter;
 use crate::ServedZones;
 use crate::Stage;
 use crate::ZoneStage;
 
 /// What each of the zones begins with.
-const TOP: &str = "$TTL 300\n@ SOA ns a 1 2 3 4 60\n@ NS ns\nns A 192.0.2.53\n";
+const ZONE_HEADER: &str = "$TTL 300\n@ SOA ns a 1 2 3 4 60\n@ NS ns\nns A 192.0.2.53\n";
 
 /// The zones of these apexes and texts.
 fn zones(texts: &[(&str, &str)], fallthrough: &[&str]) -> Vec<Arc<dyn Stage>> {
@@ -25,12 +25,12 @@ fn zones(texts: &[(&str, &str)], fallthrough: &[&str]) -> Vec<Arc<dyn Stage>> {
 
 /// What answers from such zones.
 fn stage(texts: &[(&str, &str)], fallthrough: &[&str]) -> ZoneStage {
-    let mut zones = Zones::default();
-    zones.insert(name("absent.test"), Err(Absence::NotReady));
+    let mut zones = ZoneMap::default();
+    zones.insert(name("absent.test"), Err(Unavailable::NotReady));
     for (apex, text) in texts {
-        let source = Source {
+        let source = InputFile {
             name: "db".into(),
-            octets: format!("{TOP}{text}").into_bytes(),
+            octets: format!("{ZONE_HEADER}{text}").into_bytes(),
         };
         let loaded = Zone::read(&name(apex), source, &mut |_, _| Err(String::new())).unwrap();
         zones.insert(name(apex), Ok(Arc::new(loaded.zone)));
@@ -39,15 +39,15 @@ fn stage(texts: &[(&str, &str)], fallthrough: &[&str]) -> ZoneStage {
     let fallthrough = fallthrough.iter();
     let fallthrough = fallthrough.map(|apex| (name(apex), passing.clone()));
     let served = ServedZones::default();
-    served.show(Arc::new(zones));
+    served.set_current(Arc::new(zones));
     ZoneStage::new("file", served, fallthrough.collect())
 }
 
 /// Code, AA, and the records of a response by section, owner, type and last octet.
-fn told(message: &Message) -> String {
-    let mut told = message.rcode().to_string();
+fn summarize(message: &Message) -> String {
+    let mut summary = message.rcode().to_string();
     if message.flags().has(Flags::AUTHORITATIVE) {
-        told.push_str(" aa");
+        summary.push_str(" aa");
     }
     for record in message.records() {
         let section = match record.section {
@@ -56,16 +56,16 @@ fn told(message: &Message) -> String {
             Section::Additional => "add ",
         };
         let owner = record.owner().unwrap();
-        told.push_str(&format!(", {section}{owner} {}", record.rtype));
+        summary.push_str(&format!(", {section}{owner} {}", record.rtype));
         if record.rtype == Rtype::A {
-            told.push_str(&format!(" {}", record.rdata().last().unwrap()));
+            summary.push_str(&format!(" {}", record.rdata().last().unwrap()));
         }
     }
-    told
+    summary
 }
 
 /// A layer as that of `hosts` or another one.
-fn layer_of(id: u16, is_hosts: bool, unknown: UnknownAction) -> LocalLayer {
+fn layer_of(id: u16, is_hosts: bool, unknown: UnknownNameAction) -> LocalLayer {
     LocalLayer {
         is_hosts,
         unknown,
@@ -74,7 +74,7 @@ fn layer_of(id: u16, is_hosts: bool, unknown: UnknownAction) -> LocalLayer {
 }
 
 #[test]
-fn a_zone_answers_for_its_names_and_leads_to_others() {
+fn a_zone_answers_its_names_and_follows_cnames_to_others() {
     let rows = [
         (0, "nas.a.test", a(1)),
         (1, "nas.a.test", a(2)),
@@ -86,11 +86,11 @@ fn a_zone_answers_for_its_names_and_leads_to_others() {
     ];
     let shared = shared(table(&rows));
     let text = "www A 192.0.2.99\nnas TXT x\nlocal CNAME else.test.\nin CNAME new\n";
-    let routing = routing(BlockParts {
+    let routing = routing(BlockComponents {
         zones: zones(&[("a.test", text), ("b.test", text)], &["b.test"]),
         ..block(vec![
-            layer_of(0, true, UnknownAction::ServFail),
-            layer_of(1, false, UnknownAction::Drop),
+            layer_of(0, true, UnknownNameAction::ServFail),
+            layer_of(1, false, UnknownNameAction::Drop),
         ])
     });
     for (qname, qtype, expected) in [
@@ -127,30 +127,31 @@ fn a_zone_answers_for_its_names_and_leads_to_others() {
         ),
         ("x.absent.test", Rtype::A, "SERVFAIL"),
     ] {
-        let response = ask(&shared, &routing, qname, qtype).unwrap();
-        assert_eq!(told(&response), expected, "{qname} {qtype}");
+        let response = run_query(&shared, &routing, qname, qtype).unwrap();
+        assert_eq!(summarize(&response), expected, "{qname} {qtype}");
     }
     let response = answer(
         &shared,
         &routing,
-        &query_of("x.absent.test", Rtype::A, Class::IN, &opt(0)),
+        &query_with("x.absent.test", Rtype::A, Class::IN, &opt(0)),
     );
     let response = Message::parse(response.unwrap()).unwrap();
     assert_eq!(response.ede(), Some(portolan_proto::Ede::NOT_READY));
 }
 
 #[test]
-fn the_addresses_of_a_name_take_turns() {
+fn zone_addresses_are_rotated() {
     let shared = shared(table(&[]));
     let text = "www A 192.0.2.1\nwww A 192.0.2.2\nwww A 192.0.2.3\nto CNAME www\n";
-    let routing = routing(BlockParts {
+    let routing = routing(BlockComponents {
         zones: zones(&[("a.test", text)], &[]),
         ..block(Vec::new())
     });
     for qname in ["www.a.test", "to.a.test"] {
         let first = (0..3).map(|_| {
-            let told = told(&ask(&shared, &routing, qname, Rtype::A).unwrap());
-            told.split(" A ")
+            let summary = summarize(&run_query(&shared, &routing, qname, Rtype::A).unwrap());
+            summary
+                .split(" A ")
                 .nth(1)
                 .unwrap()
                 .get(..1)
@@ -163,50 +164,54 @@ fn the_addresses_of_a_name_take_turns() {
 }
 
 #[test]
-fn an_alias_leads_to_other_blocks_and_ends() {
+fn cnames_are_followed_across_blocks_and_loops_fail() {
     let shared = shared(table(&[(0, "host.test", a(1))]));
     let text = "to CNAME host.test.\nout CNAME example.org.\nround CNAME round.b.test.\n";
     let other = "round CNAME round.a.test.\n";
     let zone = |apex, text| {
-        let parts = BlockParts {
+        let parts = BlockComponents {
             zones: zones(&[(apex, text)], &[]),
-            ..BlockParts::default()
+            ..BlockComponents::default()
         };
-        (name(apex), Arc::new(Block::new(parts)))
+        (name(apex), Arc::new(RuntimeBlock::new(parts)))
     };
-    let hosts = (name("test"), Arc::new(Block::new(block(vec![layer(0)]))));
-    let routing = Routing::new([zone("a.test", text), zone("b.test", other), hosts], None);
+    let hosts = (
+        name("test"),
+        Arc::new(RuntimeBlock::new(block(vec![layer(0)]))),
+    );
+    let routing = ListenerRouting::new([zone("a.test", text), zone("b.test", other), hosts], None);
     for (qname, expected) in [
         ("to.a.test", "NOERROR aa, to.a.test. CNAME, host.test. A 1"),
         // Nobody has the target.
         ("out.a.test", "NOERROR aa, out.a.test. CNAME"),
     ] {
-        let response = ask(&shared, &routing, qname, Rtype::A).unwrap();
-        assert_eq!(told(&response), expected, "{qname}");
+        let response = run_query(&shared, &routing, qname, Rtype::A).unwrap();
+        assert_eq!(summarize(&response), expected, "{qname}");
     }
-    let response = ask(&shared, &routing, "round.a.test", Rtype::A).unwrap();
+    let response = run_query(&shared, &routing, "round.a.test", Rtype::A).unwrap();
     assert_eq!(response.rcode(), Rcode::SERVFAIL);
     assert_eq!(shared.families.cname_loops.get(), 1);
 }
 
 #[tokio::test]
-async fn what_a_zone_leads_to_is_asked_of_upstreams_for_those_who_may() {
+async fn zone_cnames_and_referrals_are_resolved_upstream_for_allowed_clients() {
     let upstream = FakeUpstream::answering().await.unwrap();
     let shared = shared(table(&[]));
     let text = "out CNAME example.org.\nsub NS ns.sub\nns.sub A 192.0.2.54\nin CNAME x.sub\n";
-    for (networks, finishers) in [
+    for (networks, response_filters) in [
         (&["127.0.0.0/8"], vec![]),
-        (&["127.0.0.0/8"], vec![Arc::new(Minimal) as _]),
+        (&["127.0.0.0/8"], vec![Arc::new(MinimalResponseFilter) as _]),
         (&["192.0.2.0/24"], vec![]),
     ] {
-        let (may, is_minimal) = (networks[0].starts_with("127"), !finishers.is_empty());
-        let routing = routing(BlockParts {
+        let (may_recurse, is_minimal) =
+            (networks[0].starts_with("127"), !response_filters.is_empty());
+        let routing = routing(BlockComponents {
             zones: zones(&[("a.test", text)], &[]),
             resolver: Some(resolver(&upstream, networks, true).await),
-            finishers,
-            ..BlockParts::default()
+            response_filters,
+            ..BlockComponents::default()
         });
-        for (qname, asked, alone) in [
+        for (qname, recursive, local_only) in [
             (
                 "out.a.test",
                 "NOERROR aa, out.a.test. CNAME, example.org. A 1",
@@ -227,31 +232,31 @@ async fn what_a_zone_leads_to_is_asked_of_upstreams_for_those_who_may() {
             // The second time from the cache.
             for _ in 0..2 {
                 let (response, _) = respond(&shared, &routing, &message).await;
-                let expected = if may { asked } else { alone };
-                assert_eq!(told(&response), expected, "{qname}");
+                let expected = if may_recurse { recursive } else { local_only };
+                assert_eq!(summarize(&response), expected, "{qname}");
             }
             // Without RD.
             message[2] = 0;
             let (response, waited) = respond(&shared, &routing, &message).await;
             assert!(!waited);
             if !is_minimal {
-                assert_eq!(told(&response), alone, "{qname}");
+                assert_eq!(summarize(&response), local_only, "{qname}");
             }
         }
     }
 }
 
 #[test]
-fn the_servers_of_a_zone_stand_beside_an_answer_where_they_fit() {
+fn name_servers_are_added_to_an_answer_if_they_fit() {
     let shared = shared(table(&[]));
     // With header and question these are 498 octets.
     let full = (1..=29).map(|n| format!("full-zone A 192.0.2.{n}\n"));
     let text = format!("www A 192.0.2.1\n{}", full.collect::<String>());
-    let routing = routing(BlockParts {
+    let routing = routing(BlockComponents {
         zones: vec![Arc::new(
             stage(&[("a.test", &text)], &[]).with_name_servers(true),
         )],
-        ..BlockParts::default()
+        ..BlockComponents::default()
     });
     for (qname, qtype, expected) in [
         (
@@ -266,27 +271,33 @@ fn the_servers_of_a_zone_stand_beside_an_answer_where_they_fit() {
         ),
         ("www.a.test", Rtype::MX, "NOERROR aa, auth a.test. SOA"),
     ] {
-        let response = ask(&shared, &routing, qname, qtype).unwrap();
-        assert_eq!(told(&response), expected, "{qname} {qtype}");
+        let response = run_query(&shared, &routing, qname, qtype).unwrap();
+        assert_eq!(summarize(&response), expected, "{qname} {qtype}");
     }
-    let response = ask(&shared, &routing, "www.a.test", Rtype::ANY).unwrap();
+    let response = run_query(&shared, &routing, "www.a.test", Rtype::ANY).unwrap();
     assert_eq!(response.records().count(), 1);
-    let response = ask(&shared, &routing, "full-zone.a.test", Rtype::A).unwrap();
+    let response = run_query(&shared, &routing, "full-zone.a.test", Rtype::A).unwrap();
     assert!(!response.flags().has(Flags::TRUNCATED));
     assert_eq!(response.records().count(), 29);
 }
 
 #[test]
 fn responses_need_fragments_only_with_bufsize_and_in_private_networks() {
-    let limit = |guards, client: &str| {
-        let parts = BlockParts {
-            guards,
+    let limit = |query_filters, client: &str| {
+        let parts = BlockComponents {
+            query_filters,
             zones: zones(&[("a.test", "")], &[]),
-            ..BlockParts::default()
+            ..BlockComponents::default()
         };
-        Block::new(parts).udp_payload(client.parse().unwrap())
+        RuntimeBlock::new(parts).udp_payload(client.parse().unwrap())
     };
     assert_eq!(limit(vec![], "192.168.1.7"), 1232);
-    assert_eq!(limit(vec![Arc::new(Bufsize(2000))], "192.168.1.7"), 2000);
-    assert_eq!(limit(vec![Arc::new(Bufsize(2000))], "2001:db8::7"), 1232);
+    assert_eq!(
+        limit(vec![Arc::new(BufsizeFilter(2000))], "192.168.1.7"),
+        2000
+    );
+    assert_eq!(
+        limit(vec![Arc::new(BufsizeFilter(2000))], "2001:db8::7"),
+        1232
+    );
 }

@@ -8,15 +8,15 @@ use tokio::net::tcp::OwnedReadHalf;
 use tokio_util::sync::CancellationToken;
 
 use super::*;
-use crate::Limits;
+use crate::ClientLimits;
 use crate::clock::now;
-use crate::connections::Connections;
-use crate::connections::Held;
-use crate::connections::Kind;
+use crate::connections::BufferKind;
+use crate::connections::BufferedBytes;
+use crate::connections::ConnectionRegistry;
 use crate::testing;
 
 #[tokio::test]
-async fn messages_are_taken_apart_however_they_arrive() {
+async fn messages_are_split_however_the_bytes_arrive() {
     let (mut frames, mut client) = pair().await;
     let (idle, read) = (Duration::from_secs(5), Duration::from_secs(5));
     let framed = [b"\0\x03abc".as_slice(), b"\0\0", b"\0\x01d"].concat();
@@ -39,7 +39,7 @@ async fn messages_are_taken_apart_however_they_arrive() {
 }
 
 #[tokio::test]
-async fn a_message_that_breaks_off_is_an_error() {
+async fn a_truncated_message_is_an_error() {
     let (mut frames, mut client) = pair().await;
     client.write_all(b"\0\x05ab").await.unwrap();
     drop(client);
@@ -51,7 +51,7 @@ async fn a_message_that_breaks_off_is_an_error() {
 }
 
 #[tokio::test]
-async fn silence_and_dawdling_have_times_of_their_own() {
+async fn idle_and_read_timeouts_are_separate() {
     let (mut frames, mut client) = pair().await;
     let (short, long) = (Duration::from_millis(30), Duration::from_mins(1));
     let error = frames.next(short, long).await.unwrap_err();
@@ -69,7 +69,7 @@ async fn silence_and_dawdling_have_times_of_their_own() {
 }
 
 #[tokio::test]
-async fn waiting_for_a_message_can_be_given_up_without_loss() {
+async fn reading_a_message_is_cancel_safe() {
     let (mut frames, mut client) = pair().await;
     let (idle, read) = (Duration::from_secs(5), Duration::from_secs(5));
     client.write_all(b"\0\x02a").await.unwrap();
@@ -80,13 +80,13 @@ async fn waiting_for_a_message_can_be_given_up_without_loss() {
 }
 
 #[tokio::test]
-async fn room_is_made_as_octets_come() {
-    let connections = connections(Limits::default());
-    let held = Arc::<Held>::default();
-    let share = Share::new(Kind::Unfinished, &held, &connections);
-    let (mut frames, mut client) = connect(share).await;
+async fn the_buffer_grows_only_as_data_arrives() {
+    let connections = connections(ClientLimits::default());
+    let buffered = Arc::<BufferedBytes>::default();
+    let reservation = BufferReservation::new(BufferKind::Unfinished, &buffered, &connections);
+    let (mut frames, mut client) = connect(reservation).await;
     let long = Duration::from_secs(5);
-    let given_up = async |frames: &mut Frames<OwnedReadHalf>| {
+    let given_up = async |frames: &mut FrameReader<OwnedReadHalf>| {
         let wait = Duration::from_millis(100);
         let next = timeout(wait, frames.next(long, long)).await;
         next.unwrap_err();
@@ -94,25 +94,43 @@ async fn room_is_made_as_octets_come() {
     // It announces all, and sends next to nothing.
     client.write_all(&[255, 255, 1, 2, 3]).await.unwrap();
     given_up(&mut frames).await;
-    assert_eq!(frames.buffer.capacity(), SMALL);
-    assert_eq!(held.of(Kind::Unfinished).load(Ordering::Relaxed), 0);
+    assert_eq!(frames.buffer.capacity(), SMALL_BUFFER_SIZE);
+    assert_eq!(
+        buffered
+            .counter(BufferKind::Unfinished)
+            .load(Ordering::Relaxed),
+        0
+    );
     client.write_all(&[0; 32_000]).await.unwrap();
     given_up(&mut frames).await;
-    let room = frames.buffer.capacity();
-    assert!((32_005..=32_005 + AHEAD).contains(&room), "{room}");
-    assert_eq!(held.of(Kind::Unfinished).load(Ordering::Relaxed), room);
+    let capacity = frames.buffer.capacity();
+    assert!(
+        (32_005..=32_005 + MAX_BUFFER_GROWTH).contains(&capacity),
+        "{capacity}"
+    );
+    assert_eq!(
+        buffered
+            .counter(BufferKind::Unfinished)
+            .load(Ordering::Relaxed),
+        capacity
+    );
 
     // What is taken leaves its room, though a message follows.
     let rest = vec![0; 65_535 - 32_003];
     let (sent, message) = tokio::join!(client.write_all(&rest), frames.next(long, long));
     sent.unwrap();
     assert_eq!(message.unwrap().len(), 65_535);
-    assert!(frames.buffer.capacity() <= SMALL);
-    assert_eq!(held.of(Kind::Unfinished).load(Ordering::Relaxed), 0);
+    assert!(frames.buffer.capacity() <= SMALL_BUFFER_SIZE);
+    assert_eq!(
+        buffered
+            .counter(BufferKind::Unfinished)
+            .load(Ordering::Relaxed),
+        0
+    );
     assert_eq!(
         connections
-            .held
-            .of(Kind::Unfinished)
+            .buffered
+            .counter(BufferKind::Unfinished)
             .load(Ordering::Relaxed),
         0
     );
@@ -121,24 +139,24 @@ async fn room_is_made_as_octets_come() {
 }
 
 #[tokio::test]
-async fn messages_that_are_not_finished_close_the_connection_with_the_longest() {
-    let connections = connections(Limits {
+async fn the_connection_with_the_largest_partial_message_is_evicted() {
+    let connections = connections(ClientLimits {
         unfinished: 40_000,
-        ..Limits::default()
+        ..ClientLimits::default()
     });
     let long = Duration::from_secs(5);
     let mut open = Vec::new();
     for (length, position) in [(100, 0), (10_000, 1), (30_000, 2), (8_000, 3)] {
-        let held = Arc::<Held>::default();
+        let buffered = Arc::<BufferedBytes>::default();
         let close = CancellationToken::new();
         connections.add(
             [192, 0, 2, 1].into(),
-            Arc::clone(&held),
+            Arc::clone(&buffered),
             close.clone(),
             now(),
         );
-        let share = Share::new(Kind::Unfinished, &held, &connections);
-        let (mut frames, mut client) = connect(share).await;
+        let reservation = BufferReservation::new(BufferKind::Unfinished, &buffered, &connections);
+        let (mut frames, mut client) = connect(reservation).await;
         client.write_all(&[255, 255]).await.unwrap();
         client.write_all(&vec![0; length]).await.unwrap();
         let wait = Duration::from_millis(100);
@@ -154,19 +172,24 @@ async fn messages_that_are_not_finished_close_the_connection_with_the_longest() 
 }
 
 /// Connections within bounds.
-fn connections(limits: Limits) -> Arc<Connections> {
+fn connections(limits: ClientLimits) -> Arc<ConnectionRegistry> {
     let families = testing::shared(testing::table(&[])).families;
-    Arc::new(Connections::new(limits, families))
+    Arc::new(ConnectionRegistry::new(limits, families))
 }
 
 /// Both ends of a connection: frames at one, a stream at the other.
-async fn pair() -> (Frames<OwnedReadHalf>, TcpStream) {
-    let connections = connections(Limits::default());
-    connect(Share::new(Kind::Unfinished, &Arc::default(), &connections)).await
+async fn pair() -> (FrameReader<OwnedReadHalf>, TcpStream) {
+    let connections = connections(ClientLimits::default());
+    connect(BufferReservation::new(
+        BufferKind::Unfinished,
+        &Arc::default(),
+        &connections,
+    ))
+    .await
 }
 
 /// As [`pair`], with what is read counted as `share`.
-async fn connect(share: Share) -> (Frames<OwnedReadHalf>, TcpStream) {
+async fn connect(reservation: BufferReservation) -> (FrameReader<OwnedReadHalf>, TcpStream) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let stream = TcpStream::connect(listener.local_addr().unwrap())
         .await
@@ -175,5 +198,5 @@ async fn connect(share: Share) -> (Frames<OwnedReadHalf>, TcpStream) {
     let (reader, writer) = accepted.into_split();
     // The other half would close the connection when dropped.
     writer.forget();
-    (Frames::new(reader, share), stream)
+    (FrameReader::new(reader, reservation), stream)
 }

@@ -10,21 +10,21 @@ use prometheus::{IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry};
 use super::lock;
 
 /// The metric families of signing.
-pub(super) struct Families {
+pub(super) struct SigningMetrics {
     /// Signatures by zone.
-    pub(super) made: IntCounterVec,
+    pub(super) signatures: IntCounterVec,
     /// RRsets whose signatures were kept, by server.
     pub(super) hits: IntCounterVec,
     /// RRsets whose signatures were not.
     pub(super) misses: IntCounterVec,
     /// When the signatures of secondaries expire.
-    pub(super) expiries: Expiries,
+    pub(super) expiries: SignatureExpiryGauges,
     /// Entries of caches, by server.
     entries: IntGaugeVec,
 }
 
 /// The share of one cache in the entries of its server.
-pub(super) struct Entries {
+pub(super) struct CacheEntriesGauge {
     /// Those of the server.
     gauge: IntGauge,
     /// The share.
@@ -33,15 +33,15 @@ pub(super) struct Entries {
 
 /// When the first signature of each zone expires. Clones are the same.
 #[derive(Clone)]
-pub(super) struct Expiries {
+pub(super) struct SignatureExpiryGauges {
     /// The times by zone.
     family: IntGaugeVec,
     /// The series. Several blocks may have one zone.
-    series: Arc<Mutex<BTreeMap<Name, Weak<Expiry>>>>,
+    series: Arc<Mutex<BTreeMap<Name, Weak<ExpirySeriesGuard>>>>,
 }
 
 /// The series of a zone, which goes with this.
-pub(super) struct Expiry {
+pub(super) struct ExpirySeriesGuard {
     /// Its family.
     family: IntGaugeVec,
     /// The zone.
@@ -50,7 +50,7 @@ pub(super) struct Expiry {
 
 // === impl Families ===
 
-impl Families {
+impl SigningMetrics {
     /// Creates the families and adds them to a registry.
     pub(super) fn register(registry: &Registry) -> prometheus::Result<Self> {
         let counter = |name: &str, help: &str, label: &str| {
@@ -64,7 +64,7 @@ impl Families {
             registry.register(Box::new(gauge.clone())).map(|()| gauge)
         };
         Ok(Self {
-            made: counter(
+            signatures: counter(
                 "portolan_signatures_total",
                 "Signatures that were made.",
                 "zone",
@@ -79,7 +79,7 @@ impl Families {
                 "RRsets whose signatures were not in the cache.",
                 "server",
             )?,
-            expiries: Expiries {
+            expiries: SignatureExpiryGauges {
                 family: gauge(
                     "portolan_signature_expiry_timestamp_seconds",
                     "Earliest expiry time of the signatures that are sent to secondaries.",
@@ -96,8 +96,8 @@ impl Families {
     }
 
     /// The share of a new cache.
-    pub(super) fn entries(&self, server: &str) -> Entries {
-        Entries {
+    pub(super) fn entries(&self, server: &str) -> CacheEntriesGauge {
+        CacheEntriesGauge {
             gauge: self.entries.with_label_values(&[server, "signature"]),
             own: AtomicI64::new(0),
         }
@@ -106,7 +106,7 @@ impl Families {
 
 // === impl Entries ===
 
-impl Entries {
+impl CacheEntriesGauge {
     /// The cache has so many now.
     pub(super) fn set(&self, count: usize) {
         let count = i64::try_from(count).unwrap_or_default();
@@ -115,7 +115,7 @@ impl Entries {
     }
 }
 
-impl Drop for Entries {
+impl Drop for CacheEntriesGauge {
     fn drop(&mut self) {
         self.set(0);
     }
@@ -123,13 +123,13 @@ impl Drop for Entries {
 
 // === impl Expiries ===
 
-impl Expiries {
+impl SignatureExpiryGauges {
     /// Shows the time of a zone, for as long as somebody has its series.
-    pub(super) fn set(&self, apex: &Name, time: u32) -> Arc<Expiry> {
+    pub(super) fn set(&self, apex: &Name, time: u32) -> Arc<ExpirySeriesGuard> {
         let (mut series, labels) = (lock(&self.series), [apex.to_string()]);
         self.family.with_label_values(&labels).set(time.into());
         series.get(apex).and_then(Weak::upgrade).unwrap_or_else(|| {
-            let expiry = Arc::new(Expiry {
+            let expiry = Arc::new(ExpirySeriesGuard {
                 family: self.family.clone(),
                 labels,
             });
@@ -142,7 +142,7 @@ impl Expiries {
 
 // === impl Expiry ===
 
-impl Drop for Expiry {
+impl Drop for ExpirySeriesGuard {
     fn drop(&mut self) {
         // Only a series that is not there cannot be removed.
         drop(self.family.remove_label_values(&self.labels));

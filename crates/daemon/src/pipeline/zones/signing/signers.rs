@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use portolan_config::Dnssec;
-use portolan_problems::{Problem, Reporter};
+use portolan_problems::{Problem, ProblemReporter};
 use portolan_proto::Name;
 use portolan_zone::Zone;
-use portolan_zone::dnssec::{Policy, Signer, ZoneKey};
+use portolan_zone::dnssec::{Signer, SigningPolicy, ZoneKey};
 use prometheus::IntCounterVec;
 use tokio::sync::watch;
 use tracing::error;
@@ -15,34 +15,34 @@ use crate::dnssec::PRESIGNED;
 use crate::pipeline::zones::problems;
 
 /// Makes the signers of a block's zones.
-pub(crate) struct Signers {
+pub(crate) struct SignerFactory {
     /// Which zones are signed.
     dnssec: Dnssec,
     /// How they are.
-    policy: Policy,
+    policy: SigningPolicy,
     /// The keys, told anew whenever signers may differ.
     keys: watch::Receiver<Vec<Arc<ZoneKey>>>,
     /// Counts signatures by zone.
-    made: IntCounterVec,
-    reporter: Reporter,
+    signatures: IntCounterVec,
+    reporter: ProblemReporter,
 }
 
 // === impl Signers ===
 
-impl Signers {
+impl SignerFactory {
     /// Those of a directive.
     pub(super) fn new(
         dnssec: Dnssec,
-        policy: Policy,
+        policy: SigningPolicy,
         keys: watch::Receiver<Vec<Arc<ZoneKey>>>,
-        made: IntCounterVec,
+        signatures: IntCounterVec,
     ) -> Self {
         Self {
             dnssec,
             policy,
             keys,
-            made,
-            reporter: Reporter::new(),
+            signatures,
+            reporter: ProblemReporter::new(),
         }
     }
 
@@ -57,7 +57,7 @@ impl Signers {
     }
 
     /// What signs a zone now; `None` if it is served as it is.
-    pub(crate) fn of(&self, zone: &Zone, now: u32) -> Option<Arc<Signer>> {
+    pub(crate) fn signer_for(&self, zone: &Zone, now: u32) -> Option<Arc<Signer>> {
         let apex = zone.apex();
         if !self.dnssec.covers(apex) {
             return None;
@@ -70,8 +70,8 @@ impl Signers {
             );
             return None;
         }
-        let made = self.made.with_label_values(&[apex.to_string()]);
-        let count = Box::new(move |count: usize| made.inc_by(count as u64));
+        let signatures = self.signatures.with_label_values(&[apex.to_string()]);
+        let count = Box::new(move |count: usize| signatures.inc_by(count as u64));
         let signer = Signer::new(
             apex,
             zone.soa().expire,

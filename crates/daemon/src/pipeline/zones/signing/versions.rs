@@ -6,30 +6,30 @@ use std::sync::{Arc, Mutex};
 
 use portolan_proto::Name;
 use portolan_server::ServedZones;
-use portolan_zone::dnssec::Signed;
-use portolan_zone::{Absence, Zones};
+use portolan_zone::dnssec::SignedZone;
+use portolan_zone::{Unavailable, ZoneMap};
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio_util::sync::CancellationToken;
 
 use super::lock;
-use super::metrics::{Expiries, Expiry};
+use super::metrics::{ExpirySeriesGuard, SignatureExpiryGauges};
 use crate::dnssec::now;
 
 /// The last signed versions of a block's zones. They outlast a reload, as serials do: one serial
 /// must not stand for two sets of signatures.
-pub(super) struct Versions {
+pub(super) struct SignedVersions {
     /// The versions by apex.
-    last: Mutex<BTreeMap<Name, (Signed, Arc<Expiry>)>>,
+    last: Mutex<BTreeMap<Name, (SignedZone, Arc<ExpirySeriesGuard>)>>,
     /// Shows when their signatures expire.
-    expiries: Expiries,
+    expiries: SignatureExpiryGauges,
 }
 
 // === impl Versions ===
 
-impl Versions {
+impl SignedVersions {
     /// There are none yet.
-    pub(super) fn new(expiries: Expiries) -> Self {
+    pub(super) fn new(expiries: SignatureExpiryGauges) -> Self {
         Self {
             last: Mutex::default(),
             expiries,
@@ -37,11 +37,11 @@ impl Versions {
     }
 
     /// Hands each of `versions` on, signed where a zone is `within` those that are transferred.
-    pub(super) async fn follow(
+    pub(super) async fn run(
         self: Arc<Self>,
         within: Arc<[Name]>,
-        make_room: impl Fn(&Zones),
-        mut versions: watch::Receiver<Arc<Zones>>,
+        resize_cache: impl Fn(&ZoneMap),
+        mut versions: watch::Receiver<Arc<ZoneMap>>,
         transferred: ServedZones,
         stop: CancellationToken,
     ) {
@@ -51,7 +51,7 @@ impl Versions {
             if std::mem::take(&mut is_first) {
                 transferred.publish(Arc::new(withheld(&zones)));
             }
-            make_room(&zones);
+            resize_cache(&zones);
             let (this, within, stop) = (Arc::clone(&self), Arc::clone(&within), stop.clone());
             if let Ok(signed) = spawn_blocking(move || this.sign(&zones, &within, &stop)).await {
                 transferred.publish(Arc::new(signed));
@@ -61,14 +61,14 @@ impl Versions {
 
     /// The zones with their signatures. One that cannot be signed is withheld, so that
     /// secondaries keep the copy that they have.
-    fn sign(&self, zones: &Zones, within: &[Name], stop: &CancellationToken) -> Zones {
+    fn sign(&self, zones: &ZoneMap, within: &[Name], stop: &CancellationToken) -> ZoneMap {
         let (mut last, mut all) = (lock(&self.last), withheld(zones));
-        last.retain(|apex, _| all.absence(apex).is_some());
+        last.retain(|apex, _| all.unavailable_reason(apex).is_some());
         for zone in zones.iter().filter_map(|(_, zone)| zone.ok()) {
             let apex = zone.apex();
             let before = last.get(apex).map(|(signed, _)| signed);
             if within.iter().any(|it| apex.is_within(it))
-                && let Some(signed) = Signed::new(zone, before, &|| !stop.is_cancelled(), now())
+                && let Some(signed) = SignedZone::new(zone, before, &|| !stop.is_cancelled(), now())
             {
                 all.insert(apex.clone(), Ok(Arc::clone(signed.zone())));
                 let expiry = self.expiries.set(apex, signed.expiry());
@@ -80,11 +80,11 @@ impl Versions {
 }
 
 /// The zones, of which those that lack their signatures are not ready.
-fn withheld(zones: &Zones) -> Zones {
+fn withheld(zones: &ZoneMap) -> ZoneMap {
     let mut all = zones.clone();
     for (apex, zone) in zones.iter() {
         if zone.is_ok_and(|zone| zone.signer().is_some()) {
-            all.insert(apex.clone(), Err(Absence::NotReady));
+            all.insert(apex.clone(), Err(Unavailable::NotReady));
         }
     }
     all

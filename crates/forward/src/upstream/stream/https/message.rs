@@ -16,10 +16,10 @@ use hyper::body::Incoming;
 use hyper::header;
 use tokio_rustls::rustls::pki_types::ServerName;
 
-use crate::upstream::error::Cause;
-use crate::upstream::error::Fault;
-use crate::upstream::error::Step;
-use crate::upstream::stream::large_responses::ResponseMemory;
+use crate::upstream::error::ExchangeErrorKind;
+use crate::upstream::error::ExchangeStep;
+use crate::upstream::error::StepError;
+use crate::upstream::stream::large_responses::ResponseMemoryBudget;
 
 /// Media type of DNS messages (RFC 8484 §6).
 pub(super) const MEDIA_TYPE: &str = "application/dns-message";
@@ -45,7 +45,10 @@ pub(super) fn uri(server_name: &ServerName<'_>, port: u16) -> String {
 
 /// Reads a response, a large one once there is memory. One that does not say
 /// how long it is may be the longest.
-pub(super) async fn read_body<B>(body: B, memory: &'static ResponseMemory) -> Result<Vec<u8>, Fault>
+pub(super) async fn read_body<B>(
+    body: B,
+    memory: &'static ResponseMemoryBudget,
+) -> Result<Vec<u8>, StepError>
 where
     B: Body<Data = Bytes>,
     B::Error: Into<Box<dyn Error + Send + Sync>>,
@@ -55,14 +58,14 @@ where
     let reading = Limited::new(body, MAX_MESSAGE).collect();
     // From here on it is passed on without a pause.
     let (body, _reservation) = memory.read(length.unwrap_or(u16::MAX), reading).await;
-    let body = body.map_err(|error| http_fault(error.to_string()))?;
+    let body = body.map_err(|error| http_error(error.to_string()))?;
     Ok(body.to_bytes().into())
 }
 
 /// Refuses what is no DNS response.
-pub(super) fn check(response: &Response<Incoming>) -> Result<(), Fault> {
+pub(super) fn check(response: &Response<Incoming>) -> Result<(), StepError> {
     if response.status() != StatusCode::OK {
-        return Err(http_fault(format!("status {}", response.status())));
+        return Err(http_error(format!("status {}", response.status())));
     }
     let media_type = response
         .headers()
@@ -72,7 +75,7 @@ pub(super) fn check(response: &Response<Incoming>) -> Result<(), Fault> {
         .map(str::trim);
     match media_type {
         Some(found) if found.eq_ignore_ascii_case(MEDIA_TYPE) => Ok(()),
-        found => Err(http_fault(format!("content type {found:?}"))),
+        found => Err(http_error(format!("content type {found:?}"))),
     }
 }
 
@@ -91,8 +94,8 @@ pub(super) fn age(headers: &HeaderMap) -> u32 {
 }
 
 /// A fault of HTTP.
-pub(super) fn http_fault(reason: String) -> Fault {
-    Fault::new(Step::Read, Cause::Http(reason.into()))
+pub(super) fn http_error(reason: String) -> StepError {
+    StepError::new(ExchangeStep::Read, ExchangeErrorKind::Http(reason.into()))
 }
 
 /// Base 64 for URLs, without padding (RFC 4648 §5, RFC 8484 §6).
@@ -115,8 +118,9 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_large_response_is_read_once_there_is_room() {
-        let memory: &'static ResponseMemory = Box::leak(Box::new(ResponseMemory::new(70_000)));
+    async fn a_large_response_is_read_once_there_is_memory() {
+        let memory: &'static ResponseMemoryBudget =
+            Box::leak(Box::new(ResponseMemoryBudget::new(70_000)));
         let body = |length| Full::new(Bytes::from(vec![7; length]));
         let (_, taken) = memory.read(10_000, std::future::ready(())).await;
         for length in [0, 4_095, 60_000] {
@@ -127,7 +131,7 @@ mod tests {
         let wait = Duration::from_secs(9);
         let read = timeout(wait, read_body(body(60_001), memory)).await;
         read.unwrap_err();
-        let unknown = || Unknown(body(100));
+        let unknown = || UnsizedBody(body(100));
         let read = timeout(wait, read_body(unknown(), memory)).await;
         read.unwrap_err();
         drop(taken);
@@ -143,9 +147,9 @@ mod tests {
     }
 
     /// A body that does not say how long it is.
-    struct Unknown(Full<Bytes>);
+    struct UnsizedBody(Full<Bytes>);
 
-    impl Body for Unknown {
+    impl Body for UnsizedBody {
         type Data = Bytes;
         type Error = Infallible;
 
@@ -158,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn base64url_is_that_of_the_rfc() {
+    fn base64url_matches_the_rfc_examples() {
         // RFC 8484 §4.1.1: the query for www.example.com.
         let query = b"\0\0\x01\0\0\x01\0\0\0\0\0\0\x03www\x07example\x03com\0\0\x01\0\x01";
         assert_eq!(
@@ -171,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn queries_are_put_where_rfc_8484_says() {
+    fn the_query_uri_follows_rfc_8484() {
         for (name, port, expected) in [
             ("dns.example", 443, "https://dns.example/dns-query"),
             ("dns.example", 8443, "https://dns.example:8443/dns-query"),

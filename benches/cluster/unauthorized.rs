@@ -1,0 +1,50 @@
+//! Nodes without the key or the label try to join.
+
+use std::time::Duration;
+
+use portolan_testkit::cluster::TestCluster;
+use portolan_testkit::process::pause;
+
+use crate::experiment::binary;
+use crate::report::ExperimentReport;
+
+/// Keys: of friends, of friends, another one, none, that of friends.
+const KEYS: [Option<&str>; 5] = [
+    Some("0123456789abcdef"),
+    Some("0123456789abcdef"),
+    Some("fedcba9876543210"),
+    None,
+    Some("0123456789abcdef"),
+];
+
+/// Labels: the last stranger has another one.
+const LABELS: [&str; 5] = ["home", "home", "home", "home", "lab"];
+
+/// How long strangers try.
+const JOIN_ATTEMPT_TIME: Duration = Duration::from_secs(30);
+
+/// Counts what crosses.
+pub(crate) fn run(rounds: usize, report: &mut ExperimentReport) -> anyhow::Result<()> {
+    for _ in 0..rounds {
+        let mut cluster = TestCluster::on_loopback(binary(), KEYS.len())?;
+        for (number, (key, label)) in KEYS.into_iter().zip(LABELS).enumerate() {
+            let settings = &mut cluster.node_mut(number).settings;
+            settings.property(&format!("cluster_label {label}"));
+            if let Some(key) = key {
+                settings.set("CLUSTER_SECRET", key);
+            }
+        }
+        for node in cluster.nodes_mut() {
+            node.start()?;
+        }
+        let friends = [0, 1];
+        cluster.settle(&friends, &cluster.expected(&friends), JOIN_ATTEMPT_TIME)?;
+        pause(JOIN_ATTEMPT_TIME);
+        report.add_verdict(&cluster.answer_diff(&friends, &cluster.expected(&friends))?);
+        for stranger in 2..KEYS.len() {
+            let alone = cluster.expected(&[stranger]);
+            report.add_verdict(&cluster.answer_diff(&[stranger], &alone)?);
+        }
+    }
+    Ok(())
+}

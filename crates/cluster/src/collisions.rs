@@ -1,0 +1,274 @@
+//! Names that patterns give to services of two projects, here and at another member.
+//!
+//! Both count, with an address each: clients reach one or the other, and somebody should
+//! know. The protocol has no place for a project. But Compose calls a container
+//! `PROJECT-SERVICE-1`, and people are told what it is called.
+
+use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+
+use portolan_problems::Problem;
+use portolan_problems::ProblemReporter;
+use portolan_proto::Name;
+use portolan_proto::Rdata;
+use portolan_table::RecordRow;
+
+use crate::features::is_derived;
+use crate::features::is_standby;
+use crate::member::MemberId;
+use crate::problems;
+
+/// The services that have names which do not say their project.
+#[derive(Debug, Default)]
+pub(crate) struct NameCollisionDetector {
+    /// By name, who has it.
+    holders: BTreeMap<Name, BTreeMap<MemberSourceKey, ServiceClaim>>,
+    /// The names of each source.
+    names: BTreeMap<MemberSourceKey, Vec<Name>>,
+    /// The names that are reported as problems.
+    reported: BTreeSet<Name>,
+    reporter: ProblemReporter,
+}
+
+/// A source, by its number: one of another member, or of this one.
+type MemberSourceKey = (Option<MemberId>, u64);
+
+/// A service that has a name.
+#[derive(Debug)]
+struct ServiceClaim {
+    /// Its project.
+    project: String,
+    /// Where the name points.
+    data: Vec<Rdata>,
+}
+
+/// A name of two services.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct NameCollision {
+    /// The name.
+    pub(crate) name: Name,
+    /// The projects, that of this member first.
+    pub(crate) projects: [String; 2],
+    /// The other member.
+    pub(crate) member: MemberId,
+}
+
+// === impl Namesakes ===
+
+impl NameCollisionDetector {
+    /// A source of `member`, or of this one, has these records from now on; people are told
+    /// that it is `origin`. Raises or clears the problems of the affected names.
+    pub(crate) fn note(
+        &mut self,
+        member: Option<&MemberId>,
+        key: u64,
+        origin: &str,
+        rows: &[RecordRow],
+    ) {
+        let holder: MemberSourceKey = (member.cloned(), key);
+        let before = self.names.remove(&holder).unwrap_or_default();
+        for name in &before {
+            if let Some(holders) = self.holders.get_mut(name) {
+                holders.remove(&holder);
+                if holders.is_empty() {
+                    self.holders.remove(name);
+                }
+            }
+        }
+        let rows = rows
+            .iter()
+            .filter(|row| is_derived(key) && !is_standby(row));
+        let mut services: BTreeMap<&Name, ServiceClaim> = BTreeMap::new();
+        for row in rows {
+            if let Some(project) = project(origin, &row.owner) {
+                let data = Vec::new();
+                let service = services.entry(&row.owner);
+                let service = service.or_insert(ServiceClaim { project, data });
+                service.data.push(row.rdata.clone());
+            }
+        }
+        let names = services.keys().map(|name| (*name).clone());
+        let names: Vec<Name> = names.collect();
+        for (name, service) in services {
+            let holders = self.holders.entry(name.clone()).or_default();
+            holders.insert(holder.clone(), service);
+        }
+        for name in before.iter().chain(&names) {
+            self.report(name);
+        }
+        if !names.is_empty() {
+            self.names.insert(holder, names);
+        }
+    }
+
+    fn report(&mut self, name: &Name) {
+        let Some(clash) = self.clash(name) else {
+            if self.reported.remove(name) {
+                self.reporter
+                    .clear(problems::SERVICE_CLASH, &name.to_string());
+            }
+            return;
+        };
+        self.reported.insert(name.clone());
+        let [own, other] = &clash.projects;
+        let problem = service_clash(&clash);
+        self.reporter.raise_with(problem, |problem| {
+            tracing::warn!(
+                plugin = problems::PLUGIN,
+                problem = problem.kind.code,
+                hint = problem.remedy,
+                "services of the projects {own} here and {other} on {} are both called {name}, \
+                 and clients reach one or the other: write names {}",
+                clash.member.name(),
+                clash.suggested_pattern()
+            );
+        });
+    }
+
+    /// Finds a local and a remote service of different projects that both have this name.
+    fn clash(&self, name: &Name) -> Option<NameCollision> {
+        let holders = self.holders.get(name)?;
+        // Local holders sort first.
+        let mut local = holders
+            .iter()
+            .take_while(|((member, _), _)| member.is_none());
+        local.find_map(|(_, own)| {
+            holders.iter().find_map(|((member, _), other)| {
+                let member = member.as_ref()?;
+                (own.project != other.project && own.data != other.data).then(|| NameCollision {
+                    name: name.clone(),
+                    projects: [own.project.clone(), other.project.clone()],
+                    member: member.clone(),
+                })
+            })
+        })
+    }
+}
+
+// === impl Namesake ===
+
+impl NameCollision {
+    /// The pattern that would tell the services apart.
+    pub(crate) fn suggested_pattern(&self) -> String {
+        let above = self.name.parent().map(|above| above.to_string());
+        let above = above.unwrap_or_default();
+        format!("{{service}}.{{project}}.{}", above.trim_end_matches('.'))
+    }
+}
+
+/// The project of a container, if the name is that of its service alone.
+fn project(origin: &str, name: &Name) -> Option<String> {
+    let (container, _) = origin.strip_prefix("container ")?.split_once(" (")?;
+    let container = container.to_ascii_lowercase().replace('.', "-");
+    let numbered = container.trim_end_matches(|c: char| c.is_ascii_digit());
+    let is_separator = |c: char| matches!(c, '-' | '_');
+    let service = numbered.strip_suffix(is_separator)?;
+    let mut labels = name
+        .labels()
+        .map(|label| String::from_utf8_lossy(label).to_ascii_lowercase());
+    let project = service.strip_suffix(&*labels.next()?)?;
+    let project = project.strip_suffix(is_separator)?;
+    let has_project_label = labels.any(|label| label == project);
+    (!has_project_label && !project.is_empty() && numbered.len() < container.len())
+        .then(|| project.to_owned())
+}
+
+fn service_clash(clash: &NameCollision) -> Problem {
+    let NameCollision {
+        name,
+        projects: [own, other],
+        member,
+    } = clash;
+    let text = name.to_string();
+    let title = format!("Two services are called {}.", text.trim_end_matches('.'));
+    Problem::new(problems::SERVICE_CLASH, text, title)
+        .with_plugin(problems::PLUGIN)
+        .with_zone(name)
+        .with_detail(format!(
+            "Clients reach either the project {own} on this host or the project {other} on {}.",
+            member.name()
+        ))
+        .with_remedy(format!(
+            "Use the pattern: names {}",
+            clash.suggested_pattern()
+        ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::features::DERIVED_KEY_BIT;
+
+    /// What a container says: its name, and an address of a name.
+    fn note(
+        collisions: &mut NameCollisionDetector,
+        member: Option<&str>,
+        container: &str,
+        (name, last): (&str, u8),
+    ) -> Vec<String> {
+        let member = member.map(|name| MemberId::new(name, 1));
+        let origin = format!("container {container} (3f2a9c1b7e44)");
+        let rows = (last > 0).then(|| RecordRow {
+            owner: name.parse().unwrap(),
+            rdata: Rdata::A([192, 0, 2, last].into()),
+            ttl: 60,
+        });
+        let rows: Vec<RecordRow> = rows.into_iter().collect();
+        let key = DERIVED_KEY_BIT | u64::try_from(container.len()).unwrap();
+        collisions.note(member.as_ref(), key, &origin, &rows);
+        let active = collisions.reporter.active().into_iter();
+        active.map(|it| it.problem.detail).collect()
+    }
+
+    #[test]
+    fn collision_between_members_is_reported_once() {
+        let mut collisions = NameCollisionDetector::default();
+        let none: [String; 0] = [];
+        let name = "db.lan";
+        assert_eq!(note(&mut collisions, None, "shop-db-1", (name, 1)), none);
+        // The same service, one of another project with the same address, and others.
+        for (container, name, last) in [
+            ("shop_db_2", name, 2),
+            ("a-db-1", name, 1),
+            ("db", name, 2),
+            ("blog-db-1", "db.blog.lan", 2),
+            ("blog-web-1", name, 2),
+        ] {
+            let details = note(&mut collisions, Some("b"), container, (name, last));
+            assert_eq!(details, none, "{container}");
+        }
+        let expected =
+            ["Clients reach either the project shop on this host or the project wiki on c."];
+        let details = note(&mut collisions, Some("c"), "wiki-db-1", (name, 3));
+        assert_eq!(details, expected);
+        let details = note(&mut collisions, Some("d"), "other-db-1", (name, 4));
+        assert_eq!(details, expected);
+        assert_eq!(note(&mut collisions, None, "shop-db-1", (name, 0)), none);
+    }
+
+    #[test]
+    fn withdrawn_source_causes_no_collision() {
+        let mut collisions = NameCollisionDetector::default();
+        let none: [String; 0] = [];
+        for last in [1, 0] {
+            let details = note(&mut collisions, Some("b"), "blog-db-1", ("db.lan", last));
+            assert_eq!(details, none);
+        }
+        assert!(collisions.holders.is_empty() && collisions.names.is_empty());
+        let own = note(&mut collisions, None, "shop-db-1", ("db.lan", 2));
+        assert_eq!(own, none);
+    }
+
+    #[test]
+    fn suggested_pattern_includes_the_project() {
+        let collision = NameCollision {
+            name: "db.home.arpa".parse().unwrap(),
+            projects: Default::default(),
+            member: MemberId::new("b", 1),
+        };
+        assert_eq!(
+            collision.suggested_pattern(),
+            "{service}.{project}.home.arpa"
+        );
+    }
+}

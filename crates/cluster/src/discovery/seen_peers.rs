@@ -1,0 +1,221 @@
+//! Who of those that are heard is worth telling of.
+
+use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use tokio::sync::mpsc;
+use tokio::time::Instant;
+
+use super::DiscoveredPeer;
+use super::packet::DiscoveryPacket;
+use super::packet::PacketSender;
+
+/// Remembers who was told of.
+#[derive(Debug)]
+pub(super) struct SeenPeers {
+    /// What we send ourselves.
+    own: DiscoveryPacket,
+    /// Members by address, and when they were told of and answered.
+    members: BTreeMap<SocketAddr, PeerTimes>,
+    /// Joyride servers that were told of.
+    joyrides: BTreeSet<SocketAddr>,
+}
+
+/// When somebody was told of, and answered.
+#[derive(Clone, Copy, Debug)]
+struct PeerTimes {
+    /// When it was told of.
+    reported: Instant,
+    /// When it was answered.
+    answered: Instant,
+}
+
+/// A member is told of so often at most.
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A member is answered so often at most: it hears of us every five seconds
+/// without.
+const REPLY_INTERVAL: Duration = Duration::from_secs(60);
+
+/// So many of each kind are remembered.
+const MAX_REMEMBERED: usize = 256;
+
+// === impl Ears ===
+
+impl SeenPeers {
+    /// Nobody was heard yet.
+    pub(super) fn new(own: DiscoveryPacket) -> Self {
+        Self {
+            own,
+            members: BTreeMap::new(),
+            joyrides: BTreeSet::new(),
+        }
+    }
+
+    /// Takes a datagram, and tells of its sender if that is due. Whether to
+    /// answer, if it is from a member at all.
+    pub(super) fn on_datagram(
+        &mut self,
+        octets: &[u8],
+        from: SocketAddr,
+        now: Instant,
+        discovered: &mpsc::Sender<DiscoveredPeer>,
+    ) -> Option<bool> {
+        let packet =
+            DiscoveryPacket::parse(octets).filter(|packet| !packet.has_same_sender(&self.own))?;
+        let address = SocketAddr::new(from.ip().to_canonical(), packet.port());
+        match packet.sender()? {
+            PacketSender::Member(id) => {
+                let (should_report, answer) = self.note(address, now)?;
+                if should_report
+                    && discovered
+                        .try_send(DiscoveredPeer::Member { id, address })
+                        .is_err()
+                {
+                    // It will be heard again.
+                    self.members.remove(&address);
+                }
+                Some(answer)
+            }
+            PacketSender::Joyride(name) => {
+                let new = self.joyrides.len() < MAX_REMEMBERED && self.joyrides.insert(address);
+                if new
+                    && discovered
+                        .try_send(DiscoveredPeer::Joyride { name, address })
+                        .is_err()
+                {
+                    self.joyrides.remove(&address);
+                }
+                None
+            }
+        }
+    }
+
+    /// Whether to tell of a member, and whether to answer it. None if there are
+    /// more than can be.
+    fn note(&mut self, address: SocketAddr, now: Instant) -> Option<(bool, bool)> {
+        let age = |at: Instant| now.saturating_duration_since(at);
+        if let Some(times) = self.members.get_mut(&address) {
+            let (should_report, answer) = (
+                age(times.reported) >= REPORT_INTERVAL,
+                age(times.answered) >= REPLY_INTERVAL,
+            );
+            if should_report {
+                times.reported = now;
+            }
+            if answer {
+                times.answered = now;
+            }
+            return Some((should_report, answer));
+        }
+        if self.members.len() >= MAX_REMEMBERED {
+            self.members
+                .retain(|_, times| age(times.reported) < REPLY_INTERVAL);
+        }
+        (self.members.len() < MAX_REMEMBERED).then(|| {
+            let times = PeerTimes {
+                reported: now,
+                answered: now,
+            };
+            self.members.insert(address, times);
+            (true, true)
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::member::MemberId;
+
+    #[test]
+    fn member_reports_and_replies_are_rate_limited() {
+        let (mut peers, discovered, mut reports) = fixture();
+        let now = Instant::now();
+        let packet = DiscoveryPacket::new(&MemberId::new("a", 1), 7_946).encode();
+        let mut answers = 0;
+        for n in 0..1_000 {
+            let at = now + Duration::from_millis(100) * n;
+            answers += u32::from(
+                peers
+                    .on_datagram(&packet, from(1), at, &discovered)
+                    .unwrap(),
+            );
+            if n % 100 == 0 {
+                let member = reports.try_recv().unwrap();
+                let address = "192.0.2.1:7946".parse().unwrap();
+                let id = MemberId::new("a", 1);
+                assert_eq!(member, DiscoveredPeer::Member { id, address });
+            }
+            if n % 100 == 99 {
+                assert_eq!(std::iter::from_fn(|| reports.try_recv().ok()).count(), 9);
+            }
+        }
+        assert_eq!(answers, 2);
+    }
+
+    #[test]
+    fn own_datagrams_are_recognized_by_number_not_by_name() {
+        let (mut peers, discovered, mut reports) = fixture();
+        let now = Instant::now();
+        let own = DiscoveryPacket::new(&MemberId::new("me", 9), 1).encode();
+        assert_eq!(peers.on_datagram(&own, from(1), now, &discovered), None);
+        assert!(reports.try_recv().is_err());
+        let same_name = DiscoveryPacket::new(&MemberId::new("me", 10), 1).encode();
+        assert_eq!(
+            peers.on_datagram(&same_name, from(1), now, &discovered),
+            Some(true)
+        );
+        assert!(reports.try_recv().is_ok());
+    }
+
+    #[test]
+    fn joyride_server_is_reported_once() {
+        let (mut peers, discovered, mut reports) = fixture();
+        let packet = br#"{"m":"COREDNS-CLUSTER","n":"node1","p":7946}"#;
+        for n in 0..10 {
+            let at = Instant::now() + Duration::from_secs(5) * n;
+            assert_eq!(peers.on_datagram(packet, from(1), at, &discovered), None);
+        }
+        let address = "192.0.2.1:7946".parse().unwrap();
+        let name = "node1".to_owned();
+        assert_eq!(
+            reports.try_recv(),
+            Ok(DiscoveredPeer::Joyride { name, address })
+        );
+        assert!(reports.try_recv().is_err());
+    }
+
+    #[test]
+    fn remembered_senders_are_bounded() {
+        let (mut peers, discovered, _reports) = fixture();
+        let now = Instant::now();
+        for n in 1..5_000_u16 {
+            let member = DiscoveryPacket::new(&MemberId::new("a", n.into()), n).encode();
+            peers.on_datagram(&member, from(1), now, &discovered);
+            let joyride = format!(r#"{{"m":"COREDNS-CLUSTER","n":"a","p":{n}}}"#);
+            peers.on_datagram(joyride.as_bytes(), from(1), now, &discovered);
+        }
+        assert!(peers.members.len() <= MAX_REMEMBERED);
+        assert!(peers.joyrides.len() <= MAX_REMEMBERED);
+    }
+
+    fn fixture() -> (
+        SeenPeers,
+        mpsc::Sender<DiscoveredPeer>,
+        mpsc::Receiver<DiscoveredPeer>,
+    ) {
+        let (sender, receiver) = mpsc::channel(16);
+        (
+            SeenPeers::new(DiscoveryPacket::new(&MemberId::new("me", 9), 1)),
+            sender,
+            receiver,
+        )
+    }
+
+    fn from(n: u8) -> SocketAddr {
+        SocketAddr::from(([192, 0, 2, n], 40_000))
+    }
+}

@@ -1,0 +1,149 @@
+//! The sources of this server, numbered for the cluster.
+
+use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use portolan_table::RecordRow;
+use portolan_table::RecordSource;
+
+use crate::features::DERIVED_KEY_BIT;
+use crate::replication::LocalChange;
+
+/// The sources that assert something, and their numbers.
+#[derive(Debug, Default)]
+pub(crate) struct LocalSourceIds {
+    /// Numbers of sources.
+    keys: BTreeMap<RecordSource, u64>,
+    /// The last number given.
+    last: u64,
+    /// What all numbers have in common.
+    key_bits: u64,
+}
+
+// === impl Locals ===
+
+impl LocalSourceIds {
+    /// The sources of derived names.
+    pub(crate) fn derived() -> Self {
+        Self {
+            key_bits: DERIVED_KEY_BIT,
+            ..Self::default()
+        }
+    }
+
+    /// What it means for the cluster that some sources changed.
+    pub(crate) fn apply(
+        &mut self,
+        changed: Vec<(RecordSource, Arc<[RecordRow]>)>,
+    ) -> Vec<LocalChange> {
+        let changes = changed.into_iter();
+        changes
+            .filter_map(|(source, rows)| self.change(source, rows))
+            .collect()
+    }
+
+    /// What it means for the cluster that these are all sources from now on.
+    pub(crate) fn replace(
+        &mut self,
+        all: Vec<(RecordSource, Arc<[RecordRow]>)>,
+    ) -> Vec<LocalChange> {
+        let stay: BTreeSet<_> = all.iter().map(|(source, _)| source).collect();
+        let gone = self.keys.keys().filter(|source| !stay.contains(source));
+        let gone: Vec<_> = gone
+            .map(|source| (source.clone(), Arc::default()))
+            .collect();
+        self.apply(gone.into_iter().chain(all).collect())
+    }
+
+    /// What it means that one source changed.
+    fn change(&mut self, source: RecordSource, rows: Arc<[RecordRow]>) -> Option<LocalChange> {
+        let origin = origin(&source).into();
+        let key = if rows.is_empty() {
+            self.keys.remove(&source)?
+        } else {
+            *self.keys.entry(source).or_insert_with(|| {
+                self.last += 1;
+                self.last | self.key_bits
+            })
+        };
+        Some(LocalChange {
+            key,
+            origin,
+            rows: rows.to_vec(),
+        })
+    }
+}
+
+/// What a source is, for people elsewhere.
+pub(crate) fn origin(source: &RecordSource) -> String {
+    match source {
+        RecordSource::Container { id, name, .. } => {
+            let short = id.get(..12).unwrap_or(id);
+            format!("container {name} ({short})")
+        }
+        RecordSource::Service { id, name, .. } => {
+            let short = id.get(..12).unwrap_or(id);
+            format!("service {name} ({short})")
+        }
+        other => other.to_string(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use portolan_proto::Rdata;
+
+    use super::*;
+
+    #[test]
+    fn keys_are_stable_and_never_reused() {
+        let mut ids = LocalSourceIds::default();
+        let keys = |changes: Vec<LocalChange>| -> Vec<(u64, usize)> {
+            let key = |change: &LocalChange| (change.key, change.rows.len());
+            changes.iter().map(key).collect()
+        };
+        assert_eq!(keys(ids.apply(vec![(source("a"), rows(1))])), [(1, 1)]);
+        assert_eq!(keys(ids.apply(vec![(source("a"), rows(2))])), [(1, 2)]);
+        assert_eq!(keys(ids.apply(vec![(source("a"), rows(0))])), [(1, 0)]);
+        assert_eq!(keys(ids.apply(vec![(source("a"), rows(0))])), []);
+        assert_eq!(keys(ids.apply(vec![(source("a"), rows(1))])), [(2, 1)]);
+    }
+
+    #[test]
+    fn replace_withdraws_missing_sources() {
+        let mut ids = LocalSourceIds::default();
+        ids.apply(vec![(source("a"), rows(1)), (source("b"), rows(1))]);
+        let all = vec![(source("b"), rows(2)), (source("c"), rows(1))];
+        let changes = ids.replace(all);
+        let summary: Vec<_> = changes
+            .iter()
+            .map(|change| (change.key, &*change.origin, change.rows.len()))
+            .collect();
+        assert_eq!(
+            summary,
+            [
+                (1, "container a (a)", 0),
+                (2, "container b (b)", 2),
+                (3, "container c (c)", 1),
+            ]
+        );
+    }
+
+    fn source(container: &str) -> RecordSource {
+        RecordSource::Container {
+            member: "engine".into(),
+            id: container.into(),
+            name: container.into(),
+        }
+    }
+
+    fn rows(count: u32) -> Arc<[RecordRow]> {
+        let row = |ttl| RecordRow {
+            owner: "a.example".parse().unwrap(),
+            rdata: Rdata::A([192, 0, 2, 1].into()),
+            ttl,
+        };
+        (0..count).map(row).collect()
+    }
+}

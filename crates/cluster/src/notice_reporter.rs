@@ -1,0 +1,110 @@
+//! Where the protocol's decisions leave: words to the log, numbers to the
+//! metrics.
+
+use crate::metrics::ClusterGauges;
+use crate::metrics::ClusterMetrics;
+use crate::replication::ReplicationNotice;
+
+/// Where decisions leave.
+#[derive(Debug)]
+pub(crate) struct NoticeReporter {
+    /// Numbers.
+    pub(crate) metrics: ClusterMetrics,
+    /// Those of them that this cluster has for itself.
+    pub(crate) gauges: ClusterGauges,
+}
+
+// === impl Outlet ===
+
+impl NoticeReporter {
+    /// Says and counts what happened.
+    pub(crate) fn report(&self, notices: Vec<ReplicationNotice>) {
+        for notice in notices {
+            self.report_one(notice);
+        }
+    }
+
+    /// Says and counts one thing.
+    fn report_one(&self, notice: ReplicationNotice) {
+        match notice {
+            ReplicationNotice::Joined(member, address) => {
+                self.metrics.joined.inc();
+                tracing::info!(
+                    plugin = "docker-cluster",
+                    member = member.name(),
+                    id = member.as_str(),
+                    %address,
+                    "member joined"
+                );
+            }
+            ReplicationNotice::Left(member) => tracing::info!(
+                plugin = "docker-cluster",
+                member = member.name(),
+                id = member.as_str(),
+                "member leaves"
+            ),
+            ReplicationNotice::Withdrawn {
+                member,
+                records,
+                why,
+            } => {
+                self.metrics.withdrawn(why, 1);
+                tracing::info!(
+                    plugin = "docker-cluster",
+                    member = member.name(),
+                    id = member.as_str(),
+                    records,
+                    reason = why.as_str(),
+                    "records of a member withdrawn"
+                );
+            }
+            ReplicationNotice::NameClash(..) => self.metrics.name_clashes.inc(),
+            ReplicationNotice::Converged { lag, .. } => {
+                self.metrics.convergence.observe(lag.as_secs_f64())
+            }
+            ReplicationNotice::BadMessage(problem) => {
+                self.metrics.bad_messages.inc();
+                tracing::debug!(
+                    plugin = "docker-cluster",
+                    problem,
+                    "cannot decode a cluster message"
+                );
+            }
+            ReplicationNotice::Refused { records, .. } => {
+                self.metrics.refused_records.inc_by(records as u64)
+            }
+            ReplicationNotice::TooMany {
+                unshared,
+                shared,
+                limit,
+                ..
+            } => self.report_unshared(unshared, shared, limit),
+            // The warning is logged with the problem, unless the member has a successor.
+            ReplicationNotice::Failed(id) => {
+                tracing::debug!(plugin = "docker-cluster", %id, "member declared dead");
+            }
+            ReplicationNotice::Gap => self.metrics.gaps.inc(),
+            ReplicationNotice::PullRefused => self.metrics.refused_pull(),
+            ReplicationNotice::Pull => self.metrics.pulls.inc(),
+            ReplicationNotice::Digest => self.metrics.digests.inc(),
+            ReplicationNotice::EpochAdvanced => tracing::warn!(
+                plugin = "docker-cluster",
+                "others know a later version of our records than we wrote, as after the host \
+                 was restored from an image: a new epoch begins"
+            ),
+        }
+    }
+
+    /// Counts our own records that are not shared, and logs when all are shared again.
+    fn report_unshared(&self, unshared: usize, shared: usize, limit: usize) {
+        self.gauges.unshared(unshared);
+        if unshared == 0 {
+            tracing::info!(
+                plugin = "docker-cluster",
+                shared,
+                limit,
+                "all records are shared"
+            );
+        }
+    }
+}

@@ -1,0 +1,383 @@
+//! What members want other DNS servers to be told, and who tells them.
+//!
+//! Each member has one [`Statement`], which it alone writes and sends, always whole. A member
+//! with a publisher asks the others for theirs; whoever was asked once sends each new version,
+//! and asking goes on to repair what is lost. A cluster without publishers sends nothing, and
+//! nothing is sent to members that do not understand it.
+//!
+//! Of the live members that offer a job, the one with the lowest id does it, unless it does
+//! not reach the provider and another one does.
+
+use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use std::time::Instant;
+
+use bytes::Bytes;
+use portolan_feed::DesiredBySource;
+use portolan_feed::DesiredRecord;
+use portolan_feed::JobLeader;
+use portolan_feed::JobOffers;
+use portolan_feed::PeerPublishState;
+
+use super::MAX_MEMBERS;
+use super::OutgoingMessage;
+use super::ReplicationActions;
+use super::ReplicationState;
+use super::member::RemoteMember;
+use super::member::SendBudget;
+use crate::member::MemberId;
+use crate::validate;
+use crate::wire::DesiredSet;
+use crate::wire::DesiredSetRequest;
+use crate::wire::MAX_VERSION;
+use crate::wire::Message;
+
+/// The statements of all members.
+#[derive(Debug)]
+pub(super) struct DesiredSetExchange {
+    /// Ours.
+    own: DesiredSet,
+    /// The cached encodings of `own`, by whether the receiver understands provider-specific
+    /// properties.
+    encoded: BTreeMap<bool, Bytes>,
+    /// Those of the others.
+    received: BTreeMap<MemberId, DesiredSet>,
+    /// The members, including this one, whose latest statement exceeded the limits.
+    oversized: BTreeSet<MemberId>,
+    /// Who has asked for ours, and how much each may be sent.
+    requesters: BTreeMap<MemberId, SendBudget>,
+    /// Members that failed or fell silent: where they were, and when.
+    missing: BTreeMap<MemberId, (SocketAddr, Instant)>,
+    /// Since when this member offers a job.
+    offering: Option<Instant>,
+    /// When the others were asked last.
+    requested_at: Option<Instant>,
+}
+
+/// For so long a member that is missing keeps names from being deleted.
+pub(crate) const MISSING_GRACE: Duration = Duration::from_hours(1);
+
+/// How often others are asked.
+const REQUEST_INTERVAL: Duration = Duration::from_millis(900);
+
+/// So many of those whose statements are known are asked at a time.
+const REPAIR_FANOUT: usize = 10;
+
+/// How long a first offer waits for the statements of all others.
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(5);
+
+// === impl Statements ===
+
+impl DesiredSetExchange {
+    /// Nobody has said anything.
+    pub(super) fn new(me: &MemberId) -> Self {
+        Self {
+            own: DesiredSet {
+                from: me.clone(),
+                version: 1,
+                is_complete: false,
+                missing: None,
+                offers: JobOffers::new(),
+                wanted: Arc::default(),
+            },
+            encoded: BTreeMap::new(),
+            received: BTreeMap::new(),
+            oversized: BTreeSet::new(),
+            requesters: BTreeMap::new(),
+            missing: BTreeMap::new(),
+            offering: None,
+            requested_at: None,
+        }
+    }
+
+    /// Has the statements of the others fetched anew.
+    pub(super) fn forget(&mut self) {
+        for desired_set in self.received.values_mut() {
+            desired_set.version = 0;
+        }
+    }
+
+    /// Gives our statement a version after this one.
+    fn renew(&mut self, version: u64) {
+        self.own.version = (version + 1).min(MAX_VERSION);
+        self.encoded.clear();
+        self.oversized.remove(&self.own.from);
+    }
+}
+
+// === impl Ledger ===
+
+impl ReplicationState {
+    /// Says what this member wants and offers; called once a second at least. Nothing is
+    /// `wanted` while its sources are being read: what was said before stands meanwhile.
+    pub(crate) fn set_desired(
+        &mut self,
+        wanted: Option<Arc<DesiredBySource>>,
+        offers: JobOffers,
+        now: Instant,
+    ) -> ReplicationActions {
+        let mut actions = self.begin(now);
+        self.note_missing(now);
+        let all = &mut self.desired_sets;
+        all.received.retain(|id, _| self.members.contains_key(id));
+        all.oversized
+            .retain(|id| *id == self.me || all.received.contains_key(id));
+        all.requesters.retain(|id, _| self.members.contains_key(id));
+        all.offering = (!offers.is_empty()).then(|| all.offering.unwrap_or(now));
+        let missing = all
+            .missing
+            .iter()
+            .find(|(_, (_, since))| now < *since + MISSING_GRACE);
+        let own = DesiredSet {
+            from: self.me.clone(),
+            version: all.own.version,
+            is_complete: wanted.is_some(),
+            missing: missing.map(|(id, _)| id.clone()),
+            offers,
+            wanted: wanted.unwrap_or_else(|| Arc::clone(&all.own.wanted)),
+        };
+        let is_new = own != all.own;
+        all.own = own;
+        if is_new {
+            all.renew(all.own.version);
+            for id in all.requesters.keys().cloned().collect::<Vec<_>>() {
+                self.send_desired_set(&id, now, &mut actions);
+            }
+        }
+        self.request_desired_sets(now, &mut actions);
+        actions
+    }
+
+    /// What the publishers of this member have to know.
+    pub(crate) fn others(&self, now: Instant) -> PeerPublishState {
+        let DesiredSetExchange {
+            own,
+            received,
+            offering,
+            ..
+        } = &self.desired_sets;
+        let Some(offering) = offering else {
+            return PeerPublishState::default();
+        };
+        let live = self
+            .members
+            .iter()
+            .filter(|(_, it)| it.features.desired_sets && is_alive(it, now));
+        let live_sets = || {
+            live.clone()
+                .filter_map(|(id, _)| received.get(id))
+                .chain([own])
+        };
+        let is_decided = now >= *offering + ELECTION_TIMEOUT
+            || live.clone().all(|(id, _)| received.contains_key(id));
+        let leader = |job: &u64| {
+            let (_, id) = live_sets()
+                .filter_map(|it| Some((!it.offers.get(job)?, &it.from)))
+                .min()?;
+            Some((
+                *job,
+                match *id == self.me {
+                    true => JobLeader::ThisMember,
+                    false => JobLeader::OtherMember(id.name().to_owned()),
+                },
+            ))
+        };
+        let missing = live_sets()
+            .find_map(|it| it.missing.as_ref())
+            .map(|id| format!("the member {} is missing (for up to an hour)", id.name()));
+        let incomplete = live
+            .clone()
+            .find(|(id, _)| received.get(id).is_none_or(|it| !it.is_complete));
+        let incomplete = incomplete
+            .map(|(id, _)| format!("the member {} has not sent all its names", id.name()));
+        let served = self.members.iter().filter(|(_, it)| it.should_serve(now));
+        PeerPublishState {
+            wanted: served
+                .filter_map(|(id, _)| Some(Arc::clone(&received.get(id)?.wanted)))
+                .collect(),
+            leaders: own
+                .offers
+                .keys()
+                .filter(|_| is_decided)
+                .filter_map(leader)
+                .collect(),
+            zones: self.rules.allowed_zones.clone(),
+            incomplete_reason: missing.or(incomplete),
+        }
+    }
+
+    /// Returns the members that have more names to publish than a statement may contain.
+    pub(crate) fn oversized_desired_sets(&self) -> impl Iterator<Item = &MemberId> {
+        self.desired_sets.oversized.iter()
+    }
+
+    /// A member asks for our statement.
+    pub(super) fn on_desired_set_request(
+        &mut self,
+        request: &DesiredSetRequest,
+        now: Instant,
+        actions: &mut ReplicationActions,
+    ) {
+        if request.have > self.desired_sets.own.version {
+            // This machine was restored to an earlier state.
+            self.desired_sets.renew(request.have);
+        }
+        if request.have < self.desired_sets.own.version {
+            self.send_desired_set(&request.from, now, actions);
+        }
+    }
+
+    /// Takes the statement of a member, without the names that it may not claim.
+    pub(super) fn on_desired_set(&mut self, mut desired_set: DesiredSet) {
+        let known = self.desired_sets.received.get(&desired_set.from);
+        let is_online = self
+            .members
+            .get(&desired_set.from)
+            .is_some_and(RemoteMember::is_online);
+        if !is_online
+            || self.desired_sets.offering.is_none()
+            || known.is_some_and(|it| it.version >= desired_set.version)
+        {
+            return;
+        }
+        let zones = &self.rules.allowed_zones;
+        let is_allowed = |record: &&DesiredRecord| {
+            validate::check_name(&record.name).is_ok()
+                && (zones.is_empty() || zones.iter().any(|zone| record.name.is_within(zone)))
+        };
+        let wanted = Arc::make_mut(&mut desired_set.wanted);
+        for records in wanted.values_mut() {
+            *records = records.iter().filter(is_allowed).cloned().collect();
+        }
+        if wanted.values().map(|it| it.len().max(1)).sum::<usize>() > self.rules.max_records {
+            wanted.clear();
+            desired_set.is_complete = false;
+            self.desired_sets.oversized.insert(desired_set.from.clone());
+        } else {
+            self.desired_sets.oversized.remove(&desired_set.from);
+        }
+        self.desired_sets
+            .received
+            .insert(desired_set.from.clone(), desired_set);
+    }
+
+    /// Sends our statement to a member. If there is no credit for that, it asks again.
+    fn send_desired_set(&mut self, to: &MemberId, now: Instant, actions: &mut ReplicationActions) {
+        let Some(member) = self
+            .members
+            .get(to)
+            .filter(|it| it.is_online() && it.features.desired_sets)
+        else {
+            return;
+        };
+        let DesiredSetExchange {
+            own,
+            encoded,
+            requesters,
+            oversized,
+            ..
+        } = &mut self.desired_sets;
+        let with_properties = member.features.properties;
+        let octets = encoded.entry(with_properties).or_insert_with(|| {
+            let whole = own.encode(with_properties);
+            if whole.len() <= self.rules.max_octets && Message::decode(&whole).is_ok() {
+                return whole;
+            }
+            oversized.insert(own.from.clone());
+            Message::DesiredSet(DesiredSet {
+                is_complete: false,
+                wanted: Arc::default(),
+                ..own.clone()
+            })
+            .encode()
+        });
+        let budget = requesters
+            .entry(to.clone())
+            .or_insert_with(|| SendBudget::full(now));
+        if budget.try_spend(octets.len(), now) {
+            actions.sends.push(OutgoingMessage {
+                to: to.clone(),
+                address: member.address,
+                reliable: true,
+                octets: octets.clone(),
+            });
+        }
+    }
+
+    /// Asks those whose statements are not known, and some of the others.
+    fn request_desired_sets(&mut self, now: Instant, actions: &mut ReplicationActions) {
+        let all = &mut self.desired_sets;
+        if all.offering.is_none() {
+            all.received.clear();
+            return;
+        }
+        if all
+            .requested_at
+            .is_some_and(|requested_at| now < requested_at + REQUEST_INTERVAL)
+        {
+            return;
+        }
+        all.requested_at = Some(now);
+        let mut members = self.random_members(usize::MAX);
+        members.retain(|(id, _)| {
+            self.members
+                .get(id)
+                .is_some_and(|it| it.features.desired_sets)
+        });
+        for (index, (to, address)) in members.into_iter().enumerate() {
+            let have = self
+                .desired_sets
+                .received
+                .get(&to)
+                .map_or(0, |it| it.version);
+            if have == 0 || index < REPAIR_FANOUT {
+                let octets = Message::DesiredSetRequest(DesiredSetRequest {
+                    from: self.me.clone(),
+                    have,
+                })
+                .encode();
+                actions.sends.push(OutgoingMessage {
+                    to,
+                    address,
+                    reliable: false,
+                    octets,
+                });
+            }
+        }
+    }
+
+    /// Notes who is missing, until it says good-bye or is back, as the same process or another.
+    fn note_missing(&mut self, now: Instant) {
+        let missing = &mut self.desired_sets.missing;
+        for (id, member) in &self.members {
+            if !member.features.desired_sets || is_alive(member, now) || missing.contains_key(id) {
+                continue;
+            }
+            // By the time it is back, it may want names that another member has published for it.
+            if let Some(stale) = self.desired_sets.received.get_mut(id) {
+                stale.version = 0;
+                stale.is_complete = false;
+            }
+            if missing.len() < MAX_MEMBERS {
+                missing.insert(id.clone(), (member.address, now));
+            }
+        }
+        missing.retain(|id, (address, since)| {
+            let is_back = self.members.iter().any(|(other, member)| {
+                is_alive(member, now)
+                    && (other == id || other.name() == id.name() && member.address == *address)
+            });
+            // One that stays silent is not missed anew every hour.
+            let is_past = now >= *since + MISSING_GRACE && !self.members.contains_key(id);
+            !is_back && !is_past && !self.tombstones.contains(id)
+        });
+    }
+}
+
+/// Whether a member is there and heard of.
+fn is_alive(member: &RemoteMember, now: Instant) -> bool {
+    member.is_online() && !member.is_silent(now)
+}

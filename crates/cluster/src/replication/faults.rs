@@ -1,0 +1,69 @@
+//! The lasting faults that the ledger knows of, for problem reports.
+
+use portolan_namespace::SensitiveNameKind;
+use portolan_proto::Name;
+
+use super::ReplicationState;
+use super::member::RemoteMember;
+use super::serve::RejectionCounts;
+use crate::member::MemberId;
+use crate::validate;
+
+// === impl Ledger ===
+
+impl ReplicationState {
+    /// Returns the pairs of online members that have the same name.
+    pub(crate) fn clashes(&self) -> impl Iterator<Item = &(MemberId, MemberId)> {
+        let is_online = move |id: &MemberId| *id == self.me || self.online(id).is_some();
+        let clashes = self.clashes.iter();
+        clashes.filter(move |(one, other)| is_online(one) && is_online(other))
+    }
+
+    /// Returns whether the last set that an online member sent exceeded the limits.
+    pub(crate) fn is_oversized(&self, id: &MemberId) -> bool {
+        self.online(id)
+            .is_some_and(|member| member.refused_until.is_some())
+    }
+
+    /// Returns the epoch and version of the set of another member that is online.
+    pub(crate) fn version_of(&self, id: &MemberId) -> Option<(u64, u64)> {
+        let stamp = self.online(id)?.set.stamp();
+        Some((stamp.epoch, stamp.version))
+    }
+
+    /// Counts the records of an online member, or of this one, that fail validation.
+    pub(crate) fn refusals(&self, id: &MemberId) -> RejectionCounts {
+        let mut all = RejectionCounts::new();
+        if *id == self.me {
+            for (reason, records) in self.own_refusals.values().flatten() {
+                *all.entry(reason).or_default() += records;
+            }
+        } else if let Some(member) = self.online(id) {
+            for row in member.set.sources().values().flat_map(|it| &it.rows) {
+                if let Err(reason) = validate::check(row, &self.rules.allowed_zones) {
+                    *all.entry(reason).or_default() += 1;
+                }
+            }
+        }
+        all
+    }
+
+    /// Returns the online members that may claim any name, because no allowed zones are set.
+    pub(crate) fn unrestricted(&self) -> impl Iterator<Item = &MemberId> {
+        let ids = self.members.keys();
+        ids.filter(|id| self.rules.allowed_zones.is_empty() && self.online(id).is_some())
+    }
+
+    /// Returns the first sensitive name that an online member claims with a valid record.
+    pub(crate) fn sensitive_name(&self, id: &MemberId) -> Option<Name> {
+        let sources = self.online(id)?.set.sources().values();
+        let row = sources.flat_map(|it| &it.rows).find(|row| {
+            SensitiveNameKind::classify(&row.owner).is_some() && validate::check(row, &[]).is_ok()
+        });
+        Some(row?.owner.clone())
+    }
+
+    fn online(&self, id: &MemberId) -> Option<&RemoteMember> {
+        self.members.get(id).filter(|member| member.is_online())
+    }
+}

@@ -1,0 +1,349 @@
+//! Who is there.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::time::Duration;
+use std::time::Instant;
+
+use super::MAX_MEMBERS;
+use super::ReplicationActions;
+use super::ReplicationNotice;
+use super::ReplicationState;
+use super::WithdrawalReason;
+use super::member::MAX_FORMERS;
+use super::member::MemberPresence;
+use super::member::RemoteMember;
+use super::serve;
+use crate::features::ProtocolFeatures;
+use crate::member::MemberId;
+use crate::wire::LeaveNotice;
+use crate::wire::Message;
+use crate::wire::RestartNotice;
+
+/// A member that is missing in the roster for so long has left.
+const MISSING_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Longest time that the records of a member that left are kept.
+const MAX_HOLD: Duration = Duration::from_secs(60);
+
+/// A member that is found dead so soon after it was heard may be alive: a member that
+/// was cut off comes back with verdicts on all others, and memberlist believes them.
+const FALSE_FAILURE_WINDOW: Duration = Duration::from_secs(3);
+
+/// A member that is alive has refuted its death within this.
+const REFUTATION_TIME: Duration = Duration::from_millis(1_500);
+
+/// For so long others are told that a former instance is no more. Until then
+/// they have found out themselves.
+const RESTART_ANNOUNCE_PERIOD: Duration = Duration::from_secs(15);
+
+// === impl Ledger ===
+
+impl ReplicationState {
+    /// A member is there.
+    pub(crate) fn joined(
+        &mut self,
+        id: MemberId,
+        address: SocketAddr,
+        features: ProtocolFeatures,
+        now: Instant,
+    ) -> ReplicationActions {
+        let mut actions = self.begin(now);
+        self.on_joined(id, address, features, now, &mut actions);
+        self.replace_formers(now, &mut actions);
+        actions
+    }
+
+    /// A member is there no more.
+    pub(crate) fn left(&mut self, id: MemberId, now: Instant) -> ReplicationActions {
+        let mut actions = self.begin(now);
+        self.on_left(&id, now, &mut actions);
+        actions
+    }
+
+    /// The members that are there, all of them: tells what events left out.
+    pub(crate) fn roster(
+        &mut self,
+        online: &[(MemberId, SocketAddr, ProtocolFeatures)],
+        now: Instant,
+    ) -> ReplicationActions {
+        let mut actions = self.begin(now);
+        let present: BTreeSet<&MemberId> = online.iter().map(|(id, ..)| id).collect();
+        let mut lost = Vec::new();
+        for (id, member) in &mut self.members {
+            if !member.is_online() || present.contains(id) {
+                member.missing_since = None;
+            } else {
+                let since = *member.missing_since.get_or_insert(now);
+                if now.saturating_duration_since(since) >= MISSING_TIMEOUT {
+                    lost.push(id.clone());
+                }
+            }
+        }
+        for id in lost {
+            self.on_left(&id, now, &mut actions);
+        }
+        for (id, address, features) in online {
+            self.on_joined(id.clone(), *address, *features, now, &mut actions);
+        }
+        self.replace_formers(now, &mut actions);
+        actions
+    }
+
+    /// A member was spoken of: if it is there, word of that is on its way.
+    pub(super) fn await_member(&mut self, id: &MemberId, now: Instant) {
+        // Who has our name is most likely a former life of ours.
+        let is_new = !self.members.contains_key(id)
+            && !self.tombstones.contains(id)
+            && id.name() != self.me.name();
+        if is_new && self.awaited.len() < MAX_MEMBERS {
+            self.awaited.entry(id.clone()).or_insert(now);
+        }
+    }
+
+    /// A member is there: perhaps a new one.
+    fn on_joined(
+        &mut self,
+        id: MemberId,
+        address: SocketAddr,
+        features: ProtocolFeatures,
+        now: Instant,
+        actions: &mut ReplicationActions,
+    ) {
+        if id == self.me {
+            self.address = Some(address);
+            return;
+        }
+        self.awaited.remove(&id);
+        if self.tombstones.contains(&id) {
+            return;
+        }
+        if let Some(member) = self.members.get_mut(&id) {
+            member.address = address;
+            if member.is_online() {
+                return;
+            }
+            member.presence = MemberPresence::Online(now);
+            member.missing_since = None;
+            member.last_seen = now;
+            actions
+                .notices
+                .push(ReplicationNotice::Joined(id.clone(), address));
+            serve::reconcile(&id, member, &self.rules, now, actions);
+            if member.set.is_known() {
+                // Answered only if there is something newer.
+                self.send_pull(&id, id.clone(), address, actions);
+            }
+        } else if self.make_room() {
+            let mut member = RemoteMember::new(address, features, now);
+            serve::reconcile(&id, &mut member, &self.rules, now, actions);
+            self.members.insert(id.clone(), member);
+            actions
+                .notices
+                .push(ReplicationNotice::Joined(id.clone(), address));
+        } else {
+            actions.notices.push(ReplicationNotice::BadMessage(
+                "the cluster has reached its member limit",
+            ));
+            return;
+        }
+        // A former life of ours has nothing to say any more.
+        if id.name() != self.me.name() || self.address != Some(address) {
+            self.schedule_first_pull(&id, now);
+        }
+        self.answer_early_pulls(&id, address, now, actions);
+    }
+
+    /// A member is there no more, and said nothing.
+    fn on_left(&mut self, id: &MemberId, now: Instant, actions: &mut ReplicationActions) {
+        let Some(member) = self.members.get_mut(id).filter(|member| member.is_online()) else {
+            return;
+        };
+        let hold = if member.served {
+            let grace = (member.last_seen + FALSE_FAILURE_WINDOW).saturating_duration_since(now);
+            self.rules.dead_hold.max(grace.min(REFUTATION_TIME))
+        } else {
+            Duration::ZERO
+        };
+        let until = now.checked_add(hold).unwrap_or(now);
+        member.presence = MemberPresence::Failed { since: now, until };
+        member.missing_since = None;
+        member.pending_pull = None;
+        member.set.drop_held();
+        actions.notices.push(ReplicationNotice::Failed(id.clone()));
+        serve::reconcile(id, member, &self.rules, now, actions);
+    }
+
+    /// A member says good-bye.
+    pub(super) fn on_bye(
+        &mut self,
+        bye: &LeaveNotice,
+        octets: &[u8],
+        now: Instant,
+        actions: &mut ReplicationActions,
+    ) {
+        let id = &bye.owner;
+        // What is said of us may be an echo of a former life, never ours.
+        if *id == self.me || !self.tombstones.insert(id, now) {
+            return;
+        }
+        self.relay(octets, actions);
+        let Some(member) = self.members.get_mut(id) else {
+            return;
+        };
+        actions.notices.push(ReplicationNotice::Left(id.clone()));
+        if !member.served {
+            self.members.remove(id);
+            return;
+        }
+        let until = now + Duration::from_millis(bye.hold_ms).min(MAX_HOLD);
+        let until = match member.presence {
+            MemberPresence::Failed { until: before, .. } => until.min(before),
+            MemberPresence::Online(_) | MemberPresence::Leaving(_) => until,
+        };
+        member.presence = MemberPresence::Leaving(until);
+        member.pending_pull = None;
+        member.set.drop_held();
+        self.settle_all(now, actions);
+    }
+
+    /// A member says that another is its former instance.
+    pub(super) fn on_restarted(
+        &mut self,
+        restarted: RestartNotice,
+        octets: &[u8],
+        now: Instant,
+        actions: &mut ReplicationActions,
+    ) {
+        let RestartNotice { owner, former } = restarted;
+        let address = self.members.get(&former).map(|member| member.address);
+        let Some(member) = self.members.get_mut(&owner) else {
+            return;
+        };
+        let is_successor = member.is_online()
+            && owner != former
+            && owner.name() == former.name()
+            && address == Some(member.address);
+        let is_new = !member.formers.contains(&former) && member.formers.len() < MAX_FORMERS;
+        if is_successor && is_new {
+            member.formers.push(former);
+            self.relay(octets, actions);
+            self.replace_by(&owner, now, actions);
+        }
+    }
+
+    /// Withdraws the former instances of a member, if it has all records that
+    /// it will have.
+    pub(super) fn replace_by(
+        &mut self,
+        id: &MemberId,
+        now: Instant,
+        actions: &mut ReplicationActions,
+    ) {
+        let Some(member) = self.members.get_mut(id).filter(|member| member.is_online()) else {
+            return;
+        };
+        if member.set.is_complete() {
+            for former in std::mem::take(&mut member.formers) {
+                self.replace(&former, now, actions);
+            }
+        }
+    }
+
+    /// Withdraws our former instances, once we have all records that we will
+    /// have, and tells others of them.
+    pub(super) fn replace_formers(&mut self, now: Instant, actions: &mut ReplicationActions) {
+        let Some(address) = self.address.filter(|_| self.own.is_complete()) else {
+            return;
+        };
+        let is_former = |(id, member): &(&MemberId, &RemoteMember)| {
+            member.address == address && id.name() == self.me.name()
+        };
+        let formers = self
+            .members
+            .iter()
+            .filter(is_former)
+            .map(|(id, _)| id.clone());
+        for former in formers.collect::<Vec<_>>() {
+            self.replace(&former, now, actions);
+            self.announce_restart(&former, actions);
+            if self.formers.len() < MAX_FORMERS {
+                self.formers.insert(former, now + RESTART_ANNOUNCE_PERIOD);
+            }
+        }
+    }
+
+    /// Tells others once more of our former instances.
+    pub(super) fn announce_restarts(&mut self, now: Instant, actions: &mut ReplicationActions) {
+        self.formers.retain(|_, until| now < *until);
+        for former in self.formers.keys() {
+            self.announce_restart(former, actions);
+        }
+    }
+
+    /// Tells of members that have had one name for some time. A restart at
+    /// another address is over before that; one at the same address may take
+    /// longer to be noticed, and is none of it.
+    pub(super) fn report_name_clashes(&mut self, now: Instant, actions: &mut ReplicationActions) {
+        let settled = |(id, member): (&MemberId, &RemoteMember)| match member.presence {
+            MemberPresence::Online(since)
+                if now.saturating_duration_since(since) >= CLASH_REPORT_DELAY =>
+            {
+                Some((id.clone(), Some(member.address)))
+            }
+            _ => None,
+        };
+        let mut ids: Vec<_> = self.members.iter().filter_map(settled).collect();
+        ids.push((self.me.clone(), self.address));
+        // Ids begin with the name, but `a#` and `a-b#` may stand between.
+        ids.sort_by(|(a, _), (b, _)| (a.name(), a).cmp(&(b.name(), b)));
+        for ((one, here), (other, there)) in ids.iter().zip(ids.iter().skip(1)) {
+            let pair = (one.clone(), other.clone());
+            let is_new = one.name() == other.name()
+                && here != there
+                && self.clashes.len() < MAX_CLASHES
+                && self.clashes.insert(pair);
+            if is_new {
+                actions
+                    .notices
+                    .push(ReplicationNotice::NameClash(one.clone(), other.clone()));
+            }
+        }
+    }
+
+    /// Withdraws a member that another process has taken the place of.
+    fn replace(&mut self, former: &MemberId, now: Instant, actions: &mut ReplicationActions) {
+        if let Some(mut member) = self.members.remove(former) {
+            serve::withdraw(former, &mut member, WithdrawalReason::Replaced, actions);
+            self.tombstones.insert(former, now);
+        }
+    }
+
+    /// Tells others of a former instance.
+    fn announce_restart(&self, former: &MemberId, actions: &mut ReplicationActions) {
+        if !self.has_left {
+            let message = Message::Restarted(RestartNotice {
+                owner: self.me.clone(),
+                former: former.clone(),
+            });
+            actions.gossip.push(message.encode());
+        }
+    }
+
+    /// Makes room for one more member; false if there is none.
+    fn make_room(&mut self) -> bool {
+        if self.members.len() < MAX_MEMBERS {
+            return true;
+        }
+        let is_past =
+            |(_, member): &(&MemberId, &RemoteMember)| !member.is_online() && !member.served;
+        let past = self.members.iter().find(is_past).map(|(id, _)| id.clone());
+        past.is_some_and(|id| self.members.remove(&id).is_some())
+    }
+}
+
+/// Members of one name are told of when both have been there for so long.
+const CLASH_REPORT_DELAY: Duration = Duration::from_secs(10);
+
+/// So many pairs of members are told of.
+const MAX_CLASHES: usize = 1_024;

@@ -1,0 +1,260 @@
+//! What other members say.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Instant;
+
+use super::MAX_GOSSIP;
+use super::ReplicationActions;
+use super::ReplicationNotice;
+use super::ReplicationState;
+use super::rounds::PullDelay;
+use super::serve;
+use super::set::ApplyOutcome;
+use crate::member::MemberId;
+use crate::wire;
+use crate::wire::Delta;
+use crate::wire::Digest;
+use crate::wire::Message;
+use crate::wire::SetSnapshot;
+use crate::wire::SetVersion;
+use crate::wire::ZoneAnnouncement;
+
+// === impl Ledger ===
+
+impl ReplicationState {
+    /// Takes a message, whichever way it came.
+    pub(crate) fn receive(&mut self, octets: &[u8], now: Instant) -> ReplicationActions {
+        let mut actions = self.begin(now);
+        let Some(octets) = wire::skip_unknown_kinds(octets) else {
+            return actions;
+        };
+        match Message::decode(octets) {
+            Ok(Message::Delta(delta)) => self.on_delta(delta, octets, now, &mut actions),
+            Ok(Message::Digest(digest)) => self.on_digest(digest, now, &mut actions),
+            Ok(Message::Pull(pull)) => self.on_pull(pull, now, &mut actions),
+            Ok(Message::Snapshot(snapshot)) => self.on_snapshot(snapshot, now, &mut actions),
+            Ok(Message::Bye(bye)) => self.on_bye(&bye, octets, now, &mut actions),
+            Ok(Message::Restarted(restarted)) => {
+                self.on_restarted(restarted, octets, now, &mut actions);
+            }
+            Ok(Message::Poll(poll)) => self.on_poll(&poll, now, &mut actions),
+            Ok(Message::Votes(votes)) => self.on_votes(votes, now),
+            Ok(Message::Zones(zones)) => self.on_zones(zones, &mut actions),
+            Ok(Message::DesiredSetRequest(request)) => {
+                self.on_desired_set_request(&request, now, &mut actions)
+            }
+            Ok(Message::DesiredSet(desired_set)) => self.on_desired_set(desired_set),
+            Err(error) => actions
+                .notices
+                .push(ReplicationNotice::BadMessage(error.text())),
+        }
+        actions
+    }
+
+    /// Takes changes of a set.
+    fn on_delta(
+        &mut self,
+        delta: Delta,
+        octets: &[u8],
+        now: Instant,
+        actions: &mut ReplicationActions,
+    ) {
+        if octets.len() > MAX_GOSSIP {
+            // What comes too early is held: no more than members send.
+            let problem = "a delta exceeds the size limit";
+            actions.notices.push(ReplicationNotice::BadMessage(problem));
+            return;
+        }
+        let id = delta.owner.clone();
+        let count = u64::try_from(delta.ops.len()).unwrap_or(u64::MAX);
+        let target = SetVersion {
+            epoch: delta.epoch,
+            version: delta.first.saturating_add(count) - 1,
+        };
+        if id == self.me {
+            self.check_own_version(target, now, actions);
+            return;
+        }
+        let Some(member) = self
+            .members
+            .get_mut(&id)
+            .filter(|member| member.is_online())
+        else {
+            return;
+        };
+        if delta.ops.is_empty() {
+            if self.note_behind(&id, target, None, PullDelay::Short, now) {
+                self.relay(octets, actions);
+            }
+            return;
+        }
+        let delay = match delta.epoch > member.set.stamp().epoch {
+            true => PullDelay::Short,
+            false => PullDelay::Long,
+        };
+        match member.set.apply_delta(delta, &self.rules) {
+            ApplyOutcome::Old => return,
+            ApplyOutcome::Applied(changed) => self.on_applied(&id, changed, now, actions),
+            ApplyOutcome::Held => {
+                actions.notices.push(ReplicationNotice::Gap);
+                self.note_behind(&id, target, None, delay, now);
+            }
+            ApplyOutcome::Dropped => {
+                if !self.note_behind(&id, target, None, delay, now) {
+                    return;
+                }
+                actions.notices.push(ReplicationNotice::Gap);
+            }
+            ApplyOutcome::Refused(changed, records) => {
+                self.on_applied(&id, changed, now, actions);
+                self.on_refused(id, records, now, actions);
+            }
+        }
+        self.relay(octets, actions);
+    }
+
+    /// Takes a whole set.
+    fn on_snapshot(
+        &mut self,
+        snapshot: SetSnapshot,
+        now: Instant,
+        actions: &mut ReplicationActions,
+    ) {
+        let id = snapshot.owner.clone();
+        if id == self.me {
+            self.check_own_version(snapshot.stamp, now, actions);
+            return;
+        }
+        let Some(member) = self
+            .members
+            .get_mut(&id)
+            .filter(|member| member.is_online())
+        else {
+            return;
+        };
+        match member.set.apply_snapshot(snapshot, &self.rules) {
+            ApplyOutcome::Old | ApplyOutcome::Held | ApplyOutcome::Dropped => {}
+            ApplyOutcome::Applied(changed) => {
+                member.refused_until = None;
+                self.on_applied(&id, changed, now, actions);
+                self.on_answered(&id, now);
+            }
+            ApplyOutcome::Refused(changed, records) => {
+                self.on_applied(&id, changed, now, actions);
+                self.on_refused(id, records, now, actions);
+            }
+        }
+    }
+
+    /// Takes the versions of zones that a member has.
+    fn on_zones(&self, zones: ZoneAnnouncement, actions: &mut ReplicationActions) {
+        let allowed = &self.rules.allowed_zones;
+        let is_online = |member: &super::member::RemoteMember| member.is_online();
+        if self.members.get(&zones.from).is_some_and(is_online) {
+            let name: Arc<str> = zones.from.name().into();
+            let mut versions = zones.versions;
+            versions.retain(|version| {
+                allowed.is_empty() || allowed.iter().any(|zone| version.zone.is_within(zone))
+            });
+            let versions = versions.into_iter();
+            actions
+                .versions
+                .extend(versions.map(|it| (Arc::clone(&name), it)));
+        }
+    }
+
+    /// Takes what a member has.
+    fn on_digest(&mut self, digest: Digest, now: Instant, actions: &mut ReplicationActions) {
+        let Digest {
+            from,
+            reply,
+            entries,
+        } = digest;
+        if from == self.me {
+            return;
+        }
+        self.await_member(&from, now);
+        let mut newer = Vec::new();
+        for entry in entries {
+            if entry.owner == self.me {
+                self.check_own_version(entry.stamp, now, actions);
+                if entry.beat > self.beat {
+                    self.catch_up_beat(entry.beat);
+                }
+                if entry.stamp < self.own.stamp() {
+                    newer.push(self.own_entry());
+                }
+                continue;
+            }
+            let Some(member) = self.members.get_mut(&entry.owner) else {
+                self.await_member(&entry.owner, now);
+                continue;
+            };
+            if !member.is_online() {
+                continue;
+            }
+            member.on_heartbeat(entry.beat, now);
+            serve::reconcile(&entry.owner, member, &self.rules, now, actions);
+            let at = member.set.stamp();
+            if entry.stamp < at {
+                newer.push(wire::DigestEntry {
+                    owner: entry.owner,
+                    stamp: at,
+                    beat: member.beat,
+                });
+            } else if entry.stamp > at {
+                self.note_behind(&entry.owner, entry.stamp, Some(&from), PullDelay::Long, now);
+            }
+        }
+        let requester = self.members.get(&from).filter(|member| member.is_online());
+        if let Some(requester) = requester.filter(|_| !reply && !self.has_left) {
+            let address = requester.address;
+            self.send_reply(from, address, &newer, actions);
+        }
+    }
+
+    /// Some of our own records are somewhere in a version that we never wrote:
+    /// this machine was restored to an earlier state. What others have is to be
+    /// replaced as a whole.
+    pub(super) fn check_own_version(
+        &mut self,
+        seen: SetVersion,
+        now: Instant,
+        actions: &mut ReplicationActions,
+    ) {
+        if seen <= self.own.stamp() || self.has_left {
+            return;
+        }
+        if self.own.advance_epoch(seen, now) {
+            actions.notices.push(ReplicationNotice::EpochAdvanced);
+            self.flush(now, actions);
+        } else {
+            actions.notices.push(ReplicationNotice::BadMessage(
+                "an epoch exceeds the maximum",
+            ));
+        }
+    }
+
+    /// Some changes of a set were taken.
+    fn on_applied(
+        &mut self,
+        id: &MemberId,
+        changed: BTreeSet<u64>,
+        now: Instant,
+        actions: &mut ReplicationActions,
+    ) {
+        let Some(member) = self.members.get_mut(id) else {
+            return;
+        };
+        serve::emit_changed(id, member, changed, &self.rules, actions);
+        let stamp = member.set.stamp();
+        if let Some(want) = member.pending_pull.take_if(|want| want.target <= stamp) {
+            actions.notices.push(ReplicationNotice::Converged {
+                member: id.clone(),
+                lag: now.saturating_duration_since(want.since),
+            });
+        }
+        self.replace_by(id, now, actions);
+    }
+}

@@ -1,0 +1,222 @@
+//! What is told to other members.
+
+use std::net::SocketAddr;
+use std::time::Instant;
+
+use bytes::Bytes;
+use rand::RngExt as _;
+
+use super::MAX_GOSSIP;
+use super::OutgoingMessage;
+use super::ReplicationActions;
+use super::ReplicationNotice;
+use super::ReplicationState;
+use crate::features::ProtocolFeatures;
+use crate::member::MemberId;
+use crate::versions::ZoneVersion;
+use crate::wire::DigestBuilder;
+use crate::wire::DigestEntry;
+use crate::wire::Message;
+use crate::wire::ZoneAnnouncement;
+
+/// To so many members a change is told directly; the others hear by gossip.
+const EAGER_FANOUT: usize = 10;
+
+/// So many versions of zones fit a datagram, however long the names are.
+const VERSIONS_PER_MESSAGE: usize = 4;
+
+// === impl Ledger ===
+
+impl ReplicationState {
+    /// Tells what changed in our set, if it is time to.
+    pub(super) fn flush(&mut self, now: Instant, actions: &mut ReplicationActions) {
+        if self.has_left || self.own.flush_at().is_none_or(|at| at > now) {
+            return;
+        }
+        let online = self.members.values().filter(|member| member.is_online());
+        let all = online.fold(ProtocolFeatures::OURS, |all, member| {
+            all.intersection(member.features)
+        });
+        let deltas = self.own.flush(&self.me, all, now);
+        for (to, address) in self.random_members(EAGER_FANOUT) {
+            for octets in &deltas {
+                let datagram = OutgoingMessage {
+                    to: to.clone(),
+                    address,
+                    reliable: false,
+                    octets: octets.clone(),
+                };
+                actions.sends.push(datagram);
+            }
+        }
+        actions.gossip.extend(deltas);
+    }
+
+    /// Tells members which versions of zones we have, as far as they understand that. What
+    /// is lost is told again.
+    pub(crate) fn announce_versions(
+        &mut self,
+        versions: &[ZoneVersion],
+        now: Instant,
+    ) -> ReplicationActions {
+        let mut actions = self.begin(now);
+        if self.has_left {
+            return actions;
+        }
+        let mut members = self.random_members(usize::MAX);
+        members.retain(|(id, _)| self.members.get(id).is_some_and(|it| it.features.zones));
+        members.truncate(EAGER_FANOUT);
+        for versions in versions.chunks(VERSIONS_PER_MESSAGE) {
+            let message = Message::Zones(ZoneAnnouncement {
+                from: self.me.clone(),
+                versions: versions.to_vec(),
+            });
+            let octets = message.encode();
+            actions
+                .sends
+                .extend(members.iter().map(|(to, address)| OutgoingMessage {
+                    to: to.clone(),
+                    address: *address,
+                    reliable: false,
+                    octets: octets.clone(),
+                }));
+        }
+        actions
+    }
+
+    /// Says good-bye to everybody, twice to some.
+    pub(super) fn send_bye(&mut self, octets: &Bytes, actions: &mut ReplicationActions) {
+        let all_members = self.random_members(usize::MAX);
+        let some = all_members.iter().take(EAGER_FANOUT);
+        for (to, address) in all_members.iter().chain(some) {
+            actions.sends.push(OutgoingMessage {
+                to: to.clone(),
+                address: *address,
+                reliable: false,
+                octets: octets.clone(),
+            });
+        }
+        actions.gossip.push(octets.clone());
+    }
+
+    /// Passes on what was news to us.
+    pub(super) fn relay(&self, octets: &[u8], actions: &mut ReplicationActions) {
+        if octets.len() <= MAX_GOSSIP && !self.has_left {
+            actions.gossip.push(Bytes::copy_from_slice(octets));
+        }
+    }
+
+    /// Tells some members who has what: one datagram to each of them, and as
+    /// many times as many as it takes until all sets were told. So word of a
+    /// heartbeat travels as fast in a large cluster as in a small one.
+    pub(super) fn send_digests(&mut self, count: usize, actions: &mut ReplicationActions) {
+        let entries = self.entries();
+        // Where the last digest ended, this one begins.
+        let split = match &self.cursor {
+            Some(cursor) => entries.partition_point(|entry| entry.owner <= *cursor),
+            None => 0,
+        };
+        let (first, second) = entries.split_at(split);
+        let mut rest = second.iter().chain(first).peekable();
+        loop {
+            let targets = self.random_members(count);
+            if targets.is_empty() {
+                return;
+            }
+            let mut digest = DigestBuilder::new(&self.me, false, MAX_GOSSIP);
+            digest.push(&self.own_entry());
+            let mut is_stuck = true;
+            while let Some(entry) = rest.next_if(|entry| digest.push(entry)) {
+                self.cursor = Some(entry.owner.clone());
+                is_stuck = false;
+            }
+            let octets = digest.finish();
+            for (to, address) in targets {
+                send_digest(to, address, octets.clone(), actions);
+            }
+            if is_stuck || rest.peek().is_none() {
+                return;
+            }
+        }
+    }
+
+    /// Tells one member of these sets, which it has older than we do.
+    pub(super) fn send_reply(
+        &self,
+        to: MemberId,
+        address: SocketAddr,
+        entries: &[DigestEntry],
+        actions: &mut ReplicationActions,
+    ) {
+        let mut digest = DigestBuilder::new(&self.me, true, MAX_GOSSIP);
+        for entry in entries {
+            if !digest.push(entry) {
+                break;
+            }
+        }
+        if !digest.is_empty() {
+            send_digest(to, address, digest.finish(), actions);
+        }
+    }
+
+    /// All that is known of who has what.
+    pub(super) fn full_digest(&self) -> Bytes {
+        let mut digest = DigestBuilder::new(&self.me, true, usize::MAX);
+        digest.push(&self.own_entry());
+        for entry in self.entries() {
+            digest.push(&entry);
+        }
+        digest.finish()
+    }
+
+    /// Where our set is.
+    pub(super) fn own_entry(&self) -> DigestEntry {
+        DigestEntry {
+            owner: self.me.clone(),
+            stamp: self.own.stamp(),
+            beat: self.beat,
+        }
+    }
+
+    /// Members that are there, in random order, so many at most.
+    pub(super) fn random_members(&mut self, count: usize) -> Vec<(MemberId, SocketAddr)> {
+        let online = self.members.iter().filter(|(_, member)| member.is_online());
+        let mut all: Vec<_> = online.map(|(id, member)| (id, member.address)).collect();
+        let count = count.min(all.len());
+        for at in 0..count {
+            let other = self.rng.random_range(at..all.len());
+            all.swap(at, other);
+        }
+        all.truncate(count);
+        all.into_iter()
+            .map(|(id, address)| (id.clone(), address))
+            .collect()
+    }
+
+    /// Where the sets of the members are that are there and known.
+    fn entries(&self) -> Vec<DigestEntry> {
+        let is_included =
+            |member: &super::member::RemoteMember| member.is_online() && member.set.is_known();
+        let included = self
+            .members
+            .iter()
+            .filter(|(_, member)| is_included(member));
+        let entry = |(id, member): (&MemberId, &super::member::RemoteMember)| DigestEntry {
+            owner: id.clone(),
+            stamp: member.set.stamp(),
+            beat: member.beat,
+        };
+        included.map(entry).collect()
+    }
+}
+
+/// Sends a digest.
+fn send_digest(to: MemberId, address: SocketAddr, octets: Bytes, actions: &mut ReplicationActions) {
+    actions.notices.push(ReplicationNotice::Digest);
+    actions.sends.push(OutgoingMessage {
+        to,
+        address,
+        reliable: false,
+        octets,
+    });
+}

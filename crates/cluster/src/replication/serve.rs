@@ -1,0 +1,174 @@
+//! What the table is told of other members.
+
+use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Instant;
+
+use portolan_proto::Name;
+use portolan_table::RecordRow;
+
+use super::RemoteChange;
+use super::ReplicationActions;
+use super::ReplicationNotice;
+use super::WithdrawalReason;
+use super::member::MemberPresence;
+use super::member::RemoteMember;
+use crate::config::ReplicationRules;
+use crate::member::MemberId;
+use crate::validate;
+use crate::wire::SourceRecords;
+
+/// How many records were refused, by reason.
+pub(crate) type RejectionCounts = BTreeMap<&'static str, usize>;
+
+/// The rows that a member may claim.
+pub(super) fn retain_valid(
+    rows: Vec<RecordRow>,
+    zones: &[Name],
+    refused: &mut RejectionCounts,
+) -> Vec<RecordRow> {
+    let mut fits = |row: &RecordRow| match validate::check(row, zones) {
+        Ok(()) => true,
+        Err(why) => {
+            *refused.entry(why).or_default() += 1;
+            false
+        }
+    };
+    rows.into_iter().filter(|row| fits(row)).collect()
+}
+
+/// The rows of a source that its member may claim.
+pub(super) fn valid_rows(source: &SourceRecords, zones: &[Name]) -> Vec<RecordRow> {
+    let fits = |row: &&RecordRow| validate::check(row, zones).is_ok();
+    source.rows.iter().filter(fits).cloned().collect()
+}
+
+/// Whether a member has records, and may claim none of them.
+pub(super) fn is_ignored(member: &RemoteMember, rules: &ReplicationRules) -> bool {
+    let mut rows = member.set.sources().values().flat_map(|it| &it.rows);
+    let fits = |row: &RecordRow| validate::check(row, &rules.allowed_zones).is_ok();
+    member.set.records() > 0 && !rows.any(fits)
+}
+
+/// Tells people how many records of a member were refused.
+pub(super) fn report_refused(
+    member: &MemberId,
+    refused: RejectionCounts,
+    actions: &mut ReplicationActions,
+) {
+    for (why, records) in refused {
+        let member = member.clone();
+        actions.notices.push(ReplicationNotice::Refused {
+            member,
+            records,
+            why,
+        });
+    }
+}
+
+/// Brings the table in line with sources that changed.
+pub(super) fn emit_changed(
+    id: &MemberId,
+    member: &RemoteMember,
+    changed: BTreeSet<u64>,
+    rules: &ReplicationRules,
+    actions: &mut ReplicationActions,
+) {
+    let mut refused = RejectionCounts::new();
+    for key in changed {
+        let source = member.set.sources().get(&key);
+        let rows = source.map(|source| source.rows.clone()).unwrap_or_default();
+        let rows = retain_valid(rows, &rules.allowed_zones, &mut refused);
+        if member.served {
+            let origin = source.map_or_else(|| "".into(), |source| Arc::clone(&source.origin));
+            emit(id, key, origin, rows, actions);
+        }
+    }
+    report_refused(id, refused, actions);
+}
+
+/// Brings the table in line with what should be served of a member now.
+pub(super) fn reconcile(
+    id: &MemberId,
+    member: &mut RemoteMember,
+    rules: &ReplicationRules,
+    now: Instant,
+    actions: &mut ReplicationActions,
+) {
+    let should_serve = member.should_serve(now);
+    if member.served == should_serve {
+        return;
+    }
+    if should_serve {
+        member.served = true;
+        for (key, source) in member.set.sources() {
+            let rows = valid_rows(source, &rules.allowed_zones);
+            if !rows.is_empty() {
+                emit(id, *key, Arc::clone(&source.origin), rows, actions);
+            }
+        }
+    } else {
+        let why = match member.presence {
+            MemberPresence::Online(_) => WithdrawalReason::Silent,
+            MemberPresence::Failed { .. } => WithdrawalReason::Failed,
+            MemberPresence::Leaving(_) => WithdrawalReason::Left,
+        };
+        withdraw(id, member, why, actions);
+    }
+}
+
+/// Withdraws all records of a member that is served.
+pub(super) fn withdraw(
+    id: &MemberId,
+    member: &mut RemoteMember,
+    why: WithdrawalReason,
+    actions: &mut ReplicationActions,
+) {
+    if !std::mem::take(&mut member.served) {
+        return;
+    }
+    for (key, source) in member.set.sources() {
+        emit(id, *key, Arc::clone(&source.origin), Vec::new(), actions);
+    }
+    actions.notices.push(ReplicationNotice::Withdrawn {
+        member: id.clone(),
+        records: member.set.records(),
+        why,
+    });
+}
+
+/// Brings the table in line with rules that changed.
+pub(super) fn revalidate(
+    id: &MemberId,
+    member: &RemoteMember,
+    before: &ReplicationRules,
+    after: &ReplicationRules,
+    actions: &mut ReplicationActions,
+) {
+    let mut refused = RejectionCounts::new();
+    for (key, source) in member.set.sources() {
+        let had = valid_rows(source, &before.allowed_zones);
+        let rows = retain_valid(source.rows.clone(), &after.allowed_zones, &mut refused);
+        if member.served && had != rows {
+            emit(id, *key, Arc::clone(&source.origin), rows, actions);
+        }
+    }
+    report_refused(id, refused, actions);
+}
+
+/// Tells the table what a source has.
+fn emit(
+    id: &MemberId,
+    key: u64,
+    origin: Arc<str>,
+    rows: Vec<RecordRow>,
+    actions: &mut ReplicationActions,
+) {
+    actions.changes.push(RemoteChange {
+        member: id.clone(),
+        key,
+        origin,
+        rows,
+    });
+}

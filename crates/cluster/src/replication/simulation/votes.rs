@@ -1,0 +1,102 @@
+//! Votes on the targets of pools, in any history and among members of different age.
+//!
+//! Host 0 has a broken link to all targets. The others see five that live, and one that dies
+//! and comes back every few seconds until it stays dead.
+
+use std::collections::BTreeMap;
+
+use portolan_target::{HealthBallot, PeerVotes};
+
+use super::world::ClusterSimulation;
+use crate::features::ProtocolFeatures;
+
+/// Who votes, and what each has counted.
+#[derive(Default)]
+pub(super) struct VotingScenario {
+    /// Hosts from this number on run the first release.
+    pub(super) first_old: usize,
+    /// When the last target stays dead.
+    pub(super) death: u64,
+    /// By process, what it has counted.
+    pub(super) counts: BTreeMap<usize, PeerVotes>,
+}
+
+/// The target that dies.
+const FLAPPING_TARGET: u64 = 5;
+
+/// After so long nobody has the dead target, even with links that work one way only.
+const SETTLED: u64 = 18_000;
+
+// === impl World ===
+
+impl ClusterSimulation<'_> {
+    /// What the process on a host understands.
+    pub(super) fn features(&self, host: usize) -> ProtocolFeatures {
+        match &self.voting {
+            Some(voting) if host >= voting.first_old => ProtocolFeatures::default(),
+            _ => ProtocolFeatures::OURS,
+        }
+    }
+
+    /// Lets a process vote, and looks at what it makes of the votes.
+    pub(super) fn vote(&mut self, process: usize) {
+        let owner = &mut self.processes[process];
+        let Some(voting) = self.voting.as_mut().filter(|it| owner.host < it.first_old) else {
+            return;
+        };
+        let lives = self.now < voting.death && self.now % 6_000 < 3_000;
+        let sees = |target| Some(owner.host != 0 && (target != FLAPPING_TARGET || lives));
+        let ballot: HealthBallot = (0..=FLAPPING_TARGET)
+            .map(|target| (target, sees(target)))
+            .collect();
+        let actions = owner.replication.vote(Some(ballot), owner.clock(self.now));
+        voting.counts.extend(
+            owner
+                .replication
+                .count_votes()
+                .map(|count| (process, count)),
+        );
+
+        let tally = |target| voting.counts[&process].tally(target, sees(target));
+        let is_withdrawn = |target| tally(target).is_up(50) != Some(true);
+        let is_old = |host| {
+            actions
+                .sends
+                .iter()
+                .any(|it| it.address == super::process::address(host))
+        };
+        let fault = if owner.host != 0 && (0..FLAPPING_TARGET).any(is_withdrawn) {
+            Some("withdraws a target that lives")
+        } else if self.now > voting.death + SETTLED && !is_withdrawn(FLAPPING_TARGET) {
+            Some("keeps a dead target")
+        } else if (voting.first_old..self.history.hosts).any(is_old) {
+            Some("sends votes to a member of the first release")
+        } else {
+            None
+        };
+        if let Some(fault) = fault {
+            self.violation
+                .get_or_insert_with(|| format!("{} {fault} at {}", owner.id, self.now));
+        }
+        self.after(process, actions);
+    }
+
+    /// In the end each member has the votes of all others, and the broken one abstains.
+    pub(super) fn check_votes(&mut self) {
+        let Some(voting) = &self.voting else {
+            return;
+        };
+        let host = |process: usize| self.processes[process].host;
+        let voters: Vec<usize> = self
+            .running()
+            .filter(|it| host(*it) < voting.first_old)
+            .collect();
+        let sound = voters.iter().filter(|it| host(**it) != 0).count();
+        for voter in voters {
+            let tally = voting.counts[&voter].tally(0, Some(host(voter) != 0));
+            if usize::from(tally.up) != sound || sound > 0 && tally.down > 0 {
+                self.violation = Some(format!("host {} counts {tally:?} of {sound}", host(voter)));
+            }
+        }
+    }
+}

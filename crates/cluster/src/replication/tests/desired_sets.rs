@@ -1,0 +1,210 @@
+//! What publishers are told of other members.
+
+use portolan_feed::DesiredRecord;
+use portolan_feed::JobLeader;
+use portolan_feed::JobOffers;
+use portolan_feed::PeerPublishState;
+use portolan_feed::Precedence;
+use portolan_table::RecordSource;
+use portolan_table::SourceCaption;
+
+use super::*;
+use crate::wire::DesiredSet;
+use crate::wire::DesiredSetRequest;
+
+/// The job that all offer.
+const JOB: u64 = 7;
+
+#[test]
+fn desired_set_round_trips_and_truncation_is_rejected() {
+    let message = desired_set(&id("a", 1), 1, true);
+    let octets = message.encode();
+    assert_eq!(Message::decode(&octets), Ok(message));
+    for index in 0..octets.len() {
+        assert!(Message::decode(&octets[..index]).is_err());
+        let mut altered = octets.to_vec();
+        altered[index] ^= 0xff;
+        drop(Message::decode(&altered));
+    }
+}
+
+#[test]
+fn the_lowest_member_that_reaches_the_provider_publishes() {
+    let mut fixture = ReplicationFixture::new();
+    let a = fixture.with_a();
+    let initial = others(&mut fixture);
+    assert!(initial.leaders.is_empty() && initial.incomplete_reason.is_some());
+    for (version, is_able, leader) in [
+        (1, true, JobLeader::OtherMember("a".to_owned())),
+        (3, false, JobLeader::ThisMember),
+        (2, true, JobLeader::ThisMember),
+    ] {
+        fixture.receive(&desired_set(&a, version, is_able));
+        let others = others(&mut fixture);
+        assert_eq!(
+            (&others.leaders[&JOB], others.incomplete_reason),
+            (&leader, None)
+        );
+    }
+}
+
+#[test]
+fn failed_member_blocks_deletions_for_an_hour_but_departed_one_does_not() {
+    let mut fixture = ReplicationFixture::new();
+    let a = fixture.with_a();
+    others(&mut fixture);
+    fixture.receive(&desired_set(&a, 1, true));
+    fixture.advance(3_000);
+    fixture.act(|replication, now| replication.left(a, now));
+    for (minutes, is_missed) in [(0, true), (59, true), (1, false), (1, false)] {
+        fixture.now += Duration::from_mins(minutes);
+        fixture.act(ReplicationState::tick);
+        let others = others(&mut fixture);
+        assert_eq!(others.incomplete_reason.is_some(), is_missed);
+        assert_eq!(
+            (&others.leaders[&JOB], others.wanted.len()),
+            (&JobLeader::ThisMember, 0)
+        );
+    }
+    let b = id("b", 1);
+    fixture.joined(&b, 3);
+    fixture.receive(&bye(&b, 400));
+    assert_eq!(others(&mut fixture).incomplete_reason, None);
+}
+
+#[test]
+fn returning_member_must_send_its_names_again() {
+    let mut fixture = ReplicationFixture::new();
+    let a = fixture.with_a();
+    others(&mut fixture);
+    fixture.receive(&desired_set(&a, 1, true));
+    fixture.act(|replication, now| replication.left(a.clone(), now));
+    others(&mut fixture);
+    fixture.joined(&a, 2);
+    assert!(others(&mut fixture).incomplete_reason.is_some());
+    fixture.receive(&desired_set(&a, 1, true));
+    assert_eq!(others(&mut fixture).incomplete_reason, None);
+}
+
+#[test]
+fn names_outside_the_allowed_zones_are_not_published() {
+    let mut fixture = ReplicationFixture::with(ReplicationRules {
+        allowed_zones: vec!["lan".parse().unwrap()],
+        ..ReplicationRules::default()
+    });
+    let a = fixture.with_a();
+    others(&mut fixture);
+    fixture.receive(&desired_set(&a, 1, true));
+    assert!(
+        others(&mut fixture).wanted[0]
+            .values()
+            .all(|it| it.is_empty())
+    );
+    assert_eq!(others(&mut fixture).zones, ["lan".parse().unwrap()]);
+}
+
+#[test]
+fn first_release_member_is_excluded_from_the_exchange() {
+    let mut fixture = ReplicationFixture::new();
+    let from = id("a", 1);
+    fixture.joined_with(&from, 2, ProtocolFeatures::default());
+    let requests =
+        fixture.act(|replication, now| replication.set_desired(None, [(JOB, true)].into(), now));
+    let responses = fixture.receive(&Message::DesiredSetRequest(DesiredSetRequest {
+        from,
+        have: 0,
+    }));
+    assert!(requests.sends.is_empty() && responses.sends.is_empty());
+    let others = others(&mut fixture);
+    assert_eq!(
+        (&others.leaders[&JOB], others.incomplete_reason),
+        (&JobLeader::ThisMember, None)
+    );
+}
+
+#[test]
+fn properties_go_only_to_members_that_understand_them() {
+    let mut fixture = ReplicationFixture::new();
+    let Message::DesiredSet(own) = desired_set(&id("me", 1), 1, true) else {
+        panic!("it is a statement");
+    };
+    fixture
+        .act(|replication, now| replication.set_desired(Some(own.wanted), JobOffers::new(), now));
+    for (address, properties, kind) in [(2, false, 9), (3, true, 12)] {
+        let from = id(&format!("m{address}"), 1);
+        let features = ProtocolFeatures {
+            properties,
+            ..ProtocolFeatures::OURS
+        };
+        fixture.joined_with(&from, address, features);
+        let responses = fixture.receive(&Message::DesiredSetRequest(DesiredSetRequest {
+            from,
+            have: 0,
+        }));
+        let octets = &responses.sends[0].octets;
+        let Ok(Message::DesiredSet(received)) = Message::decode(octets) else {
+            panic!("{octets:?}");
+        };
+        let record = &received.wanted.values().next().unwrap()[0];
+        assert_eq!(octets[1], kind);
+        assert_eq!(record.provider_specific.is_some(), properties);
+    }
+}
+
+#[test]
+fn oversized_desired_set_is_reported_at_both_ends() {
+    let mut fixture = ReplicationFixture::new();
+    let from = fixture.with_a();
+    others(&mut fixture);
+    (
+        fixture.replication.rules.max_records,
+        fixture.replication.rules.max_octets,
+    ) = (0, 0);
+    for message in [
+        desired_set(&from, 1, true),
+        Message::DesiredSetRequest(DesiredSetRequest { from, have: 0 }),
+    ] {
+        let before = fixture.replication.oversized_desired_sets().count();
+        fixture.receive(&message);
+        assert_eq!(
+            fixture.replication.oversized_desired_sets().count(),
+            before + 1
+        );
+    }
+    assert!(others(&mut fixture).incomplete_reason.is_some());
+}
+
+/// What a publisher of this member is told.
+fn others(fixture: &mut ReplicationFixture) -> PeerPublishState {
+    fixture.act(|replication, now| {
+        replication.set_desired(Some(Arc::default()), [(JOB, true)].into(), now)
+    });
+    fixture.replication.others(fixture.now)
+}
+
+/// A member wants one name, and offers the job.
+fn desired_set(from: &MemberId, version: u64, is_able: bool) -> Message {
+    let RecordRow { owner, rdata, ttl } = row("app.example.org", 1);
+    let record = DesiredRecord {
+        name: owner,
+        data: vec![rdata],
+        ttl: Some(ttl),
+        proxied: Some(false),
+        provider_specific: Some(Arc::new([("comment".into(), "shop".into())].into())),
+        publishers: vec!["far".into()],
+        precedence: Precedence::Explicit,
+    };
+    let source = RecordSource::Remote {
+        member: from.shared(),
+        key: 0,
+        caption: SourceCaption("app".into()),
+    };
+    Message::DesiredSet(DesiredSet {
+        from: from.clone(),
+        version,
+        is_complete: true,
+        missing: None,
+        offers: [(JOB, is_able)].into(),
+        wanted: Arc::new([(source, [record].into())].into()),
+    })
+}

@@ -1,0 +1,180 @@
+//! Members that understand less than others.
+
+use super::*;
+use crate::features::DERIVED_KEY_BIT;
+
+/// What a member of the first release understands.
+const FIRST_RELEASE: ProtocolFeatures = ProtocolFeatures {
+    standby: false,
+    derived: false,
+    zones: false,
+    desired_sets: false,
+    checks: false,
+    properties: false,
+};
+
+#[test]
+fn member_without_standby_support_gets_all_other_records() {
+    let mut fixture = ReplicationFixture::new();
+    let (a, me) = (fixture.with_a(), id("me", 1));
+    let (b, old) = (id("b", 1), id("old", 1));
+    fixture.joined(&b, 3);
+    fixture.joined_with(&old, 4, FIRST_RELEASE);
+    fixture.local(vec![local(1), standby(2), mixed(3)]);
+    let theirs = |version, entries: &[LocalChange]| set(&a, version, entries);
+    fixture.receive(&theirs(2, &[local(1), standby(2), mixed(3)]));
+    let all = [local(1), standby(2), mixed(3)];
+    let mut known = mixed(3);
+    known.rows.truncate(1);
+    let known = [local(1), known];
+    for (requester, expected) in [(&b, &all[..]), (&old, &known), (&b, &all)] {
+        let answer = fixture.receive(&pull(requester, &a));
+        assert_eq!(
+            sent(&answer),
+            [(requester.name().into(), theirs(2, expected))],
+            "of another member"
+        );
+        let answer = fixture.receive(&pull(requester, &me));
+        let [(_, Message::Snapshot(own))] = &sent(&answer)[..] else {
+            panic!("{answer:?}");
+        };
+        assert_eq!(own.entries, entries(expected), "of this member");
+    }
+}
+
+#[test]
+fn change_that_some_members_do_not_support_is_pulled() {
+    let mut fixture = ReplicationFixture::new();
+    fixture.with_a();
+    let me = id("me", 1);
+    let gossiped = |actions: ReplicationActions| Message::decode(&actions.gossip[0]).unwrap();
+    let change = |fixture: &mut ReplicationFixture, change: LocalChange| {
+        fixture.advance(1_000);
+        gossiped(fixture.local(vec![change]))
+    };
+    let put = |change: LocalChange| {
+        let [(key, source)] = entries(&[change]).try_into().unwrap();
+        vec![SetChange::Put(key, source)]
+    };
+    assert_eq!(
+        change(&mut fixture, standby(1)),
+        delta(&me, 1, put(standby(1)))
+    );
+    let old = id("old", 1);
+    fixture.joined_with(&old, 4, FIRST_RELEASE);
+    assert_eq!(change(&mut fixture, standby(2)), delta(&me, 3, vec![]));
+    assert_eq!(change(&mut fixture, local(2)), delta(&me, 3, put(local(2))));
+    fixture.act(|replication, now| replication.left(old, now));
+    assert_eq!(
+        change(&mut fixture, standby(3)),
+        delta(&me, 4, put(standby(3)))
+    );
+}
+
+#[test]
+fn derived_names_go_only_to_members_that_support_them() {
+    let mut fixture = ReplicationFixture::new();
+    let a = fixture.with_a();
+    let (old, standby_only) = (id("old", 1), id("mid", 1));
+    fixture.joined_with(&old, 4, FIRST_RELEASE);
+    let some = ProtocolFeatures {
+        standby: true,
+        ..FIRST_RELEASE
+    };
+    fixture.joined_with(&standby_only, 5, some);
+    let derived = local(DERIVED_KEY_BIT | 1);
+    fixture.local(vec![local(1), standby(2), derived.clone()]);
+    let all = [local(1), standby(2), derived];
+    for (requester, expected) in [
+        (&a, &all[..]),
+        (&standby_only, &all[..2]),
+        (&old, &all[..1]),
+    ] {
+        let answer = fixture.receive(&pull(requester, &id("me", 1)));
+        let [(_, Message::Snapshot(own))] = &sent(&answer)[..] else {
+            panic!("{answer:?}");
+        };
+        assert_eq!(own.entries, entries(expected), "{requester}");
+    }
+}
+
+#[test]
+fn member_with_an_incomplete_copy_is_not_pulled_from() {
+    let mut fixture = ReplicationFixture::new();
+    let (a, old, older) = (fixture.with_a(), id("old", 1), id("older", 1));
+    for (member, address) in [(&old, 3), (&older, 4)] {
+        fixture.joined_with(member, address, FIRST_RELEASE);
+        fixture.receive(&snapshot(member, 1, 0, &[]));
+    }
+    let mut pulled_from = |owner: &MemberId| {
+        fixture.receive(&digest(&old, owner, 5, 1));
+        let pulled_from = pulls(&fixture.advance(2_000)).into_iter();
+        pulled_from.map(|(to, _)| to).collect::<BTreeSet<_>>()
+    };
+    assert_eq!(pulled_from(&a), ["a".to_owned()].into());
+    // Nobody was told less of this one.
+    let of_older = pulled_from(&older);
+    assert!(of_older.contains("old") && of_older.contains("older"));
+}
+
+#[test]
+fn unknown_message_kinds_are_skipped() {
+    let mut fixture = ReplicationFixture::new();
+    let a = fixture.with_a();
+    let unknown = [1, 99, 3, 1, 2, 3];
+    let known = delta(&a, 2, vec![put(8)]).encode();
+    let actions = fixture.act(|replication, now| replication.receive(&unknown, now));
+    assert_eq!(actions.notices, []);
+    let both = [&unknown[..], &[1, 200, 0], &known].concat();
+    let actions = fixture.act(|replication, now| replication.receive(&both, now));
+    assert_eq!(actions.gossip, [known]);
+    assert_eq!(fixture.served(), ["a/7", "a/8"]);
+    // It is shorter than it says.
+    let cut = fixture.act(|replication, now| replication.receive(&unknown[..5], now));
+    assert!(matches!(
+        cut.notices[..],
+        [ReplicationNotice::BadMessage(_)]
+    ));
+}
+
+/// A source of this member has a record on standby.
+fn standby(key: u64) -> LocalChange {
+    let mut change = local(key);
+    change.rows = change.rows.into_iter().map(RecordRow::standby).collect();
+    change
+}
+
+/// A source has a record, and another one on standby.
+fn mixed(key: u64) -> LocalChange {
+    let mut change = local(key);
+    change.rows.push(row("other.lan", 9).standby());
+    change
+}
+
+/// The sources of a set.
+fn entries(changes: &[LocalChange]) -> Vec<(u64, SourceRecords)> {
+    let entry = |change: &LocalChange| {
+        let (origin, rows) = (Arc::clone(&change.origin), change.rows.clone());
+        (change.key, SourceRecords { origin, rows })
+    };
+    changes.iter().map(entry).collect()
+}
+
+/// A set with these sources, complete.
+fn set(owner: &MemberId, version: u64, changes: &[LocalChange]) -> Message {
+    Message::Snapshot(SetSnapshot {
+        owner: owner.clone(),
+        stamp: SetVersion { epoch: 1, version },
+        complete: true,
+        entries: entries(changes),
+    })
+}
+
+/// Asks for a set of which nothing is known.
+fn pull(from: &MemberId, owner: &MemberId) -> Message {
+    Message::Pull(PullRequest {
+        from: from.clone(),
+        owner: owner.clone(),
+        have: SetVersion::default(),
+    })
+}

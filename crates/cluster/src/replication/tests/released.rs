@@ -1,0 +1,141 @@
+//! What members of the first release write and read (`tests/released`).
+
+use std::fs;
+use std::path::Path;
+
+use portolan_proto::Rdata;
+
+use super::*;
+use crate::features::ProtocolFeatures;
+
+/// What a member of the first release understands.
+const FIRST_RELEASE: ProtocolFeatures = ProtocolFeatures {
+    standby: false,
+    derived: false,
+    zones: false,
+    desired_sets: false,
+    checks: false,
+    properties: false,
+};
+
+#[test]
+fn messages_to_the_first_release_match_its_recordings() {
+    for (name, octets) in frames() {
+        assert_eq!(octets, recorded(name), "{name}");
+    }
+}
+
+#[test]
+fn recorded_messages_of_the_first_release_are_accepted() {
+    let mut fixture = ReplicationFixture::new();
+    let old = id("old", 1);
+    fixture.joined_with(&old, 5, FIRST_RELEASE);
+    fixture.receive(&snapshot(&old, 1, 0, &[]));
+    let mut read = |name| {
+        let octets = recorded(name);
+        let message = Message::decode(&octets).unwrap();
+        assert_eq!(message.encode(), octets, "{name}");
+        let actions = fixture.act(|replication, now| replication.receive(&octets, now));
+        let refused = |notice: &ReplicationNotice| {
+            matches!(
+                notice,
+                ReplicationNotice::BadMessage(_) | ReplicationNotice::Refused { .. }
+            )
+        };
+        assert!(!actions.notices.iter().any(refused), "{name}: {actions:?}");
+        let rows = fixture.table.values().map(Vec::len).sum::<usize>();
+        (rows, fixture.advance(100))
+    };
+    assert_eq!(read("change").0, 4);
+    assert_eq!(read("addition").0, 5);
+    assert_eq!(read("removal").0, 4);
+    assert_eq!(read("completion").0, 4);
+    assert_eq!(read("set").0, 4);
+    for name in ["restarted", "pull", "digest", "reply", "exchange"] {
+        assert_eq!(read(name).0, 4, "{name}");
+    }
+    let requested = pulls(&read("announcement").1);
+    assert_eq!(requested, [("old".to_owned(), "old".to_owned())]);
+    read("bye");
+    fixture.advance(1_000);
+    assert!(fixture.served().is_empty());
+}
+
+/// What a member writes in its life: a message of each kind, by name.
+fn frames() -> Vec<(&'static str, Bytes)> {
+    let mut fixture = ReplicationFixture::new();
+    let (old, a) = (id("old", 1), id("a", 1));
+    fixture.replication =
+        ReplicationState::new(old.clone(), ReplicationRules::default(), 1, fixture.now);
+    meet(&mut fixture, &old, 5);
+    meet(&mut fixture, &a, 2);
+    let mut frames = vec![("pull", first(&fixture.advance(100), 3))];
+    fixture.receive(&snapshot(&a, 1, 1, &[7]));
+    meet(&mut fixture, &id("old", 9), 5);
+    let mut capture =
+        |name, kind, act: &mut dyn FnMut(&mut ReplicationFixture) -> ReplicationActions| {
+            fixture.advance(1_000);
+            frames.push((name, first(&act(&mut fixture), kind)));
+        };
+    capture("change", 1, &mut |fixture| {
+        fixture.local(vec![every_type()])
+    });
+    capture("addition", 1, &mut |fixture| fixture.local(vec![local(2)]));
+    capture("removal", 1, &mut |fixture| fixture.local(vec![gone(2)]));
+    capture("completion", 1, &mut |fixture| {
+        fixture.act(ReplicationState::complete)
+    });
+    capture("restarted", 6, &mut |fixture| fixture.advance(2_000));
+    let pull = Message::Pull(PullRequest {
+        from: a.clone(),
+        owner: old.clone(),
+        have: SetVersion::default(),
+    });
+    capture("set", 4, &mut |fixture| fixture.receive(&pull));
+    capture("digest", 2, &mut |fixture| fixture.advance(2_000));
+    let behind = digest(&a, &old, 0, 0);
+    capture("reply", 2, &mut |fixture| fixture.receive(&behind));
+    let many = || (10..400).map(local).collect();
+    capture("announcement", 1, &mut |fixture| fixture.local(many()));
+    capture("bye", 5, &mut |fixture| {
+        fixture.act(ReplicationState::leave)
+    });
+    frames.push(("exchange", fixture.replication.exchange()));
+    frames
+}
+
+/// The first message of a kind.
+fn first(actions: &ReplicationActions, kind: u8) -> Bytes {
+    let sends = actions.sends.iter().map(|send| &send.octets);
+    let mut all = sends.chain(&actions.gossip);
+    all.find(|octets| octets[1] == kind).unwrap().clone()
+}
+
+/// A source with a record of each type.
+fn every_type() -> LocalChange {
+    let mut change = local(1);
+    let mut add = |owner: &str, rdata| {
+        let owner = owner.parse().unwrap();
+        change.rows.push(RecordRow {
+            owner,
+            rdata,
+            ttl: i32::MAX.cast_unsigned(),
+        });
+    };
+    let name = || "c1.lan".parse().unwrap();
+    add("*.c1.lan", Rdata::Aaaa("2001:db8::1".parse().unwrap()));
+    add("alias.lan", Rdata::Cname(name()));
+    add("9.2.0.192.in-addr.arpa", Rdata::Ptr(name()));
+    change
+}
+
+/// A member of the first release joins.
+fn meet(fixture: &mut ReplicationFixture, who: &MemberId, address: u8) {
+    fixture.joined_with(who, address, FIRST_RELEASE);
+}
+
+/// What the first release wrote.
+fn recorded(name: &str) -> Bytes {
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released");
+    fs::read(directory.join(name)).unwrap().into()
+}

@@ -1,0 +1,87 @@
+//! Members that said good-bye, or were replaced.
+
+use std::collections::BTreeSet;
+use std::collections::VecDeque;
+use std::time::Duration;
+use std::time::Instant;
+
+use crate::member::MemberId;
+
+/// So many are remembered.
+const MAX_TOMBSTONES: usize = 4_096;
+
+/// For so long.
+const TOMBSTONE_TTL: Duration = Duration::from_mins(10);
+
+/// Members that will not come back: whoever still believes in one of them is
+/// late.
+#[derive(Debug, Default)]
+pub(super) struct Tombstones {
+    /// Who.
+    ids: BTreeSet<MemberId>,
+    /// When they went, the first one first.
+    order: VecDeque<(Instant, MemberId)>,
+}
+
+// === impl Gone ===
+
+impl Tombstones {
+    /// Whether a member is gone.
+    pub(super) fn contains(&self, id: &MemberId) -> bool {
+        self.ids.contains(id)
+    }
+
+    /// Notes that a member is gone; false if that is known.
+    pub(super) fn insert(&mut self, id: &MemberId, now: Instant) -> bool {
+        if !self.ids.insert(id.clone()) {
+            return false;
+        }
+        self.order.push_back((now, id.clone()));
+        if self.order.len() > MAX_TOMBSTONES {
+            self.forget_first();
+        }
+        true
+    }
+
+    /// Forgets who went long ago.
+    pub(super) fn expire(&mut self, now: Instant) {
+        while let Some((since, _)) = self.order.front()
+            && now.saturating_duration_since(*since) > TOMBSTONE_TTL
+        {
+            self.forget_first();
+        }
+    }
+
+    /// Forgets who went first.
+    fn forget_first(&mut self) {
+        if let Some((_, id)) = self.order.pop_front() {
+            self.ids.remove(&id);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    #[expect(clippy::disallowed_methods, reason = "any instant will do")]
+    fn tombstones_expire_by_age_and_count() {
+        let start = Instant::now();
+        let mut tombstones = Tombstones::default();
+        for number in 0..5_000u64 {
+            assert!(tombstones.insert(&MemberId::new("a", number), start));
+        }
+        assert!(!tombstones.insert(&MemberId::new("a", 4_999), start));
+        assert_eq!(
+            (tombstones.ids.len(), tombstones.order.len()),
+            (MAX_TOMBSTONES, MAX_TOMBSTONES)
+        );
+        assert!(!tombstones.contains(&MemberId::new("a", 903)));
+        assert!(tombstones.contains(&MemberId::new("a", 904)));
+        tombstones.expire(start + TOMBSTONE_TTL);
+        assert!(tombstones.contains(&MemberId::new("a", 4_999)));
+        tombstones.expire(start + TOMBSTONE_TTL + Duration::from_millis(1));
+        assert!(tombstones.ids.is_empty() && tombstones.order.is_empty());
+    }
+}

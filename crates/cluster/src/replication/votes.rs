@@ -1,0 +1,179 @@
+//! What members see of the targets of pools.
+//!
+//! Each member with targets has one ballot, which it alone writes and sends, always whole. Each
+//! second it tells the others its version, and which of theirs it has: that fetches what is
+//! missing, and confirms what is there. A ballot that is not confirmed lapses, since its member
+//! may be alive by the word of third ones while its changes do not arrive.
+//!
+//! A cluster without pools sends nothing, and nothing goes to members that do not understand it.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use portolan_target::{HealthBallot, PeerVotes};
+
+use super::member::SendBudget;
+use super::{OutgoingMessage, ReplicationActions, ReplicationState};
+use crate::member::MemberId;
+use crate::wire::{BallotMessage, BallotPoll, MAX_VERSION, Message};
+
+/// The ballots of all members.
+#[derive(Debug, Default)]
+pub(super) struct BallotExchange {
+    /// Ours.
+    own: HealthBallot,
+    /// Its version.
+    version: u64,
+    /// Those of the others, and when each was confirmed last.
+    received: BTreeMap<MemberId, (BallotMessage, Instant)>,
+    /// How much each member may be sent.
+    send_budgets: BTreeMap<MemberId, SendBudget>,
+    /// When the others were polled last.
+    polled: Option<Instant>,
+    /// Whether a ballot has changed since they were counted.
+    has_changed: bool,
+}
+
+/// How often the others are polled.
+const POLL_INTERVAL: Duration = Duration::from_millis(900);
+
+/// How long a ballot counts without being confirmed.
+const BALLOT_TTL: Duration = Duration::from_secs(15);
+
+// === impl Ledger ===
+
+impl ReplicationState {
+    /// Takes the ballot of this member, if it has a new one; called once a second at least.
+    pub(crate) fn vote(
+        &mut self,
+        ballot: Option<HealthBallot>,
+        now: Instant,
+    ) -> ReplicationActions {
+        let mut actions = self.begin(now);
+        if let Some(ballot) = ballot.filter(|it| *it != self.ballots.own) {
+            self.ballots.own = ballot;
+            self.ballots.version = (self.ballots.version + 1).min(MAX_VERSION);
+            self.ballots.has_changed = true;
+            for id in self.ballots.received.keys().cloned().collect::<Vec<_>>() {
+                self.send_ballot(&id, now, &mut actions);
+            }
+        }
+        let all = &mut self.ballots;
+        let is_online = |id: &MemberId| self.members.get(id).is_some_and(|it| it.is_online());
+        let before = all.received.len();
+        all.received.retain(|id, (_, confirmed)| {
+            is_online(id) && now < *confirmed + BALLOT_TTL && !all.own.is_empty()
+        });
+        all.has_changed |= all.received.len() < before;
+        all.send_budgets.retain(|id, _| is_online(id));
+        if !all.own.is_empty()
+            && all
+                .polled
+                .is_none_or(|polled| polled + POLL_INTERVAL <= now)
+        {
+            all.polled = Some(now);
+            self.poll(&mut actions);
+        }
+        actions
+    }
+
+    /// Counts the votes, if any has changed since the last time.
+    pub(crate) fn count_votes(&mut self) -> Option<PeerVotes> {
+        std::mem::take(&mut self.ballots.has_changed).then(|| {
+            let others = self
+                .ballots
+                .received
+                .values()
+                .map(|(votes, _)| &votes.ballot);
+            PeerVotes::from_ballots(&self.ballots.own, &others.collect::<Vec<_>>())
+        })
+    }
+
+    /// A member tells which versions it has.
+    pub(super) fn on_poll(
+        &mut self,
+        poll: &BallotPoll,
+        now: Instant,
+        actions: &mut ReplicationActions,
+    ) {
+        if let Some((votes, confirmed)) = self.ballots.received.get_mut(&poll.from)
+            && votes.version == poll.version
+        {
+            *confirmed = now;
+        }
+        if poll.have < self.ballots.version && !self.ballots.own.is_empty() {
+            self.send_ballot(&poll.from, now, actions);
+        }
+    }
+
+    /// Takes the ballot of a member.
+    pub(super) fn on_votes(&mut self, votes: BallotMessage, now: Instant) {
+        let all = &mut self.ballots;
+        let is_online = self
+            .members
+            .get(&votes.from)
+            .is_some_and(|it| it.is_online());
+        let is_new = all
+            .received
+            .get(&votes.from)
+            .is_none_or(|(known, _)| known.version < votes.version);
+        if is_online && is_new && !all.own.is_empty() {
+            all.received.insert(votes.from.clone(), (votes, now));
+            all.has_changed = true;
+        }
+    }
+
+    /// Tells all others which versions are here.
+    fn poll(&self, actions: &mut ReplicationActions) {
+        for (id, member) in self
+            .members
+            .iter()
+            .filter(|(_, it)| it.is_online() && it.features.checks)
+        {
+            let poll = BallotPoll {
+                from: self.me.clone(),
+                version: self.ballots.version,
+                have: self
+                    .ballots
+                    .received
+                    .get(id)
+                    .map_or(0, |(votes, _)| votes.version),
+            };
+            actions.sends.push(OutgoingMessage {
+                to: id.clone(),
+                address: member.address,
+                reliable: false,
+                octets: Message::Poll(poll).encode(),
+            });
+        }
+    }
+
+    /// Sends our ballot to a member. If there is no credit for that, its next poll fetches it.
+    fn send_ballot(&mut self, to: &MemberId, now: Instant, actions: &mut ReplicationActions) {
+        let Some(member) = self
+            .members
+            .get(to)
+            .filter(|it| it.is_online() && it.features.checks)
+        else {
+            return;
+        };
+        let all = &mut self.ballots;
+        let budget = all
+            .send_budgets
+            .entry(to.clone())
+            .or_insert_with(|| SendBudget::full(now));
+        if budget.try_spend(all.own.len() * BallotMessage::VOTE_SIZE, now) {
+            let votes = BallotMessage {
+                from: self.me.clone(),
+                version: all.version,
+                ballot: all.own.clone(),
+            };
+            actions.sends.push(OutgoingMessage {
+                to: to.clone(),
+                address: member.address,
+                reliable: true,
+                octets: Message::Votes(votes).encode(),
+            });
+        }
+    }
+}

@@ -1,0 +1,100 @@
+//! Wishes of this server to other members, and theirs to its publishers.
+
+use std::sync::Arc;
+
+use portolan_feed::DesiredBySource;
+use portolan_feed::DesiredState;
+use portolan_table::RecordSource;
+use portolan_table::SourceCaption;
+use tokio::sync::watch;
+
+use super::ClusterTask;
+use super::now;
+use crate::attachment::AttachmentStage;
+use crate::local_sources::origin;
+use crate::member::MemberId;
+use crate::replication::MISSING_GRACE;
+
+/// What the sources of this server want.
+pub(super) struct LocalDesired {
+    /// As they say it.
+    wanted: watch::Receiver<DesiredBySource>,
+    /// As others are told, unless it has changed since.
+    announced: Option<Arc<DesiredBySource>>,
+}
+
+// === impl Wished ===
+
+impl LocalDesired {
+    /// There are no sources yet.
+    pub(super) fn new() -> Self {
+        Self {
+            wanted: DesiredState::default().subscribe(),
+            announced: None,
+        }
+    }
+
+    /// These are the wishes from now on.
+    pub(super) fn follow(&mut self, desired: &DesiredState) {
+        self.wanted = desired.subscribe();
+        self.announced = None;
+    }
+
+    /// Waits for a change. Cancel safe.
+    pub(super) async fn changed(&mut self) {
+        if self.wanted.changed().await.is_err() {
+            std::future::pending::<()>().await;
+        }
+        self.announced = None;
+    }
+
+    /// What is wanted now, with sources as people at other members know them.
+    fn for_peers(&mut self, me: &MemberId) -> Arc<DesiredBySource> {
+        let wanted = self.wanted.borrow_and_update();
+        self.announced.take_if(|_| wanted.has_changed());
+        Arc::clone(self.announced.get_or_insert_with(|| {
+            let sources = (0..).zip(wanted.iter()).map(|(key, (source, desired))| {
+                let caption = SourceCaption(format!("{} on {}", origin(source), me.name()).into());
+                (
+                    RecordSource::Remote {
+                        member: me.shared(),
+                        key,
+                        caption,
+                    },
+                    Arc::clone(desired),
+                )
+            });
+            Arc::new(sources.collect())
+        }))
+    }
+}
+
+// === impl ClusterTask ===
+
+impl ClusterTask {
+    /// Tells others what is wanted here, and publishers what is wanted elsewhere.
+    pub(super) async fn share_desired(&mut self) {
+        let is_complete = self
+            .published
+            .as_ref()
+            .is_some_and(|it| it.layer.stage() == AttachmentStage::Complete);
+        let wanted = is_complete.then(|| self.local_desired.for_peers(&self.discovery.me));
+        let mut offers = self.shared.election.offers.borrow().clone();
+        // Before that, this member may only seem to be alone.
+        offers.retain(|_, _| self.start.is_over);
+        let now = now();
+        let actions = self.replication.set_desired(wanted, offers, now);
+        let mut others = self.replication.others(now);
+        self.perform(actions).await;
+        let seeds = self.settings.borrow().seeds.len();
+        if self.start.began.elapsed() < MISSING_GRACE && !self.joiner.has_met_seeds(seeds) {
+            others.incomplete_reason.get_or_insert_with(|| {
+                "a seed has not been reached yet (for up to an hour)".to_owned()
+            });
+        }
+        self.shared
+            .election
+            .others
+            .send_if_modified(|known| std::mem::replace(known, others) != *known);
+    }
+}

@@ -1,0 +1,310 @@
+//! What people write by habit and the language does not have: commas between
+//! the words of a list, ports behind a bare IPv6 address, wildcards for zones,
+//! other quotes than `"`, `true` behind what is on by being there, properties
+//! without braces.
+//!
+//! This looks at the words of a configuration before they are given a meaning,
+//! so that a directive need not know of it, nor which form the text has.
+
+use std::net::Ipv6Addr;
+
+use crate::diagnostic::Diagnostics;
+use crate::directive::form_of;
+use crate::form::MISPLACED_PROPERTY_HINT;
+use crate::normalize;
+use crate::token::RawBlock;
+use crate::token::RawDirective;
+use crate::token::Token;
+
+/// What a list is made of.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum ListKind {
+    /// Names of zones.
+    Zones,
+    /// Names of zones, or none for all names.
+    AllOrZones,
+    /// Addresses, perhaps with a port; before them there may be a zone.
+    Upstreams,
+    /// Addresses, networks or interfaces.
+    Addresses,
+    /// Files, and what may follow them. Their names may have commas.
+    Files,
+    /// Anything else.
+    Words,
+}
+
+/// Takes the commas out of lists, and says what is probably meant otherwise.
+pub(crate) fn lint_blocks(blocks: &mut [RawBlock], sink: &mut Diagnostics) {
+    for block in blocks {
+        for key in &block.keys {
+            warn_of_wildcard(key, sink);
+        }
+        for directive in &mut block.directives {
+            normalize::properties(directive, sink);
+            warn_of_quotes(directive, sink);
+            warn_of_property(directive, sink);
+            lint_directive(directive, sink);
+        }
+    }
+}
+
+/// Reads the lists of one directive.
+fn lint_directive(directive: &mut RawDirective, sink: &mut Diagnostics) {
+    let name = directive.name.text.as_str();
+    let warns = !NON_COREDNS_DIRECTIVES.contains(&name);
+    let kind_of = |property: &str| {
+        let list = |(of, list, _): &&(&str, &str, ListKind)| (*of, *list) == (name, property);
+        LISTS.iter().find(list).map(|(_, _, kind)| *kind)
+    };
+    if let Some(kind) = kind_of("") {
+        // What follows the names of `log` is text.
+        let is_text = |token: &Token| {
+            let has_blanks = || token.text.contains(char::is_whitespace);
+            token.text.contains('{') || name == "log" && has_blanks()
+        };
+        let end = directive.arguments.iter().position(is_text);
+        let text = directive
+            .arguments
+            .split_off(end.unwrap_or(directive.arguments.len()));
+        lint_list(&mut directive.arguments, kind, warns, sink);
+        warn_of_boolean(&directive.name, &directive.arguments, kind, sink);
+        directive.arguments.extend(text);
+    }
+    for property in directive.block.iter_mut().flatten() {
+        if let Some(kind) = kind_of(&property.name.text) {
+            lint_list(&mut property.arguments, kind, warns, sink);
+            warn_of_boolean(&property.name, &property.arguments, kind, sink);
+        }
+    }
+}
+
+/// Reads a list.
+fn lint_list(words: &mut Vec<Token>, kind: ListKind, warns: bool, sink: &mut Diagnostics) {
+    // A variable of the environment may have a list, which TOML takes for one word.
+    let has_blanks = !matches!(kind, ListKind::Files | ListKind::Words);
+    let is_separator = move |c: char| c == ',' || has_blanks && c.is_whitespace();
+    if words.iter().any(|word| word.text.contains(is_separator)) {
+        *words = std::mem::take(words)
+            .into_iter()
+            .flat_map(|word| match kind {
+                ListKind::Files if word.literal => vec![word],
+                _ => split_token(word, is_separator, warns, sink),
+            })
+            .collect();
+    }
+    for word in words {
+        match kind {
+            ListKind::Zones | ListKind::AllOrZones => warn_of_wildcard(word, sink),
+            ListKind::Upstreams => {
+                warn_of_wildcard(word, sink);
+                warn_of_port(word, sink);
+            }
+            ListKind::Addresses | ListKind::Files | ListKind::Words => {}
+        }
+    }
+}
+
+/// The zones that a word of TOML has: a variable of the environment may have several.
+pub(crate) fn split_zones(word: Token) -> Vec<Token> {
+    let is_separator = |c: char| c == ',' || c.is_whitespace();
+    split_token(word, is_separator, false, &mut Diagnostics::default())
+}
+
+/// The words that commas keep apart, or blanks within quotes.
+fn split_token(
+    word: Token,
+    is_separator: impl Fn(char) -> bool,
+    warns: bool,
+    sink: &mut Diagnostics,
+) -> Vec<Token> {
+    if !word.text.contains(&is_separator) {
+        return vec![word];
+    }
+    if warns && !word.literal {
+        let message = format!(
+            "'{}': arguments are separated by spaces: remove the comma",
+            word.text
+        );
+        sink.warn(&word.position, message);
+    }
+    // The name of a file may have commas within it.
+    if ["/", "./", "../"]
+        .iter()
+        .any(|start| word.text.starts_with(start))
+    {
+        let text = word.text.trim_end_matches(',').to_owned();
+        return vec![Token { text, ..word }];
+    }
+    // In a pattern of names, a label between braces may have any name.
+    let mut is_label = false;
+    let is_between = move |c: char| {
+        is_label = c == '{' || is_label && c != '}';
+        is_separator(c) && !is_label
+    };
+    let parts = word.text.split(is_between).scan(0_usize, |at, text| {
+        let before = std::mem::replace(at, *at + text.chars().count() + 1);
+        Some((before, text.trim()))
+    });
+    let part = |(before, text): (usize, &str)| {
+        let mut part = word.with_text(text.to_owned());
+        let before = u32::try_from(before).unwrap_or(u32::MAX);
+        part.position.column = part.position.column.saturating_add(before);
+        part
+    };
+    parts
+        .filter(|(_, text)| !text.is_empty())
+        .map(part)
+        .collect()
+}
+
+/// Says which quotes are a part of their word.
+fn warn_of_quotes(directive: &RawDirective, sink: &mut Diagnostics) {
+    // Its conditions have quotes of their own.
+    if directive.name.text == "view" {
+        return;
+    }
+    let properties = directive.block.iter().flatten();
+    let words = properties.flat_map(|property| &property.arguments);
+    let is_quoted = |word: &&Token| !word.literal && word.text.starts_with(portolan_text::is_quote);
+    for word in directive.arguments.iter().chain(words).filter(is_quoted) {
+        let message = format!(
+            "{} begins with a quote character that is read as part of the value: write \"...\"",
+            word.text
+        );
+        sink.warn(&word.position, message);
+    }
+}
+
+/// Says that a property stands among the arguments.
+fn warn_of_property(directive: &RawDirective, sink: &mut Diagnostics) {
+    let name = directive.name.text.as_str();
+    // An upstream may have any name; the first one has to be one.
+    let first = if name == "forward" { 2 } else { 0 };
+    let Some(form) = form_of(name) else { return };
+    let is_property = |word: &&Token| !word.literal && form.has_property(&word.text);
+    let words = directive.arguments.iter().skip(first);
+    if let Some(word) = words
+        .filter(|_| !NON_COREDNS_DIRECTIVES.contains(&name))
+        .find(is_property)
+    {
+        let message = format!(
+            "'{}' is a property of '{name}', but is used here as an argument: {MISPLACED_PROPERTY_HINT}",
+            word.text,
+        );
+        sink.warn(&word.position, message);
+    }
+}
+
+/// Says that a yes or no is no zone.
+fn warn_of_boolean(name: &Token, words: &[Token], kind: ListKind, sink: &mut Diagnostics) {
+    let [word] = words else { return };
+    if kind != ListKind::AllOrZones {
+        return;
+    }
+    let is_one_of = |list: &[&str]| list.iter().any(|one| word.text.eq_ignore_ascii_case(one));
+    let name_text = &name.text;
+    let remedy = if is_one_of(&["false", "no", "off", "none", "never"]) {
+        format!("remove '{name_text}'")
+    } else if !is_one_of(&["true", "yes", "on", "all", "any", "always", "*"]) {
+        return;
+    } else if name.literal {
+        // In TOML it has a value.
+        format!("for all names, write {name_text} = true")
+    } else {
+        format!("for all names, write '{name_text}' alone")
+    };
+    let message = format!("'{}' is read as a zone: {remedy}", word.text);
+    sink.warn(&word.position, message);
+}
+
+/// Says that a wildcard is no zone.
+fn warn_of_wildcard(word: &Token, sink: &mut Diagnostics) {
+    if let Some(zone) = word.text.strip_prefix("*.").filter(|zone| !zone.is_empty()) {
+        let message = format!(
+            "'{}' is not a wildcard in a zone name: write '{zone}', which includes all names \
+             below it",
+            word.text
+        );
+        sink.warn(&word.position, message);
+    }
+}
+
+/// Says that a port behind an IPv6 address is a part of it.
+fn warn_of_port(word: &Token, sink: &mut Diagnostics) {
+    let (scheme, address) = match word.text.split_once("://") {
+        Some((scheme, rest)) => (format!("{scheme}://"), rest),
+        None => (String::new(), word.text.as_str()),
+    };
+    let parts = address.rsplit_once(':');
+    let Some((host, port)) = parts.filter(|(_, port)| COMMON_DNS_PORTS.contains(port)) else {
+        return;
+    };
+    if address.parse::<Ipv6Addr>().is_ok() && host.parse::<Ipv6Addr>().is_ok() {
+        let message = format!(
+            "'{address}' is read as an address without a port: an IPv6 address with a port is \
+             written {scheme}[{host}]:{port}"
+        );
+        sink.warn(&word.position, message);
+    }
+}
+
+/// Directives that CoreDNS does not have: commas are a part of their syntax.
+const NON_COREDNS_DIRECTIVES: [&str; 2] = ["docker-cluster", "traefik-externals"];
+
+/// Ports that DNS servers listen on.
+const COMMON_DNS_PORTS: [&str; 6] = ["53", "443", "853", "5053", "5335", "5353"];
+
+/// The lists, by directive and property; without a property, the arguments.
+const LISTS: &[(&str, &str, ListKind)] = &[
+    ("acl", "", ListKind::Zones),
+    ("acl", "allow", ListKind::Words),
+    ("acl", "block", ListKind::Words),
+    ("acl", "drop", ListKind::Words),
+    ("acl", "filter", ListKind::Words),
+    ("bind", "", ListKind::Addresses),
+    ("bind", "except", ListKind::Addresses),
+    ("cache", "", ListKind::AllOrZones),
+    ("cache", "disable", ListKind::Zones),
+    ("docker-cluster", "docker_socket", ListKind::Words),
+    ("docker-cluster", "fallthrough", ListKind::AllOrZones),
+    ("docker-cluster", "host_ip", ListKind::Addresses),
+    ("docker-cluster", "label", ListKind::Words),
+    ("docker-cluster", "localise_queries", ListKind::Addresses),
+    ("docker-cluster", "names", ListKind::Words),
+    ("docker-cluster", "names_of", ListKind::Words),
+    ("docker-cluster", "target", ListKind::Words),
+    ("forward", "", ListKind::Upstreams),
+    ("forward", "allow_from", ListKind::Addresses),
+    ("forward", "except", ListKind::Zones),
+    ("forward", "failover", ListKind::Words),
+    ("forward", "next", ListKind::Words),
+    ("forward", "resolver", ListKind::Upstreams),
+    ("hosts", "", ListKind::Files),
+    ("hosts", "fallthrough", ListKind::AllOrZones),
+    ("hosts", "localise_queries", ListKind::Addresses),
+    ("k8s_gateway", "", ListKind::Zones),
+    ("k8s_gateway", "annotation_prefix", ListKind::Words),
+    ("k8s_gateway", "fallthrough", ListKind::AllOrZones),
+    ("k8s_gateway", "gatewayClasses", ListKind::Words),
+    ("k8s_gateway", "gateway_namespaces", ListKind::Words),
+    ("k8s_gateway", "gateways", ListKind::Words),
+    ("k8s_gateway", "ingressClasses", ListKind::Words),
+    ("k8s_gateway", "namespaces", ListKind::Words),
+    ("k8s_gateway", "resources", ListKind::Words),
+    ("k8s_gateway", "service_types", ListKind::Words),
+    ("k8s_gateway", "target", ListKind::Words),
+    ("loadbalance", "prefer", ListKind::Addresses),
+    ("log", "", ListKind::AllOrZones),
+    ("log", "class", ListKind::Words),
+    ("pool", "", ListKind::Addresses),
+    ("pool", "all_down", ListKind::Addresses),
+    ("pool", "backup", ListKind::Addresses),
+    ("pool", "target", ListKind::Addresses),
+    ("template", "fallthrough", ListKind::AllOrZones),
+    ("traefik-externals", "env_file", ListKind::Words),
+    ("traefik-externals", "fallthrough", ListKind::AllOrZones),
+    ("traefik-externals", "host_ip", ListKind::Addresses),
+    ("wan-address", "http", ListKind::Addresses),
+    ("wan-address", "stun", ListKind::Addresses),
+    ("wan-address", "stun_tcp", ListKind::Addresses),
+];

@@ -1,0 +1,113 @@
+//! What stands in the wrong place: a text of the other form, a page of Markdown
+//! with its fences, a property outside of the braces of its directive.
+//!
+//! It is looked for only where there are mistakes already. Those that follow from
+//! a text in the wrong form are told no more.
+
+use crate::diagnostic::ConfigError;
+use crate::diagnostic::ConfigErrors;
+use crate::directive::FORMS;
+use crate::form::MISPLACED_PROPERTY_HINT;
+use crate::position::SourcePosition;
+use crate::token::RawDirective;
+use crate::token::Token;
+
+/// The two forms of a configuration.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ConfigFormat {
+    /// A Corefile.
+    Corefile,
+    /// TOML.
+    Toml,
+}
+
+/// The mistakes of a text, or the one that they all follow from.
+pub(crate) fn explain(
+    file: &str,
+    text: &str,
+    format: ConfigFormat,
+    errors: ConfigErrors,
+) -> ConfigErrors {
+    match detect_wrong_format(text, format) {
+        Some((line, message)) => {
+            let position = SourcePosition {
+                line: u32::try_from(line).unwrap_or(u32::MAX),
+                ..SourcePosition::start_of(file)
+            };
+            ConfigErrors::from(ConfigError::parsing(&position, message))
+        }
+        None => errors,
+    }
+}
+
+/// Says where a word belongs that stands as a directive behind others, and is a property:
+/// into the braces of the nearest directive that has it, else of any.
+pub(crate) fn misplaced_property_hint(word: &str, before: &[RawDirective]) -> Option<String> {
+    let having = FORMS.iter().filter(|form| form.has_property(word));
+    let having: Vec<&str> = having.map(|form| form.name()).collect();
+    if having.is_empty() {
+        return None;
+    }
+    let mut written = before.iter().rev();
+    let near = written.find(|directive| having.contains(&directive.name.text.as_str()));
+    if let Some(directive) = near {
+        let Token { text, position, .. } = &directive.name;
+        return Some(format!(
+            "'{word}' is a property of '{text}' at {position}: {MISPLACED_PROPERTY_HINT}, as in \
+             '{text} {{'"
+        ));
+    }
+    let directives = having.join("' or '");
+    Some(format!(
+        "'{word}' is a property of '{directives}': write it into its braces"
+    ))
+}
+
+/// The line that shows what a text is, and what to do.
+fn detect_wrong_format(text: &str, form: ConfigFormat) -> Option<(usize, &'static str)> {
+    let lines = || (1..).zip(text.lines().map(str::trim));
+    if let Some((number, _)) = lines().find(|(_, line)| is_fence(line)) {
+        return Some((number, CODE_FENCE_ERROR));
+    }
+    let is_text = |line: &str| !line.is_empty() && !line.starts_with('#');
+    let (number, line) = lines().find(|(_, line)| is_text(line))?;
+    match form {
+        ConfigFormat::Corefile if is_toml(line) => Some((
+            number,
+            "this is TOML: give the file a name that ends in .toml, or name it with --config",
+        )),
+        ConfigFormat::Toml if is_corefile(line) => Some((
+            number,
+            "this is a Corefile: give it a name that does not end in .toml, and name it with -conf",
+        )),
+        ConfigFormat::Corefile | ConfigFormat::Toml => None,
+    }
+}
+
+/// Whether a line begins or ends a block of code in Markdown.
+pub(crate) fn is_fence(line: &str) -> bool {
+    line.starts_with("```") || line.starts_with("~~~")
+}
+
+/// Whether a first line is one of TOML: a table, or a key with a value.
+fn is_toml(line: &str) -> bool {
+    let line = line.split('#').next().unwrap_or_default().trim_end();
+    let is_table = line.starts_with('[') && line.ends_with(']');
+    let is_key = |key: &str| {
+        let is_bare = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
+        !key.is_empty() && key.chars().all(is_bare)
+    };
+    is_table
+        || line
+            .split_once('=')
+            .is_some_and(|(key, _)| is_key(key.trim()))
+}
+
+/// Whether a first line is one of a Corefile: keys with a brace, or an import.
+fn is_corefile(line: &str) -> bool {
+    line.starts_with("import ") || line.contains('{') && !line.contains('=')
+}
+
+/// What to do with a fence.
+pub(crate) const CODE_FENCE_ERROR: &str =
+    "this line is a Markdown code fence that was copied with the text: remove all such lines";

@@ -1,0 +1,196 @@
+//! The order in which the stages of a block are asked, and which of them can
+//! be reached at all.
+//!
+//! The order is fixed; the order of the text counts only among several
+//! `forward`. The names that hosts, file, auto, zone, docker-cluster and traefik-externals
+//! know are answered there. A name that none of them knows goes on only if each of
+//! them that is in charge of it lets it fall through.
+//!
+//! `portolan check` runs without sockets and sources, so it cannot query the server's routing.
+//! [`reach`] predicts it instead, and `tests/console/routing.rs` compares the prediction with the
+//! answers of the running server for random configurations.
+
+mod reach;
+mod shadow;
+
+use std::collections::BTreeSet;
+use std::slice;
+
+use portolan_proto::Name;
+
+use self::reach::ReachabilityModel;
+use crate::directive::{DirectiveOccurrence, DirectiveRole, ServerBlock};
+use crate::position::SourcePosition;
+use crate::zone::list;
+
+pub(crate) use self::shadow::find_shadowed;
+
+/// One stage of a server block.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StageInfo {
+    /// The directive.
+    pub name: &'static str,
+    /// Where it is written.
+    pub position: SourcePosition,
+    /// What it does here, or why it cannot be reached.
+    pub note: String,
+    /// Whether any query can reach it. The target of a local alias is not counted as a query.
+    pub reached: bool,
+    /// How to fix the configuration, if ordinary queries miss the stage by mistake.
+    pub remedy: Option<String>,
+}
+
+// === impl ServerBlock ===
+
+impl ServerBlock {
+    /// Whether any directive of the block answers queries. If none does,
+    /// they are refused.
+    pub fn answers(&self) -> bool {
+        let has_names = !ReachabilityModel::new(self, &[]).locals.is_empty();
+        let answers = |found: &DirectiveOccurrence<'_>| {
+            matches!(found.role, DirectiveRole::First | DirectiveRole::Last)
+        };
+        has_names || !self.forward.is_empty() || self.occurrences().iter().any(answers)
+    }
+
+    /// The names of the directives that handle queries, as CoreDNS counts them, each once.
+    pub fn handlers(&self) -> BTreeSet<&'static str> {
+        let is_off = |name| name == "traefik-externals" && !has_traefik(self);
+        let found = self.occurrences().into_iter();
+        let handlers = found.filter(|found| found.role != DirectiveRole::Setting);
+        let names = handlers.map(|found| found.name);
+        names.filter(|name| !is_off(*name)).collect()
+    }
+
+    /// The stages in the order they are asked.
+    pub fn stages(&self) -> Vec<StageInfo> {
+        let root = Name::root();
+        let route = ReachabilityModel::new(self, slice::from_ref(&root));
+        let occurrences = self.occurrences();
+        let with = |role| occurrences.iter().filter(move |found| found.role == role);
+        let mut stages = Vec::new();
+        for found in with(DirectiveRole::Around).chain(with(DirectiveRole::First)) {
+            stages.push(reached(found.name, found.position, found.note.clone()));
+        }
+        self.push_fixed(&route, &mut stages);
+        for found in with(DirectiveRole::Last) {
+            stages.push(route.check_last(found));
+        }
+        stages
+    }
+
+    /// Returns the name and position of each directive that is not a stage, such as `bind`, `rrl`
+    /// or `publish`.
+    pub fn settings(&self) -> Vec<(&'static str, &SourcePosition)> {
+        let found = self.occurrences().into_iter();
+        let settings = found.filter(|found| found.role == DirectiveRole::Setting);
+        settings.map(|found| (found.name, found.position)).collect()
+    }
+
+    /// Adds the stages that answer from a table, a cache or upstreams.
+    fn push_fixed(&self, route: &ReachabilityModel<'_>, stages: &mut Vec<StageInfo>) {
+        stages.extend(route.locals.iter().map(|local| route.check_local(local)));
+        if let Some(traefik) = &self.traefik_externals
+            && !traefik.enabled
+        {
+            let note = "disabled by TRAEFIK_EXTERNALS_ENABLED".to_owned();
+            stages.push(StageInfo {
+                reached: false,
+                ..reached("traefik-externals", &traefik.position, note)
+            });
+        }
+        if let Some(cache) = &self.cache {
+            let covers = |name: &Name| cache.zones.iter().any(|zone| name.is_within(zone));
+            let note = if self.forward.is_empty() {
+                "caches nothing, because this block has no 'forward'".to_owned()
+            } else if cache.zones.iter().any(Name::is_root) {
+                "caches forwarded answers".to_owned()
+            } else {
+                format!(
+                    "caches forwarded answers for names within {}",
+                    list(&cache.zones)
+                )
+            };
+            let stage = route.check_stage("cache", &cache.position, note, covers);
+            // An idle cache changes no answer.
+            stages.push(StageInfo {
+                remedy: None,
+                ..stage
+            });
+        }
+        for (index, forward) in self.forward.iter().enumerate() {
+            let earlier = self.forward.get(..index).unwrap_or_default();
+            stages.push(route.check_forward(forward, earlier));
+        }
+    }
+
+    /// Every zone that any stage mentions.
+    fn mentioned_zones(&self) -> impl Iterator<Item = &Name> {
+        let hosts = self.hosts.iter().flat_map(|hosts| {
+            hosts
+                .zones
+                .iter()
+                .chain(hosts.fallthrough.iter().flat_map(|fall| &fall.zones))
+        });
+        let docker = self
+            .docker_cluster
+            .iter()
+            .flat_map(|docker| docker.fallthrough.iter().flat_map(|fall| &fall.zones));
+        let traefik = self
+            .traefik_externals
+            .iter()
+            .flat_map(|traefik| traefik.fallthrough.iter().flat_map(|fall| &fall.zones));
+        let file = self.file.iter().flat_map(|file| {
+            let fallthrough = file.fallthrough.iter().flat_map(|fall| &fall.zones);
+            file.zones.iter().chain(fallthrough)
+        });
+        let secondary = self.secondary.iter().flat_map(|secondary| {
+            let fallthrough = secondary.fallthrough.iter().flat_map(|fall| &fall.zones);
+            secondary.zones.iter().chain(fallthrough)
+        });
+        let gateways = self.answering_gateways().flat_map(|gateway| {
+            let fallthrough = gateway.fallthrough.iter().flat_map(|fall| &fall.zones);
+            gateway.zones.iter().chain(fallthrough)
+        });
+        let auto = self.auto.iter().flat_map(|auto| &auto.zones);
+        let zone = self.zone.iter().flat_map(|zone| &zone.zones);
+        let cache = self.cache.iter().flat_map(|cache| &cache.zones);
+        let forward = self
+            .forward
+            .iter()
+            .flat_map(|forward| slice::from_ref(&forward.from).iter().chain(&forward.except));
+        let templates = self.template.iter().flat_map(|template| &template.zones);
+        self.zones()
+            .chain(templates)
+            .chain(hosts)
+            .chain(file)
+            .chain(gateways)
+            .chain(secondary)
+            .chain(auto)
+            .chain(zone)
+            .chain(docker)
+            .chain(traefik)
+            .chain(cache)
+            .chain(forward)
+    }
+}
+
+/// A stage that is reached.
+fn reached(name: &'static str, position: &SourcePosition, note: String) -> StageInfo {
+    StageInfo {
+        name,
+        position: position.clone(),
+        note,
+        reached: true,
+        remedy: None,
+    }
+}
+
+/// Whether the names of Traefik's files are served.
+fn has_traefik(block: &ServerBlock) -> bool {
+    let traefik = block.traefik_externals.as_ref();
+    traefik.is_some_and(|traefik| traefik.enabled)
+}
+
+#[cfg(test)]
+mod tests;

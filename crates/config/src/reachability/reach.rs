@@ -1,0 +1,478 @@
+//! Predicts which stages of a block are reached by queries.
+//!
+//! The prediction uses samples: every zone that is mentioned anywhere in the block. A zone and the
+//! names just below it are within the same zones, so no other names need to be looked at. Where
+//! the configuration leaves doubt, a stage counts as reached.
+//!
+//! Trying each sample on each stage is quadratic. In a large block, only `forward` directives are
+//! judged, each by one look-up of the zones above it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use portolan_proto::{Class, Name};
+
+use super::{StageInfo, has_traefik, reached};
+use crate::directive::fallthrough::Fallthrough;
+use crate::directive::forward::ForwardStanza;
+use crate::directive::rewrite::{NameMatchKind, RewriteAction};
+use crate::directive::template::Template;
+use crate::directive::{DirectiveOccurrence, ServerBlock};
+use crate::position::{Located, SourcePosition};
+use crate::zone::{ancestors, list};
+
+/// A block with more names and directives than this is large.
+const MAX_SAMPLED: usize = 500;
+
+/// The parts of a block that decide how far a query gets.
+pub(super) struct ReachabilityModel<'a> {
+    block: &'a ServerBlock,
+    /// The stages that know names themselves, in order.
+    pub(super) locals: Vec<LocalStage<'a>>,
+    /// The names to try. Queries for each of them can arrive at the block's first stage.
+    samples: BTreeSet<Name>,
+    /// In a large block, the index of the first `forward` of each zone that keeps all its names.
+    large: Option<BTreeMap<&'a Name, usize>>,
+}
+
+/// A stage that knows names itself.
+pub(super) struct LocalStage<'a> {
+    /// The directive.
+    name: &'static str,
+    /// Where it is written.
+    position: &'a SourcePosition,
+    /// The zones it is in charge of.
+    zones: &'a [Name],
+    /// Which unknown names go on.
+    fallthrough: Option<&'a Fallthrough>,
+    /// Which names go on all the same.
+    passes: ImplicitFallthrough,
+}
+
+/// Which names go past a local stage whatever its `fallthrough` says.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ImplicitFallthrough {
+    /// None.
+    Nothing,
+    /// Unknown addresses (PTR).
+    Reverse,
+    /// Names that a zone leads to: by an alias, or below a delegation.
+    Chase,
+    /// Those in none of the zones it has now.
+    OutsideLoadedZones,
+}
+
+// === impl Route ===
+
+impl<'a> ReachabilityModel<'a> {
+    /// Collects the local stages and the samples of a block. `everywhere` is the root zone.
+    pub(super) fn new(block: &'a ServerBlock, everywhere: &'a [Name]) -> Self {
+        let locals = local_stages(block, everywhere);
+        let size = block.mentioned_zones().count() + block.rewrite.len() + locals.len();
+        if size > MAX_SAMPLED {
+            // Of equal keys the last one stays.
+            let forwards = block.forward.iter().enumerate().rev();
+            let keepers =
+                forwards.filter(|(_, it)| it.except.is_empty() && !may_try_next_forward(it));
+            let mut first = BTreeMap::new();
+            first.extend(keepers.map(|(index, it)| (&it.from, index)));
+            return Self {
+                block,
+                locals,
+                samples: BTreeSet::from([Name::root()]),
+                large: Some(first),
+            };
+        }
+        let is_routed = |name: &&Name| {
+            block.zones().any(|zone| name.is_within(zone)) && !block.shadowed.contains_key(*name)
+        };
+        let mut samples: BTreeSet<Name> =
+            block.mentioned_zones().filter(is_routed).cloned().collect();
+        // A rewritten query stays in its block, whatever its new name is.
+        for target in block
+            .rewrite
+            .iter()
+            .filter_map(|it| rewrite_target(&it.step))
+        {
+            let below = block
+                .mentioned_zones()
+                .filter(|name| name.is_within(&target));
+            samples.extend(below.cloned());
+            samples.insert(target);
+        }
+        Self {
+            block,
+            locals,
+            samples,
+            large: None,
+        }
+    }
+
+    /// Judges a stage that knows names itself.
+    pub(super) fn check_local(&self, local: &LocalStage<'_>) -> StageInfo {
+        let stage = reached(local.name, local.position, local.describe(&self.samples));
+        // Sources also feed zones, publishers, other members and aliases, so they can be useful
+        // although no query arrives for their names. Only the directives of zones are judged.
+        if !local.is_zone() || self.large.is_some() {
+            return stage;
+        }
+        // The transfer of a zone is answered before any template.
+        if !self.block.transfer.is_empty() && self.samples.iter().any(|name| local.covers(name)) {
+            return stage;
+        }
+        self.check_arrival(stage, &|name| local.covers(name))
+    }
+
+    /// Judges a stage behind the local ones, which handles the names that `takes` selects.
+    pub(super) fn check_stage(
+        &self,
+        name: &'static str,
+        position: &SourcePosition,
+        note: String,
+        handles: impl Fn(&Name) -> bool,
+    ) -> StageInfo {
+        if self.large.is_some() {
+            return reached(name, position, note);
+        }
+        let stage = self.check_arrival(reached(name, position, note), &handles);
+        let arrives = |name: &&Name| handles(name) && self.final_template(name).is_none();
+        let taken: Vec<&Name> = self.samples.iter().filter(arrives).collect();
+        if taken
+            .iter()
+            .any(|name| self.blockers(name).next().is_none())
+        {
+            return stage;
+        }
+        let Some(blocker) = taken.iter().find_map(|name| self.blockers(name).next()) else {
+            return stage;
+        };
+        let held = format!(
+            "'{}' at {} has no fallthrough for these names, so queries for unknown names stop \
+             there",
+            blocker.name, blocker.position
+        );
+        let is_held_only_by = |passes| {
+            let mut names = taken.iter();
+            names.any(|name| self.blockers(name).all(|it| it.passes == passes))
+        };
+        let is_in_zone = |name: &&Name| {
+            self.blockers(name)
+                .any(|it| it.passes == ImplicitFallthrough::Chase)
+        };
+        let chase_only = || {
+            reached(
+                name,
+                position,
+                format!("CNAME targets and delegations of a local zone only: {held}"),
+            )
+        };
+        if taken.iter().all(is_in_zone) {
+            return chase_only();
+        }
+        let remedy =
+            self.fallthrough_remedy(name, taken.iter().find(|it| !is_in_zone(it)).copied());
+        if is_held_only_by(ImplicitFallthrough::Reverse) {
+            let is_intended = taken.iter().all(|name| is_reverse(name));
+            return StageInfo {
+                remedy: (!is_intended).then_some(remedy),
+                ..reached(
+                    name,
+                    position,
+                    format!("reverse (PTR) queries only: {held}"),
+                )
+            };
+        }
+        if is_held_only_by(ImplicitFallthrough::Chase) {
+            return chase_only();
+        }
+        never_reached(stage, held, remedy)
+    }
+
+    /// Judges a `forward`, given those before it.
+    pub(super) fn check_forward(
+        &self,
+        forward: &Located<ForwardStanza>,
+        earlier: &[Located<ForwardStanza>],
+    ) -> StageInfo {
+        let keeps =
+            |other: &ForwardStanza, name: &Name| other.covers(name) && !may_try_next_forward(other);
+        let left = |name: &Name| forward.covers(name) && !earlier.iter().any(|it| keeps(it, name));
+        let note = match forward.from.is_root() {
+            true => "forwards queries for all names".to_owned(),
+            false => format!("forwards queries for names within {}", forward.from),
+        };
+        let taker = if let Some(first) = &self.large {
+            let above = ancestors(&forward.from).filter_map(|zone| first.get(&zone).copied());
+            above.min().and_then(|index| earlier.get(index))
+        } else {
+            let mut covered = self.samples.iter().filter(|name| forward.covers(name));
+            let taker = covered.find_map(|name| earlier.iter().find(|it| keeps(it, name)));
+            taker.filter(|_| !self.samples.iter().any(left))
+        };
+        if let Some(taker) = taker {
+            let (from, at) = (&taker.from, &taker.position);
+            let remedy = match *from == forward.from {
+                true => format!("Move its upstreams to the forward at {at}, and remove it."),
+                false => format!("Move it above the forward at {at}: the first match is used."),
+            };
+            let stage = reached("forward", &forward.position, note);
+            let cause = format!("'forward {from}' at {at} already handles its names");
+            return never_reached(stage, cause, remedy);
+        }
+        let mut stage = self.check_stage("forward", &forward.position, note, left);
+        // A DS query goes to the block with the shortest zone other than the root.
+        let is_parent =
+            |zone: &Name| !zone.is_root() && *zone != forward.from && forward.from.is_within(zone);
+        if !stage.reached
+            && self.block.shadowed.contains_key(&forward.from)
+            && self.block.zones().any(is_parent)
+        {
+            stage.reached = true;
+            stage.note = format!("DS queries only: {}", stage.note);
+        }
+        stage
+    }
+
+    /// Judges a stage behind the upstreams.
+    pub(super) fn check_last(&self, found: &DirectiveOccurrence<'_>) -> StageInfo {
+        let forwards = &self.block.forward;
+        let is_left = |name: &Name| !forwards.iter().any(|forward| forward.covers(name));
+        let stage = self.check_stage(found.name, found.position, found.note.clone(), is_left);
+        let mut samples = self.samples.iter();
+        match samples.find_map(|name| forwards.iter().find(|it| it.covers(name))) {
+            Some(forward) if self.large.is_none() && !self.samples.iter().any(is_left) => {
+                let at = &forward.position;
+                let remedy = format!("Remove {}, or narrow the forward at {at}.", found.name);
+                never_reached(
+                    stage,
+                    format!("'forward' at {at} already handles every name"),
+                    remedy,
+                )
+            }
+            _ => stage,
+        }
+    }
+
+    /// Marks a stage as never reached if none of its names is routed to the block and gets past
+    /// the templates.
+    fn check_arrival(&self, stage: StageInfo, handles: &dyn Fn(&Name) -> bool) -> StageInfo {
+        let name = stage.name;
+        let taken = || self.samples.iter().filter(|name| handles(name));
+        if taken().any(|name| self.final_template(name).is_none()) {
+            return stage;
+        }
+        let (cause, remedy) = if let Some(template) = taken().find_map(|it| self.final_template(it))
+        {
+            let at = &template.position;
+            (
+                format!("'template' at {at} answers all of its names"),
+                format!("Add match and fallthrough to the template at {at}, or remove {name}."),
+            )
+        } else if let Some((_, other)) = self.block.shadowed.iter().find(|(it, _)| handles(it)) {
+            let at = &other.position;
+            (
+                format!("the server block at {at} receives all queries for its names"),
+                format!("Move {name} to the server block at {at}, or remove it."),
+            )
+        } else {
+            (
+                "its zones are outside the zones of this server block".to_owned(),
+                format!("Add the zone of {name} to the server block, or remove {name}."),
+            )
+        };
+        never_reached(stage, cause, remedy)
+    }
+
+    /// Returns the template that ends every query for a name, if there is one.
+    fn final_template(&self, name: &Name) -> Option<&'a Located<Template>> {
+        let templates = &self.block.template;
+        // The target of an alias is looked up in the later stages.
+        let mut records = templates.iter().flat_map(|template| &template.records);
+        if records.any(|(_, text)| text.to_ascii_uppercase().contains("CNAME")) {
+            return None;
+        }
+        templates.iter().find(|template| {
+            template.rtype.is_none()
+                && template.class.is_none_or(|class| class == Class::IN)
+                && template.zones.iter().any(|zone| name.is_within(zone))
+                && (template.patterns.is_empty() || template.fallthrough.is_none())
+        })
+    }
+
+    /// Returns the local stages that stop a name if it is unknown.
+    fn blockers(&self, name: &Name) -> impl Iterator<Item = &LocalStage<'a>> {
+        // Of nested zones only the closest answers.
+        let zones = self.locals.iter().filter(|local| local.is_zone());
+        let closest = zones.filter_map(|local| local.depth(name)).max();
+        self.locals.iter().filter(move |local| {
+            !local.passes(name) && (!local.is_zone() || local.depth(name) == closest)
+        })
+    }
+
+    fn fallthrough_remedy(&self, directive: &str, name: Option<&Name>) -> String {
+        let blockers = name.into_iter().flat_map(|name| self.blockers(name));
+        let locations: Vec<String> = blockers
+            .map(|it| format!("{} at {}", it.name, it.position))
+            .collect();
+        format!(
+            "Add fallthrough to {}, or remove {directive}.",
+            locations.join(" and to ")
+        )
+    }
+}
+
+// === impl LocalStage ===
+
+impl LocalStage<'_> {
+    /// Whether this stage is in charge of a name.
+    fn covers(&self, name: &Name) -> bool {
+        self.depth(name).is_some()
+    }
+
+    /// Returns the number of labels of its closest zone that contains a name.
+    fn depth(&self, name: &Name) -> Option<usize> {
+        let zones = self.zones.iter().filter(|zone| name.is_within(zone));
+        zones.map(Name::label_count).max()
+    }
+
+    /// Returns whether the stage does nothing but serve the zones that the configuration lists.
+    fn is_zone(&self) -> bool {
+        matches!(self.name, "file" | "secondary" | "zone")
+    }
+
+    /// Whether an unknown name goes past this stage.
+    fn passes(&self, name: &Name) -> bool {
+        self.passes == ImplicitFallthrough::OutsideLoadedZones
+            || !self.covers(name)
+            || self.fallthrough.is_some_and(|fall| fall.covers(name))
+    }
+
+    /// What becomes of unknown names, by samples of those that come here.
+    fn describe(&self, samples: &BTreeSet<Name>) -> String {
+        match self.fallthrough {
+            None if self.name == "pool" => {
+                "answers with the healthy targets of its pools".to_owned()
+            }
+            None if self.passes == ImplicitFallthrough::OutsideLoadedZones => {
+                "answers for the zones in its directory; other names fall through".to_owned()
+            }
+            Some(fall) if fall.zones == [Name::root()] => "unknown names fall through".to_owned(),
+            Some(fall) => format!("unknown names within {} fall through", list(&fall.zones)),
+            None if samples.iter().all(|name| self.covers(name)) => {
+                "no fallthrough: queries that no source or zone of this block answers stop here"
+                    .to_owned()
+            }
+            None => format!(
+                "no fallthrough within {}: queries that no source or zone of this block answers \
+                 stop here; other names fall through",
+                list(self.zones)
+            ),
+        }
+    }
+}
+
+fn local_stages<'a>(block: &'a ServerBlock, everywhere: &'a [Name]) -> Vec<LocalStage<'a>> {
+    let mut locals = Vec::new();
+    if let Some(hosts) = &block.hosts {
+        locals.push(LocalStage {
+            name: "hosts",
+            position: &hosts.position,
+            zones: &hosts.zones,
+            fallthrough: hosts.fallthrough.as_ref(),
+            passes: ImplicitFallthrough::Reverse,
+        });
+    }
+    locals.extend(block.pool.first().map(|pool| LocalStage {
+        name: "pool",
+        position: &pool.position,
+        zones: &[],
+        fallthrough: None,
+        passes: ImplicitFallthrough::Nothing,
+    }));
+    locals.extend(block.answering_gateways().map(|gateway| LocalStage {
+        name: "k8s_gateway",
+        position: &gateway.position,
+        zones: &gateway.zones,
+        fallthrough: gateway.fallthrough.as_ref(),
+        passes: ImplicitFallthrough::Chase,
+    }));
+    locals.extend(block.file.iter().map(|file| LocalStage {
+        name: "file",
+        position: &file.position,
+        zones: &file.zones,
+        fallthrough: file.fallthrough.as_ref(),
+        passes: ImplicitFallthrough::Chase,
+    }));
+    locals.extend(block.secondary.iter().map(|secondary| LocalStage {
+        name: "secondary",
+        position: &secondary.position,
+        zones: &secondary.zones,
+        fallthrough: secondary.fallthrough.as_ref(),
+        passes: ImplicitFallthrough::Chase,
+    }));
+    locals.extend(block.auto.iter().map(|auto| LocalStage {
+        name: "auto",
+        position: &auto.position,
+        zones: &auto.zones,
+        fallthrough: None,
+        passes: ImplicitFallthrough::OutsideLoadedZones,
+    }));
+    locals.extend(block.zone.iter().map(|zone| LocalStage {
+        name: "zone",
+        position: &zone.position,
+        zones: &zone.zones,
+        fallthrough: None,
+        passes: ImplicitFallthrough::Chase,
+    }));
+    if let Some(docker) = &block.docker_cluster {
+        locals.push(LocalStage {
+            name: "docker-cluster",
+            position: &docker.position,
+            zones: everywhere,
+            fallthrough: docker.fallthrough.as_ref(),
+            passes: ImplicitFallthrough::Nothing,
+        });
+    }
+    if let Some(traefik) = &block.traefik_externals
+        && has_traefik(block)
+    {
+        locals.push(LocalStage {
+            name: "traefik-externals",
+            position: &traefik.position,
+            zones: everywhere,
+            fallthrough: traefik.fallthrough.as_ref(),
+            passes: ImplicitFallthrough::Nothing,
+        });
+    }
+    locals
+}
+
+/// Returns a zone that contains every name that a rule can put in place of the query name.
+fn rewrite_target(step: &RewriteAction) -> Option<Name> {
+    let RewriteAction::Name { from, to, .. } = step else {
+        return None;
+    };
+    let zone = match from.kind {
+        NameMatchKind::Exact => to.as_str(),
+        // The first label of a suffix may continue a label of the query name.
+        NameMatchKind::Suffix => to.split_once('.').map_or(".", |(_, rest)| rest),
+        NameMatchKind::Prefix | NameMatchKind::Substring | NameMatchKind::Regex => ".",
+    };
+    Some(zone.parse().unwrap_or_else(|_| Name::root()))
+}
+
+fn may_try_next_forward(forward: &ForwardStanza) -> bool {
+    !forward.next.is_empty() || forward.next_on_nodata
+}
+
+fn is_reverse(name: &Name) -> bool {
+    name.labels().last() == Some(b"arpa") && !name.as_wire().ends_with(b"\x04home\x04arpa\0")
+}
+
+fn never_reached(stage: StageInfo, cause: String, remedy: String) -> StageInfo {
+    StageInfo {
+        note: cause,
+        reached: false,
+        remedy: Some(remedy),
+        ..stage
+    }
+}

@@ -1,0 +1,69 @@
+//! The variables of external-dns-docker that configure the process rather than a publisher.
+
+use std::time::Duration;
+
+use crate::diagnostic::Diagnostics;
+use crate::directive::ServerBlock;
+use crate::directive::errors::ReportLevel;
+use crate::duration::SignedDuration;
+use crate::environment::Env;
+use crate::position::Located;
+
+/// The settings of the process that the variables give.
+#[derive(Default)]
+pub(crate) struct ProcessSettings {
+    /// The least severe level that is logged.
+    pub(crate) log_level: Option<ReportLevel>,
+    /// How long a graceful stop may take.
+    pub(crate) shutdown_timeout: Option<Duration>,
+}
+
+/// Reads the variables, if the server publishes.
+///
+/// An invalid value only gives a warning, because external-dns-docker starts with one too.
+pub(crate) fn process_settings(
+    blocks: &[Located<ServerBlock>],
+    env: Env<'_>,
+    sink: &mut Diagnostics,
+) -> ProcessSettings {
+    let mut settings = ProcessSettings::default();
+    let Some(publisher) = blocks.iter().find_map(|block| block.publish.first()) else {
+        return settings;
+    };
+    let mut read = |name: &str, expected: &str, parse: &mut dyn FnMut(&str) -> bool| {
+        let value = env.value(name).unwrap_or_default();
+        let value = portolan_text::unquoted(&value);
+        if !value.is_empty() && !parse(value) {
+            let message = format!("{name} is invalid and has no effect: write {expected}");
+            sink.warn(&publisher.position, message);
+        }
+    };
+    read(
+        "EXTERNAL_DNS_LOG_LEVEL",
+        "debug, info, warn or error",
+        &mut |text| {
+            settings.log_level = level(text);
+            settings.log_level.is_some()
+        },
+    );
+    read(
+        "EXTERNAL_DNS_SHUTDOWN_TIMEOUT",
+        "a duration such as 30s",
+        &mut |text| {
+            let duration = SignedDuration::parse(text).ok();
+            settings.shutdown_timeout = duration.and_then(SignedDuration::non_negative);
+            settings.shutdown_timeout.is_some()
+        },
+    );
+    settings
+}
+
+fn level(text: &str) -> Option<ReportLevel> {
+    match text.to_ascii_lowercase().as_str() {
+        "debug" => Some(ReportLevel::Debug),
+        "info" => Some(ReportLevel::Info),
+        "warn" | "warning" => Some(ReportLevel::Warning),
+        "error" => Some(ReportLevel::Error),
+        _ => None,
+    }
+}

@@ -1,0 +1,50 @@
+//! Finds the settings of a listener that lose against those of an earlier block.
+
+use std::collections::BTreeMap;
+
+use crate::diagnostic::{Diagnostics, IgnoredExtent};
+use crate::directive::ServerBlock;
+use crate::key::Scheme;
+use crate::overlap::bind_targets;
+use crate::position::Located;
+
+/// Warns about each directive that differs from the one that its listener uses.
+pub(crate) fn check(blocks: &[Located<ServerBlock>], sink: &mut Diagnostics) {
+    compare("proxyproto", None, |it| &it.proxyproto, blocks, sink);
+    compare("timeouts", None, |it| &it.timeouts, blocks, sink);
+    compare("multisocket", None, |it| &it.multisocket, blocks, sink);
+    compare("https", Some(Scheme::Https), |it| &it.https, blocks, sink);
+    compare("quic", Some(Scheme::Quic), |it| &it.quic, blocks, sink);
+}
+
+/// Checks one directive, which applies to the listeners of `scheme` or to all.
+fn compare<T: PartialEq>(
+    name: &'static str,
+    scheme: Option<Scheme>,
+    directive: fn(&ServerBlock) -> &Option<Located<T>>,
+    blocks: &[Located<ServerBlock>],
+    sink: &mut Diagnostics,
+) {
+    let mut used = BTreeMap::new();
+    for block in blocks {
+        let Some(own) = directive(block) else {
+            continue;
+        };
+        let targets = bind_targets(block);
+        let keys = block.keys.iter();
+        for key in keys.filter(|key| scheme.is_none_or(|it| it == key.scheme)) {
+            for target in &targets {
+                let listener = (key.scheme, key.port, target.clone());
+                let first = *used.entry(listener).or_insert(own);
+                if !std::ptr::eq(first, own) && first != own {
+                    let message = format!(
+                        "this '{name}' has no effect on port {}: the one at {} applies to all \
+                         blocks of the listener; make the two equal, or use another port",
+                        key.port, first.position
+                    );
+                    sink.warn_ignored(name, IgnoredExtent::Whole, &own.position, message);
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,25 @@
+//! The bound on all pools together.
+
+use portolan_target::MAX_HOST_ADDRESSES;
+
+use crate::diagnostic::{ConfigError, Diagnostics};
+use crate::directive::ServerBlock;
+use crate::position::Located;
+
+/// Checks that all pools together are not too large.
+pub(crate) fn check_together(blocks: &[Located<ServerBlock>], sink: &mut Diagnostics) {
+    let mut count = 0;
+    for pool in blocks.iter().flat_map(|block| &block.pool) {
+        count += pool.capacity();
+        if count > MAX_TOTAL_TARGETS {
+            let message = format!(
+                "all pools together may have at most {MAX_TOTAL_TARGETS} targets, where a host name \
+                 counts as {MAX_HOST_ADDRESSES}: remove some"
+            );
+            return sink.error(ConfigError::plugin("pool", &pool.position, message));
+        }
+    }
+}
+
+/// Most targets of all pools together.
+const MAX_TOTAL_TARGETS: usize = 10_000;

@@ -1,0 +1,78 @@
+//! Publishers beside one another, and beside the sources of their blocks.
+
+use portolan_proto::Name;
+
+use crate::diagnostic::ConfigError;
+use crate::diagnostic::Diagnostics;
+use crate::directive::ServerBlock;
+use crate::directive::publish;
+use crate::environment::Env;
+use crate::position::Located;
+
+/// Adds publishers that the environment asks for, unless the configuration has some.
+pub(crate) fn add_from_environment(
+    blocks: &mut [Located<ServerBlock>],
+    env: Env<'_>,
+    sink: &mut Diagnostics,
+) {
+    if blocks.iter().any(|block| !block.publish.is_empty()) {
+        return;
+    }
+    for block in blocks {
+        if let Some(docker) = &mut block.value.docker_cluster {
+            block.value.publish = publish::from_environment(docker, env, sink);
+            return;
+        }
+    }
+}
+
+/// Checks what no publisher can tell by itself: that two do not undo each other's work, and
+/// that there is something to publish.
+pub(crate) fn check_together(blocks: &[Located<ServerBlock>], sink: &mut Diagnostics) {
+    let all = || blocks.iter().flat_map(|block| &block.publish);
+    for (index, publish) in all().enumerate() {
+        let mut refuse = |message: String| {
+            sink.error(ConfigError::plugin("publish", &publish.position, message));
+        };
+        for other in all().take(index) {
+            if other.name == publish.name {
+                refuse(format!(
+                    "the publisher at {} is called {}, too: write 'name NAME' into the braces of \
+                     one of them",
+                    other.position, other.name
+                ));
+            }
+            let shared = match (&publish.zones[..], &other.zones[..]) {
+                ([], _) | (_, []) => Some("the same zones".to_owned()),
+                (own, others) => own
+                    .iter()
+                    .find(|zone| others.contains(zone))
+                    .map(Name::to_string),
+            };
+            let shared = shared.filter(|_| other.url == publish.url);
+            if let Some(zone) = shared.filter(|_| other.owner == publish.owner) {
+                refuse(format!(
+                    "the publisher at {} publishes to {zone} as the owner {}, too, and each would \
+                     delete the names of the other: give one of them another owner",
+                    other.position, other.owner
+                ));
+            }
+        }
+    }
+    for block in blocks {
+        let has_files = block.hosts.is_some()
+            || !block.pool.is_empty()
+            || !block.k8s_gateway.is_empty()
+            || block.traefik_externals.iter().any(|it| it.enabled);
+        let Some(publish) = block.publish.iter().find(|it| !(it.all_names && has_files)) else {
+            continue;
+        };
+        if block.docker_cluster.is_some() || block.has_publish_only() {
+            continue;
+        }
+        let message = "there is nothing to publish: by default only container names are published, and this \
+             block has no 'docker-cluster'; names from files need 'names all', and names from \
+             'k8s_gateway' need 'names all' or 'publish_only'";
+        sink.error(ConfigError::plugin("publish", &publish.position, message));
+    }
+}

@@ -1,0 +1,28 @@
+//! The limit on the directives that provide local names.
+
+use crate::diagnostic::{ConfigError, Diagnostics};
+use crate::directive::ServerBlock;
+use crate::position::Located;
+
+/// The record table has layers for 32,768 sources, and those of two configurations run side by
+/// side during a reload.
+const MAX_SOURCES: usize = 10_000;
+
+/// Reports the server block at which the configuration exceeds the limit.
+pub(crate) fn check_count(blocks: &[Located<ServerBlock>], sink: &mut Diagnostics) {
+    let mut count = 0;
+    for block in blocks {
+        count += usize::from(block.hosts.is_some())
+            + usize::from(!block.pool.is_empty())
+            + block.k8s_gateway.len()
+            + usize::from(block.docker_cluster.is_some())
+            + usize::from(block.traefik_externals.is_some());
+        if count > MAX_SOURCES {
+            let message = format!(
+                "more than {MAX_SOURCES} sources of local names (hosts, pool, k8s_gateway, \
+                 docker-cluster and traefik-externals): list several zones in one server block"
+            );
+            return sink.error(ConfigError::parsing(&block.position, message));
+        }
+    }
+}

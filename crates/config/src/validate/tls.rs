@@ -1,0 +1,120 @@
+//! Whether keys and directives about encrypted listeners fit one another.
+
+use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+
+use crate::diagnostic::ConfigError;
+use crate::diagnostic::Diagnostics;
+use crate::diagnostic::IgnoredExtent;
+use crate::directive::ServerBlock;
+use crate::directive::tls::ClientAuth;
+use crate::directive::tls::USAGE;
+use crate::key::Scheme;
+use crate::key::ServerBlockKey;
+use crate::position::Located;
+
+/// Checks that encrypted listeners have a certificate, and their directives a listener.
+pub(crate) fn check(blocks: &[Located<ServerBlock>], sink: &mut Diagnostics) {
+    check_directives(blocks, sink);
+    let mut listeners = BTreeMap::new();
+    for block in blocks {
+        for key in block.keys.iter().filter(|key| key.scheme != Scheme::Dns) {
+            let entry = listeners.entry((key.scheme, key.port));
+            let (_, sharing) = entry.or_insert((key, Vec::<&ServerBlock>::new()));
+            if !sharing
+                .last()
+                .is_some_and(|it| std::ptr::eq(*it, &raw const block.value))
+            {
+                sharing.push(block);
+            }
+        }
+    }
+    for (key, sharing) in listeners.values() {
+        check_listener(key, sharing, sink);
+    }
+}
+
+/// Doubts directives for a scheme that no key of their block has.
+fn check_directives(blocks: &[Located<ServerBlock>], sink: &mut Diagnostics) {
+    let mut used = BTreeSet::new();
+    let mut unused = Vec::new();
+    for block in blocks {
+        let has = |scheme| block.keys.iter().any(|key| key.scheme == scheme);
+        let is_encrypted = block.keys.iter().any(|key| key.scheme != Scheme::Dns);
+        for (name, written, is_used) in [
+            (
+                "tls",
+                block.tls.as_ref().map(|it| &it.position),
+                is_encrypted,
+            ),
+            (
+                "https",
+                block.https.as_ref().map(|it| &it.position),
+                has(Scheme::Https),
+            ),
+            (
+                "quic",
+                block.quic.as_ref().map(|it| &it.position),
+                has(Scheme::Quic),
+            ),
+        ] {
+            match is_used {
+                true => used.extend(written),
+                false => unused.extend(written.map(|position| (name, position))),
+            }
+        }
+    }
+    for (name, position) in unused {
+        let upper = name.to_uppercase();
+        let message = format!(
+            "this block does not listen for {upper}: add '{name}://.' to the block's zones"
+        );
+        // The line of a snippet may have its effect in another block.
+        match used.contains(position) {
+            true => sink.warn(position, message),
+            false => sink.warn_ignored(name, IgnoredExtent::Whole, position, message),
+        }
+    }
+}
+
+/// Checks the listener of a key.
+fn check_listener(key: &Located<ServerBlockKey>, blocks: &[&ServerBlock], sink: &mut Diagnostics) {
+    let sharing = || blocks.iter();
+    let Some((first, tls)) = sharing().find_map(|block| Some((block, block.tls.as_ref()?))) else {
+        let scheme = key.scheme.as_str().to_uppercase();
+        let message = format!("DNS over {scheme} needs a certificate: {USAGE}");
+        return sink.error(ConfigError::parsing(&key.position, message));
+    };
+    for block in sharing() {
+        let Some(own) = &block.tls else { continue };
+        if own.is_off() && key.scheme == Scheme::Quic {
+            let message = "QUIC requires TLS: put 'quic://' in a block with a certificate";
+            sink.error(ConfigError::plugin("tls", &own.position, message));
+        } else if own.value != tls.value && share_an_address(block, first) {
+            let message = format!(
+                "this 'tls' has no effect on port {}: the one at {} is used; move all settings \
+                 there",
+                key.port, tls.position
+            );
+            // To serve clients that a block wants to keep out is worse than not to start.
+            let has_own_clients = own.client_auth != ClientAuth::No
+                && (own.client_auth, &own.authorities) != (tls.client_auth, &tls.authorities);
+            match has_own_clients {
+                true => sink.error(ConfigError::plugin("tls", &own.position, message)),
+                false => sink.warn_ignored("tls", IgnoredExtent::Whole, &own.position, message),
+            }
+        }
+    }
+    if tls.is_off() && sharing().all(|block| block.proxyproto.is_none()) {
+        let message = "all clients appear with the proxy's address and get its access rights: \
+                       write 'proxyproto' with 'allow RANGE' in its braces";
+        sink.warn(&tls.position, message.to_owned());
+    }
+}
+
+/// Whether two blocks name an address or interface alike, or none.
+fn share_an_address(one: &ServerBlock, other: &ServerBlock) -> bool {
+    let mut addresses = one.bind.iter().flat_map(|bind| &bind.addresses);
+    one.bind.is_empty()
+        || addresses.any(|it| other.bind.iter().any(|bind| bind.addresses.contains(it)))
+}

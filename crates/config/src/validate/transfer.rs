@@ -1,0 +1,32 @@
+//! Whether a block has zones to hand over.
+
+use portolan_proto::Name;
+
+use crate::diagnostic::Diagnostics;
+use crate::directive::ServerBlock;
+use crate::zone::list;
+
+/// Says which of a block's occurrences have no zone to hand over.
+pub(crate) fn warn_without_zones(block: &ServerBlock, sink: &mut Diagnostics) {
+    let files = block.file.iter().flat_map(|file| &file.zones);
+    let synthesized = block.zone.iter();
+    let synthesized = synthesized.flat_map(|zone| zone.zones.iter().chain(&zone.aliases));
+    let secondaries = block.secondary.iter().flat_map(|copy| &copy.zones);
+    let served: Vec<&Name> = files
+        .chain(synthesized)
+        .chain(secondaries)
+        .chain(block.gateway_zones())
+        .collect();
+    for transfer in &block.transfer {
+        let is_within = |apex: &&Name| transfer.zones.iter().any(|zone| apex.is_within(zone));
+        // What a directory has is known when it is read.
+        if block.auto.is_empty() && !served.iter().any(is_within) {
+            let message = format!(
+                "this block serves no zone within {}, so there is nothing to transfer: add 'zone' \
+                 to build a zone from the local names, or 'file' to load a zone file",
+                list(&transfer.zones)
+            );
+            sink.warn(&transfer.position, message);
+        }
+    }
+}

@@ -1,0 +1,55 @@
+//! Whether the keys of all blocks fit one another, and those who name them.
+
+use std::collections::BTreeMap;
+
+use portolan_proto::Name;
+use portolan_tsig::TsigKey;
+
+use crate::diagnostic::ConfigError;
+use crate::diagnostic::Diagnostics;
+use crate::directive::ServerBlock;
+use crate::position::Located;
+
+// === impl ServerBlock ===
+
+impl ServerBlock {
+    /// Whether a directive of the block names a key.
+    pub fn references_tsig_keys(&self) -> bool {
+        self.tsig_key_references().next().is_some()
+    }
+
+    /// The keys that directives of the block name, each with its directive.
+    fn tsig_key_references(&self) -> impl Iterator<Item = (&'static str, &Located<Name>)> {
+        let to = self.transfer.iter().flat_map(|transfer| &transfer.to);
+        let to = to.filter_map(|to| Some(("transfer", to.key.as_ref()?)));
+        let primaries = self.secondary.iter().flat_map(|copied| &copied.primaries);
+        let from = primaries.filter_map(|from| Some(("secondary", from.key.as_ref()?)));
+        to.chain(from)
+    }
+}
+
+/// Checks that a key has one secret, and that those which directives name are there.
+pub(crate) fn check_together(blocks: &[Located<ServerBlock>], sink: &mut Diagnostics) {
+    let mut known: BTreeMap<&Name, &Located<TsigKey>> = BTreeMap::new();
+    let directives = blocks.iter().filter_map(|block| block.tsig.as_ref());
+    for key in directives.flat_map(|tsig| &tsig.keys) {
+        let first = known.entry(key.name()).or_insert(key);
+        if **first != *key {
+            let message = format!(
+                "the key {} has a different secret or algorithm at {}: rename one of the two keys",
+                key.name(),
+                first.position
+            );
+            sink.error(ConfigError::plugin("tsig", &key.position, message));
+        }
+    }
+    let named = blocks.iter().flat_map(|block| block.tsig_key_references());
+    for (plugin, name) in named.filter(|(_, name)| !known.contains_key(&name.value)) {
+        let message = format!(
+            "no TSIG key is named '{}': 'key' takes the name of a key, not its secret; define the \
+             key with 'tsig {{ secret NAME SECRET }}'",
+            name.value
+        );
+        sink.error(ConfigError::plugin(plugin, &name.position, message));
+    }
+}

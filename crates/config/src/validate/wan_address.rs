@@ -1,0 +1,46 @@
+//! Whether a block uses a public address that nothing finds.
+
+use crate::diagnostic::Diagnostics;
+use crate::directive::ServerBlock;
+use crate::directive::publish::PublishTarget;
+
+/// Warns of a block that uses the public address, where nothing finds it.
+pub(crate) fn warn_if_public_address_used(block: &ServerBlock, sink: &mut Diagnostics) {
+    let pools = block
+        .pool
+        .iter()
+        .filter(|it| it.is_public())
+        .map(|it| &it.position);
+    let docker = block
+        .docker_cluster
+        .iter()
+        .filter(|it| !it.host.public.is_empty())
+        .map(|it| &it.position);
+    let traefik = block
+        .traefik_externals
+        .iter()
+        .filter(|it| !it.host.public.is_empty())
+        .map(|it| &it.position);
+    let publishers = block
+        .publish
+        .iter()
+        .filter(|it| matches!(it.target, Some(PublishTarget::Public(_))))
+        .map(|it| &it.position);
+    let gateways = block
+        .k8s_gateway
+        .iter()
+        .filter(|it| it.targets.iter().any(|target| target.is_public()))
+        .map(|it| &it.position);
+    if let Some(position) = pools
+        .chain(docker)
+        .chain(gateways)
+        .chain(traefik)
+        .chain(publishers)
+        .next()
+    {
+        sink.warn(
+            position,
+            "the public address is used here, but is never looked up: add 'wan-address'",
+        );
+    }
+}

@@ -1,0 +1,107 @@
+//! Who may read the pages and the API.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use arc_swap::ArcSwap;
+use portolan_config::{self as config, AllowFrom, ValidatedConfig};
+use portolan_forward::{AllowedClients, NeighborNetworks};
+use portolan_proto::Name;
+use portolan_server::{AclRule, Server, restricts};
+use portolan_telemetry::admin::AccessPolicy;
+
+use crate::{addresses, pipeline, translate};
+
+/// Who may read, as the configuration in effect says. Clones are the same.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ConsoleAccess(Arc<ArcSwap<ConsoleAccessRules>>);
+
+/// The rules that decide who may read the console.
+#[derive(Debug, Default)]
+struct ConsoleAccessRules {
+    /// Clients that may.
+    clients: AllowedClients,
+    /// The `acl` rules of each server block. The console shows all names, so it is closed to
+    /// clients that they restrict.
+    acls: Vec<Arc<[AclRule]>>,
+    /// The ranges in `allow_from`, which may read in spite of those rules.
+    listed: Vec<ipnet::IpNet>,
+    /// The configured addresses of the host, which a server in a container does not have itself.
+    host_ips: Vec<IpAddr>,
+    /// Names that lead to this server, beside those that it answers.
+    hosts: Vec<Name>,
+    /// What lets clients in from anywhere.
+    token: Option<config::ConsoleToken>,
+}
+
+// === impl AllowedReaders ===
+
+impl ConsoleAccess {
+    /// Obeys another configuration.
+    pub(crate) fn replace(&self, config: &ValidatedConfig, neighbors: NeighborNetworks) {
+        let console = config.console.as_ref().map(|console| &console.value);
+        let hosts = config.blocks.iter().flat_map(|block| {
+            let docker = block.docker_cluster.iter().map(|it| &it.host);
+            docker.chain(block.traefik_externals.iter().map(|it| &it.host))
+        });
+        let allowed = console.and_then(|console| console.allow_from.as_ref());
+        let token = console.and_then(|console| console.token.clone());
+        self.0.store(Arc::new(ConsoleAccessRules {
+            clients: translate::clients(allowed, neighbors),
+            acls: config
+                .blocks
+                .iter()
+                .map(|it| pipeline::acl::rules(it))
+                .collect(),
+            listed: match allowed {
+                Some(AllowFrom::Local(ranges) | AllowFrom::Networks(ranges)) => ranges.clone(),
+                Some(AllowFrom::Any) | None => Vec::new(),
+            },
+            host_ips: hosts.flat_map(|host| host.addresses.clone()).collect(),
+            hosts: console.map_or_else(Vec::new, |console| console.hosts.clone()),
+            token,
+        }));
+    }
+
+    /// Returns the checks for the admin endpoints. `server` has the names that may lead to it.
+    pub(crate) fn policy(&self, server: &Arc<Server>) -> AccessPolicy {
+        let (networks, names, token) = (self.clone(), self.clone(), self.clone());
+        let (acls, server) = (self.clone(), Arc::clone(server));
+        AccessPolicy {
+            networks: Arc::new(move |client| networks.0.load().clients.contains(client)),
+            is_restricted: Arc::new(move |client| acls.0.load().restricts(client)),
+            names: Arc::new(move |name| {
+                let name = name.parse::<Name>();
+                name.is_ok_and(|name| names.0.load().is_own_host_name(&name, &server))
+            }),
+            token: Arc::new(move || {
+                let rules = token.0.load();
+                rules.token.as_ref().map(|token| Arc::clone(&token.0))
+            }),
+        }
+    }
+}
+
+// === impl Rules ===
+
+impl ConsoleAccessRules {
+    fn restricts(&self, client: IpAddr) -> bool {
+        let client = client.to_canonical();
+        !self.listed.iter().any(|range| range.contains(&client))
+            && self.acls.iter().any(|rules| restricts(rules, client))
+    }
+
+    /// Returns whether a name is configured for the console, or is local and points to this host.
+    ///
+    /// Loopback addresses do not count, because block lists point distrusted names to them.
+    fn is_own_host_name(&self, name: &Name, server: &Server) -> bool {
+        if self.hosts.contains(name) {
+            return true;
+        }
+        let mut addresses = server.table().load().addresses(name.as_wire());
+        addresses.retain(|address| !address.is_loopback() && !address.is_unspecified());
+        let is_own = |address: &IpAddr| addresses.contains(address);
+        self.host_ips.iter().any(is_own)
+            || addresses::interfaces().is_ok_and(|all| all.iter().any(|it| is_own(&it.address)))
+    }
+}

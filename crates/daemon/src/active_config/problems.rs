@@ -1,0 +1,67 @@
+//! Problems for the parts of a configuration that no query reaches.
+
+use portolan_config::{ServerBlock, StageInfo};
+use portolan_problems::{Problem, ProblemKind, ProblemReporter};
+
+const UNREACHABLE_BLOCK: ProblemKind = ProblemKind::warning("unreachable_block");
+const UNREACHABLE_DIRECTIVE: ProblemKind = ProblemKind::warning("unreachable_directive");
+
+/// Returns the problems of a block with these stages.
+pub(super) fn for_block(block: &ServerBlock, stages: &[StageInfo]) -> Vec<Problem> {
+    let shadowed = block.shadowed_zones().map(|(zone, key, other)| {
+        let title = format!("The server block at {key} gets no queries for \"{zone}\".");
+        Problem::new(UNREACHABLE_BLOCK, format!("{key} {zone}"), title)
+            .with_detail(format!(
+                "The block at {other} comes first and has no view, so it takes all of them."
+            ))
+            .with_remedy(format!("Move this block above the one at {other}."))
+            .with_zone(zone)
+    });
+    let mut problems: Vec<Problem> = shadowed.collect();
+    // The directives of a block without queries need no problems of their own.
+    if problems.len() < block.zones().count() {
+        problems.extend(stages.iter().filter_map(unreachable_directive));
+    }
+    problems
+}
+
+/// Makes `problems` the current ones. They are not logged, because loading the configuration has
+/// already logged a warning with the line of each.
+pub(super) fn replace<'p>(
+    reporter: &ProblemReporter,
+    problems: &(impl Iterator<Item = &'p Problem> + Clone),
+) {
+    for kind in [UNREACHABLE_BLOCK, UNREACHABLE_DIRECTIVE] {
+        let of_kind = problems.clone().filter(|problem| problem.kind == kind);
+        reporter.replace_with(kind, of_kind.cloned(), |_| {});
+    }
+}
+
+fn unreachable_directive(stage: &StageInfo) -> Option<Problem> {
+    let StageInfo {
+        name,
+        position,
+        note,
+        ..
+    } = stage;
+    let remedy = stage.remedy.as_ref()?;
+    let (title, detail) = match stage.reached {
+        true => (
+            format!("Address queries do not reach {name} at {position}."),
+            format!("It gets {note}."),
+        ),
+        false => (
+            format!("No query reaches {name} at {position}."),
+            format!("The reason is that {note}."),
+        ),
+    };
+    let exception = match *name == "forward" && note.contains("fallthrough") {
+        true => " It still resolves the targets of local aliases.",
+        false => "",
+    };
+    let problem = Problem::new(UNREACHABLE_DIRECTIVE, position.to_string(), title)
+        .with_detail(format!("{detail}{exception}"))
+        .with_remedy(remedy)
+        .with_plugin(name);
+    Some(problem)
+}

@@ -1,0 +1,347 @@
+//! Asking the admin endpoints of a running server, for the commands that do:
+//! container health checks work in images without a shell.
+
+mod socket;
+
+use std::io::{Read, Write};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, ToSocketAddrs as _};
+use std::time::Duration;
+
+use anyhow::Context as _;
+use portolan_telemetry::admin::{RouteMethod, SOCKET_PREFIX};
+
+use crate::cli::ServerOptions;
+use crate::load::ConfigOrigin;
+
+/// How long each step may take.
+const IO_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Where a server is asked whose configuration does not say.
+const DEFAULT_ADDRESS: &str = ":8080";
+
+/// Most octets of an answer that are read.
+const MAX_RESPONSE_SIZE: u64 = 1 << 20;
+
+/// How long the answer to a question of people may take: longer than upstreams.
+const COMMAND_READ_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Where a running server is asked by people.
+#[derive(Debug)]
+pub(crate) enum AdminTarget {
+    /// At a socket of this host, by its name.
+    Socket(String),
+    /// At a port.
+    Port {
+        /// Its address.
+        address: String,
+        /// What to add to the error if nobody is there.
+        hint: String,
+    },
+}
+
+/// There is no server to be asked.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(crate) struct UnreachableError(String);
+
+// === impl Server ===
+
+impl AdminTarget {
+    /// The server that is meant: the one `at` an address, or `PORTOLAN_AT`; else the one of
+    /// this host; else the one that the configuration tells of.
+    pub(crate) fn find(options: &ServerOptions, at: Option<&str>) -> anyhow::Result<Self> {
+        if let Some(named) = Self::named(at) {
+            return Ok(named);
+        }
+        Ok(match socket::find(|| first_port(options))? {
+            Some(name) => Self::Socket(name),
+            None => {
+                let (address, hint) = configured_endpoint(options);
+                Self::Port { address, hint }
+            }
+        })
+    }
+
+    /// The server `at` an address, or at `PORTOLAN_AT`.
+    pub(crate) fn named(at: Option<&str>) -> Option<Self> {
+        let variable = std::env::var("PORTOLAN_AT").ok();
+        let variable = variable.filter(|value| !value.is_empty());
+        let at = at.map(str::to_owned).or(variable)?;
+        Some(match at.starts_with(SOCKET_PREFIX) {
+            true => Self::Socket(at),
+            false => Self::Port {
+                address: at,
+                hint: String::new(),
+            },
+        })
+    }
+
+    /// What it says at a path.
+    pub(crate) fn get(&self, path: &str) -> anyhow::Result<String> {
+        self.request(RouteMethod::Get, path)
+    }
+
+    /// What it says to a request.
+    pub(crate) fn request(&self, method: RouteMethod, path: &str) -> anyhow::Result<String> {
+        match self {
+            Self::Socket(name) => {
+                let stream = socket::connect(name).map_err(|error| {
+                    UnreachableError(format!("cannot connect to {name}: {error}"))
+                })?;
+                stream.set_read_timeout(Some(COMMAND_READ_TIMEOUT))?;
+                stream.set_write_timeout(Some(IO_TIMEOUT))?;
+                http_exchange(stream, name, "localhost", method, path)
+            }
+            Self::Port { address, hint } => {
+                let connected = connect(address);
+                let (stream, socket) = connected.map_err(|error| unreachable(&error, hint))?;
+                stream.set_read_timeout(Some(COMMAND_READ_TIMEOUT))?;
+                stream.set_write_timeout(Some(IO_TIMEOUT))?;
+                let socket = socket.to_string();
+                http_exchange(stream, &socket, &socket, method, path)
+            }
+        }
+    }
+}
+
+/// Asks a running server for `path` with `method` and gives the body: at `address`, else at
+/// the health endpoint of the configuration. `:8080` means this host.
+pub(crate) fn send_request(
+    options: &ServerOptions,
+    address: Option<&str>,
+    method: RouteMethod,
+    path: &str,
+) -> anyhow::Result<String> {
+    let (address, hint) = match address {
+        Some(name) if name.starts_with(SOCKET_PREFIX) => {
+            return AdminTarget::Socket(name.to_owned()).request(method, path);
+        }
+        Some(address) => (address.to_owned(), String::new()),
+        None => configured_endpoint(options),
+    };
+    let (stream, socket) = connect(&address).map_err(|error| unreachable(&error, &hint))?;
+    request_over_tcp(stream, socket, method, path)
+}
+
+/// As [`ask`]. If no address is given and nobody is at the health endpoint, asks the socket of
+/// the configuration's port. Never that of another server, for a request may change something.
+pub(crate) fn send_request_with_fallback(
+    options: &ServerOptions,
+    address: Option<&str>,
+    method: RouteMethod,
+    path: &str,
+) -> anyhow::Result<String> {
+    let result = send_request(options, address, method, path);
+    let is_unreachable = |result: &anyhow::Result<String>| {
+        result.as_ref().is_err_and(|it| it.is::<UnreachableError>())
+    };
+    if address.is_none()
+        && is_unreachable(&result)
+        && let Some(port) = first_port(options)
+    {
+        let again = AdminTarget::Socket(format!("{SOCKET_PREFIX}{port}")).request(method, path);
+        if !is_unreachable(&again) {
+            return again;
+        }
+    }
+    result
+}
+
+/// Explains a failed connection. `hint` is empty if the user named the address.
+fn unreachable(error: &anyhow::Error, hint: &str) -> UnreachableError {
+    let summary = match hint.is_empty() || socket::is_any() {
+        true => "",
+        false => {
+            "No server is running on this host. If it runs in a container, run the command \
+             there: docker exec CONTAINER portolan ...\n"
+        }
+    };
+    UnreachableError(format!("{summary}{error:#}{hint}"))
+}
+
+/// The port of the first server block of the configuration.
+fn first_port(options: &ServerOptions) -> Option<u16> {
+    let loaded = ConfigOrigin::find(options).ok()?.load(options.port).ok()?;
+    let mut keys = loaded.config.blocks.iter().flat_map(|it| &it.value.keys);
+    keys.next().map(|key| key.value.port)
+}
+
+/// The health endpoint of the configuration, and what to add to the error if nobody is there.
+fn configured_endpoint(options: &ServerOptions) -> (String, String) {
+    let named = options.conf.as_ref().or(options.config.as_ref());
+    let remedy = match named {
+        Some(_) => "pass the server's address as HOST:PORT",
+        None => "add the `-conf FILE` that the server runs with, or pass its address as HOST:PORT",
+    };
+    let (address, source) = match ConfigOrigin::find(options) {
+        Ok(origin) => health_endpoint(&origin, options.port),
+        Err(_) => (None, "the default".to_owned()),
+    };
+    let address = address.unwrap_or_else(|| DEFAULT_ADDRESS.to_owned());
+    let hint = format!("\n{address} is {source}: {remedy}");
+    (address, hint)
+}
+
+/// The health endpoint that a configuration has, if any, and what to call the one that is asked.
+fn health_endpoint(origin: &ConfigOrigin, port: Option<u16>) -> (Option<String>, String) {
+    let Ok(loaded) = origin.load(port) else {
+        let source = format!("the default, because {origin} cannot be used");
+        return (None, source);
+    };
+    let mut blocks = loaded.config.blocks.iter();
+    match blocks.find_map(|block| block.value.health.as_ref()) {
+        Some(health) => (
+            Some(health.value.address.to_string()),
+            format!("the address of `health` in {origin}"),
+        ),
+        None => (
+            None,
+            format!("the default, because {origin} has no `health`"),
+        ),
+    }
+}
+
+/// Connects to `address`: the first of its addresses that accepts a connection has the say.
+fn connect(address: &str) -> anyhow::Result<(TcpStream, SocketAddr)> {
+    let mut last = None;
+    for socket in targets(address)? {
+        match TcpStream::connect_timeout(&socket, IO_TIMEOUT) {
+            Ok(stream) => return Ok((stream, socket)),
+            Err(error) => {
+                let error = anyhow::Error::from(error);
+                last = Some(error.context(format!("cannot connect to {socket}")));
+            }
+        }
+    }
+    Err(last.unwrap_or_else(|| anyhow::anyhow!("{address} has no address")))
+}
+
+/// Where a server that listens on `address` is reached from its own host.
+/// Nothing is looked up where the address is every address: the one to look it
+/// up may be the server itself.
+fn targets(address: &str) -> anyhow::Result<Vec<SocketAddr>> {
+    let found = || {
+        let found = address.to_socket_addrs();
+        found.with_context(|| format!("cannot resolve {address}"))
+    };
+    let Some((host @ ("" | "0.0.0.0" | "[::]"), port)) = address.rsplit_once(':') else {
+        return Ok(found()?.collect());
+    };
+    let port: u16 = port
+        .parse()
+        .with_context(|| format!("{address}: invalid port number"))?;
+    let (v4, v6) = (
+        SocketAddr::from((Ipv4Addr::LOCALHOST, port)),
+        SocketAddr::from((Ipv6Addr::LOCALHOST, port)),
+    );
+    Ok(match host {
+        "" => vec![v4, v6],
+        "0.0.0.0" => vec![v4],
+        _ => vec![v6],
+    })
+}
+
+/// Asks over a connection to a port.
+fn request_over_tcp(
+    stream: TcpStream,
+    socket: SocketAddr,
+    method: RouteMethod,
+    path: &str,
+) -> anyhow::Result<String> {
+    stream.set_read_timeout(Some(IO_TIMEOUT))?;
+    stream.set_write_timeout(Some(IO_TIMEOUT))?;
+    let socket = socket.to_string();
+    http_exchange(stream, &socket, &socket, method, path)
+}
+
+/// Asks over a connection to `server`, which is called `host` there.
+fn http_exchange(
+    mut stream: impl Read + Write,
+    server: &str,
+    host: &str,
+    method: RouteMethod,
+    path: &str,
+) -> anyhow::Result<String> {
+    let (method, length) = match method {
+        RouteMethod::Get => ("GET", ""),
+        RouteMethod::Post => ("POST", "Content-Length: 0\r\n"),
+    };
+    write!(
+        stream,
+        "{method} {path} HTTP/1.0\r\nHost: {host}\r\n{length}Connection: close\r\n\r\n"
+    )?;
+    let mut answer = Vec::new();
+    stream
+        .take(MAX_RESPONSE_SIZE)
+        .read_to_end(&mut answer)
+        .with_context(|| format!("no answer from {server}"))?;
+    let answer = String::from_utf8_lossy(&answer);
+    let status = answer.lines().next().unwrap_or_default();
+    let body = answer.split_once("\r\n\r\n").map(|(_, body)| body);
+    let body = body.unwrap_or_default();
+    match status.split(' ').nth(1) {
+        Some("200") => Ok(body.to_owned()),
+        // What is wrong with an order is in the body.
+        Some("400") if !body.is_empty() => anyhow::bail!("{}", error_detail(body.trim_end())),
+        Some("403" | "421") if !body.is_empty() => {
+            anyhow::bail!(
+                "the server at {server} refused the request: {}",
+                error_detail(body.trim_end())
+            )
+        }
+        _ => anyhow::bail!("unexpected response from {server}: {status:?}"),
+    }
+}
+
+/// What is wrong with a request: the words for people, if the answer is for programs.
+fn error_detail(body: &str) -> String {
+    let problem: Result<serde_json::Value, _> = serde_json::from_str(body);
+    let detail = problem.ok().and_then(|problem| {
+        let detail = problem.get("detail")?.as_str()?;
+        // The detail begins with the name of the parameter, if one is at fault.
+        let parameter = problem.get("parameter").and_then(serde_json::Value::as_str);
+        Some(match parameter {
+            None => detail.to_owned(),
+            Some("name" | "type") => format!("invalid value for {detail}"),
+            Some(_) => format!("invalid value for --{detail}"),
+        })
+    });
+    detail.unwrap_or_else(|| body.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn wildcard_addresses_are_reached_through_loopback() {
+        for (address, expected) in [
+            (":8080", &["127.0.0.1:8080", "[::1]:8080"][..]),
+            ("0.0.0.0:8080", &["127.0.0.1:8080"]),
+            ("[::]:8080", &["[::1]:8080"]),
+            // Ends like the one for every address, and is another.
+            ("10.0.0.0:8080", &["10.0.0.0:8080"]),
+            ("192.0.2.1:8080", &["192.0.2.1:8080"]),
+            ("[2001:db8::]:8080", &["[2001:db8::]:8080"]),
+        ] {
+            let expected: Vec<SocketAddr> = expected.iter().map(|a| a.parse().unwrap()).collect();
+            assert_eq!(targets(address).unwrap(), expected, "{address}");
+        }
+    }
+
+    #[test]
+    fn a_rejected_parameter_is_named_in_words() {
+        let body = r#"{"parameter":"name","detail":"name: empty label"}"#;
+        assert_eq!(error_detail(body), "invalid value for name: empty label");
+        let body = r#"{"parameter":"to","detail":"to: unknown"}"#;
+        assert_eq!(error_detail(body), "invalid value for --to: unknown");
+        assert_eq!(error_detail(r#"{"detail":"not allowed"}"#), "not allowed");
+    }
+
+    #[test]
+    fn an_address_without_a_port_number_is_refused() {
+        for address in [":", ":http", "0.0.0.0:65536"] {
+            assert!(targets(address).is_err(), "{address}");
+        }
+    }
+}

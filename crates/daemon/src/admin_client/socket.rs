@@ -1,0 +1,94 @@
+//! The sockets of the servers on this host: abstract ones, which belong to the network
+//! namespace (unix(7)).
+
+use std::fs;
+use std::io;
+use std::os::linux::net::SocketAddrExt as _;
+use std::os::unix::net::{SocketAddr, UnixStream};
+
+use portolan_telemetry::admin::SOCKET_PREFIX;
+
+/// Where the kernel lists them (proc(5)).
+const PROC_NET_UNIX: &str = "/proc/net/unix";
+
+/// The flag of one that takes connections, as the list has it.
+const LISTENING_FLAGS: &str = "00010000";
+
+/// The socket of the server that is meant: the only one, or that of a `port`, which is asked
+/// for only if there are several. `None` if there is no server.
+///
+/// # Errors
+///
+/// If there are several, and none of them is that.
+pub(super) fn find(port: impl FnOnce() -> Option<u16>) -> anyhow::Result<Option<String>> {
+    // Without the list there may be one all the same, and the ports are asked.
+    let list = fs::read_to_string(PROC_NET_UNIX).unwrap_or_default();
+    choose(&names(&list), port)
+}
+
+/// Returns whether any server runs in this network namespace.
+pub(super) fn is_any() -> bool {
+    !names(&fs::read_to_string(PROC_NET_UNIX).unwrap_or_default()).is_empty()
+}
+
+/// Connects to a socket.
+pub(super) fn connect(name: &str) -> io::Result<UnixStream> {
+    UnixStream::connect_addr(&SocketAddr::from_abstract_name(name)?)
+}
+
+/// The names of the servers' sockets in the kernel's list, each once.
+fn names(list: &str) -> Vec<String> {
+    let names = list.lines().filter_map(|line| {
+        let mut fields = line.split_whitespace();
+        let flags = fields.nth(3)?;
+        let name = fields.last()?.strip_prefix('@')?;
+        (flags == LISTENING_FLAGS && name.starts_with(SOCKET_PREFIX)).then(|| name.to_owned())
+    });
+    let mut names: Vec<String> = names.collect();
+    names.sort_unstable();
+    names.dedup();
+    names
+}
+
+/// The one that is meant.
+fn choose(names: &[String], port: impl FnOnce() -> Option<u16>) -> anyhow::Result<Option<String>> {
+    let [_, _, ..] = names else {
+        return Ok(names.first().cloned());
+    };
+    let wanted = port().map(|port| format!("{SOCKET_PREFIX}{port}"));
+    if let Some(wanted) = wanted.filter(|wanted| names.contains(wanted)) {
+        return Ok(Some(wanted));
+    }
+    anyhow::bail!(
+        "several servers are running on this host; choose one with --at: {}",
+        names.join(", ")
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn servers_are_found_in_the_list_of_the_kernel() {
+        let list = "Num       RefCount Protocol Flags    Type St Inode Path\n\
+            0000000000000000: 00000002 00000000 00010000 0001 01 20001 @portolan/54\n\
+            0000000000000000: 00000003 00000000 00000000 0001 03 20002 @portolan/54\n\
+            0000000000000000: 00000002 00000000 00010000 0001 01 20003 /run/portolan/x\n\
+            0000000000000000: 00000002 00000000 00010000 0001 01 20004 @other\n\
+            0000000000000000: 00000002 00000000 00010000 0001 01 20005 @portolan/53\n\
+            0000000000000000: 00000002 00000000 00010000 0001 01 20006\n";
+        let names = names(list);
+        assert_eq!(names, ["portolan/53", "portolan/54"]);
+        let chosen = |names, port| choose(names, || port).map_err(|error| error.to_string());
+        assert_eq!(chosen(&names, Some(54)), Ok(Some("portolan/54".to_owned())));
+        let several = "several servers are running on this host; choose one with --at: \
+                       portolan/53, portolan/54";
+        assert_eq!(chosen(&names, Some(55)), Err(several.to_owned()));
+        assert_eq!(
+            chosen(&names[..1], None),
+            Ok(Some("portolan/53".to_owned()))
+        );
+        assert_eq!(chosen(&[], None), Ok(None));
+    }
+}

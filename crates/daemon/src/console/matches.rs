@@ -1,0 +1,221 @@
+//! What engines and files say of a name when they are asked.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use portolan_console::RecordOwner;
+use portolan_docker::{ContainerMatch, MatchReason};
+use portolan_files::HostsConfig;
+use portolan_files::hosts::{HostsLineMatch, lines_with};
+use portolan_files::traefik::router_with;
+use portolan_proto::Name;
+use portolan_table::{LayerId, RecordSource, RowExplanation};
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+use super::rows::AttributedRow;
+use crate::active_config::{ActiveBlock, ConfigLayout};
+use crate::source::SourceInspector;
+
+/// What engines and files say of a name.
+#[derive(Default)]
+pub(super) struct SourceMatches {
+    /// Containers that have it, or almost, and the layer of their source.
+    pub(super) containers: Vec<(LayerId, ContainerMatch)>,
+    /// Lines of hosts files that have it, or almost, and the layer of their source.
+    pub(super) lines: Vec<(LayerId, HostsLineMatch)>,
+    /// Whether somebody did not tell in time.
+    pub(super) is_incomplete: bool,
+    /// Routers of Traefik's files that are for it, by file.
+    routers: Vec<(Arc<str>, String)>,
+    /// Whom the files are of.
+    inspectors: Vec<(LayerId, SourceInspector)>,
+}
+
+/// What one of them says.
+enum SourceReply {
+    /// An engine; nothing if it cannot be asked.
+    Containers(LayerId, Option<Vec<ContainerMatch>>),
+    /// Hosts files.
+    Lines(LayerId, Vec<HostsLineMatch>),
+    /// A file of Traefik's.
+    Router(Arc<str>, Option<String>),
+}
+
+/// How long people wait for engines and files.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
+
+// === impl Witnesses ===
+
+impl SourceMatches {
+    /// Asks everybody at once; of Traefik's files those that say something of the name.
+    pub(super) async fn search(name: &Name, layout: &ConfigLayout, held: &[AttributedRow]) -> Self {
+        let mut searches = JoinSet::new();
+        for source in &layout.sources {
+            let layer = source.layer;
+            match &source.inspector {
+                SourceInspector::Engines(engines) => {
+                    for engine in engines {
+                        let (explainer, name) = (engine.explainer.clone(), name.clone());
+                        let reply = async move { explainer.find_matches(&name).await };
+                        searches.spawn(async move { SourceReply::Containers(layer, reply.await) });
+                    }
+                }
+                SourceInspector::Hosts(config) => {
+                    let (config, name) = (Arc::clone(config), name.clone());
+                    searches.spawn_blocking(move || {
+                        SourceReply::Lines(layer, lines_with(&config, &name))
+                    });
+                }
+                SourceInspector::Traefik(config, _) => {
+                    let files = held.iter().filter_map(|held| match &held.row.source {
+                        RecordSource::TraefikFile(path) if source.owns_layer(held.row.layer) => {
+                            Some(path)
+                        }
+                        _ => None,
+                    });
+                    for path in files {
+                        let (config, name) = (Arc::clone(config), name.clone());
+                        let path = Arc::clone(path);
+                        searches.spawn_blocking(move || {
+                            let router = router_with(&config, &path, &name);
+                            SourceReply::Router(path, router)
+                        });
+                    }
+                }
+                SourceInspector::None
+                | SourceInspector::Pools(_)
+                | SourceInspector::Kubernetes(_) => {}
+            }
+        }
+        let inspectors = layout.sources.iter();
+        let mut matches = Self {
+            inspectors: inspectors
+                .map(|source| (source.layer, source.inspector.clone()))
+                .collect(),
+            ..Self::default()
+        };
+        let all = async {
+            while let Some(reply) = searches.join_next().await {
+                match reply {
+                    Ok(SourceReply::Containers(layer, Some(containers))) => {
+                        let containers = containers.into_iter().map(|it| (layer, it));
+                        matches.containers.extend(containers);
+                    }
+                    Ok(SourceReply::Lines(layer, lines)) => {
+                        let lines = lines.into_iter().map(|it| (layer, it));
+                        matches.lines.extend(lines);
+                    }
+                    Ok(SourceReply::Router(path, router)) => {
+                        matches.routers.extend(router.map(|router| (path, router)));
+                    }
+                    // That an engine is away is told in other words.
+                    Ok(SourceReply::Containers(_, None)) | Err(_) => {}
+                }
+            }
+        };
+        let is_late = timeout(REPLY_TIMEOUT, all).await.is_err();
+        matches.is_incomplete = is_late;
+        matches
+    }
+
+    /// Adds to the owner of a name what only the container or file itself tells: the label,
+    /// the line, the router.
+    pub(super) fn complete_owner(&self, row: &RowExplanation, owner: &mut RecordOwner) {
+        match &row.source {
+            RecordSource::Container { id, .. } | RecordSource::Service { id, .. } => {
+                let mut containers = self.containers.iter();
+                let found = containers.find(|(_, container_match)| container_match.id == *id);
+                if let Some(MatchReason::Served(label)) =
+                    found.map(|(_, container_match)| &container_match.reason)
+                {
+                    owner.label.clone_from(label);
+                }
+            }
+            RecordSource::HostsFile(path) => {
+                let is_match = |line: &HostsLineMatch| {
+                    line.file.as_deref() == Some(path) && line.error.is_none()
+                };
+                let line = self.lines.iter().find(|(_, line)| is_match(line));
+                owner.line = line.map(|(_, line)| line.number);
+            }
+            RecordSource::Inline => {
+                // Several directives may have lines with the name.
+                let is_match = |(layer, line): &&(LayerId, HostsLineMatch)| {
+                    *layer == row.layer && line.file.is_none() && line.error.is_none()
+                };
+                if let Some((layer, line)) = self.lines.iter().find(is_match) {
+                    self.locate_inline_entry(*layer, line, owner);
+                }
+            }
+            RecordSource::TraefikFile(path) => {
+                let router = self.routers.iter().find(|(file, _)| file == path);
+                owner.router = router.map(|(_, router)| router.clone());
+            }
+            _ => {}
+        }
+    }
+
+    /// Where the engines of a block may have names that are not read.
+    pub(super) fn unread_hints(&self, block: Option<&ActiveBlock>) -> Vec<String> {
+        let hint = |(layer, container_match): &(LayerId, ContainerMatch)| {
+            let text = match container_match.reason {
+                MatchReason::VariablesNotRead => {
+                    "nginx-proxy runs here. VIRTUAL_HOST is read only with \
+                     \"names_of nginx-proxy\" in docker-cluster."
+                }
+                MatchReason::ServicesNotRead => {
+                    "Swarm tasks run here. Labels of services are read only on a manager, with \
+                     \"swarm\" in docker-cluster."
+                }
+                _ => return None,
+            };
+            block?.has_layer(*layer).then(|| text.to_owned())
+        };
+        self.containers.iter().filter_map(hint).collect()
+    }
+
+    /// The owner that a line is, of a source with that layer.
+    pub(super) fn line_owner(
+        &self,
+        layer: LayerId,
+        line: &HostsLineMatch,
+        host: &str,
+    ) -> RecordOwner {
+        let mut owner = RecordOwner {
+            kind: "hosts".to_owned(),
+            file: line.file.clone(),
+            line: Some(line.number),
+            host: host.to_owned(),
+            here: true,
+            ..RecordOwner::default()
+        };
+        if line.file.is_none() {
+            self.locate_inline_entry(layer, line, &mut owner);
+        }
+        owner
+    }
+
+    /// Tells where a line stands that is in the configuration itself.
+    fn locate_inline_entry(&self, layer: LayerId, line: &HostsLineMatch, owner: &mut RecordOwner) {
+        let config = self
+            .inspectors
+            .iter()
+            .find_map(|(it, inspectors)| match inspectors {
+                SourceInspector::Hosts(config) if *it == layer => Some(config),
+                _ => None,
+            });
+        let inline = |config: &Arc<HostsConfig>| {
+            let line = config.inline.get(line.number.checked_sub(1)?)?;
+            // File, line and column.
+            let (file_and_line, _) = line.position.rsplit_once(':')?;
+            let (file, line) = file_and_line.rsplit_once(':')?;
+            Some((file.to_owned(), line.parse::<usize>().ok()?))
+        };
+        if let Some((file, line)) = config.and_then(inline) {
+            owner.kind = "config".to_owned();
+            owner.file = Some(file);
+            owner.line = Some(line);
+        }
+    }
+}

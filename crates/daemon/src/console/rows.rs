@@ -1,0 +1,69 @@
+//! The rows that the table has for a question, and whose they are.
+
+use portolan_console::RecordOwner;
+use portolan_proto::Name;
+use portolan_server::QueryTrace;
+use portolan_table::RowExplanation;
+
+use super::ConsoleState;
+use super::hidden::RowsOfName;
+use super::owner::owner;
+use crate::active_config::ActiveBlock;
+
+/// A row of the table, and whose it is.
+#[derive(Clone, Debug)]
+pub(super) struct AttributedRow {
+    /// The name that has it.
+    pub(super) name: Name,
+    /// The row.
+    pub(super) row: RowExplanation,
+    /// Who says so.
+    pub(super) owner: RecordOwner,
+    /// Why the block does not answer with it.
+    pub(super) reason: Option<&'static str>,
+}
+
+/// What the table has of the name that is asked about, or of the wildcard that answers.
+pub(super) async fn attributed(
+    shared: &ConsoleState,
+    trace: &QueryTrace,
+    block: Option<&ActiveBlock>,
+    host: &str,
+) -> Vec<AttributedRow> {
+    let all = async |name: &Name| -> Vec<AttributedRow> {
+        let rows = shared.builder.explain(name.clone()).await;
+        let rows = rows.unwrap_or_default();
+        let of_name = RowsOfName {
+            snapshot: &shared.server.table().load_full(),
+            owner: name,
+            all: &rows,
+        };
+        rows.iter()
+            .map(|row| AttributedRow {
+                name: name.clone(),
+                owner: owner(&row.source, host),
+                reason: block
+                    .and_then(|block| of_name.for_query(block, &trace.effective_name, row)),
+                row: row.clone(),
+            })
+            .collect()
+    };
+    let mut rows = all(&trace.effective_name).await;
+    let decider = trace.local.decider;
+    let has_own = rows.iter().any(|held| Some(held.row.layer) == decider);
+    if trace.local.end.is_none() || has_own {
+        return rows;
+    }
+    let mut above = trace.effective_name.parent();
+    while let Some(name) = above {
+        if let Some(wildcard) = name.wildcard_child() {
+            let found = all(&wildcard).await;
+            if found.iter().any(|held| Some(held.row.layer) == decider) {
+                rows.extend(found);
+                return rows;
+            }
+        }
+        above = name.parent();
+    }
+    rows
+}

@@ -1,0 +1,205 @@
+//! The commands `explain`, `records`, `upstreams` and `status`: they ask a running server, and show what
+//! it says.
+
+use std::io::IsTerminal as _;
+use std::process::ExitCode;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use anyhow::Context as _;
+use portolan_console::{
+    Explanation, ListPage, RecordItem, ServerStatus, UpstreamItem, show_explanation, show_records,
+    show_status, table,
+};
+use portolan_telemetry::log;
+use serde::de::DeserializeOwned;
+
+use crate::admin_client::{AdminTarget, UnreachableError};
+use crate::cli::{ExplainArgs, RecordsArgs, ServerArgs, ServerOptions, StatusArgs};
+use crate::terminal::{is_plain, print, print_error};
+use crate::url::escaped;
+
+/// How often `status --wait` asks.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// No server is there to be asked.
+const EXIT_NO_SERVER: u8 = 3;
+
+/// All is not well.
+pub(crate) const EXIT_DEGRADED: u8 = 4;
+
+/// There are no records.
+const EXIT_NO_RECORDS: u8 = 5;
+
+/// `portolan explain`.
+pub(crate) fn explain(options: &ServerOptions, args: &ExplainArgs) -> ExitCode {
+    let client = args.client.map(|client| client.to_string());
+    let path = api_path(
+        "explain",
+        &[
+            ("name", Some(&args.name)),
+            ("type", args.rtype.as_ref()),
+            ("client", client.as_ref()),
+            ("to", args.to.as_ref()),
+            ("resolve", args.resolve.then(|| "true".to_owned()).as_ref()),
+        ],
+    );
+    finish(fetch(options, &args.asker, &path).and_then(|body| {
+        let explanation: Explanation = parse_response(&body)?;
+        show(&args.asker, &body, show_explanation(&explanation));
+        let has_records = !explanation.records.is_empty() || explanation.pending;
+        Ok(if has_records { 0 } else { EXIT_NO_RECORDS })
+    }))
+}
+
+/// `portolan records`.
+pub(crate) fn records(options: &ServerOptions, args: &RecordsArgs) -> ExitCode {
+    let state = args.hidden.then(|| "hidden".to_owned());
+    let limit = "1000".to_owned();
+    let page = |after: Option<&String>| {
+        let path = api_path(
+            "records",
+            &[
+                ("q", args.text.as_ref()),
+                ("type", args.rtype.as_ref()),
+                ("host", args.host.as_ref()),
+                ("state", state.as_ref()),
+                ("limit", Some(&limit)),
+                ("after", after),
+            ],
+        );
+        let body = fetch(options, &args.asker, &path)?;
+        anyhow::Ok((parse_response::<ListPage<RecordItem>>(&body)?, body))
+    };
+    finish(page(args.after.as_ref()).and_then(|(mut list, body)| {
+        // Programs take page after page themselves.
+        while let Some(next) = list.next.take().filter(|_| !args.asker.json) {
+            let (more, _) = page(Some(&next))?;
+            list.items.extend(more.items);
+            list.next = more.next;
+        }
+        show(&args.asker, &body, show_records(&list));
+        if list.items.is_empty() && !args.asker.json {
+            print_error("No records found. Run portolan explain NAME to see why a name has none.");
+        }
+        Ok(if list.items.is_empty() {
+            EXIT_NO_RECORDS
+        } else {
+            0
+        })
+    }))
+}
+
+/// `portolan upstreams`.
+pub(crate) fn upstreams(options: &ServerOptions, server: &ServerArgs) -> ExitCode {
+    let limit = "1000".to_owned();
+    let path = api_path("upstreams", &[("limit", Some(&limit))]);
+    finish(fetch(options, server, &path).and_then(|body| {
+        let list: ListPage<UpstreamItem> = parse_response(&body)?;
+        show(server, &body, show_upstreams(&list));
+        let is_down = |upstream: &UpstreamItem| upstream.state == "down";
+        Ok(if list.items.iter().any(is_down) {
+            EXIT_DEGRADED
+        } else {
+            0
+        })
+    }))
+}
+
+/// Upstreams in columns.
+pub(crate) fn show_upstreams(list: &ListPage<UpstreamItem>) -> Vec<String> {
+    let head = ["ADDRESS", "STATE", "ROUND-TRIP", "FAILURES"].map(str::to_owned);
+    let rows = list.items.iter().map(|upstream| {
+        let time = upstream.round_trip_ms;
+        [
+            upstream.address.clone(),
+            upstream.state.clone(),
+            time.map_or_else(|| "-".to_owned(), |time| format!("{time:.1} ms")),
+            match &upstream.last_failure {
+                Some(last) => format!("{}: {last}", upstream.failures),
+                None => upstream.failures.to_string(),
+            },
+        ]
+    });
+    let rows: Vec<[String; 4]> = std::iter::once(head).chain(rows).collect();
+    table(&rows)
+}
+
+/// `portolan status`.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "whoever waits for a server does nothing else"
+)]
+pub(crate) fn status(options: &ServerOptions, args: &StatusArgs) -> ExitCode {
+    let until = Instant::now() + args.wait.map_or(Duration::ZERO, |wait| *wait);
+    loop {
+        let response = fetch(options, &args.asker, &api_path("status", &[]))
+            .and_then(|body| Ok((parse_response::<ServerStatus>(&body)?, body)));
+        let is_healthy = response
+            .as_ref()
+            .is_ok_and(|(status, _)| status.state == "healthy");
+        if !is_healthy && Instant::now() < until {
+            thread::sleep(POLL_INTERVAL);
+            continue;
+        }
+        return finish(response.map(|(status, body)| {
+            show(&args.asker, &body, show_status(&status));
+            if is_healthy { 0 } else { EXIT_DEGRADED }
+        }));
+    }
+}
+
+/// Asks a server for `path`.
+fn fetch(options: &ServerOptions, server: &ServerArgs, path: &str) -> anyhow::Result<String> {
+    AdminTarget::find(options, server.at.as_deref())?.get(path)
+}
+
+/// The exit code of a command, and why it failed.
+pub(crate) fn finish(result: anyhow::Result<u8>) -> ExitCode {
+    match result {
+        Ok(code) => ExitCode::from(code),
+        Err(error) => {
+            print_error(&format!("{error:#}"));
+            match error.is::<UnreachableError>() {
+                true => ExitCode::from(EXIT_NO_SERVER),
+                false => ExitCode::FAILURE,
+            }
+        }
+    }
+}
+
+/// Reads what the server says.
+pub(crate) fn parse_response<T: DeserializeOwned>(body: &str) -> anyhow::Result<T> {
+    serde_json::from_str(body)
+        .context("cannot parse the server's response; it may run a different version")
+}
+
+/// A path of the API with its parameters, those that have a value.
+fn api_path(endpoint: &str, parameters: &[(&str, Option<&String>)]) -> String {
+    let given = parameters
+        .iter()
+        .filter_map(|(key, value)| Some(format!("{key}={}", escaped((*value)?))));
+    let query = given.collect::<Vec<_>>().join("&");
+    format!(
+        "/api/v1/{endpoint}{}{query}",
+        if query.is_empty() { "" } else { "?" }
+    )
+}
+
+/// Prints what the server says: its own words for programs, lines for people. The first one
+/// is the headline. What others have written is text, whatever a terminal would make of it.
+pub(crate) fn show(server: &ServerArgs, body: &str, lines: Vec<String>) {
+    if server.json {
+        return print(body);
+    }
+    let is_bold = !is_plain() && std::io::stdout().is_terminal();
+    let lines = lines.iter().enumerate().map(|(index, line)| {
+        let mut shown = String::with_capacity(line.len());
+        log::escape(line, &mut shown);
+        match index {
+            0 if is_bold => format!("\u{1b}[1m{shown}\u{1b}[0m"),
+            _ => shown,
+        }
+    });
+    print(&lines.collect::<Vec<_>>().join("\n"));
+}

@@ -1,0 +1,198 @@
+//! The `secondary` directive: zones of other servers, copied.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+
+use portolan_config as config;
+use portolan_config::ServerBlock;
+use portolan_proto::Name;
+use portolan_server::NotifyHandler;
+use portolan_transfer::{PrimaryServer, SecondaryShared, SecondaryZoneSet, ZoneStore};
+use portolan_tsig::TsigKeyring;
+use tokio::sync::watch;
+use tokio_util::sync::{CancellationToken, DropGuard};
+use tokio_util::task::TaskTracker;
+
+use super::{DirectiveZones, SerialSource};
+use crate::readiness::ReadinessGate;
+use crate::translate;
+
+/// The copies that are kept. A reload keeps those of a directive that did not change, and a
+/// changed directive starts with the zones of its predecessor.
+pub(super) struct SecondaryTasks {
+    /// What they share.
+    shared: SecondaryShared,
+    /// Those that some block has, and perhaps some that none has any more.
+    running: Mutex<Vec<Weak<RunningSecondary>>>,
+    /// The tasks that keep them.
+    tasks: TaskTracker,
+    /// Ends them all.
+    stop: CancellationToken,
+}
+
+/// The copies of one directive.
+struct RunningSecondary {
+    /// What they were made from.
+    identity: SecondaryIdentity,
+    /// The copies.
+    zone_set: Arc<SecondaryZoneSet>,
+    /// The keys and views of the server blocks that have used them.
+    blocks: Mutex<BTreeSet<String>>,
+    /// Whether readiness waits for them, or has done so.
+    gates_readiness: AtomicBool,
+    /// Ends the tasks that keep them.
+    stop: CancellationToken,
+    /// Does so with the last block that has them.
+    _guard: DropGuard,
+}
+
+/// What copies are made from; the same again has the same copies.
+#[derive(Clone, PartialEq)]
+struct SecondaryIdentity {
+    /// The zones.
+    zones: Vec<Name>,
+    /// Where they come from.
+    primaries: Vec<PrimaryServer>,
+    /// Where the last ones are kept.
+    store: Option<ZoneStore>,
+}
+
+/// Tells the copies of a block that a zone has changed.
+#[derive(Debug)]
+struct NotifyDispatcher(Vec<Arc<SecondaryZoneSet>>);
+
+// === impl ZoneCopies ===
+
+impl SecondaryTasks {
+    /// Keeps none yet.
+    pub(super) fn new(
+        shared: SecondaryShared,
+        tasks: &TaskTracker,
+        stop: &CancellationToken,
+    ) -> Self {
+        Self {
+            shared,
+            running: Mutex::default(),
+            tasks: tasks.clone(),
+            stop: stop.clone(),
+        }
+    }
+
+    /// The copies of a block's directives, and what hears that one has changed.
+    pub(super) fn for_block(
+        &self,
+        block: &ServerBlock,
+        block_id: &str,
+        keys: &TsigKeyring,
+    ) -> (Vec<DirectiveZones>, Option<Arc<dyn NotifyHandler>>) {
+        let (mut directive_zones, mut listeners) = (Vec::new(), Vec::new());
+        for directive in &block.secondary {
+            let running = self.reuse_or_start(identity(directive, keys), block_id);
+            running.blocks().insert(block_id.to_owned());
+            let fallthrough = translate::fallthrough(directive.fallthrough.as_ref());
+            let zones = directive.zones.iter().cloned();
+            listeners.push(Arc::clone(&running.zone_set));
+            directive_zones.push(DirectiveZones {
+                plugin: "secondary",
+                zones: running.zone_set.zones(),
+                serial_source: SerialSource::Primary,
+                fallthrough: zones.map(|zone| (zone, fallthrough.clone())).collect(),
+                _origin: running,
+            });
+        }
+        let notified =
+            (!listeners.is_empty()).then(|| Arc::new(NotifyDispatcher(listeners)) as Arc<_>);
+        (directive_zones, notified)
+    }
+
+    /// Makes readiness wait for the first copies of new directives.
+    pub(super) fn gate_readiness(&self, readiness: &ReadinessGate) {
+        let all = self.running.lock().unwrap_or_else(PoisonError::into_inner);
+        for running in all.iter().filter_map(Weak::upgrade) {
+            if !running.gates_readiness.swap(true, Ordering::Relaxed) {
+                let settled = running.zone_set.settled();
+                // Whether a primary is in reach later is not a matter of being ready.
+                let always = watch::channel(true).1;
+                readiness.hold("secondary", &settled, always, running.stop.clone());
+            }
+        }
+    }
+
+    /// The copies of a directive: those that are kept already, or new ones.
+    fn reuse_or_start(&self, identity: SecondaryIdentity, block_id: &str) -> Arc<RunningSecondary> {
+        let mut all = self.running.lock().unwrap_or_else(PoisonError::into_inner);
+        all.retain(|running| running.strong_count() > 0);
+        let mut running = all.iter().filter_map(Weak::upgrade);
+        if let Some(known) = running.find(|running| running.identity == identity) {
+            return known;
+        }
+        let SecondaryIdentity {
+            zones,
+            primaries,
+            store,
+        } = identity.clone();
+        // Another block or view may have a different zone of the same name.
+        let previous = |apex: &Name| {
+            let mut newest_first = all.iter().rev().filter_map(Weak::upgrade);
+            newest_first.find_map(|it| {
+                let snapshot = it.zone_set.snapshot(apex)?;
+                let is_same_zone =
+                    it.blocks().contains(block_id) || snapshot.is_from(&identity.primaries);
+                is_same_zone.then_some(snapshot)
+            })
+        };
+        let parts = self.shared.clone();
+        let zone_set = Arc::new(SecondaryZoneSet::new(
+            zones, primaries, store, parts, previous,
+        ));
+        let stop = self.stop.child_token();
+        for index in 0..zone_set.count() {
+            let keep = Arc::clone(&zone_set).run_zone(index);
+            self.tasks
+                .spawn(stop.clone().run_until_cancelled_owned(keep));
+        }
+        let running = Arc::new(RunningSecondary {
+            identity,
+            zone_set,
+            blocks: Mutex::default(),
+            gates_readiness: AtomicBool::new(false),
+            _guard: stop.clone().drop_guard(),
+            stop,
+        });
+        all.push(Arc::downgrade(&running));
+        running
+    }
+}
+
+// === impl Running ===
+
+impl RunningSecondary {
+    fn blocks(&self) -> MutexGuard<'_, BTreeSet<String>> {
+        self.blocks.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// What the copies of a directive are made from.
+fn identity(directive: &config::SecondaryZones, keys: &TsigKeyring) -> SecondaryIdentity {
+    let primary = |primary: &config::Primary| PrimaryServer {
+        server: primary.server,
+        key: primary.key.as_ref().and_then(|key| keys.get(key).cloned()),
+    };
+    SecondaryIdentity {
+        zones: directive.zones.clone(),
+        primaries: directive.primaries.iter().map(primary).collect(),
+        store: directive.store.clone().map(ZoneStore::new),
+    }
+}
+
+// === impl Listeners ===
+
+impl NotifyHandler for NotifyDispatcher {
+    fn on_notify(&self, apex: &Name, from: IpAddr) -> bool {
+        // All of them hear it.
+        let accepted = self.0.iter().map(|zone_set| zone_set.notified(apex, from));
+        accepted.fold(false, |any, accepted| any | accepted)
+    }
+}

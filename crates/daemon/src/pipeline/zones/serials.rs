@@ -1,0 +1,471 @@
+//! The serials of a block's zones, which outlast a configuration and are those of all
+//! members of a cluster.
+//!
+//! Nothing is stored across a restart. A transferred zone whose content is not that of its origin
+//! alone therefore takes its serial from the clock.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use portolan_cluster::{ZoneVersion, ZoneVersionExchange};
+use portolan_problems::{Problem, ProblemKind, ProblemReporter};
+use portolan_proto::{Name, Rtype};
+use portolan_zone::dnssec::Signer;
+use portolan_zone::{SerialState, SerialStripe, Zone, is_newer};
+use tokio::time::Instant;
+use tracing::warn;
+
+use super::clock::ClockReading;
+use super::secondary_serials::BlockSecondaries;
+use super::{SerialSource, problems};
+
+/// The serials of the zones of one server block.
+#[derive(Debug)]
+pub(super) struct BlockSerials {
+    /// The serials.
+    state: Arc<Mutex<BlockSerialState>>,
+    secondaries: BlockSecondaries,
+    reporter: ProblemReporter,
+}
+
+/// All serials of a block.
+#[derive(Debug)]
+struct BlockSerialState {
+    /// Those given, by apex.
+    assigned: BTreeMap<Name, ZoneSerial>,
+    /// Those of secondaries, which the next version has to exceed.
+    secondary_serials: BTreeMap<Name, u32>,
+    /// The secondaries that have answered for a zone since the start.
+    answered: BTreeSet<(SocketAddr, Name)>,
+    started: ClockReading,
+}
+
+/// The serials of all blocks, by their keys and views.
+#[derive(Debug, Default)]
+pub(super) struct SerialRegistry(Mutex<BTreeMap<String, Arc<Mutex<BlockSerialState>>>>);
+
+/// A zone that needs a serial.
+pub(super) struct ZoneDraft<'z> {
+    /// The zone as its directive has it.
+    pub(super) base: &'z Zone,
+    /// The zone with the local names.
+    pub(super) merged: &'z Zone,
+    pub(super) signer: Option<&'z Signer>,
+    pub(super) origin: ZoneProvenance,
+}
+
+/// Where a zone and its serials come from.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct ZoneProvenance {
+    pub(super) serial_source: SerialSource,
+    pub(super) plugin: &'static str,
+    /// The serial in the file, which is lower than that of the zone after an edit that kept it.
+    pub(super) file_serial: Option<u32>,
+    /// Whether the block has a source of local names for the zone.
+    pub(super) takes_local_names: bool,
+}
+
+/// The serial of a zone.
+#[derive(Debug)]
+struct ZoneSerial {
+    /// The serial.
+    serials: SerialState,
+    /// The Unix time at which it last changed.
+    changed_at: u32,
+    mode: SerialMode,
+    /// Whether the next version is to reach the clock even if the content is the same.
+    catches_up: bool,
+    /// Members that have another content, with the first and the last time that they said so.
+    divergent: BTreeMap<Arc<str>, (Instant, Instant)>,
+}
+
+/// How the last version of a zone was numbered.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum SerialMode {
+    /// An unchanged copy has the serial of its primary, even if that falls.
+    Primary,
+    /// The serial of the origin, raised where that has not risen.
+    Counter,
+    Clock,
+}
+
+// === impl Numbers ===
+
+impl BlockSerials {
+    /// Returns the serial of a zone's next version, and tells it to the other members, if any.
+    pub(super) fn next(
+        &self,
+        zone: &ZoneDraft<'_>,
+        now: ClockReading,
+        versions: Option<&ZoneVersionExchange>,
+    ) -> u32 {
+        let (apex, origin_serial, content) =
+            (zone.base.apex(), zone.base.soa().serial, zone.content());
+        if zone.has_signed_serial() {
+            self.clear_problem(apex);
+            return origin_serial;
+        }
+        let mut state = self.lock();
+        let clock = self.clock_serial(zone, now, versions.is_some());
+        // A member's serial rises by up to 64 with each change. Following the clock at half speed
+        // leaves room for that below the serial with which the next start begins.
+        let uptime = now.instant.saturating_duration_since(state.started.instant);
+        let reserve = match versions.is_some() && self.secondaries.any_for(apex) {
+            true => u32::try_from(uptime.as_secs() / 2).unwrap_or_default(),
+            false => 0,
+        };
+        let minimum = clock.map(|clock| clock.wrapping_sub(reserve));
+        let before = state.assigned.get(apex).map(|entry| entry.serials.serial());
+        // With an equal serial, a secondary may have the names from before the restart.
+        let equal_is_ahead = before.is_none() && (clock.is_some() || !zone.is_plain());
+        let secondary_serial = state.secondary_serials.remove(apex);
+        let entry = state.assigned.entry(apex.clone()).or_insert_with(|| {
+            // To secondaries and members the serial of a file stands for the file alone. Where
+            // there are none, it is that of the first version, whatever is merged in.
+            let is_shared = !self.secondaries.is_empty() || versions.is_some();
+            ZoneSerial::new(match minimum {
+                Some(minimum) => SerialState::new(minimum.wrapping_sub(1), !content),
+                None if is_shared => SerialState::new(origin_serial, zone.base.digest()),
+                None => SerialState::new(origin_serial, content),
+            })
+        });
+        if let Some(versions) = versions {
+            entry
+                .serials
+                .set_stripe(SerialStripe::from_id(versions.serial_series()));
+        }
+        let mut serial = entry.renumber(zone, minimum);
+        let is_ahead = |secondary_serial: &u32| {
+            is_newer(*secondary_serial, serial) || equal_is_ahead && *secondary_serial == serial
+        };
+        if let Some(secondary_serial) = secondary_serial
+            .filter(is_ahead)
+            .filter(|_| entry.mode != SerialMode::Primary)
+        {
+            serial = entry.serials.surpass(secondary_serial).unwrap_or(serial);
+        }
+        if before != Some(serial) {
+            entry.changed_at = now.seconds;
+        }
+        if let Some(versions) = versions {
+            let zone = apex.clone();
+            versions.announce(ZoneVersion {
+                zone,
+                serial,
+                content,
+            });
+        }
+        self.report_lead(zone, serial, clock);
+        serial
+    }
+
+    /// Returns the serial that queries see until the next version of a zone.
+    pub(super) fn provisional(&self, zone: &ZoneDraft<'_>, now: ClockReading) -> u32 {
+        let (apex, origin_serial) = (zone.base.apex(), zone.base.soa().serial);
+        match self.lock().assigned.get(apex) {
+            _ if zone.has_signed_serial() => origin_serial,
+            Some(entry) => entry.serials.serial(),
+            None => self
+                .transferred_clock_serial(zone, now)
+                .unwrap_or(origin_serial),
+        }
+    }
+
+    /// Returns whether a version has to wait for the next second, because the serial of this one
+    /// may be in use. That includes the second of the start, in which the previous process may
+    /// have ended.
+    pub(super) fn must_wait(&self, zone: &ZoneDraft<'_>, now: ClockReading) -> bool {
+        let state = self.lock();
+        let entry = state.assigned.get(zone.base.apex());
+        let is_used = match entry {
+            Some(entry) if entry.serials.content() == zone.content() => false,
+            Some(entry) => entry.changed_at == now.seconds,
+            None => state.started.seconds == now.seconds,
+        };
+        is_used && self.transferred_clock_serial(zone, now).is_some()
+    }
+
+    /// Lets the next version of a zone reach the clock, if it has secondaries that cannot be
+    /// queried. Returns whether it does.
+    pub(super) fn catch_up(&self, apex: &Name) -> bool {
+        self.lock().assigned.get_mut(apex).is_some_and(|entry| {
+            entry.catches_up =
+                entry.mode == SerialMode::Clock && self.secondaries.any_unlisted_for(apex);
+            entry.catches_up
+        })
+    }
+
+    /// Whether this process has given no serial yet.
+    pub(super) fn is_unused(&self) -> bool {
+        self.lock().assigned.is_empty()
+    }
+
+    /// Returns when the block was first served.
+    pub(super) fn started(&self) -> Instant {
+        self.lock().started.instant
+    }
+
+    /// Returns whether a secondary has answered for a zone since the start.
+    pub(super) fn has_answered(&self, server: SocketAddr, apex: &Name) -> bool {
+        self.lock().answered.contains(&(server, apex.clone()))
+    }
+
+    /// Takes the answer of a secondary, and returns whether it is ahead of the last version.
+    pub(super) fn secondary_answered(
+        &self,
+        server: SocketAddr,
+        apex: &Name,
+        serial: Option<u32>,
+    ) -> bool {
+        let mut state = self.lock();
+        state.answered.insert((server, apex.clone()));
+        let own = state.assigned.get(apex).map(|entry| entry.serials.serial());
+        let Some(serial) = serial.filter(|it| own.is_none_or(|own| is_newer(*it, own))) else {
+            return false;
+        };
+        let highest = state
+            .secondary_serials
+            .entry(apex.clone())
+            .or_insert(serial);
+        if is_newer(serial, *highest) {
+            *highest = serial;
+        }
+        own.is_some()
+    }
+
+    /// Clears the problem of a zone's serial.
+    pub(super) fn clear_problem(&self, apex: &Name) {
+        self.reporter.clear(SERIAL_AHEAD, &problems::subject(apex));
+    }
+
+    /// Another member has a version. Says whether the zone gets another serial for it.
+    /// `plugin` is the directive of the zone, if it is served.
+    pub(super) fn on_member_version(
+        &self,
+        member: &Arc<str>,
+        version: &ZoneVersion,
+        plugin: Option<&'static str>,
+        now: Instant,
+    ) -> bool {
+        let mut state = self.lock();
+        let Some(ZoneSerial {
+            serials,
+            divergent,
+            mode,
+            ..
+        }) = state.assigned.get_mut(&version.zone)
+        else {
+            return false;
+        };
+        divergent.retain(|_, (_, last)| now < *last + DIVERGENCE_EXPIRY);
+        match plugin.filter(|_| version.content != serials.content()) {
+            Some(plugin)
+                if divergent.len() < MAX_DIVERGENT_MEMBERS || divergent.contains_key(member) =>
+            {
+                let (first, last) = divergent.entry(Arc::clone(member)).or_insert((now, now));
+                *last = now;
+                if *first + DIVERGENCE_GRACE_PERIOD <= now {
+                    let (zone, member) = (&version.zone, &**member);
+                    self.reporter.raise_with(problems::zone_differs(zone, member, plugin), |problem| {
+                        let (problem, hint) = (problem.kind.code, &*problem.remedy);
+                        warn!(%zone, member, problem, hint, "members have different contents of the zone");
+                    });
+                }
+            }
+            _ => {
+                if divergent.remove(member).is_some() {
+                    let subject = problems::member_subject(&version.zone, member);
+                    self.reporter.clear(problems::ZONE_DIFFERS, &subject);
+                }
+            }
+        }
+        *mode != SerialMode::Primary
+            && serials
+                .on_peer_version(version.serial, version.content)
+                .is_some()
+    }
+
+    /// Returns the serial that the clock gives a zone now, if the zone follows the clock.
+    fn clock_serial(
+        &self,
+        zone: &ZoneDraft<'_>,
+        now: ClockReading,
+        is_clustered: bool,
+    ) -> Option<u32> {
+        let has_local_names = match zone.origin.serial_source {
+            SerialSource::Clock => return Some(now.seconds),
+            // Having no local names now says nothing about the time before the restart.
+            SerialSource::Origin => zone.origin.takes_local_names || !zone.is_plain(),
+            // A copy keeps the serial of its primary for as long as it can.
+            SerialSource::Primary => !zone.is_plain(),
+        };
+        let is_signed = zone.signer.is_some() && (is_clustered || !self.secondaries.is_empty());
+        let follows = is_signed || has_local_names && self.secondaries.any_for(zone.base.apex());
+        // The Unix time itself is lower than a serial of the form YYYYMMDDnn.
+        follows.then(|| {
+            zone.written_serial()
+                .wrapping_add(now.seconds.saturating_sub(EPOCH))
+        })
+    }
+
+    fn transferred_clock_serial(&self, zone: &ZoneDraft<'_>, now: ClockReading) -> Option<u32> {
+        self.clock_serial(zone, now, false)
+            .filter(|_| !zone.has_signed_serial() && self.secondaries.any_for(zone.base.apex()))
+    }
+
+    /// Reports a serial that a restart would lower, unnoticed by secondaries that cannot be queried.
+    fn report_lead(&self, zone: &ZoneDraft<'_>, serial: u32, clock: Option<u32>) {
+        let apex = zone.base.apex();
+        let safe = clock.map_or_else(|| zone.written_serial(), |it| it.wrapping_add(MAX_LEAD));
+        let is_ahead = zone.origin.serial_source != SerialSource::Clock && is_newer(serial, safe);
+        if is_ahead && self.secondaries.any_unlisted_for(apex) {
+            self.reporter.raise(serial_ahead(zone, serial));
+        } else {
+            self.clear_problem(apex);
+        }
+    }
+
+    /// All serials, locked.
+    fn lock(&self) -> MutexGuard<'_, BlockSerialState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+// === impl AllNumbers ===
+
+impl SerialRegistry {
+    /// The serials of the block with these keys.
+    pub(super) fn for_block(
+        &self,
+        keys: String,
+        secondaries: BlockSecondaries,
+        now: ClockReading,
+    ) -> BlockSerials {
+        let mut blocks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let state = blocks.entry(keys).or_insert_with(|| {
+            Arc::new(Mutex::new(BlockSerialState {
+                assigned: BTreeMap::new(),
+                secondary_serials: BTreeMap::new(),
+                answered: BTreeSet::new(),
+                started: now,
+            }))
+        });
+        BlockSerials {
+            state: Arc::clone(state),
+            secondaries,
+            reporter: ProblemReporter::new(),
+        }
+    }
+}
+
+// === impl Draft ===
+
+impl ZoneDraft<'_> {
+    fn content(&self) -> u64 {
+        self.merged.digest() ^ self.signer.map_or(0, Signer::digest)
+    }
+
+    /// Whether the zone has neither local names nor signatures that are made here.
+    fn is_plain(&self) -> bool {
+        self.content() == self.base.digest()
+    }
+
+    /// Whether a signature that was made elsewhere covers the serial.
+    fn has_signed_serial(&self) -> bool {
+        self.base.rrset(self.base.apex(), Rtype::RRSIG).is_some()
+    }
+
+    /// The serial that the origin would give after a restart.
+    fn written_serial(&self) -> u32 {
+        let of_zone = || self.base.soa().serial;
+        self.origin.file_serial.unwrap_or_else(of_zone)
+    }
+}
+
+// === impl Number ===
+
+impl ZoneSerial {
+    fn new(serials: SerialState) -> Self {
+        Self {
+            serials,
+            changed_at: 0,
+            mode: SerialMode::Primary,
+            catches_up: false,
+            divergent: BTreeMap::new(),
+        }
+    }
+
+    /// Numbers the content of a zone. `clock` is its lowest serial if it follows the clock.
+    fn renumber(&mut self, zone: &ZoneDraft<'_>, clock: Option<u32>) -> u32 {
+        let (origin_serial, content) = (zone.base.soa().serial, zone.content());
+        let is_plain_secondary =
+            zone.origin.serial_source == SerialSource::Primary && zone.is_plain();
+        match clock {
+            Some(clock) => {
+                self.serials.change(content, clock);
+                if std::mem::take(&mut self.catches_up) {
+                    self.serials.surpass(clock.wrapping_sub(1));
+                }
+            }
+            None if is_plain_secondary && self.mode == SerialMode::Primary => {
+                self.serials = SerialState::new(origin_serial, content);
+            }
+            None if zone.is_plain() => {
+                self.serials.adopt(content, origin_serial);
+            }
+            None => {
+                self.serials.change(content, origin_serial);
+            }
+        }
+        let serial = self.serials.serial();
+        self.mode = match clock {
+            Some(_) => SerialMode::Clock,
+            None if is_plain_secondary && serial == origin_serial => SerialMode::Primary,
+            None => SerialMode::Counter,
+        };
+        serial
+    }
+}
+
+fn serial_ahead(zone: &ZoneDraft<'_>, serial: u32) -> Problem {
+    let (apex, written) = (zone.base.apex(), zone.written_serial());
+    let location = match zone.origin.serial_source {
+        SerialSource::Primary => "on the primary",
+        SerialSource::Origin | SerialSource::Clock => "in the zone file",
+    };
+    let subject = problems::subject(apex);
+    let title = format!("A restart would lower the serial of the zone {subject}.");
+    Problem::new(SERIAL_AHEAD, subject, title)
+        .with_detail(format!(
+            "The zone is served with the serial {serial}, but has {written} {location}. After a \
+             restart, a secondary would ignore changes unless 'transfer' lists its address after \
+             'to'."
+        ))
+        .with_remedy(format!(
+            "Set the serial {location} above the one that is served, and raise it with every change."
+        ))
+        .with_plugin(zone.origin.plugin)
+        .with_zone(apex)
+}
+
+const SERIAL_AHEAD: ProblemKind = ProblemKind::warning("serial_ahead");
+
+/// 2026-01-01: the seconds since then are added to the serial of a zone that follows the clock.
+const EPOCH: u32 = 1_767_225_600;
+
+/// The seconds by which a serial may be ahead of the clock before that is a problem.
+const MAX_LEAD: u32 = 86_400;
+
+/// Members whose names are on their way have other contents for less than this.
+const DIVERGENCE_GRACE_PERIOD: Duration = Duration::from_mins(1);
+
+/// A member that has not repeated its version for this long has left, and starts anew if it returns.
+const DIVERGENCE_EXPIRY: Duration = Duration::from_mins(2);
+
+/// Most members of which it is known that their contents differ.
+const MAX_DIVERGENT_MEMBERS: usize = 256;
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,94 @@
+//! The `zone` directive: zones that have nothing of their own but what every zone needs.
+//! All else are names of the block's local stages.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use anyhow::Context as _;
+use portolan_config::{ServerBlock, SynthesizedZone, ZoneTimes};
+use portolan_proto::{Class, Name, ReplyRecord, Rtype, Section};
+use portolan_zone::{Zone, ZoneMap};
+use tokio::sync::watch;
+
+use super::{DirectiveZones, SerialSource};
+use crate::location::ConfigLocation;
+
+/// The zones of a block's directives, the first one first.
+pub(super) fn for_block(block: &ServerBlock) -> anyhow::Result<Vec<DirectiveZones>> {
+    let directive_zones = block.zone.iter().map(|directive| {
+        let mut zones = ZoneMap::default();
+        for apex in directive.zones.iter().chain(&directive.aliases) {
+            let records = records(directive, apex);
+            // A mailbox may be a name of any length.
+            let loaded = Zone::from_records(apex, records);
+            let loaded =
+                loaded.with_context(|| ConfigLocation::directive("zone", directive).to_string())?;
+            zones.insert(apex.clone(), Ok(Arc::new(loaded.zone)));
+        }
+        let (zones_tx, zones) = watch::channel(zones);
+        Ok(DirectiveZones {
+            plugin: "zone",
+            zones,
+            serial_source: SerialSource::Clock,
+            fallthrough: Vec::new(),
+            _origin: Arc::new(zones_tx),
+        })
+    });
+    directive_zones.collect()
+}
+
+/// The zones that have the names of other ones: each with the other one.
+pub(crate) fn aliases(block: &ServerBlock) -> Vec<(Name, Name)> {
+    let directives = block.zone.iter();
+    let pairs = directives.flat_map(|directive| {
+        let aliases = directive.aliases.iter();
+        aliases.flat_map(|alias| {
+            let zones = directive.zones.iter();
+            zones.map(|zone| (alias.clone(), zone.clone()))
+        })
+    });
+    pairs.collect()
+}
+
+/// The SOA, the servers and their addresses.
+pub(super) fn records(directive: &SynthesizedZone, apex: &Name) -> Vec<ReplyRecord> {
+    let servers = directive.servers_of(apex);
+    let record = |owner: &Name, rtype, ttl, rdata| ReplyRecord {
+        section: Section::Answer,
+        owner: owner.clone(),
+        rtype,
+        class: Class::IN,
+        ttl,
+        rdata,
+    };
+    let ZoneTimes {
+        refresh,
+        retry,
+        expire,
+        minimum,
+    } = directive.times;
+    let primary = servers.first().map_or(apex, |server| &server.name);
+    let default = [b"\x0ahostmaster", apex.as_wire()].concat();
+    let mailbox = directive.mailbox.as_ref();
+    let mailbox = mailbox.map_or(&default[..], Name::as_wire);
+    // The serial comes with the first version.
+    let fields = [0, refresh, retry, expire, minimum].map(u32::to_be_bytes);
+    let soa = [primary.as_wire(), mailbox, fields.as_flattened()].concat();
+    let mut records = vec![record(apex, Rtype::SOA, minimum, soa)];
+    for server in &servers {
+        let name = server.name.as_wire().to_vec();
+        records.push(record(apex, Rtype::NS, NS_TTL, name));
+        let addresses = server.addresses.iter();
+        let addresses = addresses.filter(|_| server.name.is_within(apex));
+        records.extend(addresses.map(|address| match address {
+            IpAddr::V4(address) => record(&server.name, Rtype::A, NS_TTL, address.octets().into()),
+            IpAddr::V6(address) => {
+                record(&server.name, Rtype::AAAA, NS_TTL, address.octets().into())
+            }
+        }));
+    }
+    records
+}
+
+/// Seconds for which the servers of a zone are kept.
+const NS_TTL: u32 = 300;

@@ -1,0 +1,222 @@
+//! Keeps the zones of a block up to date, whoever changes them.
+
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::Duration;
+
+use portolan_cluster::ZoneVersion;
+use tokio::sync::broadcast::error::RecvError;
+use tokio::sync::watch;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+use tokio_util::task::task_tracker::TaskTrackerToken;
+
+use super::assembly::{ZoneAssembler, ZoneUpdateResult};
+use super::clock::now;
+use super::secondary_serials;
+use super::signing::SignerFactory;
+use super::zone_set::ZoneCoverage;
+use crate::builder::{BuilderHandle, TableObserver};
+
+/// The zones of a block at work.
+struct ZoneUpdater {
+    /// The zones. Only one task at a time puts them together, for the last one has to
+    /// have seen all changes.
+    assembler: Mutex<ZoneAssembler>,
+    /// When the next version is due.
+    due: watch::Sender<Option<Instant>>,
+    /// For zones that are served no more.
+    tasks: TaskTracker,
+    /// Ends all.
+    stop: CancellationToken,
+}
+
+/// Serves zones, and each change of theirs until `stop`.
+pub(super) async fn serve(
+    mut assembler: ZoneAssembler,
+    secondaries: Vec<(Arc<ZoneCoverage>, SocketAddr)>,
+    builder: &BuilderHandle,
+    tasks: &TaskTracker,
+    stop: &CancellationToken,
+) {
+    if !secondaries.is_empty() {
+        assembler.begin_secondary_wait();
+    }
+    let (changes, versions) = (assembler.changes(), assembler.versions().cloned());
+    let key_changes = assembler.signers().map(SignerFactory::changes);
+    let (due, mut is_due) = watch::channel(None);
+    let updater = Arc::new(ZoneUpdater {
+        assembler: Mutex::new(assembler),
+        due,
+        tasks: tasks.clone(),
+        stop: stop.clone(),
+    });
+    let weak: Weak<ZoneUpdater> = Arc::downgrade(&updater);
+    builder.add_observer(weak).await;
+    for changes in changes {
+        updater.update_on_change(changes);
+    }
+    if let Some(changes) = key_changes {
+        updater.update_on_change(changes);
+    }
+    if let Some(versions) = versions {
+        let (mut announcements, updater) = (versions.subscribe(), Arc::clone(&updater));
+        tasks.spawn(stop.clone().run_until_cancelled_owned(async move {
+            loop {
+                match announcements.recv().await {
+                    Ok((member, version)) => updater.on_member_version(&member, &version),
+                    // What was missed is told again.
+                    Err(RecvError::Lagged(_)) => {}
+                    Err(RecvError::Closed) => return,
+                }
+            }
+        }));
+    }
+    updater.on_table_change();
+    updater.query_secondaries(secondaries);
+    let catch_up = Arc::clone(&updater).catch_up();
+    tasks.spawn(stop.clone().run_until_cancelled_owned(catch_up));
+    tasks.spawn(stop.clone().run_until_cancelled_owned(async move {
+        loop {
+            let due = *is_due.borrow_and_update();
+            match due {
+                Some(due) => {
+                    tokio::time::sleep_until(due).await;
+                    updater.on_table_change();
+                }
+                // The sender is here, too.
+                None => drop(is_due.changed().await),
+            }
+        }
+    }));
+}
+
+// === impl Together ===
+
+impl ZoneUpdater {
+    /// Brings the zones up to date after each of some changes.
+    fn update_on_change<T: Send + Sync + 'static>(
+        self: &Arc<Self>,
+        mut changes: watch::Receiver<T>,
+    ) {
+        let updater = Arc::clone(self);
+        self.tasks
+            .spawn(self.stop.clone().run_until_cancelled_owned(async move {
+                while changes.changed().await.is_ok() {
+                    updater.on_table_change();
+                }
+            }));
+    }
+
+    /// Starts to query the secondaries for their serials.
+    fn query_secondaries(self: &Arc<Self>, secondaries: Vec<(Arc<ZoneCoverage>, SocketAddr)>) {
+        if secondaries.is_empty() {
+            return;
+        }
+        let first_round = TaskTracker::new();
+        for (within, server) in secondaries {
+            let query = Arc::clone(self).query_secondary(within, server, first_round.token());
+            self.tasks
+                .spawn(self.stop.clone().run_until_cancelled_owned(query));
+        }
+        first_round.close();
+        let updater = Arc::clone(self);
+        self.tasks
+            .spawn(self.stop.clone().run_until_cancelled_owned(async move {
+                // A later answer leads to another version.
+                drop(tokio::time::timeout(FIRST_QUERY_WAIT, first_round.wait()).await);
+                updater.lock().end_secondary_wait();
+                updater.on_table_change();
+            }));
+    }
+
+    /// Queries a secondary until it has answered once for each zone, including those that appear
+    /// later.
+    async fn query_secondary(
+        self: Arc<Self>,
+        within: Arc<ZoneCoverage>,
+        server: SocketAddr,
+        first_round: TaskTrackerToken,
+    ) {
+        let mut published = self.lock().published();
+        let (mut first_round, mut pause) = (Some(first_round), INITIAL_RETRY_DELAY);
+        loop {
+            let zones = self.lock().unanswered(&within, server);
+            let answered = |apex, serial| {
+                let matters = self.lock().secondary_answered(server, &apex, serial);
+                if matters {
+                    self.on_table_change();
+                }
+            };
+            let is_complete = secondary_serials::query_serials(server, zones, answered).await;
+            drop(first_round.take());
+            if !is_complete {
+                tokio::time::sleep(pause).await;
+                pause = (pause * 2).min(MAX_RETRY_DELAY);
+            } else if published.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    /// Renumbers unchanged zones at growing intervals. A secondary that cannot be queried may be
+    /// ahead of the clock, and would otherwise stay stale until a change after the clock passed it.
+    async fn catch_up(self: Arc<Self>) {
+        let (started, configured) = (self.lock().started(), now().instant);
+        let times = (0..CATCH_UP_ROUNDS).map(|round| started + Duration::from_mins(1 << round));
+        for time in times.filter(|time| *time > configured) {
+            tokio::time::sleep_until(time).await;
+            self.lock().catch_up();
+            self.on_table_change();
+        }
+    }
+
+    /// Another member has a version of a zone.
+    fn on_member_version(&self, member: &Arc<str>, version: &ZoneVersion) {
+        let mut assembler = self.lock();
+        assembler.on_member_version(member, version, now().instant);
+        drop(assembler);
+        self.on_table_change();
+    }
+
+    /// The zones, locked.
+    fn lock(&self) -> MutexGuard<'_, ZoneAssembler> {
+        self.assembler
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl TableObserver for ZoneUpdater {
+    fn on_table_change(&self) {
+        let mut assembler = self.lock();
+        let ZoneUpdateResult { due, replaced } = assembler.update(now());
+        self.due.send_replace(due);
+        drop(assembler);
+        if !replaced.is_empty() {
+            // To free a large zone takes time, which no query has: it is freed here.
+            let free = async move {
+                tokio::time::sleep(FREE_DELAY).await;
+                drop(replaced);
+            };
+            let free = self.stop.clone().run_until_cancelled_owned(free);
+            self.tasks.spawn(free);
+        }
+    }
+}
+
+/// How long the first version waits for the serials of the secondaries.
+const FIRST_QUERY_WAIT: Duration = Duration::from_secs(1);
+
+/// The first pause before a secondary is queried again. It doubles up to [`LAST_RETRY`].
+const INITIAL_RETRY_DELAY: Duration = Duration::from_secs(1);
+
+const MAX_RETRY_DELAY: Duration = Duration::from_mins(1);
+
+/// How often serials catch up with the clock: a minute after the start, and then whenever the
+/// uptime has doubled. The last time is after 11 days.
+const CATCH_UP_ROUNDS: u32 = 15;
+
+/// How long after zones were replaced the last query is done with them.
+const FREE_DELAY: Duration = Duration::from_secs(1);

@@ -1,0 +1,142 @@
+//! Ports that two want.
+
+use std::io;
+use std::io::ErrorKind;
+use std::net::{Ipv4Addr, Ipv6Addr};
+
+use portolan_server::{BindError, ListenAddr, ListenScheme};
+use portolan_telemetry::admin;
+use portolan_telemetry::admin::{AdminEndpoint, EndpointKind};
+
+use crate::location::ListenerLocations;
+
+/// Where systemd-resolved listens on many hosts (systemd-resolved.service(8)).
+const RESOLVED_STUB_ADDRS: [Ipv4Addr; 2] =
+    [Ipv4Addr::new(127, 0, 0, 53), Ipv4Addr::new(127, 0, 0, 54)];
+
+/// The port of DNS.
+const DNS_PORT: u16 = 53;
+
+/// The UDP sockets of this network, as the kernel lists them.
+const PROC_NET_UDP: &str = "/proc/thread-self/net/udp";
+
+/// Refuses an admin endpoint where DNS is answered over TCP: that is no port that
+/// somebody else may give up.
+pub(crate) fn check<'a>(
+    endpoints: &[AdminEndpoint],
+    listeners: impl Iterator<Item = &'a ListenAddr> + Clone,
+) -> Result<(), admin::AdminBindError> {
+    // The server does without the version endpoint.
+    let needed = endpoints
+        .iter()
+        .filter(|it| it.serves != EndpointKind::Version);
+    for endpoint in needed {
+        let is_here = |dns: &ListenAddr| {
+            let ip = dns.ip.unwrap_or_else(|| Ipv6Addr::UNSPECIFIED.into());
+            dns.port != 0
+                && dns.scheme != ListenScheme::Quic
+                && endpoint.overlaps((ip, dns.port).into())
+        };
+        if listeners.clone().any(is_here) {
+            return Err(admin::AdminBindError::Listen {
+                addr: endpoint.addr.clone(),
+                source: io::Error::other(
+                    "this server already uses that port for DNS: choose another port",
+                ),
+            });
+        }
+    }
+    Ok(())
+}
+
+/// A DNS listener that cannot be opened: who asks for it, and the remedy, which is
+/// another one where systemd-resolved has the port.
+pub(crate) fn dns_error(locations: &ListenerLocations, error: &BindError) -> anyhow::Error {
+    let described = locations.dns_error(error);
+    let is_taken = error.source.kind() == ErrorKind::AddrInUse && error.addr.port == DNS_PORT;
+    let sockets = || std::fs::read_to_string(PROC_NET_UDP).unwrap_or_default();
+    if is_taken && only_resolved_listens(&sockets()) {
+        return anyhow::anyhow!(
+            "{described}\nThe port is used by systemd-resolved, which listens only on {}. To run both, \
+             add `bind ADDRESS` to the server block, with the address of this host that clients \
+             query (see `ip -brief address`)",
+            RESOLVED_STUB_ADDRS[0]
+        );
+    }
+    described
+}
+
+/// Whether systemd-resolved listens on the port of DNS and nobody else, by the kernel's
+/// list of sockets: each line has a number, and then address and port in hexadecimal
+/// digits.
+fn only_resolved_listens(sockets: &str) -> bool {
+    let address = |line: &str| {
+        let (address, port) = line.split_whitespace().nth(1)?.split_once(':')?;
+        let address = u32::from_str_radix(address, 16).ok()?;
+        let is_dns = u16::from_str_radix(port, 16) == Ok(DNS_PORT);
+        is_dns.then(|| Ipv4Addr::from(address.to_ne_bytes()))
+    };
+    let mut addresses = sockets.lines().filter_map(address).peekable();
+    addresses.peek().is_some() && addresses.all(|address| RESOLVED_STUB_ADDRS.contains(&address))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_admin_endpoint_may_not_share_a_dns_port() {
+        let dns = |ip: Option<&str>| ListenAddr {
+            ip: ip.map(|ip| ip.parse().unwrap()),
+            scope: 0,
+            port: 8053,
+            scheme: ListenScheme::Dns,
+        };
+        for (addr, ip, is_free) in [
+            (":8053", None, false),
+            ("127.0.0.1:8053", None, false),
+            ("localhost:8053", Some("127.0.0.1"), false),
+            ("[::]:8053", Some("192.0.2.1"), false),
+            ("127.0.0.1:8053", Some("192.0.2.1"), true),
+            (":8080", None, true),
+            ("8053", None, true),
+        ] {
+            let endpoint = AdminEndpoint {
+                addr: addr.to_owned(),
+                serves: EndpointKind::Health,
+            };
+            let checked = check(&[endpoint], [dns(ip)].iter());
+            assert_eq!(checked.is_ok(), is_free, "{addr} {ip:?}");
+        }
+    }
+
+    #[test]
+    fn systemd_resolved_is_named_only_if_it_alone_holds_the_port() {
+        let line = |(address, port): &(Ipv4Addr, u16)| {
+            let address = u32::from_ne_bytes(address.octets());
+            format!(" 12: {address:08X}:{port:04X} 00000000:0000 07\n")
+        };
+        let other = Ipv4Addr::new(192, 0, 2, 1);
+        for (sockets, expected) in [
+            (&[][..], false),
+            (&[(RESOLVED_STUB_ADDRS[0], DNS_PORT)], true),
+            (
+                &[
+                    (RESOLVED_STUB_ADDRS[0], DNS_PORT),
+                    (RESOLVED_STUB_ADDRS[1], DNS_PORT),
+                    (other, 5353),
+                ],
+                true,
+            ),
+            (&[(RESOLVED_STUB_ADDRS[0], 5353)], false),
+            (
+                &[(RESOLVED_STUB_ADDRS[0], DNS_PORT), (other, DNS_PORT)],
+                false,
+            ),
+        ] {
+            let lines: String = sockets.iter().map(line).collect();
+            let sockets = format!("  sl  local_address rem_address\n{lines}");
+            assert_eq!(only_resolved_listens(&sockets), expected, "{sockets}");
+        }
+    }
+}

@@ -1,0 +1,243 @@
+//! `names all` and `publish_only`: what the sources of a block answer or want becomes what the
+//! block wants.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::Duration;
+
+use portolan_config::ServerBlock;
+use portolan_feed::{DesiredBySource, DesiredRecord, FeedSubscription, Precedence};
+use portolan_problems::ProblemReporter;
+use portolan_proto::{Name, Rtype};
+use portolan_publish::{SOURCE_GRACE, names_not_gathered};
+use portolan_table::{RecordRow, RecordSource as Origin};
+use portolan_target::AddressTarget;
+use tokio::sync::{Notify, watch};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use crate::source::{PublishInput, RunningSource};
+
+/// Keeps the wishes of a block up to date.
+pub(crate) struct DesiredCollector {
+    /// The source that leads the block.
+    lead: PublishInput,
+    /// The sources, in the order in which queries ask them.
+    sources: Vec<PublishInput>,
+    /// Whether each has said what it has.
+    complete: Vec<watch::Receiver<bool>>,
+    /// The zones of the block.
+    zones: Vec<Name>,
+    /// The publishers of all names, and their zones if the configuration has them.
+    publishers: Vec<(Arc<str>, Vec<Name>)>,
+    /// Whether the names in Traefik's files point to `wan`.
+    traefik_is_wan: bool,
+}
+
+/// Changes within this time are gathered together.
+const DEBOUNCE: Duration = Duration::from_millis(100);
+
+/// The source whose wishes are those of its block: the one that a cluster shares, else the first.
+pub(crate) fn primary_source<'a>(sources: &[&'a RunningSource]) -> Option<&'a RunningSource> {
+    sources
+        .iter()
+        .copied()
+        .filter(|it| it.desired().is_some())
+        .min_by_key(|it| it.election().is_none())
+}
+
+// === impl Gatherer ===
+
+impl DesiredCollector {
+    /// That of a block with these sources, if it publishes all names.
+    pub(crate) fn new(block: &ServerBlock, sources: &[&RunningSource]) -> Option<Self> {
+        let loads = sources.iter().flat_map(|it| it.loads());
+        let takes_all = block.publish.iter().any(|it| it.all_names);
+        let files = sources
+            .iter()
+            .filter(|it| takes_all || it.kubernetes().is_some())
+            .filter_map(|it| it.publish_input()?.is_complete.clone());
+        let publishers = block.publish.iter().filter(|it| it.all_names);
+        Some(Self {
+            lead: primary_source(sources)?.publish_input()?.clone(),
+            sources: sources
+                .iter()
+                .filter_map(|it| it.publish_input().cloned())
+                .collect(),
+            complete: loads
+                .map(|load| load.is_complete.clone())
+                .chain(files)
+                .collect(),
+            zones: block.zones().cloned().collect(),
+            traefik_is_wan: block
+                .traefik_externals
+                .iter()
+                .any(|it| it.host.public.contains(&AddressTarget::Wan)),
+            publishers: publishers
+                .map(|it| (it.name.as_str().into(), it.zones.clone()))
+                .collect(),
+        })
+    }
+
+    /// Whether it has gathered once.
+    pub(crate) fn is_collected(&self) -> watch::Receiver<bool> {
+        self.lead.is_collected.subscribe()
+    }
+
+    /// Starts it, after the one before it was told to stop. That one has gathered for other
+    /// zones and sources, so new publishers wait for this one.
+    pub(crate) fn spawn(self, tasks: &TaskTracker, stop: CancellationToken) {
+        self.lead.is_collected.send_replace(false);
+        tasks.spawn(stop.clone().run_until_cancelled_owned(self.run(stop)));
+    }
+
+    /// Follows the sources, once all have said what they have.
+    async fn run(mut self, stop: CancellationToken) {
+        if !self.await_sources().await {
+            return;
+        }
+        let changed = Arc::new(Notify::new());
+        let listen = |it: &PublishInput| {
+            (
+                it.feed.subscribe(Arc::clone(&changed)),
+                DesiredBySource::new(),
+            )
+        };
+        let mut feeds: Vec<_> = self.sources.iter().map(listen).collect();
+        let mut own: Vec<_> = self.sources.iter().map(|it| it.own.subscribe()).collect();
+        loop {
+            let layers = feeds.iter_mut().zip(&mut own).map(|((feed, rows), own)| {
+                update(rows, feed, self.traefik_is_wan);
+                let mut wanted = own.borrow_and_update().clone();
+                wanted.extend(rows.clone());
+                wanted
+            });
+            let merged = self.merge(&layers.collect::<Vec<_>>());
+            // Under the lock of the flag, so that a last round cannot overtake a successor.
+            self.lead.is_collected.send_modify(|is_gathered| {
+                if !stop.is_cancelled() {
+                    self.lead.collected.replace(merged);
+                    *is_gathered = true;
+                }
+            });
+            tokio::select! {
+                () = changed.notified() => {}
+                () = any_change(&mut own) => {}
+            }
+            tokio::time::sleep(DEBOUNCE).await;
+        }
+    }
+
+    /// Waits until all sources are complete. Returns `false` if one has ended before that.
+    async fn await_sources(&mut self) -> bool {
+        let (reporter, problem) = (ProblemReporter::new(), names_not_gathered());
+        for source in &mut self.complete {
+            let soon = tokio::time::timeout(SOURCE_GRACE, source.wait_for(|is| *is));
+            if soon.await.is_err() {
+                reporter.raise_with(problem.clone(), |problem| {
+                    tracing::warn!(
+                        plugin = "publish",
+                        problem = problem.kind.code,
+                        hint = problem.remedy,
+                        "'names all' waits for an engine, or a file that is missing, cannot be \
+                         read or has names without an address; it and 'publish_only' also wait \
+                         for every kind of Kubernetes"
+                    );
+                });
+            }
+            if source.wait_for(|is| *is).await.is_err() {
+                return false;
+            }
+        }
+        reporter.clear(problem.kind, &problem.subject);
+        true
+    }
+
+    /// The wishes of all layers, without those that a label or an earlier layer hides.
+    fn merge(&self, layers: &[DesiredBySource]) -> DesiredBySource {
+        let mut all = Vec::new();
+        for (index, layer) in layers.iter().enumerate() {
+            for (origin, records) in layer {
+                all.extend(
+                    records
+                        .iter()
+                        .map(|record| (record, (record.precedence, index), origin)),
+                );
+            }
+        }
+        all.sort_by_key(|&(record, rank, _)| (&record.name, rank));
+        let mut merged: BTreeMap<_, Vec<DesiredRecord>> = BTreeMap::new();
+        for rivals in all.chunk_by(|one, other| one.0.name == other.0.name) {
+            for &(record, rank, origin) in rivals {
+                let mut record = record.clone();
+                if record.precedence != Precedence::Labelled {
+                    let is_in =
+                        |zones: &[Name]| zones.iter().any(|zone| record.name.is_within(zone));
+                    let matching = self.publishers.iter().filter(|(name, zones)| {
+                        let first = rivals.iter().find(|(it, ..)| it.is_for(name));
+                        record.is_for(name)
+                            && first.is_some_and(|it| it.1 == rank)
+                            && is_in(&self.zones)
+                            && (zones.is_empty() || is_in(zones))
+                    });
+                    record.publishers = matching.map(|(name, _)| Arc::clone(name)).collect();
+                    if record.publishers.is_empty() {
+                        continue;
+                    }
+                }
+                merged.entry(origin).or_default().push(record);
+            }
+        }
+        merged
+            .into_iter()
+            .map(|(origin, records)| (origin.clone(), records.into()))
+            .collect()
+    }
+}
+
+/// Makes wishes of the rows that have changed. Publishers choose TTLs and reverse records.
+fn update(wanted: &mut DesiredBySource, feed: &FeedSubscription, traefik_is_wan: bool) {
+    let record = |row: &RecordRow| DesiredRecord {
+        name: row.owner.clone(),
+        data: if row.is_placeholder() {
+            Vec::new()
+        } else {
+            vec![row.rdata.clone()]
+        },
+        ttl: None,
+        proxied: None,
+        provider_specific: None,
+        publishers: Vec::new(),
+        precedence: Precedence::Explicit,
+    };
+    for (origin, rows) in feed.take() {
+        let forward = rows.iter().filter(|row| row.rdata.rtype() != Rtype::PTR);
+        let mut records: Vec<DesiredRecord> = forward.map(record).collect();
+        if traefik_is_wan && matches!(origin, Origin::TraefikFile(_)) {
+            records
+                .iter_mut()
+                .for_each(DesiredRecord::mark_other_family_unknown);
+        }
+        wanted.insert(origin, records.into());
+    }
+    wanted.retain(|_, records| !records.is_empty());
+}
+
+/// Waits until one of some sources wants something else. Cancel safe.
+async fn any_change(sources: &mut [watch::Receiver<DesiredBySource>]) {
+    let mut changes: Vec<_> = sources
+        .iter_mut()
+        .map(|it| Box::pin(it.changed()))
+        .collect();
+    std::future::poll_fn(|context| {
+        match changes
+            .iter_mut()
+            .any(|it| it.as_mut().poll(context).is_ready())
+        {
+            true => Poll::Ready(()),
+            false => Poll::Pending,
+        }
+    })
+    .await;
+}

@@ -1,0 +1,203 @@
+//! What people are told of publishers.
+
+use std::collections::BTreeMap;
+use std::time::SystemTime;
+
+use portolan_console::{PublicationItem, PublishFailure, PublishState, PublisherZoneStatus};
+use portolan_proto::Name;
+use portolan_publish::plan::NameState;
+use portolan_publish::{NameStatus, ReportKey, ZoneStatus};
+use serde::{Deserialize, Serialize};
+
+use super::{Publishers, RunningPublisher};
+
+/// What a publisher says of a zone.
+#[derive(Debug, Deserialize, Serialize)]
+pub(crate) struct ZoneReport {
+    /// The publisher.
+    pub(crate) publisher: String,
+    /// The zone.
+    pub(crate) zone: String,
+    /// When all was last as it should be.
+    pub(super) success: Option<String>,
+    /// The member that publishes, if it is not this one.
+    pub(super) elsewhere: Option<String>,
+    /// What is wrong.
+    pub(super) failure: Option<String>,
+    /// What to do about it.
+    pub(super) hint: Option<String>,
+    /// The names.
+    pub(super) names: Vec<NameReport>,
+}
+
+/// What becomes of a name.
+#[derive(Debug, Deserialize, Serialize)]
+pub(super) struct NameReport {
+    /// The name.
+    pub(super) name: String,
+    /// In a word.
+    pub(super) state: String,
+    /// Since when.
+    pub(super) since: String,
+    /// Why it is not published.
+    pub(super) why: Option<String>,
+    /// Who wants it.
+    pub(super) sources: Vec<String>,
+}
+
+// === impl Publishers ===
+
+impl Publishers {
+    /// What each publisher says of each zone, name by name.
+    pub(crate) fn zones(&self) -> Vec<ZoneReport> {
+        self.0
+            .reports
+            .all()
+            .iter()
+            .map(|(key, report)| zone(key, report))
+            .collect()
+    }
+
+    /// How each publisher does in each zone.
+    pub(crate) fn summaries(&self) -> Vec<PublisherZoneStatus> {
+        let reports = self.0.reports.all();
+        let running = self.lock();
+        let summaries = reports.iter().map(|((publisher, zone), report)| {
+            let count = |state| report.names.values().filter(|it| it.state == state).count();
+            let mut directives = running.iter().map(|it| &it.directive);
+            PublisherZoneStatus {
+                publisher: publisher.to_string(),
+                zone: match zone.is_root() {
+                    true => "all zones".to_owned(),
+                    false => zone.to_string().trim_end_matches('.').to_owned(),
+                },
+                elsewhere: report.elsewhere.clone(),
+                is_dry_run: directives.any(|it| it.dry_run && it.name == **publisher),
+                failure: failure(report),
+                names: report.names.all().len(),
+                published: count(NameState::Published),
+            }
+        });
+        summaries.collect()
+    }
+
+    /// What becomes of a name, of each publisher that has its zone or is asked for it.
+    /// `unwanted` is told of a publisher that nobody asks for it.
+    pub(crate) fn explain(&self, name: &Name, unwanted: &PublishState) -> Vec<PublicationItem> {
+        let text = name.to_string();
+        let publication = |running: &RunningPublisher| {
+            let state = self.publish_state(running, name)?;
+            let state = match state {
+                PublishState::Unwanted => unwanted.clone(),
+                state => state,
+            };
+            let mut publication =
+                state.describe(&running.directive.name, text.trim_end_matches('.'));
+            if let Some(remedy) = self.takeover_remedy(&publication.publisher, name) {
+                publication.remedy = Some(remedy);
+            }
+            Some(publication)
+        };
+        self.lock().iter().filter_map(publication).collect()
+    }
+
+    fn takeover_remedy(&self, publisher: &str, name: &Name) -> Option<String> {
+        let reports = self.0.reports.all();
+        let own = reports.iter().filter(|((it, _), _)| **it == *publisher);
+        let mut entries = own.filter_map(|(_, report)| report.names.get(name));
+        let claimable = entries.find(|entry| entry.is_claimable)?;
+        claimable.remedy.as_deref().map(str::to_owned)
+    }
+
+    /// What one publisher makes of a name.
+    pub(super) fn publish_state(
+        &self,
+        running: &RunningPublisher,
+        name: &Name,
+    ) -> Option<PublishState> {
+        let directive = &running.directive;
+        let publisher = directive.name.as_str();
+        let is_wanted = running
+            .wanted
+            .borrow()
+            .values()
+            .flat_map(|records| records.iter())
+            .any(|record| record.name == *name && record.is_for(publisher));
+        // The provider may have named the zones. Until it has, the root stands for them.
+        let own = self
+            .0
+            .reports
+            .all()
+            .into_iter()
+            .filter(|((it, _), _)| **it == *publisher);
+        let mut zones: BTreeMap<_, _> = own.map(|((_, zone), report)| (zone, report)).collect();
+        for zone in &directive.zones {
+            zones.entry(zone.clone()).or_default();
+        }
+        let within = zones.iter().filter(|(zone, _)| name.is_within(zone));
+        let closest = within.max_by_key(|(zone, _)| zone.label_count());
+        // Names that are in no zone are reported with one of them.
+        let listing = zones.values().find(|it| it.names.get(name).is_some());
+        let Some(report) = listing
+            .or_else(|| closest.map(|(_, it)| it))
+            .or_else(|| zones.values().next().filter(|_| is_wanted))
+        else {
+            return is_wanted.then_some(PublishState::Pending);
+        };
+        if let Some(member) = &report.elsewhere {
+            return Some(PublishState::Elsewhere(member.clone()));
+        }
+        Some(match (report.names.get(name), failure(report)) {
+            (Some(entry), _) if entry.state != NameState::Published => PublishState::Skipped {
+                state: entry.state.to_string(),
+                why: entry.why.clone(),
+            },
+            // A name with an entry may be wanted by another member.
+            (None, _) if !is_wanted => PublishState::Unwanted,
+            (_, Some(failure)) => PublishState::Failing(failure),
+            _ if directive.dry_run => PublishState::DryRun,
+            (Some(_), None) => PublishState::Published,
+            (None, None) => PublishState::Pending,
+        })
+    }
+}
+
+/// What is wrong with a zone.
+fn failure(report: &ZoneStatus) -> Option<PublishFailure> {
+    let (error, hint) = report.failure.clone()?;
+    Some(PublishFailure { error, hint })
+}
+
+/// What a publisher says of a zone.
+fn zone((publisher, zone): &ReportKey, report: &ZoneStatus) -> ZoneReport {
+    let failure = report.failure.as_ref();
+    let hint = failure.map(|(_, hint)| (*hint).to_owned());
+    let names = report.names.all().iter();
+    ZoneReport {
+        publisher: publisher.to_string(),
+        zone: zone.to_string(),
+        success: report.success.map(format_timestamp),
+        elsewhere: report.elsewhere.clone(),
+        failure: failure.map(|(failure, _)| failure.clone()),
+        hint: hint.filter(|hint| !hint.is_empty()),
+        names: names
+            .map(|(name, entry)| self::name(name.to_string(), entry))
+            .collect(),
+    }
+}
+
+/// What becomes of a name.
+fn name(name: String, entry: &NameStatus) -> NameReport {
+    NameReport {
+        name,
+        state: entry.state.to_string(),
+        since: format_timestamp(entry.since),
+        why: Some(entry.why.clone()).filter(|why| !why.is_empty()),
+        sources: entry.sources.to_vec(),
+    }
+}
+
+/// A time as programs write it.
+fn format_timestamp(time: SystemTime) -> String {
+    humantime::format_rfc3339_seconds(time).to_string()
+}

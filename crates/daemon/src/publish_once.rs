@@ -1,0 +1,184 @@
+//! `portolan publish --once` and `--withdraw`: publishers without a server.
+
+use std::collections::BTreeSet;
+use std::process::ExitCode;
+use std::time::Duration;
+
+use anyhow::{Context as _, bail, ensure};
+use portolan_config::{Publish, ServerBlock, ValidatedConfig};
+use portolan_feed::DesiredState;
+use portolan_proto::Name;
+use portolan_publish::RunResult;
+use portolan_telemetry::metrics::MetricsRegistry;
+use portolan_telemetry::readiness::Readiness;
+use tokio::runtime::{Builder, Handle};
+
+use crate::cli::{PublishArgs, ServerOptions};
+use crate::load::ConfigOrigin;
+use crate::process;
+use crate::publish::{DesiredCollector, names_to_take_over, primary_source};
+use crate::services::SharedServices;
+use crate::source::RunningSource;
+use crate::terminal::print_error;
+
+/// How long the engines may take to list their containers.
+const LOAD_TIMEOUT: Duration = Duration::from_mins(1);
+
+/// How long an engine that has failed is tried again.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// How long the log may take to be written at the end.
+const LOG_FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The exit code when changes are left, or no record is ours.
+const EXIT_INCOMPLETE: u8 = 4;
+
+/// Runs one cycle of each publisher.
+pub(crate) fn publish(options: &ServerOptions, args: &PublishArgs) -> ExitCode {
+    match try_publish(options, args) {
+        Ok(RunResult::Done) => ExitCode::SUCCESS,
+        Ok(RunResult::Incomplete | RunResult::Empty) => ExitCode::from(EXIT_INCOMPLETE),
+        Ok(RunResult::Failed) => ExitCode::FAILURE,
+        Err(error) => {
+            print_error(&format!("{error:#}"));
+            ExitCode::FAILURE
+        }
+    }
+}
+
+/// Sets up what publishers need, then runs them.
+fn try_publish(options: &ServerOptions, args: &PublishArgs) -> anyhow::Result<RunResult> {
+    ensure!(
+        args.action.is_none(),
+        "'confirm' needs a running server: remove --once and --withdraw"
+    );
+    let loaded = ConfigOrigin::find(options)?.load(options.port)?;
+    let log = process::start_log(options, &loaded.config)?;
+    process::warn(&loaded);
+    let runtime = Builder::new_multi_thread()
+        .worker_threads(1)
+        .enable_all()
+        .build()?;
+    let result = runtime.block_on(run_cycles(&loaded.config, args, &process::metrics(&log)?));
+    log.flush(LOG_FLUSH_TIMEOUT);
+    runtime.shutdown_background();
+    result
+}
+
+/// Runs the cycles, and says how the worst has ended.
+async fn run_cycles(
+    config: &ValidatedConfig,
+    args: &PublishArgs,
+    metrics: &MetricsRegistry,
+) -> anyhow::Result<RunResult> {
+    let mut parts = SharedServices::new(metrics, &Readiness::default(), &Handle::current())?;
+    if let Some(wan) = config.wan_address.as_ref().filter(|_| !args.withdraw) {
+        let mut public = parts.sources.wan.public();
+        parts
+            .sources
+            .wan
+            .configure(Some(&wan.settings), &parts.tasks, &parts.stop);
+        // Names that point to an address that is not found stay as they are.
+        drop(
+            tokio::time::timeout(
+                wan.settings.timeout + RETRY_TIMEOUT,
+                public.wait_for(|it| !it.is_unknown()),
+            )
+            .await,
+        );
+    }
+    let requested = names_to_take_over(args)?;
+    let (mut worst, mut unwanted) = (None, requested.clone());
+    for block in config.blocks.iter().filter(|it| !it.publish.is_empty()) {
+        let desired = match args.withdraw {
+            true => None,
+            false => Some(load_desired_state(block, &mut parts).await?),
+        };
+        for directive in &block.publish {
+            let mut directive = directive.value.clone();
+            directive.dry_run |= args.dry_run;
+            let is_meant = args.publisher.iter().all(|it| *it == directive.name);
+            let take_over = match desired.as_ref().filter(|_| is_meant) {
+                Some(desired) => wanted_among(&requested, desired, &directive),
+                None => BTreeSet::new(),
+            };
+            unwanted.retain(|name| !take_over.contains(name));
+            let cycle = parts
+                .publishers
+                .run_once(&directive, desired.as_ref(), take_over);
+            worst = worst.max(Some(cycle.await));
+        }
+    }
+    let worst =
+        worst.context("the configuration has no 'publish': name the right file with --conf")?;
+    if let Some(name) = unwanted.first() {
+        bail!("no publisher is configured to publish {name}: check --take-over and --publisher");
+    }
+    Ok(worst)
+}
+
+/// Returns those of `names` that a source wants from a publisher.
+fn wanted_among(
+    names: &BTreeSet<Name>,
+    desired: &DesiredState,
+    publisher: &Publish,
+) -> BTreeSet<Name> {
+    let wanted = desired.subscribe().borrow().clone();
+    let all = wanted.values().flat_map(|desired| desired.iter());
+    all.filter(|record| record.is_for(&publisher.name) && names.contains(&record.name))
+        .map(|record| record.name.clone())
+        .collect()
+}
+
+/// What the sources of a block want, once all have been read.
+async fn load_desired_state(
+    block: &ServerBlock,
+    parts: &mut SharedServices,
+) -> anyhow::Result<DesiredState> {
+    ensure!(
+        block.docker_cluster.iter().all(|it| !it.cluster.enabled),
+        "--once would delete the names of the other members of the cluster: let the servers \
+         publish, and use 'dry_run' to preview the changes"
+    );
+    let mut sources = Vec::new();
+    for config in parts.directives.sources(block) {
+        let layer = parts.layers.allocate(|_| true);
+        let source = RunningSource::start(&*config, layer, &[], &parts.sources).await?;
+        if source.desired().is_none() {
+            continue;
+        }
+        if let Some(handle) = source.kubernetes() {
+            drop(handle.is_ready().wait_for(|is| *is).await);
+            ensure!(
+                *handle.is_complete().borrow(),
+                "Kubernetes has not listed every kind of object that 'resources' names: see the \
+                 log for the cause"
+            );
+        }
+        let loaded = tokio::time::timeout(LOAD_TIMEOUT, source.loaded()).await;
+        for load in source.loads() {
+            let mut is_complete = load.is_complete.clone();
+            let listed = tokio::time::timeout(RETRY_TIMEOUT, is_complete.wait_for(|is| *is)).await;
+            ensure!(
+                loaded.is_ok() && matches!(listed, Ok(Ok(_))),
+                "the container engine has not listed its containers: check 'docker_socket'; with \
+                 'swarm', the engine has to list services, tasks and nodes too"
+            );
+        }
+        sources.push(source);
+    }
+    let sources: Vec<&RunningSource> = sources.iter().collect();
+    if let Some(gatherer) = DesiredCollector::new(block, &sources) {
+        let mut is_gathered = gatherer.is_collected();
+        parts.publishers.replace_collectors([gatherer]);
+        let gathered = tokio::time::timeout(RETRY_TIMEOUT, is_gathered.wait_for(|is| *is)).await;
+        gathered.context(
+            "a file is missing or cannot be read, or its names have no address: stopping, because \
+             the records published from that file would be deleted",
+        )??;
+    }
+    let desired = primary_source(&sources)
+        .and_then(RunningSource::desired)
+        .cloned();
+    desired.context("there is nothing to publish: the block has no 'docker-cluster'")
+}

@@ -1,0 +1,200 @@
+//! What the configurations of one process share.
+
+use std::sync::Arc;
+
+use portolan_certificates::CertificateWatcher;
+use portolan_check::HealthProber;
+use portolan_dnstap::DnstapOutputs;
+use portolan_forward as forward;
+use portolan_pool::PoolRegistry;
+use portolan_server::{ClientLimits, RefusedClientLog, Server};
+use portolan_table::{RecordTable, TableBuilder};
+use portolan_telemetry::metrics::MetricsRegistry;
+use portolan_telemetry::readiness::Readiness;
+use portolan_wan::WanMonitor;
+use prometheus::{IntGaugeVec, Opts, Registry};
+use tokio::runtime::Handle;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use crate::access::ConsoleAccess;
+use crate::active_config::ActiveConfig;
+use crate::builder::BuilderHandle;
+use crate::clusters::ActiveClusters;
+use crate::flush::ActiveCaches;
+use crate::memory;
+use crate::network::NetworkMonitor;
+use crate::pipeline::{TransferServices, ZoneServices};
+use crate::publish::Publishers;
+use crate::readiness::ReadinessGate;
+use crate::source::{LayerAllocator, SourceDirectives, SourceServices};
+
+/// What generations share.
+pub(crate) struct SharedServices {
+    /// For sources.
+    pub(crate) sources: SourceServices,
+    /// The directives that have some.
+    pub(crate) directives: SourceDirectives,
+    /// The record table.
+    pub(crate) table: Arc<RecordTable>,
+    /// The listeners.
+    pub(crate) server: Arc<Server>,
+    /// Their certificates.
+    pub(crate) certificates: Arc<CertificateWatcher>,
+    /// Where `dnstap` writes.
+    pub(crate) dnstap: DnstapOutputs,
+    /// Figures of blocks.
+    pub(crate) server_families: portolan_server::Families,
+    /// Figures of blocks without `prometheus`, which only the console shows.
+    pub(crate) unexported_families: portolan_server::Families,
+    /// Clients that were refused.
+    pub(crate) refused_clients: Arc<RefusedClientLog>,
+    /// Figures of upstreams and caches.
+    pub(crate) forward_families: forward::ForwardFamilies,
+    /// Figures of clusters.
+    pub(crate) cluster_families: portolan_cluster::ClusterMetrics,
+    /// Who is in them.
+    pub(crate) clusters: ActiveClusters,
+    /// The caches in effect.
+    pub(crate) caches: ActiveCaches,
+    /// The configuration in effect, as people are told of it.
+    pub(crate) active_config: ActiveConfig,
+    /// Who may read that.
+    pub(crate) access: ConsoleAccess,
+    /// Figure of the directives in effect.
+    pub(crate) plugin_enabled: IntGaugeVec,
+    /// The query runtime.
+    pub(crate) queries: Handle,
+    /// Queries that may wait for upstreams.
+    pub(crate) pending: usize,
+    /// Whether idle sockets to upstreams may be kept.
+    pub(crate) socket_budget: forward::SocketBudget,
+    /// What zones come from.
+    pub(crate) zones: ZoneServices,
+    /// What their transfers share.
+    pub(crate) transfers: TransferServices,
+    /// Tasks of upstreams, caches and logs.
+    pub(crate) tasks: TaskTracker,
+    /// Ends them.
+    pub(crate) stop: CancellationToken,
+    /// Numbers of layers.
+    pub(crate) layers: LayerAllocator,
+    /// What tells other servers names.
+    pub(crate) publishers: Publishers,
+}
+
+// === impl Parts ===
+
+impl SharedServices {
+    /// Builds it, with nothing to serve yet. Queries wait on `queries`.
+    pub(crate) fn new(
+        metrics: &MetricsRegistry,
+        readiness: &Readiness,
+        queries: &Handle,
+    ) -> anyhow::Result<Self> {
+        let registry = metrics.registry();
+        let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
+        let table = Arc::new(RecordTable::new());
+        let builder = BuilderHandle::spawn(
+            TableBuilder::new(Arc::clone(&table)),
+            registry,
+            &tasks,
+            stop.clone(),
+        )?;
+        let descriptors = raise_descriptor_limit();
+        let memory = memory::limit().unwrap_or(u64::MAX);
+        let limits = ClientLimits::within_descriptors(descriptors).within_memory(memory);
+        let server_families = portolan_server::Families::register(registry)?;
+        let server = Server::new(
+            queries.clone(),
+            Arc::clone(&table),
+            server_families.clone(),
+            limits,
+            cores(),
+        );
+        let plugin_enabled = IntGaugeVec::new(
+            Opts::new(
+                "coredns_plugin_enabled",
+                "Directives in effect, by server, zone and name.",
+            ),
+            &["server", "zone", "view", "name"],
+        )?;
+        registry.register(Box::new(plugin_enabled.clone()))?;
+        let transfers = TransferServices::new(registry)?;
+        let copies = transfers.secondary_shared();
+        let zones = ZoneServices::new(
+            Arc::clone(&table),
+            builder.clone(),
+            copies,
+            registry,
+            &tasks,
+            &stop,
+        )?;
+        let wan = WanMonitor::new(portolan_docker::host_addresses, registry);
+        let prober = HealthProber::new(descriptors, registry, &tasks, &stop);
+        let pools = PoolRegistry::new(prober.clone(), wan.public());
+        pools.register(registry)?;
+        let caches = ActiveCaches::default();
+        Ok(Self {
+            publishers: Publishers::new(registry, &caches, &wan, &tasks, &stop),
+            sources: SourceServices {
+                builder,
+                wan,
+                prober,
+                pools,
+                network: NetworkMonitor::spawn(&tasks, stop.clone()),
+                readiness: ReadinessGate {
+                    readiness: readiness.clone(),
+                    tasks: tasks.clone(),
+                },
+                tasks: tasks.clone(),
+                stop: stop.clone(),
+            },
+            directives: SourceDirectives::register(registry)?,
+            table,
+            server: Arc::new(server),
+            certificates: CertificateWatcher::new(registry, &tasks, &stop)?,
+            dnstap: DnstapOutputs::new(registry, &tasks, &stop)?,
+            server_families,
+            unexported_families: portolan_server::Families::register(&Registry::new())?,
+            refused_clients: Arc::default(),
+            forward_families: portolan_forward::ForwardFamilies::register(registry)?,
+            cluster_families: portolan_cluster::ClusterMetrics::register(registry)?,
+            clusters: ActiveClusters::default(),
+            caches,
+            active_config: ActiveConfig::default(),
+            access: ConsoleAccess::default(),
+            plugin_enabled,
+            queries: queries.clone(),
+            pending: limits.pending,
+            socket_budget: forward::SocketBudget::from_limits(descriptors, memory, cores()),
+            zones,
+            transfers,
+            tasks,
+            stop,
+            layers: LayerAllocator::default(),
+        })
+    }
+}
+
+/// How many files the process may have open.
+fn raise_descriptor_limit() -> u64 {
+    use nix::sys::resource::{Resource, getrlimit, setrlimit};
+    match getrlimit(Resource::RLIMIT_NOFILE) {
+        Ok((soft, hard)) if soft < hard => {
+            // The soft limit guards old programs that use select(2).
+            if setrlimit(Resource::RLIMIT_NOFILE, hard, hard).is_ok() {
+                hard
+            } else {
+                soft
+            }
+        }
+        Ok((soft, _)) => soft,
+        Err(_) => 1024,
+    }
+}
+
+/// How many cores the process may use, quotas respected.
+pub(crate) fn cores() -> usize {
+    std::thread::available_parallelism().map_or(1, std::num::NonZero::get)
+}

@@ -1,0 +1,127 @@
+//! Which addresses a label may have probed.
+
+use std::net::IpAddr;
+
+use portolan_target::PublicAddresses;
+
+/// Where the check of a container may go.
+#[derive(Default)]
+pub(crate) struct ProbePolicy<'a> {
+    /// What `host_ip` stands for.
+    pub(crate) host_ips: &'a [IpAddr],
+    /// The public address, if it is among those: it may be a router's.
+    pub(crate) public: Option<PublicAddresses>,
+    /// The addresses of the container, which mean something on its host only.
+    pub(crate) container: &'a [IpAddr],
+    /// Whether the engine is known to be on this machine.
+    pub(crate) is_local: bool,
+    /// Whether other hosts may be probed.
+    pub(crate) allows_any_host: bool,
+}
+
+/// Why an address is not probed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum ProbeRefusal {
+    #[error("link-local, multicast and unspecified addresses are never checked")]
+    Forbidden,
+    #[error("it is not an address of the engine's host; 'label_checks any' allows other addresses")]
+    OtherHost,
+    #[error("the limit on checked addresses has been reached")]
+    TooMany,
+}
+
+/// Whether a label may have an address probed. `interfaces` are those of this machine.
+pub(crate) fn permit(
+    address: IpAddr,
+    policy: &ProbePolicy<'_>,
+    interfaces: &[IpAddr],
+) -> Result<(), ProbeRefusal> {
+    let address = address.to_canonical();
+    // The metadata services of clouds are link-local.
+    let is_link_local = match address {
+        IpAddr::V4(v4) => v4.is_link_local() || v4.is_broadcast(),
+        IpAddr::V6(v6) => v6.is_unicast_link_local(),
+    };
+    if is_link_local || address.is_multicast() || address.is_unspecified() {
+        return Err(ProbeRefusal::Forbidden);
+    }
+    let is_host =
+        policy.host_ips.contains(&address) && !policy.public.is_some_and(|it| it.has(address));
+    let is_here = address.is_loopback()
+        || interfaces.contains(&address)
+        || policy.container.contains(&address);
+    if !(policy.allows_any_host || is_host || policy.is_local && is_here) {
+        return Err(ProbeRefusal::OtherHost);
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn metadata_address_is_never_permitted() {
+        for text in [
+            "169.254.169.254",
+            "::ffff:169.254.169.254",
+            "fe80::1",
+            "224.0.0.1",
+            "255.255.255.255",
+            "::ffff:0.0.0.0",
+        ] {
+            let address: IpAddr = text.parse().unwrap();
+            // Not even as an address of the host, of an interface and of the container.
+            let own = [address, address.to_canonical()];
+            for (is_local, allows_any_host) in
+                [(false, false), (true, false), (false, true), (true, true)]
+            {
+                let policy = ProbePolicy {
+                    host_ips: &own,
+                    public: None,
+                    container: &own,
+                    is_local,
+                    allows_any_host,
+                };
+                // The warning must not advise 'label_checks any', which would not help.
+                assert_eq!(
+                    permit(address, &policy, &own),
+                    Err(ProbeRefusal::Forbidden),
+                    "{text}"
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn other_hosts_need_explicit_permission() {
+        let [host, interface, container, router, other] =
+            [1, 2, 3, 4, 5].map(|last| IpAddr::from([192, 0, 2, last]));
+        let all = [
+            host,
+            [127, 0, 0, 1].into(),
+            interface,
+            container,
+            router,
+            other,
+        ];
+        for (is_local, allows_any_host, count) in
+            [(false, false, 1), (true, false, 4), (false, true, 6)]
+        {
+            let policy = ProbePolicy {
+                host_ips: &[host, router],
+                public: Some(PublicAddresses {
+                    v4: Some([192, 0, 2, 4].into()),
+                    ..PublicAddresses::default()
+                }),
+                container: &[container],
+                is_local,
+                allows_any_host,
+            };
+            let permitted = all
+                .into_iter()
+                .filter(|it| permit(*it, &policy, &[interface]).is_ok());
+            assert_eq!(permitted.collect::<Vec<_>>(), all[..count]);
+        }
+    }
+}

@@ -1,0 +1,190 @@
+//! How a lane learns that answers have come.
+//!
+//! Where there is nothing to do but to wait for answers, an epoll tells. That has
+//! its price: the epoll is woken by everything that leaves a socket it watches,
+//! too. A thread that always has something to do reads the sockets in turn
+//! instead, for an upstream answers in order, or nearly. A query that a later one
+//! overtakes, or that has no answer after [`PROMPT`], is watched all the same.
+
+use std::hint::black_box;
+use std::os::fd::AsFd as _;
+use std::os::fd::BorrowedFd;
+use std::time::Duration;
+
+use nix::poll::PollFd;
+use nix::poll::PollFlags;
+use nix::poll::PollTimeout;
+use nix::poll::poll;
+use nix::sys::epoll::EpollEvent;
+use nix::sys::epoll::EpollFlags;
+use nix::sys::epoll::EpollTimeout;
+use tokio::time::Instant;
+
+use super::InlineForwarder;
+use super::InlineOutcome;
+use super::InlineRequest;
+use super::upstream::SentQueryRef;
+
+impl<T: InlineRequest> InlineForwarder<T> {
+    /// Waits until there is something to read, from `socket` or from a socket of
+    /// the lane, or an answer is late.
+    pub(super) fn wait(&mut self, socket: BorrowedFd<'_>, each: &mut impl FnMut(T, InlineOutcome)) {
+        self.watch_all(each);
+        let Some(epoll) = &self.epoll else {
+            return;
+        };
+        let wanted = |fd| PollFd::new(fd, PollFlags::POLLIN);
+        let mut fds = [socket, epoll.0.as_fd()].map(wanted);
+        // A signal is as good as nothing.
+        let _: Result<_, _> = poll(&mut fds, self.timeout());
+        self.busy = 0;
+    }
+
+    /// Reads the answers that have come.
+    pub(super) fn read_all(&mut self, now: Instant, each: &mut impl FnMut(T, InlineOutcome)) {
+        self.busy = self.busy.saturating_add(1);
+        for index in 0..self.upstreams.len() {
+            self.read_unwatched(index, now, each);
+        }
+        let unwatched: usize = self
+            .upstreams
+            .iter()
+            .map(|state| state.unwatched.len())
+            .sum();
+        if self.pending.len() > unwatched {
+            self.read_watched(now, each);
+        }
+    }
+
+    /// Removes a socket from the epoll that had its answer after `taken`, if the
+    /// lane is busy and the upstream prompt.
+    pub(super) fn unwatch(&mut self, key: usize, elapsed: Duration) {
+        if self.busy > BUSY_POLLS
+            && elapsed < WATCH_DELAY / 2
+            && let Some(socket) = self.sockets.get_mut(key)
+            && socket.is_watched
+            && let Some(epoll) = &self.epoll
+        {
+            socket.is_watched = epoll.delete(&socket.connected.io).is_err();
+        }
+    }
+
+    /// How long the lane has nothing to do if nothing arrives.
+    fn timeout(&self) -> PollTimeout {
+        let now = Instant::now();
+        let due = self.upstreams.iter().filter_map(|state| state.sent.front());
+        let least = due.map(|sent| sent.due.saturating_duration_since(now));
+        let least = least.min().map_or(MAX_WAIT, |least| least.min(MAX_WAIT));
+        // Rounded up: not before the answer is late.
+        u16::try_from(least.as_millis() + 1).map_or(PollTimeout::ZERO, PollTimeout::from)
+    }
+
+    /// Has all sockets watched that wait for an answer.
+    fn watch_all(&mut self, each: &mut impl FnMut(T, InlineOutcome)) {
+        for index in 0..self.upstreams.len() {
+            while let Some(sent) = self.take_unwatched(index, 0) {
+                self.watch(sent.key, each);
+            }
+        }
+    }
+
+    /// Has a socket watched that waits for an answer.
+    fn watch(&mut self, key: usize, each: &mut impl FnMut(T, InlineOutcome)) {
+        let Some(socket) = self.sockets.get_mut(key) else {
+            return;
+        };
+        debug_assert!(!socket.is_watched);
+        let data = u64::try_from(key).unwrap_or(u64::MAX);
+        let event = EpollEvent::new(EpollFlags::EPOLLIN, data);
+        let epoll = self.epoll.as_ref();
+        socket.is_watched = epoll.is_some_and(|it| it.add(&socket.connected.io, event).is_ok());
+        if !socket.is_watched {
+            self.hand_over(key, None, each);
+        }
+    }
+
+    /// Removes one of the queries to an upstream whose socket is not watched,
+    /// after so many others.
+    fn take_unwatched(&mut self, index: usize, skip: usize) -> Option<SentQueryRef> {
+        self.upstreams.get_mut(index)?.unwatched.remove(skip)
+    }
+
+    /// Reads the sockets to an upstream that are not watched, as far as answers
+    /// have come.
+    fn read_unwatched(
+        &mut self,
+        index: usize,
+        now: Instant,
+        each: &mut impl FnMut(T, InlineOutcome),
+    ) {
+        let mut empty_reads = 0;
+        while empty_reads < MAX_EMPTY_READS
+            && let Some(sent) = self.take_unwatched(index, empty_reads)
+        {
+            if !sent.is_pending(&self.sockets) || self.read(sent.key, now, each) {
+                // The silent ones were overtaken, unless their answers came just
+                // now.
+                for _ in 0..std::mem::take(&mut empty_reads) {
+                    if let Some(sent) = self.take_unwatched(index, 0)
+                        && !self.read(sent.key, now, each)
+                    {
+                        self.watch(sent.key, each);
+                    }
+                }
+            } else if self.is_slow(sent.key, now) {
+                self.watch(sent.key, each);
+            } else if let Some(state) = self.upstreams.get_mut(index) {
+                state.unwatched.insert(empty_reads, sent);
+                empty_reads += 1;
+            }
+        }
+    }
+
+    /// Whether a socket waits for an answer that has taken [`PROMPT`].
+    fn is_slow(&self, key: usize, now: Instant) -> bool {
+        let pending = self.sockets.get(key).and_then(|socket| socket.pending);
+        let pending = pending.and_then(|index| self.pending.get(index));
+        pending.is_some_and(|pending| now.saturating_duration_since(pending.started) >= WATCH_DELAY)
+    }
+
+    /// Reads the watched sockets that the epoll tells of.
+    fn read_watched(&mut self, now: Instant, each: &mut impl FnMut(T, InlineOutcome)) {
+        let epoll = self.epoll.as_ref();
+        let none = EpollTimeout::ZERO;
+        let count = epoll.map_or(0, |it| it.wait(&mut *self.events, none).unwrap_or(0));
+        self.prefetch(count);
+        for index in 0..count {
+            if let Some(event) = self.events.get(index) {
+                self.read(socket_key(event), now, each);
+            }
+        }
+    }
+
+    /// Fetches the sockets of the first events, and their questions, into the
+    /// caches of the processor, all at once instead of one after the other.
+    fn prefetch(&self, count: usize) {
+        let events = self.events.iter().take(count);
+        let sockets = events.filter_map(|event| self.sockets.get(socket_key(event)));
+        let pending = sockets.filter_map(|socket| self.pending.get(socket.pending?));
+        black_box(pending.fold(0, |folded, it| folded ^ it.item.octets().len()));
+    }
+}
+
+/// The key of the socket that an event is about.
+fn socket_key(event: &EpollEvent) -> usize {
+    usize::try_from(event.data()).unwrap_or(usize::MAX)
+}
+
+/// How long an answer may take before its socket is watched.
+const WATCH_DELAY: Duration = Duration::from_millis(2);
+
+/// Sockets to one upstream that are read in vain before the others are left for
+/// the next time.
+const MAX_EMPTY_READS: usize = 4;
+
+/// Calls of [`Lane::poll`] without a wait, after which sockets are no longer
+/// watched.
+const BUSY_POLLS: u32 = 16;
+
+/// Longest pause without a look at what there is to do.
+const MAX_WAIT: Duration = Duration::from_millis(100);

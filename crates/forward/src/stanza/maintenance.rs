@@ -1,0 +1,291 @@
+//! Starts the stanzas of a server block, and follows the files and host names of their upstreams.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use portolan_problems::ProblemReporter;
+use portolan_proto::{Name, Qname};
+use tokio::sync::oneshot;
+use tokio::time::{Instant, sleep_until, timeout};
+
+use super::lookup::BootstrapServers;
+use super::origin::{UpstreamSource, targets};
+use super::resolv_conf::CHECK_INTERVAL;
+use super::upstreams::UpstreamSet;
+use super::{ForwardStanza, monitor, upstreams};
+use crate::special_use;
+use crate::upstream::Upstream;
+
+/// How long the start waits for host names. Local names are not served in that time.
+const START_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// How long a reload waits for new host names. The previous configuration serves in that time.
+const RELOAD_TIMEOUT: Duration = Duration::from_secs(4);
+
+/// A stanza that has read its files, but has not looked up its host names.
+#[derive(Debug)]
+pub struct UnstartedStanza {
+    pub(super) forward: Arc<ForwardStanza>,
+    pub(super) origins: Vec<UpstreamSource>,
+}
+
+/// The stanzas of a configuration, indexed for the reload that replaces them.
+#[derive(Debug, Default)]
+pub struct PreviousStanzas {
+    by_scope: BTreeMap<Vec<Name>, Vec<Arc<ForwardStanza>>>,
+}
+
+struct MaintenanceTask {
+    forward: Weak<ForwardStanza>,
+    origins: Vec<UpstreamSource>,
+    block: Arc<[Weak<ForwardStanza>]>,
+    reporter: ProblemReporter,
+}
+
+impl UnstartedStanza {
+    /// Starts the stanzas of one server block, and waits briefly for their host names.
+    ///
+    /// `previous` are the stanzas that a reload replaces. Their addresses stay in use for the host
+    /// names and files that yield none at the moment.
+    pub async fn start(block: Vec<Self>, previous: &PreviousStanzas) -> Vec<Arc<ForwardStanza>> {
+        let stanzas: Vec<_> = block.iter().map(|it| Arc::clone(&it.forward)).collect();
+        let siblings: Arc<[_]> = stanzas.iter().map(Arc::downgrade).collect();
+        let mut look_ups = Vec::new();
+        for Self {
+            forward,
+            mut origins,
+        } in block
+        {
+            if let Some(predecessors) = previous.by_scope.get(&forward.scope) {
+                inherit(&forward, &mut origins, predecessors);
+            }
+            let is_waiting = origins.iter().any(UpstreamSource::awaits_look_up);
+            let maintenance = MaintenanceTask {
+                forward: Arc::downgrade(&forward),
+                origins,
+                block: Arc::clone(&siblings),
+                reporter: ProblemReporter::new(),
+            };
+            maintenance.publish(&forward);
+            let (done, look_up) = oneshot::channel();
+            look_ups.extend(is_waiting.then_some(look_up));
+            let wakeup = Arc::clone(&forward.settings.monitor_wakeup);
+            let monitor = monitor::run(Arc::downgrade(&forward), forward.scope.clone(), wakeup);
+            let tasks = async {
+                tokio::join!(maintenance.run(done), monitor);
+            };
+            let token = forward.settings.token.clone();
+            forward
+                .context
+                .tracker
+                .spawn(token.run_until_cancelled_owned(Box::pin(tasks)));
+        }
+        let wait = if previous.by_scope.is_empty() {
+            START_TIMEOUT
+        } else {
+            RELOAD_TIMEOUT
+        };
+        drop(timeout(wait, join_all(look_ups)).await);
+        stanzas
+    }
+}
+
+impl FromIterator<Arc<ForwardStanza>> for PreviousStanzas {
+    fn from_iter<I: IntoIterator<Item = Arc<ForwardStanza>>>(stanzas: I) -> Self {
+        let mut by_scope = BTreeMap::<_, Vec<_>>::new();
+        for stanza in stanzas {
+            let scope = stanza.scope.clone();
+            by_scope.entry(scope).or_default().push(stanza);
+        }
+        Self { by_scope }
+    }
+}
+
+impl MaintenanceTask {
+    /// Runs until the stanza is dropped. `done` is told when the first look-ups have ended.
+    async fn run(mut self, done: oneshot::Sender<()>) {
+        let mut done = Some(done);
+        loop {
+            let Some(forward) = self.forward.upgrade() else {
+                return;
+            };
+            let resolver = forward.config.resolver.clone();
+            drop(forward);
+            let servers = |name: &Name| BootstrapServers {
+                resolver: resolver.clone(),
+                upstreams: lookup_upstreams(&self.block, name),
+            };
+            join_all(self.origins.iter_mut().map(|it| it.check(&servers))).await;
+            let Some(upstreams) = self.forward.upgrade().map(|it| self.publish(&it)) else {
+                return;
+            };
+            drop(done.take());
+            for upstream in upstreams.iter() {
+                upstream.transports.sweep_idle().await;
+            }
+            drop(upstreams);
+            let due = self.origins.iter().filter_map(UpstreamSource::due);
+            sleep_until(due.fold(Instant::now() + CHECK_INTERVAL, Instant::min)).await;
+        }
+    }
+
+    /// Hands the state of the origins to the stanza and the registry, and returns the upstreams.
+    fn publish(&self, forward: &ForwardStanza) -> Arc<Vec<Arc<Upstream>>> {
+        let known = Arc::clone(forward.upstreams.load().all());
+        let now = upstreams(
+            &targets(&self.origins),
+            &known,
+            &forward.settings,
+            &forward.context,
+        );
+        let mut has_changed = !now
+            .iter()
+            .map(Arc::as_ptr)
+            .eq(known.iter().map(Arc::as_ptr));
+        if has_changed {
+            forward.upstreams.store(Arc::new(UpstreamSet::new(now)));
+        }
+        let unavailable: Vec<_> = self
+            .origins
+            .iter()
+            .filter_map(UpstreamSource::outage)
+            .collect();
+        has_changed |= !unavailable.is_empty() || !forward.unavailable.load().is_empty();
+        forward.unavailable.store(Arc::new(unavailable));
+        forward.origins.store(Arc::new(
+            self.origins
+                .iter()
+                .filter_map(UpstreamSource::snapshot)
+                .collect(),
+        ));
+        super::origin::report(&self.origins, &forward.scope, &self.reporter);
+        if has_changed {
+            forward.settings.monitor_wakeup.notify_one();
+        }
+        Arc::clone(forward.upstreams.load().all())
+    }
+}
+
+/// Takes over what the stanzas before a reload have learned.
+fn inherit(
+    forward: &ForwardStanza,
+    origins: &mut [UpstreamSource],
+    previous: &[Arc<ForwardStanza>],
+) {
+    for old in previous {
+        for origin in &mut *origins {
+            origin.inherit(&old.origins.load());
+        }
+        if old.config.allow_from == forward.config.allow_from {
+            let refusals = old.refusals().clone();
+            *forward.refusals() = refusals;
+        }
+    }
+}
+
+/// Returns the upstreams that a client's query for `name` would reach, by stanza. Upstreams that
+/// are given by name are left out, so that none decides on its own address. A name with a single
+/// label is local, and is not sent to public addresses.
+fn lookup_upstreams(block: &[Weak<ForwardStanza>], name: &Name) -> Vec<Vec<Arc<Upstream>>> {
+    let qname = Qname::from(name);
+    let mut found = Vec::new();
+    let stanzas = block.iter().filter_map(Weak::upgrade);
+    for stanza in stanzas.filter(|it| it.claims(&qname)) {
+        let is_in_block =
+            stanza.zones.is_empty() || stanza.zones.iter().any(|it| name.is_within(it));
+        let is_answered_here = special_use::zone(&qname)
+            .is_some_and(|zone| !stanza.forwards_special(&qname, zone.kind));
+        if !is_in_block || is_answered_here {
+            break;
+        }
+        let origins = stanza.origins.load();
+        let is_usable = |upstream: &&Arc<Upstream>| {
+            let addr = upstream.target().addr;
+            !origins.iter().any(|origin| origin.is_host_of(addr))
+                && (name.label_count() > 1 || special_use::is_private(addr.ip()))
+        };
+        let upstreams = stanza.upstreams_for(&qname);
+        found.push(upstreams.iter().filter(is_usable).cloned().collect());
+        if !stanza.may_fall_through() {
+            break;
+        }
+    }
+    found
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::{IpAddr, SocketAddr};
+
+    use portolan_testkit::upstream::FakeUpstream;
+    use prometheus::Registry;
+    use tokio_util::sync::CancellationToken;
+    use tokio_util::task::TaskTracker;
+
+    use super::*;
+    use crate::stanza::lookup::addresses;
+    use crate::{ForwardConfig, ForwardContext, ForwardFamilies, UpstreamConfig};
+
+    /// The system resolves this name to 127.0.0.1 without a query, like one in `/etc/hosts`.
+    const SYSTEM_NAME: &str = "127.1";
+
+    #[tokio::test]
+    async fn a_name_goes_only_to_the_upstreams_that_it_is_forwarded_to() {
+        let [corp, router, public] =
+            ["10.0.0.1:53", "192.168.1.1:53", "203.0.113.53:53"].map(|it| it.parse().unwrap());
+        let stanzas = [
+            stanza("corp.example", &[corp]).await,
+            stanza(".", &[router, public]).await,
+        ];
+        let block = stanzas.each_ref().map(Arc::downgrade);
+        for (name, expected) in [
+            ("dns.corp.example", &[corp][..]),
+            ("dns.example.org", &[router, public]),
+            ("dns.home.arpa", &[router]),
+            ("unbound", &[router]),
+            ("localhost", &[]),
+        ] {
+            let found = lookup_upstreams(&block, &name.parse().unwrap()).concat();
+            let found: Vec<_> = found.iter().map(|it| it.target().addr).collect();
+            assert_eq!(found, expected, "{name}");
+        }
+    }
+
+    #[tokio::test]
+    async fn the_system_resolver_comes_before_upstreams_and_resolver_replaces_both() {
+        let upstream = FakeUpstream::answering().await.unwrap();
+        let stanza = stanza(".", &[upstream.addr()]).await;
+        let servers = |resolver| BootstrapServers {
+            resolver,
+            upstreams: vec![stanza.upstreams.load().all().to_vec()],
+        };
+        let found = addresses(SYSTEM_NAME, |_| servers(Vec::new())).await;
+        assert_eq!(found, Ok(vec![IpAddr::from([127, 0, 0, 1])]));
+
+        let silent = FakeUpstream::black_hole().await.unwrap();
+        let found = addresses(SYSTEM_NAME, |_| servers(vec![silent.addr()])).await;
+        found.unwrap_err();
+        assert_eq!(upstream.count(), 0);
+    }
+
+    /// Builds a stanza without starting it.
+    async fn stanza(from: &str, upstreams: &[SocketAddr]) -> Arc<ForwardStanza> {
+        let families = ForwardFamilies::register(&Registry::new()).unwrap();
+        let context = ForwardContext::new(TaskTracker::new(), CancellationToken::new(), families);
+        let config = ForwardConfig {
+            from: vec![from.parse().unwrap()],
+            upstreams: upstreams
+                .iter()
+                .copied()
+                .map(UpstreamConfig::Addr)
+                .collect(),
+            ..ForwardConfig::default()
+        };
+        ForwardStanza::prepare(Vec::new(), config, &context)
+            .await
+            .unwrap()
+            .forward
+    }
+}

@@ -1,0 +1,302 @@
+//! What clients feel when upstreams break, at 50 queries a second, and what
+//! second queries cost when they do not.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use portolan_forward::SelectionPolicy;
+use portolan_proto::Name;
+use portolan_proto::Rcode;
+use portolan_testkit::upstream::FakeUpstream;
+use portolan_testkit::upstream::ReceivedQuery;
+use portolan_testkit::upstream::ReplyBuilder;
+use portolan_testkit::upstream::UpstreamAction;
+use tokio::time::Instant;
+
+use crate::support::ResolverFixture;
+use crate::support::config;
+use crate::support::eventually;
+use crate::support::question;
+use crate::support::sleep_ms;
+
+#[tokio::test]
+async fn a_black_hole_delays_few_queries_and_loses_none() {
+    let mute = Arc::new(AtomicBool::new(false));
+    let breaking = FakeUpstream::start(handler_with_mute(&mute)).await.unwrap();
+    let good = FakeUpstream::answering().await.unwrap();
+    let setup = ResolverFixture::new(&[&breaking, &good], |config| {
+        config.policy = SelectionPolicy::Random
+    })
+    .await;
+    latencies_at_50_qps(&setup, 25).await;
+    mute.store(true, Ordering::Relaxed);
+    let took = latencies_at_50_qps(&setup, 150).await;
+    let slow = took.iter().filter(|took| took.as_millis() > 200).count();
+    assert!(slow <= 5, "{slow} slow: {took:?}");
+    assert!(took.iter().all(|took| took.as_millis() <= 400), "{took:?}");
+    // Half a second on, all is as before.
+    assert!(
+        took[25..].iter().all(|took| took.as_millis() < 50),
+        "{took:?}"
+    );
+}
+
+#[tokio::test]
+async fn an_upstream_that_never_responded_delays_few_queries() {
+    let dead = FakeUpstream::black_hole().await.unwrap();
+    let good = FakeUpstream::answering().await.unwrap();
+    for policy in [
+        SelectionPolicy::Random,
+        SelectionPolicy::Sequential,
+        SelectionPolicy::Fastest,
+    ] {
+        let setup = ResolverFixture::new(&[&dead, &good], |config| config.policy = policy).await;
+        let took = latencies_at_50_qps(&setup, 100).await;
+        // No round trip is known yet: the bound is that of the patience.
+        let slow = took.iter().filter(|took| took.as_millis() > 200).count();
+        assert!(slow <= 20, "{policy:?}: {slow} slow: {took:?}");
+        assert!(
+            took.iter().all(|took| took.as_millis() <= 400),
+            "{policy:?}: {took:?}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_refused_port_adds_no_latency() {
+    let breaking = FakeUpstream::answering().await.unwrap();
+    let good = FakeUpstream::answering().await.unwrap();
+    let setup = ResolverFixture::new(&[&breaking, &good], |config| {
+        config.policy = SelectionPolicy::Random
+    })
+    .await;
+    latencies_at_50_qps(&setup, 25).await;
+    breaking.stop().await;
+    let took = latencies_at_50_qps(&setup, 100).await;
+    assert!(took.iter().all(|took| took.as_millis() <= 50), "{took:?}");
+}
+
+#[tokio::test]
+async fn a_pending_query_fails_over_when_another_query_is_refused() {
+    let mute = Arc::new(AtomicBool::new(false));
+    let breaking = FakeUpstream::start(delayed_handler(100, &mute))
+        .await
+        .unwrap();
+    let good = FakeUpstream::answering().await.unwrap();
+    let setup = ResolverFixture::new(&[&breaking, &good], |_| {}).await;
+    // The patience is 200 ms from now on, and no answer is overdue before.
+    setup.query(&question("known.example")).await.unwrap();
+    mute.store(true, Ordering::Relaxed);
+    let taken = measure_latency(&setup, "taken.example");
+    let refused = async {
+        wait_for_query(&breaking, "taken.example").await;
+        breaking.stop().await;
+        measure_latency(&setup, "refused.example").await
+    };
+    let (taken, refused) = tokio::join!(taken, refused);
+    assert!(taken.as_millis() < 150, "{taken:?}");
+    assert!(refused.as_millis() < 100, "{refused:?}");
+    assert_eq!(setup.counter("portolan_forward_hedges_total"), 1.0);
+}
+
+#[tokio::test]
+async fn an_overdue_answer_triggers_a_probe_that_detects_a_stopped_upstream() {
+    let mute = Arc::new(AtomicBool::new(false));
+    let breaking = FakeUpstream::start(delayed_handler(120, &mute))
+        .await
+        .unwrap();
+    let good = FakeUpstream::answering().await.unwrap();
+    let setup = ResolverFixture::new(&[&breaking, &good], |_| {}).await;
+    // So many of the same length are 120 ms and little more: what takes longer
+    // is overdue, long before the patience of 240 ms ends.
+    let known = (0..150).map(|index| {
+        let setup = &setup;
+        async move { measure_latency(setup, &format!("n{index}.example")).await }
+    });
+    join_all(known).await;
+    mute.store(true, Ordering::Relaxed);
+    let taken = measure_latency(&setup, "taken.example");
+    let end = async {
+        wait_for_query(&breaking, "taken.example").await;
+        breaking.stop().await;
+    };
+    let (taken, ()) = tokio::join!(taken, end);
+    assert!((120..220).contains(&taken.as_millis()), "{taken:?}");
+}
+
+#[tokio::test]
+async fn at_most_one_query_in_twenty_is_hedged_with_healthy_upstreams() {
+    // Mostly known at once; some have to be looked up, as by any resolver.
+    for (every, millis) in [(5, 120), (10, 300), (3, 300)] {
+        let varying = move |query: &ReceivedQuery| {
+            let name = query.qname.as_wire();
+            let digits = name
+                .iter()
+                .skip(2)
+                .take_while(|octet| octet.is_ascii_digit());
+            let number = digits.fold(0, |sum, octet| 10 * sum + usize::from(octet - b'0'));
+            let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send();
+            if number % every == every - 1 && !query.is_probe() {
+                return UpstreamAction::After(Duration::from_millis(millis), Box::new(reply));
+            }
+            reply
+        };
+        let first = FakeUpstream::start(varying).await.unwrap();
+        let second = FakeUpstream::start(varying).await.unwrap();
+        let setup = ResolverFixture::new(&[&first, &second], |config| {
+            config.policy = SelectionPolicy::Random
+        })
+        .await;
+        let took = latencies_at_50_qps(&setup, 400).await;
+        assert_eq!(took.len(), 400);
+        // What takes longer than is ordinary is asked for again in any case.
+        // It is before much is known of the upstreams, and where this machine
+        // is slow: a few.
+        let hedges = setup.counter("portolan_forward_hedges_total");
+        assert!(hedges <= 400.0 / 20.0 + 2.0, "{every} {millis}: {hedges}");
+        let sent = first.count_without_probes() + second.count_without_probes();
+        assert_eq!(
+            (400.0 + hedges).to_string(),
+            sent.to_string(),
+            "all are counted"
+        );
+    }
+}
+
+#[tokio::test]
+async fn no_query_fails_at_a_quarter_packet_loss() {
+    let count = Arc::new(AtomicUsize::new(0));
+    let lossy = || {
+        let count = Arc::clone(&count);
+        move |query: &ReceivedQuery| {
+            // 28 of 100, in an order without a pattern that matters.
+            let number = count.fetch_add(1, Ordering::Relaxed);
+            if number * 7919 % 100 < 28 {
+                return UpstreamAction::Drop;
+            }
+            ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send()
+        }
+    };
+    let first = FakeUpstream::start(lossy()).await.unwrap();
+    let second = FakeUpstream::start(lossy()).await.unwrap();
+    let setup = ResolverFixture::new(&[&first, &second], |config| {
+        config.policy = SelectionPolicy::Random
+    })
+    .await;
+    let mut took = latencies_at_50_qps(&setup, 300).await;
+    took.sort_unstable();
+    assert!(took[296] <= Duration::from_millis(350), "{took:?}");
+}
+
+#[tokio::test]
+async fn the_fastest_upstream_gets_the_queries() {
+    let slow = FakeUpstream::start(|query| {
+        let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send();
+        UpstreamAction::After(Duration::from_millis(30), Box::new(reply))
+    })
+    .await
+    .unwrap();
+    let fast = FakeUpstream::answering().await.unwrap();
+    let setup = ResolverFixture::with_stanzas(
+        None,
+        &[config(&[&slow, &fast], |config| {
+            config.policy = SelectionPolicy::Fastest;
+        })],
+    )
+    .await;
+    for index in 0..100 {
+        setup
+            .query(&question(&format!("n{index}.example")))
+            .await
+            .unwrap();
+    }
+    let asked = slow.count_without_probes();
+    assert!((1..=8).contains(&asked), "{asked} of 100 to the slow one");
+}
+
+#[tokio::test]
+async fn service_recovers_immediately_after_a_total_outage() {
+    let mute = Arc::new(AtomicBool::new(false));
+    let first = FakeUpstream::start(handler_with_mute(&mute)).await.unwrap();
+    let second = FakeUpstream::start(handler_with_mute(&mute)).await.unwrap();
+    let setup = ResolverFixture::new(&[&first, &second], |config| {
+        config.policy = SelectionPolicy::Random
+    })
+    .await;
+    latencies_at_50_qps(&setup, 10).await;
+    mute.store(true, Ordering::Relaxed);
+    let during = (0..4).map(|index| {
+        let question = question(&format!("during{index}.example"));
+        let setup = &setup;
+        async move {
+            let started = Instant::now();
+            let failure = setup.query(&question).await.unwrap_err();
+            assert_eq!(failure.rcode, Rcode::SERVFAIL);
+            started.elapsed()
+        }
+    });
+    for took in join_all(during).await {
+        assert!(took <= Duration::from_secs(3), "{took:?}");
+    }
+    mute.store(false, Ordering::Relaxed);
+    let started = Instant::now();
+    sleep_ms(20).await;
+    setup.query(&question("after.example")).await.unwrap();
+    assert!(
+        started.elapsed() < Duration::from_secs(1),
+        "{:?}",
+        started.elapsed()
+    );
+}
+
+/// An upstream that answers unless it is muted.
+fn handler_with_mute(
+    mute: &Arc<AtomicBool>,
+) -> impl Fn(&ReceivedQuery) -> UpstreamAction + Send + Sync + 'static {
+    let mute = Arc::clone(mute);
+    move |query| {
+        if mute.load(Ordering::Relaxed) {
+            return UpstreamAction::Drop;
+        }
+        ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send()
+    }
+}
+
+/// An upstream that answers after some milliseconds unless it is muted.
+fn delayed_handler(
+    millis: u64,
+    mute: &Arc<AtomicBool>,
+) -> impl Fn(&ReceivedQuery) -> UpstreamAction + Send + Sync + 'static {
+    let answer = handler_with_mute(mute);
+    move |query| UpstreamAction::After(Duration::from_millis(millis), Box::new(answer(query)))
+}
+
+/// Waits until an upstream has been asked for a name.
+async fn wait_for_query(upstream: &FakeUpstream, name: &str) {
+    let name: Name = name.parse().unwrap();
+    let is_taken = |query: &ReceivedQuery| query.qname.as_wire() == name.as_wire();
+    eventually("it is taken", || upstream.queries().iter().any(is_taken)).await;
+}
+
+/// Asks for a name and says how long that took. It has to be answered.
+async fn measure_latency(setup: &ResolverFixture, name: &str) -> Duration {
+    let started = Instant::now();
+    let answer = setup.query(&question(name)).await.unwrap();
+    assert_eq!(answer.message.rcode(), Rcode::NOERROR);
+    started.elapsed()
+}
+
+/// Asks for as many names as told, fifty a second, and says how long each
+/// took, in the order they were asked. Each has to be answered.
+async fn latencies_at_50_qps(setup: &ResolverFixture, count: usize) -> Vec<Duration> {
+    let run: u32 = rand::random();
+    let asked = (0..count).map(|index| async move {
+        sleep_ms(20 * u64::try_from(index).unwrap()).await;
+        measure_latency(setup, &format!("n{index}-{run}.example")).await
+    });
+    join_all(asked).await
+}

@@ -1,0 +1,385 @@
+//! What is particular to lanes. The other tests ask by one wherever that can be.
+
+use std::collections::HashMap;
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use portolan_forward::CacheConfig;
+use portolan_forward::ForwardAnswer;
+use portolan_forward::InlineOutcome;
+use portolan_forward::Question;
+use portolan_forward::SelectionPolicy;
+use portolan_forward::Transport;
+use portolan_proto::Rcode;
+use portolan_testkit::upstream::FakeUpstream;
+use portolan_testkit::upstream::ReceivedQuery;
+use portolan_testkit::upstream::ReplyBuilder;
+use portolan_testkit::upstream::UpstreamAction;
+use tokio::time::Instant;
+
+use crate::support::CLIENT;
+use crate::support::ResolverFixture;
+use crate::support::config;
+use crate::support::eventually;
+use crate::support::question;
+
+#[tokio::test]
+async fn a_simple_udp_query_is_answered_inline() {
+    let upstream = FakeUpstream::answering().await.unwrap();
+    let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
+    setup.query(&question("a.example")).await.unwrap();
+    assert_eq!(answered_inline(&setup), 1);
+    let mut over_tcp = question("b.example");
+    over_tcp.transport = Transport::Tcp;
+    setup.query(&over_tcp).await.unwrap();
+    assert_eq!(answered_inline(&setup), 1);
+    assert_eq!(setup.counter("coredns_proxy_conn_cache_misses_total"), 2.0);
+}
+
+#[tokio::test]
+async fn special_settings_force_the_general_path() {
+    let upstream = FakeUpstream::answering().await.unwrap();
+    type Change = fn(&mut portolan_forward::ForwardConfig);
+    let changes: [Change; 6] = [
+        |config| config.force_tcp = true,
+        |config| config.prefer_udp = true,
+        |config| config.case_randomization = true,
+        |config| config.max_concurrent = 5,
+        |config| config.next = vec![Rcode::NXDOMAIN],
+        |config| config.next_on_nodata = true,
+    ];
+    for change in changes {
+        let setup = ResolverFixture::new(&[&upstream], change).await;
+        setup.query(&question("a.example")).await.unwrap();
+        assert_eq!(answered_inline(&setup), 0);
+    }
+}
+
+#[tokio::test]
+async fn round_robin_is_even_on_both_paths() {
+    type Change = fn(&mut portolan_forward::ForwardConfig);
+    let changes: [Change; 2] = [|_| {}, |config| config.force_tcp = true];
+    for change in changes {
+        let (one, other) = (FakeUpstream::answering(), FakeUpstream::answering());
+        let (one, other) = (one.await.unwrap(), other.await.unwrap());
+        let setup = ResolverFixture::new(&[&one, &other], |config| {
+            config.policy = SelectionPolicy::RoundRobin;
+            change(config);
+        })
+        .await;
+        for number in 0..10 {
+            let question = question(&format!("n{number}.example"));
+            setup.query(&question).await.unwrap();
+        }
+        assert_eq!((one.count(), other.count()), (5, 5));
+    }
+}
+
+#[tokio::test]
+async fn a_stopping_inline_forwarder_hands_off_its_queries() {
+    let upstream = FakeUpstream::start(|query| delayed_reply(query, 100))
+        .await
+        .unwrap();
+    let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
+    let asked = question("a.example");
+    let first = setup.query(&asked);
+    let end = async {
+        tokio::time::sleep(Duration::from_millis(20)).await;
+        setup.inline.hand_off_all();
+    };
+    let (first, others, ()) = tokio::join!(first, resolve_duplicates(&setup, &asked), end);
+    first.unwrap();
+    assert_eq!(others.len(), 5);
+    assert_eq!(answered_inline(&setup), 0);
+    assert_eq!(upstream.count(), 1);
+}
+
+#[tokio::test]
+async fn a_query_abandoned_inline_is_resent_by_coalesced_waiters() {
+    let upstream = FakeUpstream::start(|query| delayed_reply(query, 700))
+        .await
+        .unwrap();
+    let setup =
+        ResolverFixture::new(&[&upstream], |config| config.max_connect_attempts = Some(1)).await;
+    let asked = question("a.example");
+    let given_up = async {
+        // Nobody goes on with it.
+        let arrival = setup.inline.query(&setup.resolver, &asked).await;
+        assert!(matches!(arrival, Some(InlineOutcome::Unfinished(_))));
+    };
+    let ((), others) = tokio::join!(given_up, resolve_duplicates(&setup, &asked));
+    assert_eq!(others.len(), 5);
+    assert_eq!(upstream.count_without_probes(), 2);
+}
+
+#[tokio::test]
+async fn inline_sockets_are_discarded_after_a_timeout_on_the_general_path() {
+    let upstream = FakeUpstream::start(|query| {
+        if query.qname.to_string().starts_with("mute") {
+            UpstreamAction::Drop
+        } else {
+            ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send()
+        }
+    });
+    let upstream = upstream.await.unwrap();
+    let setup = ResolverFixture::new(&[&upstream], |config| {
+        config.max_connect_attempts = Some(1);
+        config.read_timeout = Duration::from_millis(300);
+    })
+    .await;
+    let first = collect_source_ports(&setup, &upstream, "first", 1_100).await;
+    let second = collect_source_ports(&setup, &upstream, "second", 20).await;
+    assert!(second.is_subset(&first), "they are used again");
+    setup.query(&question("mute.example")).await.unwrap_err();
+    eventually("well again", || {
+        setup.counter("coredns_forward_requests_total") > 1_120.0
+    })
+    .await;
+    tokio::time::sleep(PAUSE).await;
+    let third = collect_source_ports(&setup, &upstream, "third", 20).await;
+    assert!(third.is_disjoint(&first), "these are not");
+}
+
+#[tokio::test]
+async fn identical_queries_share_one_inline_answer() {
+    let upstream = FakeUpstream::start(|query| delayed_reply(query, 50))
+        .await
+        .unwrap();
+    let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
+    let asked = question("a.example");
+    let (first, others) = tokio::join!(setup.query(&asked), resolve_duplicates(&setup, &asked));
+    first.unwrap();
+    assert!(
+        others
+            .iter()
+            .all(|answer| answer.message.records().count() == 1)
+    );
+    assert_eq!(answered_inline(&setup), 1);
+    assert_eq!(upstream.count(), 1);
+}
+
+#[tokio::test]
+async fn identical_queries_share_a_late_answer() {
+    // The patience with one that was never heard is 500 ms.
+    let upstream = FakeUpstream::start(|query| delayed_reply(query, 700))
+        .await
+        .unwrap();
+    let setup = ResolverFixture::new(&[&upstream], |config| {
+        config.max_connect_attempts = Some(1);
+    })
+    .await;
+    let asked = question("a.example");
+    let (first, others) = tokio::join!(setup.query(&asked), resolve_duplicates(&setup, &asked));
+    first.unwrap();
+    assert_eq!(others.len(), 5);
+    assert_eq!(answered_inline(&setup), 0);
+    assert_eq!(upstream.count_without_probes(), 1);
+}
+
+#[tokio::test]
+async fn a_late_answer_is_read_from_the_original_socket() {
+    let slow = FakeUpstream::start(|query| delayed_reply(query, 700))
+        .await
+        .unwrap();
+    let setup =
+        ResolverFixture::new(&[&slow], |config| config.max_connect_attempts = Some(1)).await;
+    let started = Instant::now();
+    setup.query(&question("a.example")).await.unwrap();
+    let took = started.elapsed();
+    assert!((700..900).contains(&took.as_millis()), "{took:?}");
+    assert_eq!(slow.count_without_probes(), 1);
+}
+
+#[tokio::test]
+async fn slow_queries_do_not_delay_later_ones() {
+    // A lane waits for 250 ms at most.
+    const SLOW: u64 = 125;
+    for is_busy in [false, true] {
+        let upstream = FakeUpstream::start(|query| {
+            let is_slow = query.qname.to_string().starts_with("slow");
+            delayed_reply(query, if is_slow { SLOW } else { 0 })
+        });
+        let upstream = upstream.await.unwrap();
+        let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
+        setup.inline.set_busy(is_busy);
+        let ask = |kind: &'static str| {
+            let setup = &setup;
+            (0..40).map(move |number| async move {
+                let started = Instant::now();
+                let asked = question(&format!("{kind}{number}.example"));
+                setup.query(&asked).await.unwrap();
+                started.elapsed()
+            })
+        };
+        let (slow, prompt) = tokio::join!(join_all(ask("slow")), join_all(ask("prompt")));
+        let least = slow.iter().min().unwrap();
+        assert!(least.as_millis() >= u128::from(SLOW), "{least:?}");
+        let most = prompt.iter().max().unwrap();
+        assert!(most.as_millis() < u128::from(SLOW), "{most:?}");
+        assert_eq!(answered_inline(&setup), 80);
+    }
+}
+
+#[tokio::test]
+async fn forged_answers_are_ignored() {
+    let upstream = FakeUpstream::start(|query| {
+        let reply = || ReplyBuilder::to(query).a([192, 0, 2, 1], 60);
+        let other = "b.example".parse().unwrap();
+        UpstreamAction::Each(vec![
+            reply().id(query.id ^ 1).send(),
+            reply().about(&other).send(),
+            UpstreamAction::Octets(b"noise".to_vec()),
+            ReplyBuilder::to(query).a([192, 0, 2, 9], 60).send(),
+        ])
+    })
+    .await
+    .unwrap();
+    for is_busy in [false, true] {
+        let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
+        setup.inline.set_busy(is_busy);
+        let answer = setup.query(&question("a.example")).await.unwrap();
+        let record = answer.message.records().next().unwrap();
+        assert_eq!(record.rdata(), [192, 0, 2, 9]);
+        assert_eq!(answered_inline(&setup), 1);
+    }
+}
+
+#[tokio::test]
+async fn a_source_port_is_reused_only_after_many_others() {
+    let upstream = FakeUpstream::answering().await.unwrap();
+    let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
+    let total = 6_000;
+    // Some of them where nothing is waited for.
+    for (name, is_busy) in [("a", false), ("b", true), ("c", false)] {
+        setup.inline.set_busy(is_busy);
+        collect_source_ports(&setup, &upstream, name, total / 3).await;
+    }
+    let queries = upstream.queries();
+    let ports: Vec<u16> = queries.iter().map(|it| it.source.port()).collect();
+    let mut last = HashMap::new();
+    for (number, port) in ports.iter().enumerate() {
+        if let Some(before) = last.insert(port, number) {
+            // 20 at a time are under way.
+            assert!(number - before >= 448 - 20, "{port}: {before}, {number}");
+        }
+    }
+    let different = ports.iter().collect::<HashSet<_>>().len();
+    assert!(different < total / 2, "{different} ports");
+    for window in ports.windows(400) {
+        assert_eq!(window.iter().collect::<HashSet<_>>().len(), 400);
+    }
+}
+
+#[tokio::test]
+async fn a_socket_that_received_data_while_idle_is_not_reused() {
+    for is_busy in [false, true] {
+        check_spoofing_while_idle(is_busy).await;
+    }
+}
+
+/// Lays in guesses.
+async fn check_spoofing_while_idle(is_busy: bool) {
+    let upstream = FakeUpstream::start(|query| {
+        let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send();
+        if !query.qname.to_string().starts_with("guess") {
+            return reply;
+        }
+        let guess = UpstreamAction::Octets(b"laid in".to_vec());
+        UpstreamAction::Each(vec![
+            reply,
+            UpstreamAction::After(PAUSE / 2, Box::new(guess)),
+        ])
+    });
+    let upstream = upstream.await.unwrap();
+    let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
+    setup.inline.set_busy(is_busy);
+    let first = collect_source_ports(&setup, &upstream, "first", 1_100).await;
+    let second = collect_source_ports(&setup, &upstream, "guess", 5).await;
+    assert!(second.is_subset(&first), "they are used again");
+    tokio::time::sleep(PAUSE).await;
+    let third = collect_source_ports(&setup, &upstream, "third", 1_100).await;
+    assert!(third.is_disjoint(&second), "these are not");
+    assert!(!third.is_disjoint(&first), "all others are");
+}
+
+#[tokio::test]
+async fn inline_answers_are_cached() {
+    let upstream = FakeUpstream::answering().await.unwrap();
+    let configs = [config(&[&upstream], |_| {})];
+    let setup = ResolverFixture::with_stanzas(Some(CacheConfig::default()), &configs).await;
+    setup.query(&question("a.example")).await.unwrap();
+    let again = setup.query(&question("a.example")).await.unwrap();
+    assert_eq!(again.upstream, None);
+    assert_eq!(answered_inline(&setup), 1);
+    assert_eq!(upstream.count(), 1);
+    assert_eq!(setup.counter("coredns_cache_misses_total"), 1.0);
+}
+
+#[tokio::test]
+async fn a_response_that_needs_a_retry_moves_to_the_general_path() {
+    let failing =
+        FakeUpstream::start(|query| ReplyBuilder::to(query).rcode(Rcode::SERVFAIL).send());
+    let old = FakeUpstream::start(|query| {
+        let is_plain = query.edns_payload.is_none();
+        let reply = ReplyBuilder::to(query);
+        if is_plain {
+            reply.a([192, 0, 2, 1], 60).without_edns().send()
+        } else {
+            reply.rcode(Rcode::FORMERR).without_edns().send()
+        }
+    });
+    let (failing, old) = (failing.await.unwrap(), old.await.unwrap());
+    let setup = ResolverFixture::new(&[&failing, &old], |_| {}).await;
+    let answer = setup.query(&question("a.example")).await.unwrap();
+    assert_eq!(answer.message.rcode(), Rcode::NOERROR);
+    assert_eq!(answered_inline(&setup), 0);
+    assert_eq!(failing.count_without_probes(), 1);
+    assert_eq!(setup.counter("coredns_forward_requests_total"), 2.0);
+}
+
+/// How long a guess may take.
+const PAUSE: Duration = Duration::from_millis(200);
+
+/// Has questions answered, 20 at a time. Gives the ports that they came from.
+async fn collect_source_ports(
+    setup: &ResolverFixture,
+    upstream: &FakeUpstream,
+    name: &str,
+    count: usize,
+) -> HashSet<u16> {
+    let before = upstream.count();
+    let questions: Vec<_> = (0..count)
+        .map(|number| question(&format!("{name}{number}.example")))
+        .collect();
+    for some in questions.chunks(20) {
+        for answer in join_all(some.iter().map(|question| setup.query(question))).await {
+            answer.unwrap();
+        }
+    }
+    let queries = upstream.queries();
+    let since = queries.iter().skip(before);
+    since.map(|query| query.source.port()).collect()
+}
+
+/// Questions that ended in the lane.
+fn answered_inline(setup: &ResolverFixture) -> usize {
+    setup.inline.answered.load(Ordering::Relaxed)
+}
+
+/// An answer that comes after so many milliseconds.
+fn delayed_reply(query: &ReceivedQuery, millis: u64) -> UpstreamAction {
+    let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send();
+    UpstreamAction::After(Duration::from_millis(millis), Box::new(reply))
+}
+
+/// Has others ask the same a moment later, on the query runtime.
+async fn resolve_duplicates(setup: &ResolverFixture, question: &Question) -> Vec<ForwardAnswer> {
+    tokio::time::sleep(Duration::from_millis(20)).await;
+    let question = Arc::new(question.clone());
+    let asked = (0..5).map(|_| setup.resolver.resolve(&question, CLIENT));
+    let answers = join_all(asked).await;
+    answers.into_iter().map(Result::unwrap).collect()
+}

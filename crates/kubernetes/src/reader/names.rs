@@ -1,0 +1,123 @@
+//! Texts of an object to names.
+
+use portolan_proto::Name;
+
+use super::{MAX_NAMES, ObjectReader};
+use crate::kind::ResourceKind;
+use crate::outcome::{ObjectOmission, OmissionReason};
+
+// === impl Reading ===
+
+impl ObjectReader<'_> {
+    /// The names of an Ingress or a route; the annotation `chooser` says from where. None if the
+    /// object leaves them open.
+    pub(super) fn hosts(&mut self, chooser: &str) -> Option<Vec<Name>> {
+        let object = self.object;
+        let choice = match object.key.kind {
+            ResourceKind::TcpRoute | ResourceKind::UdpRoute => "annotation-only",
+            _ if self.config.publish_only => object
+                .annotations
+                .external(self.config, chooser)
+                .unwrap_or_default(),
+            _ => {
+                self.omit_annotated();
+                "defined-hosts-only"
+            }
+        };
+        if choice.eq_ignore_ascii_case("annotation-only") {
+            return Some(self.annotated("hostname"));
+        }
+        let annotation = object
+            .annotations
+            .external(self.config, "hostname")
+            .filter(|_| !choice.eq_ignore_ascii_case("defined-hosts-only"));
+        let mut names = self.listed(annotation.unwrap_or_default());
+        names.extend(object.hosts.iter().filter_map(|host| self.name(host)));
+        (annotation.is_some() || !object.hosts.is_empty()).then_some(names)
+    }
+
+    /// Notes the names of a `hostname` annotation that is not read, for whoever asks why.
+    fn omit_annotated(&mut self) {
+        let list = self.object.annotations.external(self.config, "hostname");
+        let names: Vec<Name> = items(list.unwrap_or_default())
+            .take(MAX_NAMES)
+            .filter(|item| !self.object.hosts.iter().any(|host| **host == **item))
+            .filter_map(|item| Name::from_host(item).ok())
+            .collect();
+        let why = "its hostname annotation is used only with publish_only";
+        let remedy = "To serve the name, add it to the hosts in the object's spec.";
+        self.omit(
+            &names,
+            ObjectOmission::new(OmissionReason::NotSelected, why, remedy),
+        );
+    }
+
+    /// The names of a Node, below each zone unless they are within one.
+    pub(super) fn node_names(&mut self) -> Vec<Name> {
+        let mut names = Vec::new();
+        for host in &self.object.hosts {
+            match self.name(host) {
+                Some(name) if self.config.covers(&name) => names.push(name),
+                Some(_) => names.extend(self.below(host, &self.config.zones)),
+                None => {}
+            }
+        }
+        names
+    }
+
+    /// The names in an annotation of external-dns.
+    pub(super) fn annotated(&mut self, key: &str) -> Vec<Name> {
+        self.listed(
+            self.object
+                .annotations
+                .external(self.config, key)
+                .unwrap_or_default(),
+        )
+    }
+
+    /// The names of a list. A single label is relative to each zone.
+    pub(super) fn listed(&mut self, list: &str) -> Vec<Name> {
+        let mut names = Vec::new();
+        for item in items(list) {
+            if names.len() >= MAX_NAMES {
+                self.too_many();
+                break;
+            }
+            match item.contains('.') {
+                true => names.extend(self.name(item)),
+                false => names.extend(self.below(item, &self.config.zones)),
+            }
+        }
+        names
+    }
+
+    /// Labels below each of some names.
+    pub(super) fn below(&mut self, labels: &str, parents: &[Name]) -> Vec<Name> {
+        let name = |parent: &Name| match parent.is_root() {
+            true => self.name(labels),
+            false => self.name(&format!("{labels}.{parent}")),
+        };
+        parents.iter().filter_map(name).collect()
+    }
+
+    /// The name that a text is. One that is none is noted.
+    pub(super) fn name(&mut self, text: &str) -> Option<Name> {
+        Name::from_host(text)
+            .inspect_err(|error| {
+                self.reject_value(
+                    OmissionReason::BadName,
+                    text,
+                    &format!("is not a valid name: {error}"),
+                );
+            })
+            .ok()
+    }
+}
+
+/// The items of a list, without spaces and a final dot.
+pub(super) fn items(list: &str) -> impl Iterator<Item = &str> {
+    list.split(',')
+        .map(str::trim)
+        .map(|it| it.strip_suffix('.').unwrap_or(it))
+        .filter(|it| !it.is_empty())
+}

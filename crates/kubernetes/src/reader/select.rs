@@ -1,0 +1,77 @@
+//! Which objects count.
+
+use portolan_text::LabelSelector;
+
+use crate::config::KubernetesConfig;
+use crate::kind::ResourceKind;
+use crate::object::KubeObject;
+
+/// What to do about an object that does not count.
+pub(super) const REMEDY: &str = "Change the object, or the filters of k8s_gateway.";
+
+/// Why an object does not count, if it does not.
+pub(super) fn exclusion_reason(
+    object: &KubeObject,
+    config: &KubernetesConfig,
+) -> Option<&'static str> {
+    let KubeObject {
+        labels,
+        annotations,
+        ..
+    } = object;
+    let matches = |selector: &LabelSelector| selector.matches(|key| labels.get(key));
+    let is_foreign = annotations
+        .external(config, "controller")
+        .is_some_and(|it| it != "dns-controller");
+    let services = &config.service_selectors;
+    Some(match object.key.kind {
+        _ if config.publish_only && is_foreign => "its annotation names another controller",
+        _ if !config.publish_only && labels.get("k8s-gateway.dns/ignore") == Some("true") => {
+            "it has the label k8s-gateway.dns/ignore"
+        }
+        _ if !config.labels.iter().all(matches) => "\"labels\" excludes it",
+        _ if !config
+            .annotations
+            .iter()
+            .all(|it| it.matches(|key| annotations.get(key))) =>
+        {
+            "\"annotations\" excludes it"
+        }
+        ResourceKind::Ingress if !has_class(object, &config.ingress_classes) => {
+            "\"ingressClasses\" excludes it"
+        }
+        ResourceKind::Service if !services.is_empty() && !services.iter().any(matches) => {
+            "\"serviceLabelSelectors\" excludes it"
+        }
+        ResourceKind::Service if !has_class(object, &config.service_types) => {
+            "\"service_types\" excludes it"
+        }
+        ResourceKind::Gateway => gateway_exclusion_reason(object, config)?,
+        _ => return None,
+    })
+}
+
+/// Why routes do not count through a Gateway, if they do not.
+pub(super) fn gateway_exclusion_reason(
+    gateway: &KubeObject,
+    config: &KubernetesConfig,
+) -> Option<&'static str> {
+    let key = &gateway.key;
+    let is_it = |text: &String| {
+        text.split_once('/').unwrap_or((&key.namespace, text)) == (&*key.namespace, &*key.name)
+    };
+    if !config.gateways.is_empty() && !config.gateways.iter().any(is_it) {
+        return Some("\"gateways\" excludes the Gateway");
+    }
+    let matches = |selector: &LabelSelector| selector.matches(|key| gateway.labels.get(key));
+    if !config.gateway_labels.iter().all(matches) {
+        return Some("\"gateway_labels\" excludes the Gateway");
+    }
+    (!has_class(gateway, &config.gateway_classes))
+        .then_some("\"gatewayClasses\" excludes the Gateway")
+}
+
+/// Whether an object is of one of the classes, if there are any.
+fn has_class(object: &KubeObject, classes: &[impl AsRef<str>]) -> bool {
+    classes.is_empty() || classes.iter().any(|class| *class.as_ref() == *object.class)
+}

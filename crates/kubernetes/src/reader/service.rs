@@ -1,0 +1,158 @@
+//! The names of a Service.
+
+use portolan_proto::Name;
+
+use super::ObjectReader;
+use crate::kind::ResourceKind;
+use crate::object::{KubeObject, ObjectSpec, ServiceSpec, SliceEndpoint};
+use crate::outcome::{ObjectOmission, OmissionReason};
+
+// === impl Reading ===
+
+impl<'a> ObjectReader<'a> {
+    /// Adds the names of a Service.
+    pub(super) fn service(&mut self, service: &ServiceSpec) {
+        let (object, publishes) = (self.object, self.config.publish_only);
+        let (annotations, class) = (&object.annotations, &*object.class);
+        let is_resolved = annotations.get("k8s-gateway.dns/resolve-endpoints") == Some("true");
+        let is_headless = service.cluster_ips.iter().any(|it| **it == *"None");
+        let is_exposed =
+            class == "LoadBalancer" || class != "ExternalName" && !service.external.is_empty();
+        let own = annotations
+            .get("coredns.io/hostname")
+            .filter(|it| !publishes && !it.trim().is_empty());
+        let mut names = match own.or_else(|| annotations.external(self.config, "hostname")) {
+            Some(list) => self.listed(list),
+            None if !publishes && (is_exposed || is_resolved) => {
+                self.below(&relative_name(object), &self.config.zones)
+            }
+            None => Vec::new(),
+        };
+        if publishes {
+            let internal = self.annotated("internal-hostname");
+            match is_headless || class == "ExternalName" {
+                true => names.extend(internal),
+                false => self.add_with_targets(&internal, &[object], &service.cluster_ips),
+            }
+        }
+        names.retain(|name| self.config.covers(name));
+        if names.is_empty() || self.target_annotation(object).is_some() {
+            self.add_with_targets(&names, &[object], &[]);
+        } else if is_resolved || is_headless && !is_exposed {
+            self.pods(service, &names);
+        } else if class != "NodePort" || is_exposed {
+            self.add_with_targets(&names, &[], addresses(object, service));
+        } else if publishes {
+            let nodes = self.nodes(service);
+            self.add_with_targets(&names, &[], &nodes);
+        } else {
+            self.omit(
+                &names,
+                ObjectOmission::new(
+                    OmissionReason::NotSelected,
+                    "a NodePort service is used only with publish_only",
+                    "Give it externalIPs, or make it a LoadBalancer.",
+                ),
+            );
+        }
+    }
+
+    /// Adds the name that NS records point to, whatever annotations and filters say.
+    pub(super) fn name_server(&mut self) {
+        if let ObjectSpec::Service(service) = &self.object.spec
+            && !self.config.publish_only
+            && self.config.servers.contains(&relative_name(self.object))
+        {
+            let names = self.below(&relative_name(self.object), &self.config.zones);
+            self.add_with_targets(&names, &[], addresses(self.object, service));
+        }
+    }
+
+    /// Points names to the pods, and gives each pod with a host name a name below them.
+    fn pods(&mut self, service: &ServiceSpec, names: &[Name]) {
+        if let Some(text) = self
+            .object
+            .annotations
+            .external(self.config, "endpoints-type")
+        {
+            self.reject_value(
+                OmissionReason::BadTarget,
+                text,
+                "is not supported as endpoints-type: the pods' addresses are used",
+            );
+        }
+        let endpoints = self.endpoints(service);
+        let all: Vec<_> = endpoints
+            .iter()
+            .flat_map(|it| &it.addresses)
+            .cloned()
+            .collect();
+        self.add_with_targets(names, &[], &all);
+        let mut parents = names.to_vec();
+        parents.retain(|name| !name.is_wildcard());
+        for endpoint in endpoints.iter().filter(|it| !it.hostname.is_empty()) {
+            if self.outcome.names.len() >= super::MAX_NAMES {
+                return self.too_many();
+            }
+            let names = self.below(&endpoint.hostname, &parents);
+            self.add_with_targets(&names, &[], &endpoint.addresses);
+        }
+    }
+
+    /// The addresses of the Nodes that have the port of the Service.
+    fn nodes(&mut self, service: &ServiceSpec) -> Vec<Box<str>> {
+        self.outcome.needs |= ResourceKind::Node.bit();
+        let local = service.is_local.then(|| self.endpoints(service));
+        let (mut private, mut public) = (Vec::new(), Vec::new());
+        for node in self.objects.in_namespace(ResourceKind::Node, "") {
+            if let ObjectSpec::Node(internal, external) = &node.spec
+                && local
+                    .as_ref()
+                    .is_none_or(|pods| pods.iter().any(|it| it.node == node.key.name))
+            {
+                private.extend_from_slice(internal);
+                public.extend_from_slice(external);
+            }
+        }
+        match self.object.annotations.external(self.config, "access") {
+            Some("public") => public,
+            Some("private") => private,
+            _ if public.is_empty() => private,
+            _ => public,
+        }
+    }
+
+    /// The endpoints of the Service that count.
+    fn endpoints(&mut self, service: &ServiceSpec) -> Vec<&'a SliceEndpoint> {
+        self.outcome.needs |= ResourceKind::EndpointSlice.bit();
+        let (key, mut found) = (&self.object.key, Vec::new());
+        for slice in self
+            .objects
+            .in_namespace(ResourceKind::EndpointSlice, &key.namespace)
+        {
+            if let ObjectSpec::Slice(endpoints) = &slice.spec
+                && slice.labels.get("kubernetes.io/service-name") == Some(&key.name)
+            {
+                found.extend(
+                    endpoints
+                        .iter()
+                        .filter(|it| it.is_ready || service.includes_unready),
+                );
+            }
+        }
+        found
+    }
+}
+
+/// `NAME.NAMESPACE`.
+fn relative_name(object: &KubeObject) -> String {
+    format!("{}.{}", object.key.name, object.key.namespace)
+}
+
+/// Where a Service is reached from outside.
+fn addresses<'o>(object: &'o KubeObject, service: &'o ServiceSpec) -> &'o [Box<str>] {
+    match service.external.is_empty() && *object.class == *"LoadBalancer" {
+        true => &object.status,
+        false => &service.external,
+    }
+}

@@ -1,0 +1,121 @@
+//! Where the names of an object point.
+
+use portolan_proto::{Name, Rdata};
+use portolan_target::{AddressTarget, alias};
+
+use super::ObjectReader;
+use super::names::items;
+use crate::kind::ResourceKind;
+use crate::object::KubeObject;
+use crate::outcome::{ObjectOmission, OmissionReason};
+
+/// Where names point.
+#[derive(Default)]
+pub(super) struct ResolvedTargets {
+    /// Addresses and aliases.
+    pub(super) data: Vec<Rdata>,
+    /// Whether the names exist even without data, and publishers leave them as they are.
+    pub(super) are_awaited: bool,
+    /// Whether they are `wan`, of which one family may not be known.
+    pub(super) are_both_families: bool,
+}
+
+/// Most targets that are read of one list.
+const MAX_TARGETS: usize = 1_024;
+
+// === impl Reading ===
+
+impl ObjectReader<'_> {
+    /// Adds names. They point to the `target` annotation of the first of the `annotated` objects
+    /// that has one, else to `status`, else to the directive's `target`.
+    pub(super) fn add_with_targets(
+        &mut self,
+        names: &[Name],
+        annotated: &[&KubeObject],
+        status: &[Box<str>],
+    ) {
+        if !names.iter().any(|name| self.config.covers(name)) {
+            return;
+        }
+        let targets = match annotated.iter().find_map(|it| self.target_annotation(it)) {
+            Some(list) => self.targets(&mut items(list)),
+            None if !status.is_empty() => self.targets(&mut status.iter().map(|it| &**it)),
+            None => {
+                let mut targets = ResolvedTargets::default();
+                targets
+                    .data
+                    .extend(self.config.alias.clone().map(Rdata::Cname));
+                for target in &self.config.targets {
+                    self.resolve(*target, &mut targets);
+                }
+                targets
+            }
+        };
+        self.add(names, &targets);
+    }
+
+    /// The `target` annotation of an object, where it counts.
+    pub(super) fn target_annotation<'o>(&self, object: &'o KubeObject) -> Option<&'o str> {
+        object
+            .annotations
+            .external(self.config, "target")
+            .filter(|_| self.config.publish_only)
+    }
+
+    /// The targets that texts are. Those that are none are noted.
+    pub(super) fn targets(&mut self, texts: &mut dyn Iterator<Item = &str>) -> ResolvedTargets {
+        let mut targets = ResolvedTargets::default();
+        for text in texts.take(MAX_TARGETS) {
+            if let Ok(target) = text.parse() {
+                self.resolve(target, &mut targets);
+            } else if let Some(name) = alias(text) {
+                targets.data.push(Rdata::Cname(name));
+            } else {
+                // A typing error deletes no published record.
+                targets.are_awaited |= self.config.publish_only;
+                self.reject_value(
+                    OmissionReason::BadTarget,
+                    text,
+                    "is neither an address nor a name",
+                );
+            }
+        }
+        targets
+    }
+
+    /// Adds the addresses that a target stands for now.
+    fn resolve(&self, target: AddressTarget, targets: &mut ResolvedTargets) {
+        targets
+            .data
+            .extend(self.public.resolve(&[target]).into_iter().map(Rdata::from));
+        targets.are_awaited |= target.is_public();
+        targets.are_both_families |= target == AddressTarget::Wan;
+    }
+}
+
+/// Says that an object has nothing to point to.
+pub(super) fn no_address(object: &KubeObject) -> ObjectOmission {
+    let (why, remedy) = match object.key.kind {
+        ResourceKind::Ingress => (
+            "its status has no address",
+            "Make the Ingress controller set an address (Traefik: publishedService), or set \
+             target.",
+        ),
+        ResourceKind::Service if *object.class != *"LoadBalancer" => (
+            "it has no external address and no ready endpoint",
+            "Make the Service a LoadBalancer. Ready pods are used only if the Service is headless \
+             or has resolve-endpoints.",
+        ),
+        ResourceKind::Service | ResourceKind::Gateway => (
+            "its status has no address",
+            "Check why the load balancer assigns it no address, or set target.",
+        ),
+        ResourceKind::Node => ("it has no address of that type", "Change nodeAddressType."),
+        ResourceKind::DnsEndpoint => ("it has no target", "Add targets to the endpoint."),
+        _ => (
+            "its Gateway has no address",
+            "Check why the load balancer assigns the Gateway no address, or set target.",
+        ),
+    };
+    ObjectOmission::new(OmissionReason::NoAddress, why, remedy)
+}

@@ -1,0 +1,69 @@
+//! Marks that external-dns has encrypted.
+
+use std::fmt;
+use std::io::Read as _;
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use flate2::read::GzDecoder;
+use ring::aead::AES_256_GCM;
+use ring::aead::Aad;
+use ring::aead::LessSafeKey;
+use ring::aead::NONCE_LEN;
+use ring::aead::Nonce;
+use ring::aead::UnboundKey;
+
+/// The key that external-dns encrypts its marks with.
+#[derive(Clone)]
+pub struct OwnershipKey(LessSafeKey);
+
+/// A text that is no such key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("an AES key must be 32 bytes long, either raw or encoded in base64")]
+pub struct OwnershipKeyError;
+
+/// Longest text that is read, in octets.
+pub(super) const MAX_TEXT_LENGTH: u64 = 64 * 1024;
+
+// === impl Seal ===
+
+impl OwnershipKey {
+    /// Takes a key of 32 octets, or their base 64.
+    ///
+    /// # Errors
+    ///
+    /// It is neither.
+    pub fn new(text: &[u8]) -> Result<Self, OwnershipKeyError> {
+        let decoded = || {
+            let text = std::str::from_utf8(text).ok()?;
+            // external-dns takes the alphabet of URLs as well.
+            let text = text.trim().replace('-', "+").replace('_', "/");
+            BASE64_STANDARD.decode(&text).ok()
+        };
+        let octets = match text.len() {
+            32 => text.to_vec(),
+            _ => decoded().ok_or(OwnershipKeyError)?,
+        };
+        let key = UnboundKey::new(&AES_256_GCM, &octets).map_err(|_| OwnershipKeyError)?;
+        Ok(Self(LessSafeKey::new(key)))
+    }
+
+    /// The text of a mark that is encrypted with the key; none if it is not.
+    pub(crate) fn decrypt(&self, text: &str) -> Option<String> {
+        let mut octets = BASE64_STANDARD.decode(text.trim_matches('"')).ok()?;
+        let (nonce, sealed) = octets.split_at_mut_checked(NONCE_LEN)?;
+        let nonce = Nonce::try_assume_unique_for_key(nonce).ok()?;
+        let zipped = self.0.open_in_place(nonce, Aad::empty(), sealed).ok()?;
+        let mut text = String::new();
+        let mut reader = GzDecoder::new(&*zipped).take(MAX_TEXT_LENGTH);
+        reader.read_to_string(&mut text).ok()?;
+        Some(text)
+    }
+}
+
+/// Without the key, so that no log has it.
+impl fmt::Debug for OwnershipKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Seal(…)")
+    }
+}

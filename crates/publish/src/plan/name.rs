@@ -1,0 +1,406 @@
+//! What happens to one name.
+
+use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+
+use portolan_proto::Name;
+use portolan_proto::Rdata;
+use portolan_proto::Rtype;
+
+use super::NameChange;
+use super::NameState;
+use super::OwnershipMode;
+use super::OwnershipProof;
+use super::PlanSettings;
+use super::RecordSet;
+use super::RrsetChange;
+use super::SkipReason;
+use super::goal::NameGoal;
+use super::zone_index::RrsetOwner;
+use super::zone_index::ZoneIndex;
+use crate::ownership;
+
+/// Decides about names.
+pub(super) struct NamePlanner<'a> {
+    /// What is there.
+    pub(super) nodes: &'a ZoneIndex<'a>,
+    /// What may be done.
+    pub(super) settings: &'a PlanSettings,
+}
+
+/// What becomes of a name.
+#[derive(Debug, Default)]
+pub(super) struct NameVerdict {
+    /// What changes.
+    pub(super) change: Option<NameChange>,
+    /// Why it is not all that is wanted.
+    pub(super) skipped: Option<SkipReason>,
+    /// Whether a takeover would replace the records that block it.
+    pub(super) is_claimable: bool,
+}
+
+/// What a name has of one type.
+pub(super) struct ExistingRrset {
+    /// The type.
+    pub(super) rtype: Rtype,
+    /// Where its mark belongs.
+    pub(super) ownership_name: Option<Name>,
+    /// The values.
+    set: Option<RecordSet>,
+    /// Whose they are.
+    pub(super) owner: RrsetOwner,
+}
+
+// === impl Judge ===
+
+impl NamePlanner<'_> {
+    /// Returns what a wanted name has of each published type.
+    pub(super) fn existing_rrsets(&self, name: &Name, goal: &NameGoal) -> Vec<ExistingRrset> {
+        let mut existing: Vec<ExistingRrset> = ownership::publishable_types(name)
+            .map(|rtype| self.existing_rrset(name, rtype))
+            .collect();
+        if self.settings.ownership == OwnershipMode::None {
+            // Without marks, a record that is as we would write it counts as written by us.
+            for existing in existing
+                .iter_mut()
+                .filter(|existing| existing.is_unowned_match(goal))
+            {
+                existing.owner = RrsetOwner::Adoptable(self.settings.owner.clone(), Vec::new());
+            }
+        }
+        existing
+    }
+
+    /// Compares what a name has with its goal.
+    pub(super) fn compare(
+        &self,
+        name: &Name,
+        goal: &NameGoal,
+        existing: &[ExistingRrset],
+    ) -> NameVerdict {
+        let ownership_name = existing
+            .first()
+            .and_then(|existing| existing.ownership_name.as_ref());
+        if self.nodes.is_hidden(name)
+            || ownership_name.is_some_and(|ownership_name| self.nodes.is_hidden(ownership_name))
+        {
+            let why = "the zone delegates or redirects it (NS or DNAME), so a record here would \
+                       have no effect";
+            return NameVerdict::skip(NameState::Outside, why.to_owned());
+        }
+        match goal {
+            NameGoal::Addresses(sets) => self.addresses(name, sets, existing),
+            NameGoal::Alias { targets, empty } => self.alias(name, targets, empty, existing),
+        }
+    }
+
+    /// Adds our RRsets of `unknown` types to a goal that has none of them, as they are.
+    pub(super) fn keep_unknown(&self, name: &Name, goal: &mut NameGoal, unknown: &BTreeSet<Rtype>) {
+        let NameGoal::Addresses(sets) = goal else {
+            return;
+        };
+        for existing in unknown
+            .iter()
+            .map(|rtype| self.existing_rrset(name, *rtype))
+        {
+            if let (RrsetOwner::Us(_), Some(set)) = (existing.owner, existing.set) {
+                sets.entry(existing.rtype).or_insert(set);
+            }
+        }
+    }
+
+    /// What becomes of a name that nobody wants any more.
+    pub(super) fn plan_unwanted(&self, name: &Name) -> Option<NameChange> {
+        let existing: Vec<ExistingRrset> = ownership::publishable_types(name)
+            .map(|rtype| self.existing_rrset(name, rtype))
+            .collect();
+        let parts = existing
+            .iter()
+            .filter(|existing| self.manages(existing.rtype));
+        let parts = parts.filter_map(|existing| existing.part(None)).collect();
+        self.build_change(name, parts, &existing)
+    }
+
+    /// What a name has of a type.
+    fn existing_rrset(&self, name: &Name, rtype: Rtype) -> ExistingRrset {
+        let ownership_name = self.settings.ownership_names.name_for(name, rtype);
+        ExistingRrset {
+            rtype,
+            set: self.nodes.set(name, rtype),
+            owner: self.nodes.owner_of(name, rtype, ownership_name.as_ref()),
+            ownership_name,
+        }
+    }
+
+    /// Whether a type is published.
+    pub(super) fn manages(&self, rtype: Rtype) -> bool {
+        self.settings.types.contains(&rtype)
+    }
+
+    /// A name with addresses. Those of both families are one matter: if one is not ours, the
+    /// other is not created, unless `types` leaves that one out.
+    fn addresses(
+        &self,
+        name: &Name,
+        sets: &BTreeMap<Rtype, RecordSet>,
+        existing: &[ExistingRrset],
+    ) -> NameVerdict {
+        let [.., alias] = existing else {
+            return NameVerdict::default();
+        };
+        let mut managed = existing
+            .iter()
+            .filter(|existing| self.manages(existing.rtype));
+        let mut blocked =
+            managed.find_map(|existing| existing.blocks(sets.contains_key(&existing.rtype)));
+        let mut wanted = existing
+            .iter()
+            .filter(|existing| sets.contains_key(&existing.rtype));
+        if let Some(skipped) = &mut blocked
+            && !sets.is_empty()
+            && wanted.all(|existing| existing.set.is_some() && self.may_delete(existing))
+        {
+            skipped
+                .why
+                .push_str(", and remains alongside the published addresses");
+        }
+        let may_delete_alias = self.may_delete(alias) && blocked.is_none();
+        if alias.set.is_some() && !may_delete_alias {
+            let why = "address records cannot coexist with its CNAME record".to_owned();
+            let state = NameState::Conflict;
+            return NameVerdict::new(None, blocked.or(Some(SkipReason { state, why })));
+        }
+        // The usual case, which needs no parts to be put together.
+        let stays = |existing: &ExistingRrset| {
+            existing.set.as_ref() == sets.get(&existing.rtype)
+                && existing.set.is_some() == matches!(existing.owner, RrsetOwner::Us(_))
+        };
+        if self.settings.adopt.is_empty() && existing.iter().all(stays) {
+            return NameVerdict::new(None, blocked);
+        }
+        let parts = existing.iter().filter_map(|existing| {
+            let wanted = sets.get(&existing.rtype);
+            // What is there and ours may change, and what is not there may come if nothing is
+            // in its way.
+            let may_change = match (&existing.owner, wanted) {
+                (RrsetOwner::Us(_) | RrsetOwner::Claimed(_), None) => true,
+                (
+                    RrsetOwner::Us(_) | RrsetOwner::Adoptable(..) | RrsetOwner::Claimed(_),
+                    Some(_),
+                ) if existing.set.is_some() => true,
+                (_, wanted) => wanted.is_some() && blocked.is_none(),
+            };
+            if !self.manages(existing.rtype) || !may_change {
+                return None;
+            }
+            existing.part(wanted.cloned())
+        });
+        let parts: Vec<RrsetChange> = parts.collect();
+        NameVerdict::new(self.build_change(name, parts, existing), blocked)
+    }
+
+    fn may_delete(&self, existing: &ExistingRrset) -> bool {
+        matches!(existing.owner, RrsetOwner::Us(_) | RrsetOwner::Claimed(_))
+            && self.manages(existing.rtype)
+    }
+
+    /// A name that is an alias, beside which nothing else may be (RFC 1034 §3.6.2).
+    fn alias(
+        &self,
+        name: &Name,
+        targets: &BTreeSet<Name>,
+        empty: &RecordSet,
+        existing: &[ExistingRrset],
+    ) -> NameVerdict {
+        if name == self.nodes.apex() && !self.settings.has_apex_alias {
+            let why = "the zone apex cannot be a CNAME record: give it addresses";
+            return NameVerdict::skip(NameState::Conflict, why.to_owned());
+        }
+        let [addresses @ .., alias] = existing else {
+            return NameVerdict::default();
+        };
+        let is_apex = name == self.nodes.apex();
+        let conflicts = |rtype: &Rtype| {
+            // A provider answers an alias at the apex with addresses, beside all that is there.
+            // It also allows whatever stands beside an existing alias, such as an old mark.
+            let is_fine = ALLOWED_WITH_CNAME.contains(rtype) || is_apex || alias.set.is_some();
+            existing.iter().all(|existing| existing.rtype != *rtype) && !is_fine
+        };
+        if let Some(rtype) = self.nodes.types(name).find(conflicts) {
+            let why = format!("a CNAME record cannot coexist with its record of type {rtype}");
+            return NameVerdict::skip(NameState::Conflict, why);
+        }
+        let blocked = addresses.iter().find_map(|existing| match existing.owner {
+            _ if self.may_delete(existing) => None,
+            _ if existing.set.is_none() && !self.manages(existing.rtype) => None,
+            RrsetOwner::Us(_) | RrsetOwner::Unowned | RrsetOwner::Adoptable(..)
+                if existing.set.is_some() =>
+            {
+                Some(SkipReason {
+                    state: NameState::Conflict,
+                    why: format!(
+                        "a CNAME record cannot coexist with its record of type {}",
+                        existing.rtype
+                    ),
+                })
+            }
+            _ => existing.blocks(false),
+        });
+        if let Some(skipped) = blocked.or_else(|| alias.blocks(true)) {
+            return NameVerdict::new(None, Some(skipped));
+        }
+        let exists = |target: &&Name| {
+            let value = Rdata::Cname((*target).clone());
+            alias
+                .set
+                .as_ref()
+                .is_some_and(|set| set.data.contains(&value))
+        };
+        let target = targets.iter().find(exists).or_else(|| targets.first());
+        let wanted = target.map(|target| RecordSet {
+            data: [Rdata::Cname(target.clone())].into(),
+            ..empty.clone()
+        });
+        let gone = addresses
+            .iter()
+            .filter_map(|existing| match existing.owner {
+                RrsetOwner::Us(_) | RrsetOwner::Claimed(_) => existing.part(None),
+                _ => None,
+            });
+        let parts = gone.chain(alias.part(wanted)).collect();
+        NameVerdict::new(self.build_change(name, parts, existing), None)
+    }
+
+    /// The change of these parts, if there is one. Marks of other programs go with it that
+    /// no type needs any more.
+    fn build_change(
+        &self,
+        name: &Name,
+        mut parts: Vec<RrsetChange>,
+        existing: &[ExistingRrset],
+    ) -> Option<NameChange> {
+        let is_ours = |rtype: Rtype| parts.iter().any(|part| part.rtype == rtype);
+        let mut retired: Vec<OwnershipProof> = Vec::new();
+        let mut needed: Vec<OwnershipProof> = Vec::new();
+        let untouched = existing
+            .iter()
+            .filter(|it| it.set.is_some() && !is_ours(it.rtype));
+        let untouched: Vec<Rtype> = untouched.map(|existing| existing.rtype).collect();
+        if parts.iter().any(|part| part.after.is_some()) {
+            for existing in existing {
+                if untouched.contains(&existing.rtype) {
+                    let records = self.nodes.foreign_records(name, existing.rtype);
+                    needed.extend(records.into_iter().map(|it| it.proof));
+                } else if let RrsetOwner::Claimed(proofs) = &existing.owner {
+                    retired.extend_from_slice(proofs);
+                } else {
+                    retired.extend(self.nodes.foreign_owner(name, existing.rtype).1);
+                }
+            }
+            retired.sort_by(|one, other| one.name.cmp(&other.name));
+            retired.dedup();
+            retired.retain(|proof| !needed.contains(proof));
+        }
+        let is_idle = retired.is_empty() && parts.iter().all(RrsetChange::is_unchanged);
+        if !is_idle {
+            parts.shrink_to_fit();
+        }
+        (!is_idle && !parts.is_empty()).then(|| NameChange {
+            name: name.clone(),
+            parts,
+            retired,
+            untouched,
+        })
+    }
+}
+
+// === impl Verdict ===
+
+impl NameVerdict {
+    fn new(change: Option<NameChange>, skipped: Option<SkipReason>) -> Self {
+        Self {
+            change,
+            skipped,
+            is_claimable: false,
+        }
+    }
+
+    /// Leaves a name alone.
+    fn skip(state: NameState, why: String) -> Self {
+        Self::new(None, Some(SkipReason { state, why }))
+    }
+}
+
+// === impl Held ===
+
+impl ExistingRrset {
+    /// Whether it is what is wanted, and nobody has marked it.
+    fn is_unowned_match(&self, goal: &NameGoal) -> bool {
+        let (RrsetOwner::Unowned, Some(set)) = (&self.owner, &self.set) else {
+            return false;
+        };
+        match goal {
+            NameGoal::Addresses(sets) => {
+                sets.get(&self.rtype).is_some_and(|it| it.data == set.data)
+            }
+            NameGoal::Alias { targets, .. } => set
+                .data
+                .iter()
+                .all(|value| matches!(value, Rdata::Cname(name) if targets.contains(name))),
+        }
+    }
+
+    /// Why the name cannot have what is wanted because of this type, which may be wanted
+    /// itself.
+    fn blocks(&self, is_wanted: bool) -> Option<SkipReason> {
+        match &self.owner {
+            RrsetOwner::Us(_) | RrsetOwner::Claimed(_) => None,
+            RrsetOwner::Other(skipped) => Some(skipped.clone()),
+            RrsetOwner::Adoptable(..) if is_wanted || self.set.is_none() => None,
+            RrsetOwner::Adoptable(owner, _) => Some(SkipReason {
+                state: NameState::Foreign,
+                why: format!(
+                    "its record of type {} belongs to the owner {owner}",
+                    self.rtype
+                ),
+            }),
+            RrsetOwner::Unowned if self.set.is_none() => None,
+            RrsetOwner::Unowned if self.rtype == Rtype::CNAME && !is_wanted => Some(SkipReason {
+                state: NameState::Conflict,
+                why: "it is a CNAME record that this publisher did not create".to_owned(),
+            }),
+            RrsetOwner::Unowned => Some(SkipReason {
+                state: NameState::Manual,
+                why: format!(
+                    "its record of type {} was not created by this publisher",
+                    self.rtype
+                ),
+            }),
+        }
+    }
+
+    /// Its part in a change; none if there is nothing and nothing is to be.
+    fn part(&self, after: Option<RecordSet>) -> Option<RrsetChange> {
+        let (proof, is_owned) = match &self.owner {
+            RrsetOwner::Us(proof) => (Some(proof.clone()), true),
+            RrsetOwner::Adoptable(_, proofs) | RrsetOwner::Claimed(proofs) => {
+                (proofs.first().cloned(), false)
+            }
+            RrsetOwner::Unowned | RrsetOwner::Other(_) => (None, false),
+        };
+        // What is not ours does not go.
+        let is_claimed = matches!(self.owner, RrsetOwner::Claimed(_)) && self.set.is_some();
+        let is_ours = is_owned || is_claimed || after.is_some();
+        is_ours.then(|| RrsetChange {
+            rtype: self.rtype,
+            ownership_name: self.ownership_name.clone(),
+            before: self.set.clone(),
+            proof,
+            is_owned,
+            after,
+        })
+    }
+}
+
+/// Types that an alias may have beside it: those that sign it (RFC 4035 §2.5).
+const ALLOWED_WITH_CNAME: [Rtype; 3] = [Rtype::RRSIG, Rtype::NSEC, Rtype::NSEC3];

@@ -1,0 +1,320 @@
+//! The content of a zone, and whose it is.
+
+use std::hash::BuildHasher as _;
+use std::hash::RandomState;
+
+use portolan_proto::Name;
+use portolan_proto::RrsetRef;
+use portolan_proto::Rtype;
+
+use super::NameState;
+use super::OwnershipProof;
+use super::PlanSettings;
+use super::RecordSet;
+use super::SkipReason;
+use super::ZoneContent;
+use crate::ownership;
+
+/// The names of a zone.
+pub(super) struct ZoneIndex<'z> {
+    /// The name that all others are below.
+    apex: &'z Name,
+    /// The zone.
+    zone: &'z dyn ZoneContent,
+    /// Its RRsets.
+    sets: Vec<(Name, RrsetRef<'z>)>,
+    /// The hash of each one's name and its place, sorted: numbers compare faster than names.
+    index: Vec<(u64, usize)>,
+    /// Makes the hashes.
+    hasher: RandomState,
+    /// Whether the zone hands anything over to other servers.
+    has_cuts: bool,
+    /// Who we are, and whose records are taken over.
+    settings: &'z PlanSettings,
+}
+
+/// Whose an RRset is. That may be said of one that is not there.
+#[derive(Clone, Debug)]
+pub(super) enum RrsetOwner {
+    /// Nobody has marked it.
+    Unowned,
+    /// We have.
+    Us(OwnershipProof),
+    /// A program has whose records are taken over, and here is who and how. A mark may
+    /// stand for all types of the name.
+    Adoptable(String, Vec<OwnershipProof>),
+    /// The user has asked to take it over. These marks of other owners are deleted.
+    Claimed(Vec<OwnershipProof>),
+    /// It cannot become ours.
+    Other(SkipReason),
+}
+
+/// A mark at a place where one of the programs in `adopt` keeps its marks.
+pub(super) struct ForeignOwnershipRecord {
+    owner: String,
+    pub(super) proof: OwnershipProof,
+    /// Whether `adopt` names its owner.
+    is_adopted: bool,
+    /// Whether it has the program's current format.
+    is_current: bool,
+}
+
+// === impl Nodes ===
+
+impl<'z> ZoneIndex<'z> {
+    /// Takes a zone.
+    pub(super) fn new(zone: &'z dyn ZoneContent, settings: &'z PlanSettings) -> Self {
+        let (sets, hasher): (Vec<_>, _) = (zone.rrsets().collect(), RandomState::new());
+        let mut index: Vec<_> = sets
+            .iter()
+            .map(|(name, _)| hasher.hash_one(name))
+            .zip(0..)
+            .collect();
+        index.sort_unstable();
+        let has_cuts = sets.iter().any(|(name, set)| {
+            set.rtype() == Rtype::DNAME || set.rtype() == Rtype::NS && name != zone.apex()
+        });
+        Self {
+            index,
+            hasher,
+            has_cuts,
+            apex: zone.apex(),
+            zone,
+            sets,
+            settings,
+        }
+    }
+
+    /// Its names, each once a type.
+    pub(super) fn names(&self) -> impl Iterator<Item = &Name> {
+        self.sets.iter().map(|(name, _)| name)
+    }
+
+    /// The RRsets of a name.
+    fn at(&self, name: &Name) -> impl Iterator<Item = RrsetRef<'z>> {
+        let hash = self.hasher.hash_one(name);
+        let first = self.index.partition_point(|it| it.0 < hash);
+        let alike = self
+            .index
+            .iter()
+            .skip(first)
+            .take_while(move |it| it.0 == hash);
+        alike.filter_map(move |(_, at)| {
+            let (owner, set) = self.sets.get(*at)?;
+            (owner == name).then_some(*set)
+        })
+    }
+
+    /// The name of the zone.
+    pub(super) fn apex(&self) -> &Name {
+        self.apex
+    }
+
+    /// The types that a name has.
+    pub(super) fn types(&self, name: &Name) -> impl Iterator<Item = Rtype> {
+        self.at(name).map(|set| set.rtype())
+    }
+
+    /// The values of a name and type that is published.
+    pub(super) fn set(&self, name: &Name, rtype: Rtype) -> Option<RecordSet> {
+        let set = RecordSet::from_rrset(
+            self.raw_rrset(name, rtype)?,
+            self.zone.is_proxied(name, rtype),
+        )?;
+        Some(RecordSet {
+            provider_specific: self.zone.provider_specific(name, rtype),
+            ..set
+        })
+    }
+
+    /// The RRset of a name and type.
+    fn raw_rrset(&self, name: &Name, rtype: Rtype) -> Option<RrsetRef<'z>> {
+        self.at(name).find(|set| set.rtype() == rtype)
+    }
+
+    /// Whether another zone begins at a name or above it, or a DNAME above it hides it.
+    pub(super) fn is_hidden(&self, name: &Name) -> bool {
+        let mut at = self.has_cuts.then(|| name.clone());
+        while let Some(here) = at.filter(|here| here.is_within(self.apex)) {
+            let has = |rtype| self.raw_rrset(&here, rtype).is_some();
+            if here != *self.apex && has(Rtype::NS) || here != *name && has(Rtype::DNAME) {
+                return true;
+            }
+            at = here.parent();
+        }
+        false
+    }
+
+    /// Whose an RRset is, whose mark belongs at a `place`.
+    pub(super) fn owner_of(
+        &self,
+        name: &Name,
+        rtype: Rtype,
+        ownership_name: Option<&Name>,
+    ) -> RrsetOwner {
+        let Some(ownership_name) = ownership_name else {
+            return RrsetOwner::Unowned;
+        };
+        let txt_rrset = self.raw_rrset(ownership_name, Rtype::TXT);
+        let mut own =
+            txt_rrset.and_then(|set| OwnershipProof::find(ownership_name, set, parse_plain_owner));
+        if let Some((_, proof)) = own.take_if(|(owner, _)| *owner == self.settings.owner) {
+            return match proof.texts.len() {
+                1 => RrsetOwner::Us(proof),
+                _ => unavailable(
+                    NameState::Manual,
+                    format!(
+                        "{ownership_name} has other TXT records in addition to the ownership record"
+                    ),
+                ),
+            };
+        }
+        let (owner, proofs) = self.foreign_owner(name, rtype);
+        let is_taken_over =
+            |proof: &OwnershipProof| proof.name == *ownership_name && proof.texts.len() == 1;
+        let is_free = txt_rrset.is_none() || proofs.iter().any(is_taken_over);
+        match (own, owner) {
+            _ if self.raw_rrset(ownership_name, Rtype::CNAME).is_some() => unavailable(
+                NameState::Conflict,
+                format!("{ownership_name}, where its ownership record belongs, is a CNAME record"),
+            ),
+            (_, Some(owner)) if is_free && !proofs.is_empty() => {
+                RrsetOwner::Adoptable(owner, proofs)
+            }
+            (Some((owner, _)), _) | (None, Some(owner)) => unavailable(
+                NameState::Foreign,
+                format!("it belongs to the owner {owner}"),
+            ),
+            (None, None) if !is_free => unavailable(
+                NameState::Manual,
+                format!(
+                    "{ownership_name}, where its ownership record belongs, already has an unrelated TXT \
+                     record"
+                ),
+            ),
+            (None, None) => RrsetOwner::Unowned,
+        }
+    }
+
+    /// The marks of other programs: their owner, and those that are taken over, if they are.
+    ///
+    /// external-dns leaves marks of its old format behind, and reads one only where there is no
+    /// current one. Such a mark does not reserve a type that the name does not have.
+    pub(super) fn foreign_owner(
+        &self,
+        name: &Name,
+        rtype: Rtype,
+    ) -> (Option<String>, Vec<OwnershipProof>) {
+        let mut records = self.foreign_records(name, rtype);
+        records
+            .retain(|it| it.is_current || it.is_adopted || self.raw_rrset(name, rtype).is_some());
+        let deciding = records
+            .iter()
+            .max_by_key(|it| (it.is_current, it.is_adopted));
+        let owner = deciding.map(|it| it.owner.clone());
+        let is_adopted = deciding.is_some_and(|it| it.is_adopted);
+        let adopted = records.into_iter().filter(|it| is_adopted && it.is_adopted);
+        let mut proofs: Vec<OwnershipProof> = adopted.map(|it| it.proof).collect();
+        proofs.dedup();
+        (owner, proofs)
+    }
+
+    /// Returns the marks that the programs in `adopt` have for an RRset, whoever owns them.
+    pub(super) fn foreign_records(&self, name: &Name, rtype: Rtype) -> Vec<ForeignOwnershipRecord> {
+        let mut records = Vec::new();
+        for adopted in &self.settings.adopt {
+            let heritage = adopted.program.heritage();
+            let read = |text: &str| {
+                let key = self.settings.ownership_key.as_ref();
+                let opened = key.and_then(|key| key.decrypt(text));
+                ownership::owner_id(opened.as_deref().unwrap_or(text), heritage)
+            };
+            for (index, ownership_name) in adopted
+                .program
+                .ownership_names(name, rtype)
+                .iter()
+                .enumerate()
+            {
+                let set = self.raw_rrset(ownership_name, Rtype::TXT);
+                let found = set.and_then(|set| OwnershipProof::find(ownership_name, set, read));
+                records.extend(found.map(|(owner, proof)| ForeignOwnershipRecord {
+                    is_adopted: owner == adopted.owner,
+                    is_current: index == 0,
+                    owner,
+                    proof,
+                }));
+            }
+        }
+        records
+    }
+
+    /// Returns the marks to delete when an RRset is taken over, or `None` if a record other than a
+    /// mark occupies the `place` of ours.
+    pub(super) fn claim(
+        &self,
+        name: &Name,
+        rtype: Rtype,
+        ownership_name: &Name,
+    ) -> Option<Vec<OwnershipProof>> {
+        if self.raw_rrset(ownership_name, Rtype::CNAME).is_some() {
+            return None;
+        }
+        // A mark of the old format may be the current mark of another name.
+        let records = self.foreign_records(name, rtype).into_iter();
+        let records = records.filter(|it| it.is_current || it.is_adopted);
+        let mut proofs: Vec<OwnershipProof> = records.map(|it| it.proof).collect();
+        if let Some(set) = self.raw_rrset(ownership_name, Rtype::TXT) {
+            let (_, proof) = OwnershipProof::find(ownership_name, set, parse_plain_owner)
+                .filter(|it| it.1.texts.len() == 1)?;
+            proofs.push(proof);
+        }
+        Some(proofs)
+    }
+
+    /// The names of RRsets that are ours, each once a type, also where only the mark is
+    /// left.
+    pub(super) fn owned(&self) -> impl Iterator<Item = Name> {
+        let usual = ownership::txt_rdata(&ownership::text(&self.settings.owner));
+        let texts = self
+            .sets
+            .iter()
+            .filter(|(_, set)| set.rtype() == Rtype::TXT);
+        texts.filter_map(move |(ownership_name, set)| {
+            let (name, rtype) = self.settings.ownership_names.owned_name(ownership_name)?;
+            let is_ours = set.rdata().eq([&*usual])
+                || matches!(
+                    self.owner_of(&name, rtype, Some(ownership_name)),
+                    RrsetOwner::Us(_)
+                );
+            is_ours.then_some(name)
+        })
+    }
+
+    /// The owner of a record that would be taken over if it were wanted.
+    pub(super) fn adoptable(&self, name: &Name) -> Option<String> {
+        let types = self
+            .types(name)
+            .filter(|rtype| self.settings.types.contains(rtype));
+        let mut owners = types.map(|rtype| {
+            self.owner_of(
+                name,
+                rtype,
+                self.settings.ownership_names.name_for(name, rtype).as_ref(),
+            )
+        });
+        owners.find_map(|found| match found {
+            RrsetOwner::Adoptable(owner, _) => Some(owner),
+            _ => None,
+        })
+    }
+}
+
+/// The owner that one of our marks names, or one of external-dns in its place.
+fn parse_plain_owner(text: &str) -> Option<String> {
+    ownership::owner_id(text, "external-dns")
+}
+
+/// What cannot become ours.
+fn unavailable(state: NameState, why: String) -> RrsetOwner {
+    RrsetOwner::Other(SkipReason { state, why })
+}

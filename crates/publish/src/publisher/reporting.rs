@@ -1,0 +1,267 @@
+//! What a publisher tells people: lines of the log, reports and gauges.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::UNIX_EPOCH;
+
+use portolan_feed::DesiredBySource;
+use portolan_feed::DesiredRecord;
+use portolan_feed::Precedence;
+use portolan_proto::Name;
+use portolan_proto::Rdata;
+
+use super::CycleResult;
+use super::ManagedZone;
+use super::Publisher;
+use super::diff::RrsetDiff;
+use super::diff::diffs;
+use super::wall_clock;
+use crate::plan::ChangeOp;
+use crate::plan::NameChange;
+use crate::plan::NameState;
+use crate::plan::RecordSet;
+use crate::plan::SkipReason;
+use crate::plan::ZonePlan;
+use crate::provider::Provider;
+use crate::report::NameStatus;
+use crate::report::NameStatusList;
+use crate::report::problems;
+use crate::report::problems::PublishDemand;
+
+// === impl Publisher ===
+
+impl<P: Provider> Publisher<P> {
+    /// Shows people the report of a zone.
+    pub(super) fn store_report(&self, zone: &ManagedZone) {
+        let key = (Arc::clone(&self.config.name), zone.apex.clone());
+        self.reports.put(key, Arc::clone(&zone.report));
+    }
+
+    /// Says what has happened to a name.
+    pub(super) fn log_applied(&self, zone: &Name, change: &NameChange) {
+        let targets: Vec<String> = change.values().flat_map(|(_, set)| set.texts()).collect();
+        let (publisher, op, targets) = (&*self.config.name, change.op(), targets.join(" "));
+        let before = change.parts.iter().filter_map(|part| part.before.as_ref());
+        let old_targets = before
+            .flat_map(RecordSet::texts)
+            .collect::<Vec<_>>()
+            .join(" ");
+        let old_targets = (op == ChangeOp::Update).then_some(&*old_targets);
+        tracing::info!(plugin = "publish", publisher, %zone, name = %change.name, %op, targets, old_targets, "published name changed");
+    }
+
+    /// Says what would be done, if that is not what was said last.
+    pub(super) fn log_dry_run(&self, zone: &mut ManagedZone, planned: &ZonePlan) {
+        if zone.dry_run_changes == planned.changes {
+            return;
+        }
+        let publisher = &*self.config.name;
+        for change in &planned.changes {
+            for diff in diffs(change, &self.config.settings) {
+                let RrsetDiff {
+                    op,
+                    rtype,
+                    targets,
+                    old,
+                    new,
+                    changes,
+                } = diff;
+                let rtype = rtype.to_string();
+                tracing::info!(plugin = "publish", publisher, zone = %zone.apex, name = %change.name, "type" = rtype, targets, changes, old, new, "dry-run: would {op}");
+            }
+        }
+        zone.dry_run_changes.clone_from(&planned.changes);
+    }
+
+    /// What people are told of each name. What has become of it is logged once.
+    pub(super) fn name_statuses(
+        &self,
+        zone: &ManagedZone,
+        wanted: &DesiredBySource,
+        desired: &[&DesiredRecord],
+        CycleResult {
+            skipped, claimable, ..
+        }: &CycleResult,
+    ) -> NameStatusList {
+        let mut names: Vec<&Name> = desired
+            .iter()
+            .map(|record| &record.name)
+            .chain(skipped.keys())
+            .collect();
+        names.sort_unstable();
+        names.dedup();
+        let mut entries = Vec::with_capacity(names.len());
+        let sources = sources(&names, wanted);
+        let mixed = mixed_names(desired);
+        let demands = demands(desired, skipped);
+        for (name, sources) in names.into_iter().zip(sources) {
+            let (state, why) = match skipped.get(name) {
+                Some(skipped) => (skipped.state, skipped.why.clone()),
+                None => (NameState::Published, String::new()),
+            };
+            let before = zone.report.names.get(name);
+            let before = before.filter(|entry| entry.state == state);
+            let demand = demands.get(name).copied().unwrap_or(PublishDemand::None);
+            let scope = &self.config.settings.scope;
+            let is_claimable = claimable.contains(name);
+            let remedy = match is_claimable {
+                true => Some(problems::takeover_remedy(name, state).into()),
+                false => problems::remedy(name, (state, &why), demand, scope).map(Cow::from),
+            };
+            if before.is_none() && state != NameState::Published {
+                self.log_left_alone(&zone.apex, name, (state, &why), remedy.as_deref());
+            }
+            let loses_alias = state == NameState::Published && mixed.contains(name);
+            let entry = NameStatus {
+                state,
+                why,
+                since: before.map_or_else(wall_clock, |entry| entry.since),
+                sources,
+                remedy: remedy.or_else(|| loses_alias.then_some(problems::MIXED_REMEDY.into())),
+                is_claimable,
+            };
+            if mixed.contains(name) && before.is_none_or(|it| it.sources != entry.sources) {
+                let publisher = &*self.config.name;
+                let (problem, hint) = (problems::NOT_PUBLISHED.code, problems::MIXED_REMEDY);
+                tracing::warn!(plugin = "publish", publisher, zone = %zone.apex, %name, problem, hint, "a name is wanted with addresses and as an alias: addresses come first");
+            }
+            entries.push((name.clone(), entry));
+        }
+        NameStatusList(entries)
+    }
+
+    fn log_left_alone(
+        &self,
+        zone: &Name,
+        name: &Name,
+        (state, why): (NameState, &str),
+        remedy: Option<&str>,
+    ) {
+        let publisher = &*self.config.name;
+        let confirm = problems::confirm_remedy(publisher);
+        let problem = match state {
+            NameState::Held => Some((problems::HELD.code, &*confirm)),
+            NameState::Contested => Some((problems::CONTESTED.code, problems::CONTESTED_REMEDY)),
+            _ => remedy.map(|remedy| (problems::NOT_PUBLISHED.code, remedy)),
+        };
+        let ((problem, hint), state) = (problem.unzip(), state.to_string());
+        tracing::warn!(plugin = "publish", publisher, %zone, %name, state, problem, hint, "name left alone: {why}");
+    }
+
+    /// Brings the gauges up to date.
+    pub(super) fn gauge(&mut self) {
+        let publisher = &*self.config.name;
+        let number = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);
+        let names = || {
+            self.zones
+                .iter()
+                .flat_map(|zone| zone.report.names.values())
+        };
+        for state in NameState::ALL {
+            let count = number(names().filter(|entry| entry.state == state).count());
+            let gauge = &self.families.records;
+            gauge
+                .with_label_values(&[publisher, &state.to_string()])
+                .set(count);
+            if state == NameState::Published {
+                self.families
+                    .legacy
+                    .records
+                    .add(count - self.legacy_gauge_share);
+                self.legacy_gauge_share = count;
+            }
+        }
+        let gauge = &self.families.active;
+        gauge
+            .with_label_values(&[publisher])
+            .set(self.is_active().into());
+        let failures = self.all_zones().map(|zone| zone.schedule.failures());
+        let failures = failures.max().unwrap_or(0);
+        let gauge = &self.families.failures;
+        gauge.with_label_values(&[publisher]).set(failures.into());
+        let successes = self.zones.iter().map(|zone| zone.report.success);
+        let oldest = successes.min().flatten();
+        let oldest = oldest.and_then(|time| time.duration_since(UNIX_EPOCH).ok());
+        if let Some(oldest) = oldest {
+            let seconds = i64::try_from(oldest.as_secs()).unwrap_or(i64::MAX);
+            let gauge = &self.families.success;
+            gauge.with_label_values(&[publisher]).set(seconds);
+        } else {
+            drop(self.families.success.remove_label_values(&[publisher]));
+        }
+    }
+}
+
+impl<P> Drop for Publisher<P> {
+    fn drop(&mut self) {
+        let publisher = &*self.config.name;
+        self.reports.remove(&self.config.name);
+        self.families.legacy.records.sub(self.legacy_gauge_share);
+        // What is not there any more raises no alarm.
+        for state in NameState::ALL {
+            let labels = [publisher, &state.to_string()];
+            drop(self.families.records.remove_label_values(&labels));
+        }
+        drop(self.families.active.remove_label_values(&[publisher]));
+        drop(self.families.failures.remove_label_values(&[publisher]));
+        drop(self.families.success.remove_label_values(&[publisher]));
+    }
+}
+
+/// Who wants each of some sorted names. The names of one source share their list.
+fn sources(names: &[&Name], wanted: &DesiredBySource) -> Vec<Arc<Vec<String>>> {
+    let empty = Arc::new(Vec::new());
+    let mut all = vec![empty; names.len()];
+    for (source, desired) in wanted {
+        let alone = Arc::new(vec![source.to_string()]);
+        for record in desired.iter() {
+            match names
+                .binary_search(&&record.name)
+                .ok()
+                .and_then(|index| all.get_mut(index))
+            {
+                Some(known) if known.is_empty() => *known = Arc::clone(&alone),
+                Some(known) if known.last() != alone.last() => {
+                    Arc::make_mut(known).extend_from_slice(&alone);
+                }
+                _ => {}
+            }
+        }
+    }
+    all
+}
+
+/// How each wanted name that is left alone is wanted.
+fn demands<'w>(
+    desired: &[&'w DesiredRecord],
+    skipped: &BTreeMap<Name, SkipReason>,
+) -> BTreeMap<&'w Name, PublishDemand> {
+    let mut demands = BTreeMap::new();
+    for record in desired
+        .iter()
+        .filter(|record| skipped.contains_key(&record.name))
+    {
+        let demand = demands
+            .entry(&record.name)
+            .or_insert(PublishDemand::AllNames);
+        if record.precedence == Precedence::Labelled {
+            *demand = PublishDemand::Explicit;
+        }
+    }
+    demands
+}
+
+/// The names that are wanted both with addresses and as aliases.
+fn mixed_names<'w>(desired: &[&'w DesiredRecord]) -> BTreeSet<&'w Name> {
+    let names = |is_alias: bool| {
+        let is_meant = move |value: &Rdata| matches!(value, Rdata::Cname(_)) == is_alias;
+        desired
+            .iter()
+            .filter(move |record| record.data.iter().any(is_meant))
+            .map(|record| &record.name)
+    };
+    let aliases: BTreeSet<&Name> = names(true).collect();
+    names(false).filter(|name| aliases.contains(name)).collect()
+}

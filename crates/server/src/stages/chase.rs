@@ -1,0 +1,203 @@
+//! Names that an answer leads on to.
+//!
+//! The target of an alias may belong to any stage of any block of the listener, so it is
+//! asked for as a client would ask, and its answer is put behind the aliases.
+
+use std::mem;
+use std::sync::Arc;
+
+use portolan_forward::Resolver;
+use portolan_proto::Class;
+use portolan_proto::DecodedReply;
+use portolan_proto::Flags;
+use portolan_proto::Message;
+use portolan_proto::Name;
+use portolan_proto::Query;
+use portolan_proto::Rcode;
+use portolan_proto::ReplyRecord;
+use portolan_proto::RrsetRef;
+use portolan_proto::Rtype;
+use portolan_proto::Section;
+
+use super::StageRunner;
+use crate::Chase;
+use crate::ChaseKind;
+use crate::ResponseRewriter as _;
+use crate::aliases::CnameChain;
+use crate::aliases::MAX_ALIASES;
+use crate::aliases::is_answered_by_cname;
+use crate::aliases::may_redirect;
+use crate::aliases::query_for_target;
+use crate::aliases::redirect;
+use crate::aliases::redirected;
+use crate::outcome::QueryOutcome;
+use crate::pending::OriginalQuery;
+use crate::pending::PendingQuery;
+use crate::received::ReceivedMessage;
+
+// === impl Stages ===
+
+impl StageRunner<'_> {
+    /// Goes on with the name that a response leads to.
+    pub(super) fn redirect_and_chase(
+        &self,
+        plugin: &'static str,
+        chase: Chase,
+        out: &mut Vec<u8>,
+    ) -> Result<QueryOutcome, Box<PendingQuery>> {
+        let chase = self.redirect(chase);
+        self.chase_target(plugin, chase, out)
+    }
+
+    /// Goes on where an alias points to now that a response has, if that is another name
+    /// than the response says.
+    pub(super) fn redirect_response(
+        &self,
+        outcome: QueryOutcome,
+        out: &mut Vec<u8>,
+    ) -> Result<QueryOutcome, Box<PendingQuery>> {
+        if !may_redirect(self.reverts) {
+            return Ok(outcome);
+        }
+        let message = Message::parse(out.clone()).ok();
+        let Some(chase) = message.and_then(|message| redirected(self.reverts, &message)) else {
+            return Ok(outcome);
+        };
+        if is_answered_by_cname(self.query.qtype) {
+            return Ok(self.write(outcome.plugin, &chase.reply, None, out));
+        }
+        self.chase_target(outcome.plugin, chase, out)
+    }
+
+    /// The same, where the last alias of a response points to another name than it says.
+    fn redirect(&self, mut chase: Chase) -> Chase {
+        let other = match chase.kind {
+            ChaseKind::Alias => redirect(self.reverts, &chase.target),
+            ChaseKind::Referral => None,
+        };
+        let alias = chase
+            .reply
+            .records
+            .iter_mut()
+            .rfind(|it| it.rtype == Rtype::CNAME);
+        let Some((other, alias)) = other.zip(alias) else {
+            return chase;
+        };
+        alias.rdata = other.as_wire().to_vec();
+        chase.target = other;
+        chase
+    }
+
+    /// Asks for the name that a response leads to, and puts both together.
+    fn chase_target(
+        &self,
+        plugin: &'static str,
+        chase: Chase,
+        out: &mut Vec<u8>,
+    ) -> Result<QueryOutcome, Box<PendingQuery>> {
+        let Chase {
+            reply,
+            target,
+            kind,
+        } = chase;
+        if kind == ChaseKind::Referral {
+            // A stub has no use for a referral, and a resolver that does not want
+            // recursion has.
+            let resolver = self.block.resolver();
+            let Some(resolver) = resolver.filter(|resolver| self.may_recurse(resolver, &target))
+            else {
+                return Ok(self.write(plugin, &reply, None, out));
+            };
+            if target == self.query.qname.to_name() {
+                return self.forward(resolver, out, &mut None);
+            }
+        }
+        if self.received.aliases >= MAX_ALIASES {
+            return Ok(self.fail_cname_loop(plugin, out));
+        }
+        let message = query_for_target(&target, self.received.message, self.query);
+        let received = ReceivedMessage {
+            message: &message,
+            aliases: self.received.aliases + 1,
+            ..*self.received
+        };
+        let query = Query::read(&message).ok();
+        let block_for = |query| self.block.block_for_target(&received.request(query));
+        let (Some(block), Some(query)) = (query.as_ref().and_then(block_for), &query) else {
+            return Ok(self.write(plugin, &reply, None, out));
+        };
+        let (shared, snapshot) = (self.shared, self.snapshot);
+        let result =
+            (self.run_subquery)(shared, snapshot, &block, query, &received, out, &mut None);
+        match result {
+            Ok(outcome) if is_unanswered(&outcome) => Ok(self.write(plugin, &reply, None, out)),
+            Ok(outcome) => {
+                let Ok(message) = Message::parse(mem::take(out)) else {
+                    return Ok(self.write(plugin, &reply, None, out));
+                };
+                let mut whole = DecodedReply::from_message(&message);
+                CnameChain::from_reply(reply).revert(&mut whole);
+                let ede = message.ede().map(|ede| (ede, String::new()));
+                let written = self.write(plugin, &whole, ede, out);
+                Ok(QueryOutcome {
+                    error: written.error.or(outcome.error),
+                    ..written
+                })
+            }
+            // The whole question begins anew once more is known.
+            Err(pending) => Err(match pending.wait_condition() {
+                Some(condition) => self.pending("", Vec::new(), None).retry_after(condition),
+                None => pending.chased_from(
+                    plugin,
+                    OriginalQuery {
+                        block: Arc::clone(self.block),
+                        message: self.received.message.to_vec(),
+                        reverts: vec![Arc::new(CnameChain::from_reply(reply))],
+                    },
+                ),
+            }),
+        }
+    }
+
+    /// What the CNAME of a local name leads to.
+    pub(super) fn cname_chase(&self, alias: RrsetRef<'_>) -> Option<Chase> {
+        let rdata = alias.rdata().next()?;
+        let record = ReplyRecord {
+            section: Section::Answer,
+            owner: self.query.qname.to_name(),
+            rtype: Rtype::CNAME,
+            class: Class::IN,
+            ttl: alias.ttl(),
+            rdata: rdata.to_vec(),
+        };
+        Some(Chase {
+            reply: DecodedReply {
+                rcode: Rcode::NOERROR,
+                flags: Flags(Flags::AUTHORITATIVE),
+                records: vec![record],
+            },
+            target: Name::from_wire(rdata).ok()?,
+            kind: ChaseKind::Alias,
+        })
+    }
+
+    /// Whether a name that something led to may be asked of upstreams.
+    pub(super) fn may_recurse(&self, resolver: &Resolver, name: &Name) -> bool {
+        let qname = name.into();
+        self.query.flags.has(Flags::RECURSION_DESIRED)
+            && resolver.claims(&qname)
+            && resolver.allows(&qname, self.received.client.ip())
+    }
+
+    /// Says that aliases do not end.
+    pub(super) fn fail_cname_loop(&self, plugin: &'static str, out: &mut Vec<u8>) -> QueryOutcome {
+        self.shared.families.cname_loops.inc();
+        let outcome = self.empty(out, plugin, Rcode::SERVFAIL);
+        outcome.with_error("the CNAME chain loops or is too long")
+    }
+}
+
+/// Whether nobody had anything to say about a name.
+pub(crate) fn is_unanswered(outcome: &QueryOutcome) -> bool {
+    outcome.plugin.is_empty() || matches!(outcome.rcode, None | Some(Rcode::REFUSED))
+}

@@ -1,0 +1,239 @@
+//! Who may read what is not for everybody.
+//!
+//! A page of somebody else can turn its own name to the address of this server (DNS
+//! rebinding); the browser of a neighbor then reads in its name. So a request has to call
+//! the server by a name that is its own.
+
+use std::fmt;
+use std::net::IpAddr;
+use std::sync::{Arc, LazyLock};
+
+use axum::http::header::{
+    AUTHORIZATION, CACHE_CONTROL, CONTENT_SECURITY_POLICY, HOST, REFERRER_POLICY, WWW_AUTHENTICATE,
+    X_CONTENT_TYPE_OPTIONS,
+};
+use axum::http::{HeaderMap, HeaderValue, StatusCode};
+use axum::response::{IntoResponse as _, Response};
+use subtle::ConstantTimeEq as _;
+
+use super::connection::ConnectionInfo;
+use super::route::{is_api, problem};
+
+/// Who may read what is not for everybody.
+#[derive(Clone)]
+pub struct AccessPolicy {
+    /// Whether a client may.
+    pub networks: Arc<dyn Fn(IpAddr) -> bool + Send + Sync>,
+    /// Whether `acl` denies a client something that others get.
+    pub is_restricted: Arc<dyn Fn(IpAddr) -> bool + Send + Sync>,
+    /// Whether a name leads to this server, beside those that always may.
+    pub names: Arc<dyn Fn(&str) -> bool + Send + Sync>,
+    /// The token of those who may from anywhere, and may change something as well.
+    pub token: Arc<dyn Fn() -> Option<Arc<[u8]>> + Send + Sync>,
+}
+
+/// Why a request is refused.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct AccessDenied {
+    /// Status of the response.
+    status: StatusCode,
+    /// What is wrong, and the remedy.
+    detail: String,
+}
+
+// === impl Readers ===
+
+impl AccessPolicy {
+    /// Whether a request has the token; an error if it has another one.
+    pub(super) fn authenticate(&self, fields: &HeaderMap) -> Result<bool, AccessDenied> {
+        let Some(token) = (self.token)() else {
+            return Ok(false);
+        };
+        let given = fields.get(AUTHORIZATION).map(HeaderValue::as_bytes);
+        let given = given.and_then(|given| given.split_at_checked(BEARER.len()));
+        // Other schemes are for a proxy before this server.
+        let Some((_, given)) = given.filter(|(scheme, _)| scheme.eq_ignore_ascii_case(BEARER))
+        else {
+            return Ok(false);
+        };
+        // How long it takes tells nothing of the token.
+        match given.ct_eq(&token).into() {
+            true => Ok(true),
+            false => {
+                let detail = "the token does not match the token_file of the console directive";
+                Err(AccessDenied::new(StatusCode::UNAUTHORIZED, detail))
+            }
+        }
+    }
+
+    /// Checks whether a request may read.
+    pub(super) fn authorize(
+        &self,
+        info: ConnectionInfo,
+        fields: &HeaderMap,
+    ) -> Result<(), AccessDenied> {
+        let Some(client) = info.peer else {
+            return Ok(());
+        };
+        if !(self.networks)(client) {
+            let detail = format!(
+                "{client} is not allowed to use the console: add it to allow_from in the console \
+                 directive"
+            );
+            return Err(AccessDenied::new(StatusCode::FORBIDDEN, detail));
+        }
+        if (self.is_restricted)(client) {
+            let detail = format!(
+                "acl restricts the queries of {client}, and the console shows all names: to allow \
+                 access anyway, add its address to allow_from in the console directive"
+            );
+            return Err(AccessDenied::new(StatusCode::FORBIDDEN, detail));
+        }
+        let Some(host) = fields.get(HOST) else {
+            return Ok(());
+        };
+        let host = strip_port(host.to_str().unwrap_or_default());
+        if self.is_own_host(host, info.local) {
+            return Ok(());
+        }
+        let detail = format!(
+            "the host name {host:?} is not allowed for the console: add 'console {{ host NAME }}' \
+             with that name, use a local name that points to this host, or connect by IP address"
+        );
+        Err(AccessDenied::new(StatusCode::MISDIRECTED_REQUEST, detail))
+    }
+
+    /// Whether a host of a URL is this server.
+    fn is_own_host(&self, host: &str, local: Option<IpAddr>) -> bool {
+        if let Ok(address) = host.parse::<IpAddr>() {
+            let address = address.to_canonical();
+            return Some(address) == local || (self.networks)(address);
+        }
+        let host = host.trim_end_matches('.').to_ascii_lowercase();
+        let is_below = |zone: &str| {
+            let above = host.strip_suffix(zone);
+            above.is_some_and(|above| above.ends_with('.'))
+        };
+        !host.contains('.') || LOCAL_ZONES.iter().any(|zone| is_below(zone)) || (self.names)(&host)
+    }
+}
+
+impl fmt::Debug for AccessPolicy {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Readers")
+    }
+}
+
+// === impl Refusal ===
+
+impl AccessDenied {
+    /// A refusal with a reason.
+    pub(super) fn new(status: StatusCode, detail: impl Into<String>) -> Self {
+        Self {
+            status,
+            detail: detail.into(),
+        }
+    }
+
+    /// The response at a path: for programs or for people.
+    pub(super) fn into_response_for(self, path: &str) -> Response {
+        let Self { status, detail } = self;
+        let mut response = match is_api(path) {
+            true => problem(status, &detail, None),
+            false => (status, format!("{detail}\n")).into_response(),
+        };
+        if status == StatusCode::UNAUTHORIZED {
+            let scheme = HeaderValue::from_static("Bearer");
+            response.headers_mut().insert(WWW_AUTHENTICATE, scheme);
+        }
+        response
+    }
+}
+
+/// A host without its port, and an IPv6 address without its brackets.
+fn strip_port(host: &str) -> &str {
+    if let Some((address, _)) = host.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
+        return address;
+    }
+    host.rsplit_once(':').map_or(host, |(name, _)| name)
+}
+
+/// The scheme of a token (RFC 6750 §2.1).
+const BEARER: &[u8] = b"Bearer ";
+
+/// Zones that nobody on the Internet has names in.
+const LOCAL_ZONES: [&str; 5] = ["local", "lan", "home", "internal", "home.arpa"];
+
+/// What a browser is told beside a response: it runs and loads nothing from elsewhere, and
+/// tells nobody.
+pub(super) static SECURITY_HEADERS: LazyLock<HeaderMap> = LazyLock::new(|| {
+    HeaderMap::from_iter([
+        (
+            CONTENT_SECURITY_POLICY,
+            HeaderValue::from_static(
+                "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
+                 connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'self'",
+            ),
+        ),
+        (X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff")),
+        (REFERRER_POLICY, HeaderValue::from_static("same-origin")),
+        (CACHE_CONTROL, HeaderValue::from_static("no-cache")),
+    ])
+});
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn access_needs_an_allowed_network_and_host_name_or_the_token() {
+        let policy = AccessPolicy {
+            is_restricted: Arc::new(|_| false),
+            networks: Arc::new(|client| matches!(client, IpAddr::V4(v4) if v4.is_private())),
+            names: Arc::new(|name| name == "dns.example.org"),
+            token: Arc::new(|| Some(Arc::from(*b"secret"))),
+        };
+        for (client, host, expected) in [
+            ("192.168.1.7", "192.168.1.2:8080", None),
+            ("192.168.1.7", "203.0.113.2", None),
+            ("192.168.1.7", "203.0.113.3", Some(421)),
+            ("192.168.1.7", "DNS.example.org.:80", None),
+            ("192.168.1.7", "nas", None),
+            ("192.168.1.7", "nas.fritz.home.arpa", None),
+            ("192.168.1.7", "evil.example", Some(421)),
+            ("192.168.1.7", "lan.example", Some(421)),
+            ("192.168.1.7", "[2001:db8::1]:80", Some(421)),
+            ("198.51.100.7", "192.168.1.2", Some(403)),
+        ] {
+            let info = ConnectionInfo {
+                peer: Some(client.parse().unwrap()),
+                local: Some("203.0.113.2".parse().unwrap()),
+                user: None,
+            };
+            let fields = HeaderMap::from_iter([(HOST, HeaderValue::from_static(host))]);
+            let refused = policy.authorize(info, &fields).err();
+            let status = refused.map(|refusal| refusal.status.as_u16());
+            assert_eq!(status, expected, "{client} {host}");
+        }
+        let fields = HeaderMap::from_iter([(HOST, HeaderValue::from_static("evil.example"))]);
+        assert!(
+            policy.authorize(ConnectionInfo::default(), &fields).is_ok(),
+            "a socket has no browser"
+        );
+        for (given, expected) in [
+            ("Bearer secret", Ok(true)),
+            ("bearer secret", Ok(true)),
+            ("Bearer secre", Err(StatusCode::UNAUTHORIZED)),
+            ("Bearer secret2", Err(StatusCode::UNAUTHORIZED)),
+            ("Bearer ", Err(StatusCode::UNAUTHORIZED)),
+            ("Basic c2VjcmV0", Ok(false)),
+            ("", Ok(false)),
+        ] {
+            let fields = HeaderMap::from_iter([(AUTHORIZATION, HeaderValue::from_static(given))]);
+            let known = policy
+                .authenticate(&fields)
+                .map_err(|refusal| refusal.status);
+            assert_eq!(known, expected, "{given}");
+        }
+    }
+}

@@ -1,0 +1,364 @@
+//! A server at home, in the states that it may be in.
+
+use std::net::Ipv4Addr;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use portolan_testkit::docker::FakeContainer;
+use portolan_testkit::process::clock;
+use portolan_testkit::process::free_port;
+use portolan_testkit::process::pause;
+use serde_json::Value;
+
+use crate::cli::fixture::ServerFixture;
+use crate::dns::upstream::ScriptedUpstream;
+use crate::docker::fake::FakeEngine;
+use crate::observe::http;
+
+/// An engine in the background.
+pub(crate) struct EngineFixture(pub(crate) FakeEngine);
+
+/// A server, and what it knows names from.
+pub(super) struct ConsoleFixture {
+    /// The state that it is in, in a word.
+    pub(super) state: &'static str,
+    /// The server.
+    pub(super) server: ServerFixture,
+    /// Its engine.
+    pub(super) engine: EngineFixture,
+    /// The server of another host, for as long as it runs.
+    other: Option<(ServerFixture, EngineFixture)>,
+    /// Its upstreams.
+    _upstreams: Vec<ScriptedUpstream>,
+}
+
+/// What there is in a house.
+#[derive(Clone, Copy, Debug, Default)]
+struct ConsoleScenario {
+    /// The state.
+    state: &'static str,
+    /// Whether there are containers and files.
+    has_names: bool,
+    /// Names of further containers.
+    more: usize,
+    /// Whether the server is a member of a cluster.
+    is_member: bool,
+    /// Whether another host is.
+    has_other: bool,
+    /// Whether there are upstreams, and they answer.
+    answers: Option<bool>,
+}
+
+/// Its Corefile.
+const COREFILE: &str = ".:@dns {
+    bind 127.0.0.1
+    health 127.0.0.1:@health
+    prometheus 127.0.0.1:@metrics
+    hosts hosts {
+        fallthrough
+    }
+    docker-cluster {
+        docker_socket ENGINE
+        host_ip 192.168.1.ADDRESS
+        label joyride.host.name
+        linger 0s
+        fallthrough
+        CLUSTER
+    }
+    FORWARD
+}
+";
+
+/// Names of its hosts file.
+const HOSTS: &str = "192.168.1.1 router.example.org
+192.168.1.5 printer.example.org
+";
+
+/// Containers, each with its only name.
+const CONTAINERS: [&str; 5] = ["immich", "grafana", "paperless", "jellyfin", "home"];
+
+/// How long a state may take to come: that a member is away is known last.
+const STATE_TIMEOUT: Duration = Duration::from_secs(40);
+
+// === impl Engine ===
+
+impl EngineFixture {
+    /// Starts one.
+    pub(crate) fn start() -> anyhow::Result<Self> {
+        FakeEngine::in_temp_dir().map(Self)
+    }
+
+    /// Its address, as in `DOCKER_HOST`.
+    pub(crate) fn host(&self) -> String {
+        self.0.host()
+    }
+
+    /// Starts a container with a name for the server.
+    pub(crate) fn run(&self, container: &str, name: &str) {
+        self.run_with(container, &[("joyride.host.name", name)]);
+    }
+
+    /// Starts a container with labels.
+    pub(crate) fn run_with(&self, container: &str, labels: &[(&str, &str)]) {
+        let mut fake = FakeContainer::new(&Self::id(container), "maintainer", "nobody");
+        for (label, value) in labels {
+            fake = fake.with(label, value);
+        }
+        container.clone_into(&mut fake.name);
+        self.0.control().run(fake);
+    }
+
+    /// The id of a container.
+    pub(crate) fn id(container: &str) -> String {
+        format!("{container:f<64}")
+    }
+
+    /// Starts a server for its containers, with `lines` from line 10 of the Corefile on, and
+    /// with files.
+    pub(crate) fn serve(
+        &self,
+        lines: &str,
+        files: &[(&str, &str)],
+    ) -> anyhow::Result<ServerFixture> {
+        self.serve_with("fallthrough", lines, files)
+    }
+
+    /// The same with other properties of `docker-cluster` than `fallthrough`.
+    pub(crate) fn serve_with(
+        &self,
+        properties: &str,
+        lines: &str,
+        files: &[(&str, &str)],
+    ) -> anyhow::Result<ServerFixture> {
+        let corefile = format!(
+            ".:@dns {{
+    bind 127.0.0.1
+    health 127.0.0.1:@health
+    docker-cluster {{
+        docker_socket {}
+        host_ip 192.0.2.10
+        linger 0s
+        {properties}
+    }}
+    {lines}
+}}
+",
+            self.host()
+        );
+        ServerFixture::start_with(&corefile, |launch, _| {
+            files
+                .iter()
+                .fold(launch, |launch, (name, text)| launch.file(name, text))
+        })
+    }
+
+    /// Has it answer lists of containers late.
+    pub(crate) fn hang(&self) {
+        self.0.control().delay_lists(Duration::from_secs(5));
+    }
+}
+
+// === impl House ===
+
+impl ConsoleFixture {
+    /// A house where all is well.
+    pub(super) fn healthy() -> anyhow::Result<Self> {
+        let fixture = Self::start(ConsoleScenario {
+            state: "well",
+            has_names: true,
+            answers: Some(true),
+            ..ConsoleScenario::default()
+        })?;
+        fixture.await_title("All is well.")
+    }
+
+    /// Houses where nothing is wrong: as usual, without any names, with very many.
+    pub(super) fn healthy_scenarios() -> anyhow::Result<Vec<Self>> {
+        let empty = Self::start(ConsoleScenario {
+            state: "empty",
+            ..ConsoleScenario::default()
+        })?;
+        let large = Self::start(ConsoleScenario {
+            state: "large",
+            has_names: true,
+            more: 10_000,
+            answers: Some(true),
+            ..ConsoleScenario::default()
+        })?;
+        Ok(vec![
+            Self::healthy()?,
+            empty.await_title("No names yet.")?,
+            large.await_title("All is well.")?,
+        ])
+    }
+
+    /// A house for each thing that may be wrong with all of a part.
+    pub(super) fn unhealthy_scenarios() -> anyhow::Result<Vec<Self>> {
+        let plan = ConsoleScenario {
+            has_names: true,
+            answers: Some(true),
+            ..ConsoleScenario::default()
+        };
+        let mut away = Self::start(ConsoleScenario {
+            state: "member-away",
+            is_member: true,
+            has_other: true,
+            ..plan
+        })?;
+        let mut undocked = Self::start(ConsoleScenario {
+            state: "docker-away",
+            ..plan
+        })?;
+        let cut = Self::start(ConsoleScenario {
+            state: "no-upstream",
+            answers: Some(false),
+            ..plan
+        })?;
+        let alone = Self::start(ConsoleScenario {
+            state: "alone",
+            is_member: true,
+            ..plan
+        })?;
+        undocked = undocked.await_title("All is well.")?;
+        undocked.engine.0.end();
+        away = away.await_title("All is well.")?;
+        // It says no good-bye.
+        away.other = None;
+        Ok(vec![
+            away.await_title("The cluster member attic is unreachable.")?,
+            undocked.await_title("Cannot get the containers from Docker at ")?,
+            cut.await_title("No upstream answers.")?,
+            alone.await_title("nas is alone in its cluster.")?,
+        ])
+    }
+
+    /// Where its pages are.
+    pub(super) fn url(&self) -> String {
+        format!("http://127.0.0.1:{}/", self.server.ports.health)
+    }
+
+    /// Starts what is planned.
+    fn start(plan: ConsoleScenario) -> anyhow::Result<Self> {
+        let engine = EngineFixture::start()?;
+        if plan.has_names {
+            for container in CONTAINERS {
+                engine.run(container, &format!("{container}.example.org"));
+            }
+            engine.run("photos", "photos.example.org");
+        }
+        for number in 0..plan.more / 100 {
+            let names = (0..100).map(|name| format!("n{name}.c{number}.example.org"));
+            engine.run(&format!("c{number}"), &names.collect::<Vec<_>>().join(","));
+        }
+        if plan.more > 0 {
+            let name = "a-long-name-that-must-not-wrap.services.a.example.org";
+            engine.run("paperless-document-archive", name);
+        }
+        let upstreams: Vec<ScriptedUpstream> = match plan.answers {
+            None => Vec::new(),
+            Some(true) => vec![
+                ScriptedUpstream::answering(60)?,
+                ScriptedUpstream::answering(60)?,
+            ],
+            Some(false) => vec![ScriptedUpstream::silent()?],
+        };
+        let forward = upstreams.iter().map(|upstream| upstream.addr().to_string());
+        let forward = forward.collect::<Vec<_>>().join(" ");
+        let forward = match &*forward {
+            "" => String::new(),
+            to => format!("cache\n    forward . {to} {{\n        health_check 1s\n    }}"),
+        };
+        let ports = [free_port(), free_port()];
+        let cluster = |own: usize| {
+            format!(
+                "cluster_enabled true\n        cluster_port {}\n        cluster_bind_addr \
+                 127.0.0.1\n        cluster_seeds 127.0.0.1:{}\n        node_name {}",
+                ports[own],
+                ports[1 - own],
+                ["nas", "attic"][own],
+            )
+        };
+        let corefile = |own: usize, engine: &EngineFixture| {
+            let address = Ipv4Addr::from([192, 168, 1, 10 + u8::try_from(own).unwrap_or(0)]);
+            COREFILE
+                .replace("192.168.1.ADDRESS", &address.to_string())
+                .replace("ENGINE", &engine.host())
+                .replace(
+                    "CLUSTER",
+                    &if plan.is_member {
+                        cluster(own)
+                    } else {
+                        String::new()
+                    },
+                )
+                .replace("FORWARD", &forward)
+        };
+        let hosts = if plan.has_names { HOSTS } else { "" };
+        let start = |corefile: &str| {
+            ServerFixture::start_with(corefile, |launch, _| launch.file("hosts", hosts))
+        };
+        let other = match plan.has_other {
+            true => {
+                let engine = EngineFixture::start()?;
+                engine.run("wiki", "wiki.example.org");
+                engine.run("git", "git.example.org");
+                Some((start(&corefile(1, &engine))?, engine))
+            }
+            false => None,
+        };
+        let server = start(&corefile(0, &engine))?;
+        let fixture = Self {
+            state: plan.state,
+            server,
+            engine,
+            other,
+            _upstreams: upstreams,
+        };
+        if plan.has_names {
+            fixture.send_queries();
+        }
+        Ok(fixture)
+    }
+
+    /// Asks a few questions, so that there are figures.
+    fn send_queries(&self) {
+        let client = self
+            .server
+            .ports
+            .client()
+            .timeout(Duration::from_millis(20));
+        for number in 0..40 {
+            let name = match number % 3 {
+                0 => "photos.example.org".to_owned(),
+                1 => "www.example.net".to_owned(),
+                _ => format!("n{number}.example.net"),
+            };
+            // Where no upstream answers, nobody waits for one.
+            drop(client.query(&name, hickory_proto::rr::RecordType::A));
+        }
+    }
+
+    /// Waits until the headline begins with this text.
+    fn await_title(self, expected: &str) -> anyhow::Result<Self> {
+        let begin = clock();
+        let mut last = Value::Null;
+        while begin.elapsed() < STATE_TIMEOUT {
+            let (_, body) = http::get(self.server.ports.health, "/api/v1/status")?;
+            last = serde_json::from_str(&body).context("no status")?;
+            let title = last["title"].as_str().unwrap_or_default();
+            if title.starts_with(expected) && last["state"] != "starting" {
+                return Ok(self);
+            }
+            pause(Duration::from_millis(100));
+        }
+        anyhow::bail!("{} is not {expected:?}: {last:#}", self.state)
+    }
+}
+
+/// Returns the properties of a cluster member on loopback.
+pub(crate) fn member(name: &str, port: u16, seed: u16) -> String {
+    format!(
+        "cluster_enabled true\ncluster_bind_addr 127.0.0.1\ncluster_port {port}\n\
+         cluster_seeds 127.0.0.1:{seed}\nnode_name {name}"
+    )
+}

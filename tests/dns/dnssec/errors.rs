@@ -1,0 +1,137 @@
+//! Keys and zones that cannot be used.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+
+use anyhow::ensure;
+use portolan_testkit::process::ProcessBuilder;
+use portolan_testkit::process::free_port;
+
+use super::fixture::SignedZoneFixture;
+use super::fixture::SignedZoneOptions;
+use super::fixture::ZONE;
+use super::fixture::check_contains;
+use super::keys::DnssecKeyFiles;
+use super::validators::Validators;
+use super::validators::validators_installed;
+use crate::support::needs_root;
+use crate::support::portolan;
+
+/// Checks that a command ends, with or without success, and says something.
+fn assert_exits(
+    command: &str,
+    key: &str,
+    zone: &str,
+    success: bool,
+    text: &str,
+) -> anyhow::Result<()> {
+    let corefile = format!(
+        "example.org:{} {{\nfile db\ndnssec {{\nkey file {key}\n}}\n}}",
+        free_port()
+    );
+    let mut process = portolan()
+        .args(command.split(' '))
+        .file("db", zone)
+        .corefile(&corefile)
+        .start()?;
+    process.wait_for_line(text)?;
+    ensure!(
+        process.wait()?.success() == success,
+        "{command}: {:?}",
+        process.lines()
+    );
+    Ok(())
+}
+
+#[test]
+fn an_unsignable_key_or_zone_is_rejected_with_its_position() -> anyhow::Result<()> {
+    if !validators_installed() {
+        return Ok(());
+    }
+    let (key, weak) = (
+        DnssecKeyFiles::recommended()?,
+        DnssecKeyFiles::new("-a 8 -b 1024 example.org")?,
+    );
+    let (foreign, sha1) = (
+        DnssecKeyFiles::new("-a 13 example.net")?,
+        DnssecKeyFiles::new("-a 5 -b 1024 example.org")?,
+    );
+    let presigned = format!("{ZONE}@ RRSIG SOA 13 2 60 2 1 1 example.org. AAAA\n");
+    let hashed = format!("{ZONE}@ NSEC3PARAM 1 0 0 -\n");
+    for (key, zone, text) in [
+        (&weak, ZONE, ".key:5:1: an RSA key needs 2048"),
+        (&sha1, ZONE, ".key:5:1: algorithm 5 is not supported"),
+        (
+            &foreign,
+            ZONE,
+            "Corefile:4:10: this is a key of example.net.",
+        ),
+        (
+            &key,
+            &presigned,
+            "Corefile:3:1: the zone example.org. is already signed",
+        ),
+        (&key, &hashed, "NSEC3PARAM records"),
+    ] {
+        for command in ["check", "serve"] {
+            assert_exits(command, &key.stem, zone, false, text)?;
+        }
+    }
+    assert_exits(
+        "serve",
+        "Knone",
+        ZONE,
+        false,
+        "Corefile:4:10: cannot read Knone.key",
+    )?;
+    assert_exits(
+        "dnssec ds www.example.org",
+        &key.stem,
+        ZONE,
+        false,
+        "does not sign the zone www.",
+    )?;
+    fs::set_permissions(
+        format!("{}.private", key.stem),
+        fs::Permissions::from_mode(0o644),
+    )?;
+    assert_exits("check", &key.stem, ZONE, true, "can be read by all users")
+}
+
+#[test]
+fn a_key_whose_file_is_damaged_keeps_signing() -> anyhow::Result<()> {
+    let Some((fixture, key)) = SignedZoneFixture::with_default_key("")? else {
+        return Ok(());
+    };
+    key.edit("private", "Activate: ", "Activate: soon")?;
+    fixture
+        .server
+        .process()
+        .wait_for_line(".private:6:11: expected a time")?;
+    Validators::new(fixture.addr(), &key)?.secure("mail A", "192.0.2.2")
+}
+
+#[test]
+fn a_reload_keeps_the_keys_that_only_root_may_read() -> anyhow::Result<()> {
+    if !validators_installed() {
+        return Ok(());
+    }
+    if !needs_root() {
+        return Ok(());
+    }
+    let key = DnssecKeyFiles::recommended()?;
+    let launch = |launch: ProcessBuilder| launch.args(["--user", "65534:65534"]);
+    let fixture = SignedZoneFixture::start(
+        &[&key],
+        SignedZoneOptions {
+            launch: Some(&launch),
+            ..SignedZoneOptions::default()
+        },
+    )?;
+    fixture.reload()?;
+    check_contains(
+        &fixture.server.output(),
+        &["key not loaded, keeping the last", "Permission denied"],
+    )?;
+    fixture.check_response("mail A +dnssec", &["RRSIG A"])
+}

@@ -1,0 +1,212 @@
+//! A server that signs `example.org`, a zone file with containers in it.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use anyhow::ensure;
+use portolan_testkit::exposition::sum;
+use portolan_testkit::process::ProcessBuilder;
+use portolan_testkit::process::Signal;
+use portolan_testkit::process::clock;
+use portolan_testkit::process::free_port;
+use portolan_testkit::process::pause;
+
+use super::keys::DnssecKeyFiles;
+use super::validators::default_key;
+use super::validators::dig_in_zone;
+use crate::dns::docker_names::container;
+use crate::dns::server::DnsServer;
+use crate::docker::fake::FakeEngine;
+use crate::observe::http::get;
+use crate::support::portolan;
+
+/// The zone file.
+pub(super) const ZONE: &str = "$TTL 60
+@        SOA   Ns Host 1 60 60 604800 300
+@        NS    ns
+@        MX    10 Mail.Example.ORG.
+ns       A     192.0.2.1
+mail     A     192.0.2.3
+mail     A     192.0.2.2
+mail     MX    20 a
+mail     MX    20 Mail
+mail     TXT   \"Some Text\"
+mail     HTTPS 1 Mail.Example.org. alpn=h2
+mail     CAA   0 issue \"ca.example\"
+www      CNAME Mail
+gone     CNAME nobody
+a.b.deep A     192.0.2.4
+*.wild   A     192.0.2.5
+own.wild TXT   own
+*.alias  CNAME mail
+moved    DNAME deep
+open     NS    ns.open
+open     A     192.0.2.6
+ns.open  A     192.0.2.7
+safe     NS    ns
+safe     DS    1 13 2 5D890588E3802658162F9489FCC5DBC8C411263D64B5A792F1F31BA8F292F966
+";
+
+/// Lets this host transfer the zone.
+pub(super) const TRANSFER: &str = "transfer {\nto 127.0.0.0/8\n}";
+
+/// What a server has beyond the usual.
+#[derive(Clone, Copy, Default)]
+pub(super) struct SignedZoneOptions<'a> {
+    /// Properties of `dnssec`.
+    pub(super) dnssec: &'a str,
+    /// Properties of `docker-cluster`.
+    pub(super) docker: &'a str,
+    /// Directives of the block.
+    pub(super) lines: &'a str,
+    /// Other blocks.
+    pub(super) blocks: &'a str,
+    /// What is changed about its start.
+    pub(super) launch: Option<&'a dyn Fn(ProcessBuilder) -> ProcessBuilder>,
+}
+
+/// The server.
+pub(super) struct SignedZoneFixture {
+    /// Its process.
+    pub(super) server: DnsServer,
+    /// Its Docker Engine.
+    pub(super) engine: FakeEngine,
+    /// The port of its API.
+    pub(super) health: u16,
+    /// The port of its metrics.
+    metrics: u16,
+}
+
+// === impl Site ===
+
+impl SignedZoneFixture {
+    /// Starts one with the usual key and further directives; nothing if a validator is missing.
+    pub(super) fn with_default_key(lines: &str) -> anyhow::Result<Option<(Self, DnssecKeyFiles)>> {
+        let start = |key| Ok((Self::with(&[&key], lines)?, key));
+        default_key()?.map(start).transpose()
+    }
+
+    /// Starts one with further directives.
+    pub(super) fn with(keys: &[&DnssecKeyFiles], lines: &str) -> anyhow::Result<Self> {
+        Self::start(
+            keys,
+            SignedZoneOptions {
+                lines,
+                ..SignedZoneOptions::default()
+            },
+        )
+    }
+
+    /// Starts one with further properties of `dnssec`.
+    pub(super) fn with_properties(keys: &[&DnssecKeyFiles], dnssec: &str) -> anyhow::Result<Self> {
+        let plan = SignedZoneOptions {
+            dnssec,
+            ..SignedZoneOptions::default()
+        };
+        Self::start(keys, plan)
+    }
+
+    /// Starts one, and waits for its first version.
+    pub(super) fn start(
+        keys: &[&DnssecKeyFiles],
+        plan: SignedZoneOptions<'_>,
+    ) -> anyhow::Result<Self> {
+        let (engine, health, metrics) = (FakeEngine::in_temp_dir()?, free_port(), free_port());
+        let SignedZoneOptions {
+            dnssec,
+            docker,
+            lines,
+            blocks,
+            launch,
+        } = plan;
+        let keys: String = keys.iter().map(|key| format!(" {}", key.stem)).collect();
+        let corefile = format!(
+            "example.org:PORT {{\nfile db\ndnssec {{\nkey file{keys}\n{dnssec}\n}}\n\
+             docker-cluster {{\n{}\nhost_ip 192.0.2.10\nlinger 0s\n{docker}\n}}\nerrors\n\
+             health 127.0.0.1:{health}\nprometheus 127.0.0.1:{metrics}\n{lines}\n}}\n{blocks}",
+            engine.property()
+        );
+        let launch = launch.unwrap_or(&|launch| launch);
+        let server = DnsServer::launch(|| launch(portolan().file("db", ZONE)), &corefile)?;
+        let fixture = Self {
+            server,
+            engine,
+            health,
+            metrics,
+        };
+        eventually(|| {
+            ensure!(fixture.metric("portolan_zone_serial")? > 0.0);
+            Ok(())
+        })?;
+        Ok(fixture)
+    }
+
+    /// Where it answers.
+    pub(super) fn addr(&self) -> SocketAddr {
+        self.server.addr()
+    }
+
+    /// Checks that its response has some texts, and lacks those that begin with `!`.
+    pub(super) fn check_response(&self, question: &str, texts: &[&str]) -> anyhow::Result<()> {
+        check_contains(&dig_in_zone(self.addr(), question)?, texts)
+    }
+
+    /// Starts a container with a name in the zone, and waits until that is answered.
+    pub(super) fn run(&self, name: &str) -> anyhow::Result<()> {
+        self.engine
+            .control()
+            .run(container(name, &format!("{name}.example.org")));
+        eventually(|| self.check_response(&format!("{name} A"), &["192.0.2.10"]))
+    }
+
+    /// Has it read its configuration again.
+    pub(super) fn reload(&self) -> anyhow::Result<()> {
+        self.server.process().signal(Signal::SIGUSR1)?;
+        self.server
+            .process()
+            .wait_for_line("Reloading complete")
+            .map(drop)
+    }
+
+    /// How many signatures it has made.
+    pub(super) fn signatures(&self) -> anyhow::Result<f64> {
+        self.metric("portolan_signatures_total")
+    }
+
+    /// The sum of a metric.
+    pub(super) fn metric(&self, family: &str) -> anyhow::Result<f64> {
+        sum(&get(self.metrics, "/metrics")?.1, family, &[])
+    }
+
+    /// How many transfers of a kind it has completed.
+    pub(super) fn transfers(&self, kind: &str) -> anyhow::Result<f64> {
+        let labels = [&format!("kind=\"{kind}\""), "result=\"ok\""];
+        sum(
+            &get(self.metrics, "/metrics")?.1,
+            "portolan_transfers_total",
+            &labels,
+        )
+    }
+}
+
+/// Checks that a text has some others, and lacks those that begin with `!`.
+pub(super) fn check_contains(text: &str, others: &[&str]) -> anyhow::Result<()> {
+    for other in others {
+        let is_present = text.contains(other.trim_start_matches('!'));
+        ensure!(is_present != other.starts_with('!'), "{other}: {text}");
+    }
+    Ok(())
+}
+
+/// Tries until something succeeds. Notices are 5 s apart, and a try may start programs.
+pub(super) fn eventually<T>(attempt: impl Fn() -> anyhow::Result<T>) -> anyhow::Result<T> {
+    let begin = clock();
+    loop {
+        match attempt() {
+            Err(_) if begin.elapsed() < Duration::from_secs(30) => {
+                pause(Duration::from_millis(150));
+            }
+            result => return result,
+        }
+    }
+}

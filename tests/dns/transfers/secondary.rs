@@ -1,0 +1,458 @@
+//! `secondary`: copies of zones that others have.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use anyhow::ensure;
+use hickory_proto::op::ResponseCode;
+use hickory_proto::rr::RecordType;
+use portolan_testkit::client::DnsClient;
+use portolan_testkit::process::Signal;
+use portolan_testkit::process::TestProcess;
+use portolan_testkit::process::clock;
+use portolan_testkit::process::free_port;
+use portolan_testkit::process::pause;
+use portolan_testkit::process::wait_for;
+
+use super::metric_sum;
+use super::peer::NOTIFY;
+use super::peer::PeerKind;
+use super::peer::SECRET;
+use super::peer::free_address;
+use super::peer::transfer;
+use crate::dns::answer::addresses;
+use crate::dns::answer::ips;
+use crate::dns::answer::rcode;
+use crate::dns::server::DnsServer;
+use crate::observe::http::get;
+use crate::publish::fixture::eventually;
+use crate::publish::fixture::soak_time;
+use crate::support::needs;
+use crate::support::portolan;
+
+/// A zone with a serial, its EXPIRE, and an address of `www`.
+fn zone(serial: u32, expire: u32, last: u8) -> String {
+    format!(
+        "$TTL 300\n@ SOA ns admin {serial} 3600 10 {expire} 60\n@ NS ns\nns A 192.0.2.53\n\
+         www A 192.0.2.{last}\n"
+    )
+}
+
+/// A server of `example.org` at an address, that hands it to anybody.
+fn primary(at: SocketAddr, zone: &str) -> anyhow::Result<TestProcess> {
+    let corefile = format!(
+        "example.org:{} {{\n file db\n transfer {{\n to *\n }}\n}}\n",
+        at.port()
+    );
+    let process = portolan().file("db", zone).corefile(&corefile).start()?;
+    eventually(|| process.wait_for_line("Portolan-"))?;
+    Ok(process)
+}
+
+/// A server that copies `example.org` from others, with more lines in the directive.
+fn secondary(primaries: &[SocketAddr], lines: &str) -> anyhow::Result<DnsServer> {
+    let primaries: Vec<String> = primaries.iter().map(ToString::to_string).collect();
+    let corefile = format!(
+        "example.org:PORT {{\n secondary {{\n transfer from {}\n {lines}\n }}\n}}\n",
+        primaries.join(" ")
+    );
+    DnsServer::start(&corefile)
+}
+
+/// Waits until `www` has an address.
+fn await_address(server: &DnsServer, last: u8) -> anyhow::Result<()> {
+    let wanted = ips(&[&format!("192.0.2.{last}")]);
+    let found = || server.udp().query("www.example.org", RecordType::A).ok();
+    let found = || found().filter(|response| addresses(response) == wanted);
+    wait_for(found).with_context(|| format!("no 192.0.2.{last}: {}", server.output()))?;
+    Ok(())
+}
+
+#[test]
+fn timing_secondary_follows_bind_nsd_and_knot() -> anyhow::Result<()> {
+    for kind in PeerKind::ALL.into_iter().filter(|kind| kind.is_installed()) {
+        let (at, metrics) = (free_address(), free_port());
+        // Where a change is larger than the zone, BIND sends all of it.
+        let hosts: String = (0..100).map(|n| format!("host{n} A 192.0.2.1\n")).collect();
+        let text = |last: u8| zone(last.into(), 86400, last) + &hosts;
+        let peer = kind.primary(&["example.org".to_owned()], &text(1), at)?;
+        let corefile = format!(
+            "example.org:{} {{\n secondary {{\n transfer from {} key xfr\n }}\n \
+             tsig {{\n secret xfr {SECRET}\n }}\n prometheus 127.0.0.1:{metrics}\n}}\n",
+            at.port(),
+            peer.addr()
+        );
+        let copy = portolan().corefile(&corefile).start()?;
+        let wait_for_address = |last: u8| -> anyhow::Result<()> {
+            let wanted = ips(&[&format!("192.0.2.{last}")]);
+            let found = || {
+                DnsClient::udp(at)
+                    .query("www.example.org", RecordType::A)
+                    .ok()
+            };
+            let found = || found().filter(|response| addresses(response) == wanted);
+            wait_for(found).with_context(|| {
+                format!(
+                    "{kind:?} {last}: {}\n{}",
+                    copy.lines().join("\n"),
+                    peer.output()
+                )
+            })?;
+            Ok(())
+        };
+        wait_for_address(1)?;
+        for last in 2..=3 {
+            let begin = clock();
+            peer.change(&text(last))?;
+            wait_for_address(last)?;
+            let time = begin.elapsed();
+            ensure!(time < Duration::from_secs(7), "{kind:?} {time:?}");
+        }
+        let count = |family: &str, labels: &[&str]| {
+            let labels = [&["direction=\"in\"", "result=\"ok\""], labels].concat();
+            metric_sum(metrics, family, &labels)
+        };
+        let notices = count("portolan_notifies_total", &[])?;
+        let all = count("portolan_transfers_total", &[])?;
+        let changes = count("portolan_transfers_total", &["kind=\"ixfr\""])?;
+        // NSD has no changes of a file that it reads again.
+        let least = if kind == PeerKind::Nsd { 0.0 } else { 2.0 };
+        ensure!(
+            notices >= 2.0 && all >= 3.0 && changes >= least,
+            "{kind:?}: {notices} notices, {all} transfers, {changes} of changes\n{}\n{}",
+            copy.lines().join("\n"),
+            peer.output()
+        );
+    }
+    Ok(())
+}
+
+#[test]
+fn timing_three_hundred_transfers_are_whole() -> anyhow::Result<()> {
+    let kinds: Vec<PeerKind> = PeerKind::ALL
+        .into_iter()
+        .filter(|kind| kind.is_installed())
+        .collect();
+    let (at, metrics) = (free_address(), free_port());
+    let hosts: String = (0..1000)
+        .map(|n| format!("host{n} A 192.0.2.1\n"))
+        .collect();
+    let text = zone(1, 86400, 1) + &hosts;
+    let (mut peers, mut directives) = (Vec::new(), String::new());
+    for kind in &kinds {
+        let zones = (0..100).map(|n| format!("z{n}.{kind:?}.test").to_lowercase());
+        let zones: Vec<String> = zones.collect();
+        let peer = kind.primary(&zones, &text, at)?;
+        directives.push_str(&format!(
+            " secondary {} {{\n transfer from {} key xfr\n }}\n",
+            zones.join(" "),
+            peer.addr()
+        ));
+        peers.push(peer);
+    }
+    let corefile = format!(
+        "test:{} {{\n{directives} tsig {{\n secret xfr {SECRET}\n }}\n prometheus 127.0.0.1:{metrics}\n}}\n",
+        at.port()
+    );
+    let copy = portolan().corefile(&corefile).start()?;
+    let all = 100.0 * f64::from(u32::try_from(kinds.len())?);
+    let count = |label: &str| {
+        metric_sum(
+            metrics,
+            "portolan_transfers_total",
+            &["direction=\"in\"", label],
+        )
+    };
+    let is_done = || {
+        count("result=\"ok\"")
+            .is_ok_and(|count| count >= all)
+            .then_some(())
+    };
+    // It takes longer than most things on a machine with other work.
+    (0..6)
+        .find_map(|_| wait_for(is_done))
+        .with_context(|| copy.lines().join("\n"))?;
+    assert_eq!(
+        (count("result=\"ok\"")?, count("result=\"failed\"")?),
+        (all, 0.0)
+    );
+    let records = || metric_sum(metrics, "portolan_zone_records", &[]).ok();
+    let are_whole = || records().filter(|records| *records == all * 1004.0);
+    wait_for(are_whole).with_context(|| format!("{:?} records", records()))?;
+    Ok(())
+}
+
+#[test]
+fn timing_large_zone_is_always_transferred_completely() -> anyhow::Result<()> {
+    if !needs(&["dig"]) {
+        return Ok(());
+    }
+    let hosts: String = (0..40_000)
+        .map(|n| format!("host{n} A 192.0.2.1\n"))
+        .collect();
+    let (at, metrics) = (free_address(), free_port());
+    let _primary = primary(at, &(zone(1, 86400, 1) + &hosts))?;
+    let corefile = format!(
+        "example.org:PORT {{\n secondary {{\n transfer from {at}\n }}\n prometheus 127.0.0.1:{metrics}\n}}\n"
+    );
+    eventually(|| transfer(at, &[]))?;
+    for _ in 0..if soak_time(0).is_zero() { 2 } else { 100 } {
+        let copy = DnsServer::start(&corefile)?;
+        eventually(|| await_address(&copy, 1))?;
+        let records = wait_for(|| {
+            metric_sum(metrics, "portolan_zone_records", &[])
+                .ok()
+                .filter(|it| *it > 0.0)
+        });
+        let failed = metric_sum(metrics, "portolan_transfers_total", &["result=\"failed\""])?;
+        assert_eq!((records, failed), (Some(40_004.0), 0.0));
+    }
+    Ok(())
+}
+
+#[test]
+fn timing_server_is_ready_once_each_first_transfer_succeeds_or_fails() -> anyhow::Result<()> {
+    // Connections to it are made, and nobody answers.
+    let silent = std::net::TcpListener::bind("127.0.0.1:0")?;
+    let (there, ready) = (free_address(), free_port());
+    let _primary = primary(there, &zone(1, 86400, 1))?;
+    let start = |primary: SocketAddr| {
+        DnsServer::start(&format!(
+            "example.org:PORT {{\n secondary {{\n transfer from {primary}\n }}\n \
+             ready 127.0.0.1:{ready}\n}}\n"
+        ))
+    };
+    let is_ready = || get(ready, "/ready").ok();
+    let copy = start(silent.local_addr()?)?;
+    let (status, parts) = is_ready().context("no /ready")?;
+    ensure!(
+        status == 503 && parts.trim() == "secondary",
+        "{status} {parts}"
+    );
+    copy.process().wait_for_line("cannot transfer zone")?;
+    wait_for(|| is_ready().filter(|(status, _)| *status == 200)).context("it is not ready")?;
+    drop(copy);
+    let copy = start(there)?;
+    wait_for(|| is_ready().filter(|(status, _)| *status == 200)).context("it is not ready")?;
+    let response = copy.udp().query("www.example.org", RecordType::A)?;
+    assert_eq!(addresses(&response), ips(&["192.0.2.1"]));
+    Ok(())
+}
+
+#[test]
+fn timing_secondary_zone_can_be_transferred_as_soon_as_it_is_served() -> anyhow::Result<()> {
+    if !needs(&["dig"]) {
+        return Ok(());
+    }
+    let at = free_address();
+    let primary = primary(at, &zone(1, 86400, 1))?;
+    // The copy comes after the start.
+    primary.signal(Signal::SIGSTOP)?;
+    let copy = DnsServer::start(&format!(
+        "example.org:PORT {{\n secondary {{\n transfer from {at}\n }}\n transfer {{\n to *\n }}\n}}\n"
+    ))?;
+    primary.signal(Signal::SIGCONT)?;
+    await_address(&copy, 1)?;
+    assert_eq!(transfer(copy.addr(), &[])?, transfer(at, &[])?);
+    Ok(())
+}
+
+#[test]
+fn primary_with_the_highest_serial_is_used() -> anyhow::Result<()> {
+    let [stale, silent, new] = [free_address(), free_address(), free_address()];
+    let _stale = primary(stale, &zone(1, 86400, 1))?;
+    let _new = primary(new, &zone(5, 86400, 5))?;
+    let copy = secondary(&[stale, silent, new], "")?;
+    await_address(&copy, 5)
+}
+
+#[test]
+fn timing_secondary_zone_expires_only_without_its_primary() -> anyhow::Result<()> {
+    let at = free_address();
+    let process = primary(at, &zone(1, 4, 1))?;
+    let copy = secondary(&[at], "")?;
+    await_address(&copy, 1)?;
+    // It does not change for longer than EXPIRE.
+    let begin = clock();
+    while begin.elapsed() < Duration::from_secs(8) {
+        let response = copy.udp().query("www.example.org", RecordType::A)?;
+        ensure!(
+            addresses(&response).len() == 1,
+            "{response:?}\n{}",
+            copy.output()
+        );
+        pause(Duration::from_millis(100));
+    }
+    drop(process);
+    let is_gone = || {
+        let response = copy.udp().query("www.example.org", RecordType::A).ok()?;
+        (rcode(&response) == ResponseCode::ServFail).then_some(())
+    };
+    wait_for(is_gone).with_context(|| copy.output())?;
+    copy.process().wait_for_line("zone has expired")?;
+    // It comes back with the primary, though nothing is newer.
+    let _process = primary(at, &zone(1, 4, 1))?;
+    let is_back = || await_address(&copy, 1).ok();
+    (0..3)
+        .find_map(|_| is_back())
+        .with_context(|| copy.output())
+}
+
+/// Tells a server that `example.org` has changed, from an address. Gives the flags and the
+/// code of its answer.
+fn notify(server: &DnsServer, from: &str) -> anyhow::Result<[u8; 2]> {
+    let socket = std::net::UdpSocket::bind((from, 0))?;
+    socket.set_read_timeout(Some(Duration::from_secs(5)))?;
+    socket.send_to(NOTIFY, server.addr())?;
+    let mut answer = [0; 512];
+    let length = socket.recv(&mut answer)?;
+    ensure!(
+        length >= 12 && answer[..2] == [0, 7],
+        "{:?}",
+        &answer[..length]
+    );
+    Ok([answer[2], answer[3]])
+}
+
+#[test]
+fn timing_failed_refresh_after_notify_is_retried() -> anyhow::Result<()> {
+    let at = free_address();
+    let process = primary(at, &zone(1, 86400, 1))?;
+    let copy = secondary(&[at], "")?;
+    await_address(&copy, 1)?;
+    drop(process);
+    // REFUSED to strangers, whom nobody heeds.
+    assert_eq!(notify(&copy, "127.0.0.7")?, [0xa0, 5]);
+    ensure!(
+        !copy.output().contains("cannot transfer zone"),
+        "{}",
+        copy.output()
+    );
+    assert_eq!(notify(&copy, "127.0.0.1")?, [0xa4, 0]);
+    copy.process().wait_for_line("cannot transfer zone")?;
+    let _process = primary(at, &zone(2, 86400, 2))?;
+    // RETRY is 10 s, REFRESH an hour.
+    let is_there = || await_address(&copy, 2).ok();
+    (0..3)
+        .find_map(|_| is_there())
+        .with_context(|| copy.output())?;
+    // Without a copy there is nobody to take notice.
+    let other = DnsServer::start("example.org:PORT {\n whoami\n}\n")?;
+    assert_eq!(notify(&other, "127.0.0.1")?, [0xa0, 4]);
+    Ok(())
+}
+
+#[test]
+fn timing_refresh_postpones_expiry_and_retries_a_failed_save() -> anyhow::Result<()> {
+    let (directory, at, metrics) = (tempfile::tempdir()?, free_address(), free_port());
+    let store = directory.path().join("copies");
+    std::fs::write(&store, "in the way")?;
+    let _primary = primary(at, &zone(1, 6, 1))?;
+    let copy = DnsServer::start(&format!(
+        "example.org:PORT {{\n secondary {{\n transfer from {at}\n store {}\n }}\n \
+         prometheus 127.0.0.1:{metrics}\n}}\n",
+        store.display()
+    ))?;
+    copy.process().wait_for_line("copy not stored")?;
+    let end = || metric_sum(metrics, "portolan_zone_expiry_timestamp_seconds", &[]);
+    let first = end()?;
+    std::fs::remove_file(&store)?;
+    wait_for(|| end().ok().filter(|end| *end > first)).context("the end stays")?;
+    wait_for(|| store.join("example.org.zone").exists().then_some(())).context("not saved")
+}
+
+#[test]
+fn stored_zone_is_served_without_the_primary() -> anyhow::Result<()> {
+    let store = tempfile::tempdir()?;
+    let at = free_address();
+    let process = primary(at, &zone(7, 86400, 7))?;
+    let store = store.path().join("copies");
+    let line = format!("store {}", store.display());
+    let copy = secondary(&[at], &line)?;
+    await_address(&copy, 7)?;
+    let file = store.join("example.org.zone");
+    wait_for(|| file.exists().then_some(())).context("nothing is stored")?;
+    drop((copy, process));
+    let copy = secondary(&[at], &line)?;
+    await_address(&copy, 7)?;
+    // And not for longer than EXPIRE.
+    drop(copy);
+    let text = std::fs::read_to_string(&file)?;
+    let (before, after) = text.split_once("; confirmed ").context("the time")?;
+    let (_, after) = after.split_once('\n').context("the next line")?;
+    let old = format!("{before}; confirmed {:020}\n{after}", 1_700_000_000);
+    std::fs::write(&file, old)?;
+    let copy = secondary(&[at], &line)?;
+    copy.process().wait_for_line("zone has expired")?;
+    let response = || copy.udp().query("www.example.org", RecordType::A).ok();
+    let is_failed = || response().filter(|response| rcode(response) == ResponseCode::ServFail);
+    wait_for(is_failed).with_context(|| copy.output())?;
+    Ok(())
+}
+
+/// Reloads a server with `from` replaced by `to` in its Corefile.
+fn reload(server: &DnsServer, from: &str, to: &str) -> anyhow::Result<()> {
+    let reloads = || server.output().matches("Reloading complete").count();
+    let (file, before) = (server.process().directory().join("Corefile"), reloads());
+    std::fs::write(&file, std::fs::read_to_string(&file)?.replace(from, to))?;
+    server.process().signal(Signal::SIGUSR1)?;
+    wait_for(|| (reloads() > before).then_some(())).with_context(|| server.output())
+}
+
+#[test]
+fn an_unsigned_notify_from_the_primary_triggers_a_signed_query() -> anyhow::Result<()> {
+    let key = format!("secret xfr {SECRET}");
+    let lines = format!("tsig {{\n{key}\nrequire all\n}}\ntransfer {{\nto 127.0.0.0/8 key xfr\n}}");
+    let (primary, metrics) = super::serve("www A 192.0.2.1\n", &lines)?;
+    let copy = DnsServer::start(&format!(
+        "example.org:PORT {{\nsecondary {{\ntransfer from {} key xfr\n}}\ntsig {{\n{key}\n}}\n}}\n",
+        primary.addr()
+    ))?;
+    await_address(&copy, 1)?;
+    super::replace(&primary, "www A 192.0.2.2\n")?;
+    let serial = || metric_sum(metrics, "portolan_zone_serial", &[]).ok();
+    wait_for(|| serial().filter(|serial| *serial > 1.0)).context("no new version")?;
+    assert_eq!(notify(&copy, "127.0.0.7")?, [0xa0, 5]);
+    assert_eq!(notify(&copy, "127.0.0.1")?, [0xa4, 0]);
+    await_address(&copy, 2)
+}
+
+#[test]
+fn reload_that_changes_the_key_or_primary_keeps_the_zone() -> anyhow::Result<()> {
+    let (old, new) = (free_address(), free_address());
+    let process = primary(old, &zone(7, 86400, 7))?;
+    let copy = DnsServer::start(&format!(
+        "example.org:PORT {{\nsecondary {{\ntransfer from {old}\n}}\n\
+         tsig {{\nsecret xfr {SECRET}\n}}\n}}\n"
+    ))?;
+    await_address(&copy, 7)?;
+    drop(process);
+    for (from, to) in [
+        (old.to_string(), format!("{old} key xfr")),
+        (format!("{old} key xfr"), new.to_string()),
+    ] {
+        reload(&copy, &from, &to)?;
+        let response = copy.udp().query("www.example.org", RecordType::A)?;
+        assert_eq!(addresses(&response), ips(&["192.0.2.7"]), "{to}");
+    }
+    // The serials of the old primary say nothing about the new one.
+    let _process = primary(new, &zone(1, 86400, 1))?;
+    notify(&copy, "127.0.0.1")?;
+    await_address(&copy, 1)
+}
+
+#[test]
+fn view_with_another_primary_does_not_inherit_the_zone() -> anyhow::Result<()> {
+    let (at, down) = (free_address(), free_address());
+    let _primary = primary(at, &zone(1, 86400, 1))?;
+    let copy = secondary(&[at], "")?;
+    await_address(&copy, 1)?;
+    let block = format!("example.org:{} {{\n", copy.addr().port());
+    let view = "view tcp {\nexpr proto() == 'tcp'\n}";
+    let both = format!("{block}{view}\nsecondary {{\ntransfer from {down}\n}}\n}}\n{block}");
+    reload(&copy, &block, &both)?;
+    let response = copy.tcp().query("www.example.org", RecordType::A)?;
+    assert_eq!(rcode(&response), ResponseCode::ServFail);
+    await_address(&copy, 1)
+}

@@ -1,0 +1,167 @@
+//! Members of the first release (commit 4c87155) and of today, while hosts are upgraded.
+
+use std::env;
+use std::fs;
+use std::os::unix::fs::symlink;
+use std::path::PathBuf;
+
+use anyhow::ensure;
+use portolan_testkit::cluster::TestCluster;
+use portolan_testkit::cluster::TestNode;
+use portolan_testkit::cluster::restart_all;
+use portolan_testkit::docker::FakeContainer;
+use tempfile::TempDir;
+
+use super::fixture::CONVERGENCE_TIMEOUT;
+use super::fixture::binary;
+use super::fixture::on_hosts;
+use crate::publish::fixture::container;
+use crate::publish::mock::MockProviders;
+
+/// Names the server of the first release.
+const OLD_MEMBER: &str = "PORTOLAN_OLD_MEMBER";
+
+/// Queries a second at each node.
+const RATE: u32 = 50;
+
+/// The nodes that are of the first release at first: each has one of today before it,
+/// which is restarted first.
+const OLD: [usize; 2] = [1, 3];
+
+#[test]
+fn hosts_are_upgraded_one_by_one_and_no_name_is_lost() -> anyhow::Result<()> {
+    let Some((mut cluster, programs)) = with_old(4, &OLD)? else {
+        return Ok(());
+    };
+    // Without it, no container waits to be restarted.
+    cluster.node_mut(0).settings.property("linger 500ms");
+    // Those of today publish meanwhile.
+    let host = cluster.node(0).host().clone();
+    let Some(mock) = host.enter(MockProviders::start)? else {
+        return Ok(());
+    };
+    cluster
+        .node_mut(0)
+        .settings
+        .directives
+        .push(mock.directive("webhook", ""));
+    cluster
+        .node(2)
+        .control()
+        .run(container("app", "app.example.org", "10.0.0.3"));
+    cluster.start()?;
+    host.enter(|| mock.await_values("webhook", "app", "A 10.0.0.3"))?;
+    cluster.node(2).control().destroy("app");
+    host.enter(|| mock.await_values("webhook", "app", ""))?;
+    share_a_container_that_is_being_restarted(&cluster)?;
+    upgrade(&mut cluster, &programs, &OLD)
+}
+
+#[test]
+fn three_members_of_the_first_release_are_upgraded_and_lose_no_query() -> anyhow::Result<()> {
+    let all = [0, 1, 2];
+    let Some((mut cluster, programs)) = with_old(all.len(), &all)? else {
+        return Ok(());
+    };
+    cluster.start()?;
+    upgrade(&mut cluster, &programs, &all)
+}
+
+/// Hosts of which some run the first release, and the directory of links to their programs;
+/// nothing where that cannot be had, which is said.
+#[expect(clippy::print_stderr, reason = "a test that is skipped says so")]
+fn with_old(count: usize, numbers: &[usize]) -> anyhow::Result<Option<(TestCluster, TempDir)>> {
+    let Some(old) = env::var_os(OLD_MEMBER) else {
+        // Nor does CI have one.
+        eprintln!("skipped: needs {OLD_MEMBER}: just old-member");
+        return Ok(None);
+    };
+    let Some(mut cluster) = on_hosts(count)? else {
+        return Ok(None);
+    };
+    let programs = TempDir::new()?;
+    for &number in numbers {
+        let program = programs.path().join(number.to_string());
+        symlink(&old, &program)?;
+        let node = cluster.node(number);
+        let (node_host, settings) = (node.host().clone(), node.settings.clone());
+        let mut node = TestNode::new(&program, node_host, settings)?;
+        node.put("self", &[&TestCluster::own_name(number)]);
+        *cluster.node_mut(number) = node;
+    }
+    for number in cluster.all() {
+        let node = cluster.node_mut(number);
+        node.put("own", &[&format!("own{number}.cluster.test")]);
+        // A name of all, and one of each release.
+        node.put("all", &["all.cluster.test"]);
+        node.put("half", &[&format!("half{}.cluster.test", number % 2)]);
+    }
+    Ok(Some((cluster, programs)))
+}
+
+/// Gives some hosts today's program, and restarts all in turn while the others are asked.
+#[expect(clippy::print_stdout, reason = "figures are for people")]
+fn upgrade(cluster: &mut TestCluster, programs: &TempDir, numbers: &[usize]) -> anyhow::Result<()> {
+    for &number in numbers {
+        let program = programs.path().join(number.to_string());
+        ensure!(program_of(cluster.node(number))? == fs::canonicalize(&program)?);
+        fs::remove_file(&program)?;
+        symlink(binary(), &program)?;
+    }
+    let rolled = restart_all(cluster, RATE)?;
+    println!(
+        "{} queries, {} lost, {} wrong",
+        rolled.sent,
+        rolled.lost,
+        rolled.wrong.len()
+    );
+    ensure!(
+        rolled.sent > 100 * cluster.nodes().len(),
+        "{} queries",
+        rolled.sent
+    );
+    ensure!(
+        rolled.lost == 0 && rolled.wrong.is_empty(),
+        "{} of {} lost, wrong: {:#?}",
+        rolled.lost,
+        rolled.sent,
+        rolled.wrong
+    );
+    for node in cluster.nodes() {
+        ensure!(program_of(node)? == fs::canonicalize(binary())?);
+        let lines = node.lines();
+        let refused = lines
+            .iter()
+            .find(|line| line.contains("records of a member ignored"));
+        ensure!(refused.is_none(), "{refused:?}");
+    }
+    Ok(())
+}
+
+/// A container of a node of today is being restarted: others of today answer for it
+/// meanwhile, and those of the first release as soon as it runs again.
+fn share_a_container_that_is_being_restarted(cluster: &TestCluster) -> anyhow::Result<()> {
+    let name = "crash.cluster.test";
+    let node = cluster.node(0);
+    let address = [node.settings.host_ip];
+    let engine = node.control();
+    engine.run(FakeContainer::new("crash", "joyride.host.name", name));
+    cluster.await_propagation(&cluster.all(), name, &address, CONVERGENCE_TIMEOUT)?;
+    engine.fail("crash");
+    cluster.await_propagation(&OLD, name, &[], CONVERGENCE_TIMEOUT)?;
+    cluster.await_propagation(&[0, 2], name, &address, CONVERGENCE_TIMEOUT)?;
+    engine.start("crash");
+    cluster.await_propagation(&cluster.all(), name, &address, CONVERGENCE_TIMEOUT)?;
+    engine.destroy("crash");
+    cluster
+        .await_propagation(&cluster.all(), name, &[], CONVERGENCE_TIMEOUT)
+        .map(drop)
+}
+
+/// The program that a node runs.
+fn program_of(node: &TestNode) -> anyhow::Result<PathBuf> {
+    Ok(fs::read_link(format!(
+        "/proc/{}/exe",
+        node.process()?.pid()
+    ))?)
+}

@@ -1,0 +1,142 @@
+//! Each mistake of a newcomer has a message that names it.
+
+use std::fs;
+
+use anyhow::Context as _;
+use anyhow::ensure;
+use portolan_testkit::process::ProcessBuilder;
+use portolan_testkit::process::free_port;
+use portolan_testkit::process::wait_for;
+
+use super::fixture::container;
+use super::fixture::corefile;
+use super::peer::READER;
+use super::peer::SECRET;
+use super::peer::UpdateServerKind;
+use crate::cli::fixture::ServerFixture;
+use crate::docker::fake::FakeEngine;
+use crate::support::skip;
+
+/// A file with a key.
+fn key(name: &str, algorithm: &str, secret: &str) -> String {
+    format!("key \"{name}\" {{ algorithm {algorithm}; secret \"{secret}\"; }};\n")
+}
+
+/// Where Debian has the library that fakes clocks, for any architecture.
+fn clock_library() -> Option<String> {
+    let found = fs::read_dir("/usr/lib")
+        .ok()?
+        .filter_map(Result::ok)
+        .map(|entry| entry.path().join("faketime/libfaketimeMT.so.1"))
+        .find(|path| path.exists());
+    if found.is_none() {
+        skip("needs libfaketime");
+    }
+    found.map(|path| path.display().to_string())
+}
+
+#[test]
+fn wrong_key_clock_permission_or_zone_is_named() -> anyhow::Result<()> {
+    let good = key("portolan", "hmac-sha256", SECRET);
+    let clock = clock_library();
+    for kind in UpdateServerKind::all() {
+        let peer = kind.start()?;
+        let before = peer.records()?;
+        // PowerDNS refuses a key without a word.
+        let refused = |own: &'static str| match kind {
+            UpdateServerKind::PowerDns => "rejected a request signed with the key",
+            _ => own,
+        };
+        let check = |file: &str,
+                     zone: &str,
+                     prepare: &dyn Fn(ProcessBuilder) -> ProcessBuilder,
+                     wanted: &str| {
+            let engine = FakeEngine::in_temp_dir()?;
+            engine
+                .control()
+                .run(container("a", "app.example.org", "198.51.100.7"));
+            let corefile = corefile(&engine, peer.addr(), "key_file a.key");
+            let corefile = corefile.replace("zone example.org", zone);
+            let site = ServerFixture::start_with(&corefile, |launch, _| {
+                prepare(launch.file("a.key", file))
+            })?;
+            let line = wait_for(|| site.line("reconciliation failed"));
+            let line = line.with_context(|| format!("{kind:?}, {wanted}: {}", site.output()))?;
+            ensure!(line.contains(wanted), "{kind:?}: {line}\nlacks {wanted:?}");
+            ensure!(line.contains("\"hint\":"), "{kind:?}: {line}");
+            ensure!(!site.output().contains(SECRET), "{}", site.output());
+            Ok(())
+        };
+        let (own, plainly) = ("zone example.org", |launch: ProcessBuilder| launch);
+        let name = key("nobody", "hmac-sha256", SECRET);
+        check(
+            &name,
+            own,
+            &plainly,
+            refused("does not know the key nobody."),
+        )?;
+        let algorithm = key("portolan", "hmac-sha512", SECRET);
+        check(
+            &algorithm,
+            own,
+            &plainly,
+            refused("does not know the key portolan."),
+        )?;
+        let secret = key("portolan", "hmac-sha256", READER);
+        check(
+            &secret,
+            own,
+            &plainly,
+            refused("a different secret for the key portolan."),
+        )?;
+        let reader = key("reader", "hmac-sha256", READER);
+        check(
+            &reader,
+            own,
+            &plainly,
+            "refused to update the zone example.org.",
+        )?;
+        check(
+            &good,
+            "zone example.net",
+            &plainly,
+            "is not authoritative for the zone example.net.",
+        )?;
+        if let Some(library) = &clock {
+            let late = |launch: ProcessBuilder| {
+                launch
+                    .env("LD_PRELOAD", library)
+                    .env("FAKETIME", "-1h")
+                    .env("FAKETIME_DONT_FAKE_MONOTONIC", "1")
+            };
+            check(&good, own, &late, refused("seconds ahead of this host"))?;
+        }
+        let after = peer.records()?;
+        ensure!(after == before, "{kind:?}: {after:#?}");
+    }
+    Ok(())
+}
+
+#[test]
+fn unreachable_server_is_named_and_the_next_one_is_tried() -> anyhow::Result<()> {
+    let Some(kind) = UpdateServerKind::all().into_iter().next() else {
+        return Ok(());
+    };
+    let peer = kind.start()?;
+    let nowhere = format!("127.0.0.1:{}", free_port());
+    for (servers, wanted) in [
+        (nowhere.clone(), "cannot connect to"),
+        (
+            format!("{nowhere} {}", peer.addr()),
+            "DNS preflight check passed",
+        ),
+    ] {
+        let engine = FakeEngine::in_temp_dir()?;
+        let corefile = corefile(&engine, peer.addr(), "key_file portolan.key");
+        let corefile = corefile.replace(&peer.addr().to_string(), &servers);
+        let site =
+            ServerFixture::start_with(&corefile, |launch, _| super::fixture::with_key(launch))?;
+        wait_for(|| site.line(wanted)).with_context(|| site.output())?;
+    }
+    Ok(())
+}

@@ -1,0 +1,70 @@
+//! Clients that do not speak plain DNS: encrypted ones, and the requests of a browser.
+
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::TcpStream;
+use std::process::Command;
+use std::time::Duration;
+
+use anyhow::ensure;
+use portolan_testkit::process::{TEST_TIMEOUT, pause};
+
+use super::clients::SoakClients;
+use super::member::admin;
+use crate::dns::dnssec::keys::run;
+use crate::observe::http::get;
+
+/// Asks a member over TLS, QUIC and HTTPS.
+pub(super) fn query_encrypted(member: u16) -> anyhow::Result<()> {
+    for (transport, port) in [("tls", 853), ("quic", 853), ("https", 443)] {
+        let arguments = format!(
+            "@127.0.0.1 -p {port}{member} +{transport} +retry=0 +time=10 +short nas.example.org"
+        );
+        let answer = run(Command::new("kdig").args(arguments.split(' ')))?;
+        ensure!(answer.trim() == "192.0.2.1", "{arguments}: {answer}");
+    }
+    Ok(())
+}
+
+/// Fetches a member's page, the lists that it shows, and the metrics.
+pub(super) fn read_pages(member: u16) -> anyhow::Result<()> {
+    for (path, expected) in [
+        ("/", "Portolan"),
+        ("/metrics", "coredns_dns_requests_total"),
+        ("/api/v1/records", "tv.example.org"),
+        ("/api/v1/members", "member1"),
+        ("/api/v1/pools", "127.0.1.2"),
+        ("/api/v1/publish", "items"),
+        ("/api/v1/explain?name=nas.example.org", "192.0.2.1"),
+    ] {
+        let (status, body) = get(admin(member), path)?;
+        ensure!(
+            status == 200 && body.contains(expected),
+            "{path} of member {member}: {status} {body}"
+        );
+    }
+    Ok(())
+}
+
+/// Follows the events of the first member as an open page does, until the run is over.
+pub(super) fn keep_page_open(clients: &SoakClients) {
+    while !clients.is_over() {
+        clients.record("open page", follow_events(clients));
+        pause(Duration::from_secs(1));
+    }
+}
+
+/// Reads one stream of events, which must not fall silent.
+fn follow_events(clients: &SoakClients) -> anyhow::Result<()> {
+    let mut stream = TcpStream::connect(("127.0.0.1", admin(1)))?;
+    stream.set_read_timeout(Some(TEST_TIMEOUT))?;
+    stream.write_all(b"GET /api/v1/events HTTP/1.0\r\nHost: localhost\r\n\r\n")?;
+    let mut has_status = false;
+    for line in BufReader::new(stream).lines() {
+        has_status |= line? == "event: status";
+        if has_status && clients.is_over() {
+            break;
+        }
+    }
+    ensure!(has_status, "the stream ended without a status");
+    Ok(())
+}
