@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use crate::CertificateLoadError;
 
-/// The files of each certificate, chain and key, in the order of their names.
+/// Returns the chain and key paths of each certificate, sorted by name.
 pub(crate) fn files(data: &Path) -> Result<Vec<[PathBuf; 2]>, CertificateLoadError> {
     // The volume of Caddy's image is one level above the data directory.
     let below = data.join("caddy");
@@ -22,7 +22,7 @@ pub(crate) fn files(data: &Path) -> Result<Vec<[PathBuf; 2]>, CertificateLoadErr
     Ok(files)
 }
 
-/// The directories in one, sorted.
+/// Lists the subdirectories of `parent` in sorted order.
 fn directories(parent: &Path) -> Result<Vec<PathBuf>, CertificateLoadError> {
     let paths: io::Result<Vec<_>> =
         fs::read_dir(parent).and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect());

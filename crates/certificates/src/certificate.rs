@@ -17,32 +17,28 @@ use x509_cert::ext::pkix::name::GeneralName;
 
 use crate::CertificateLoadError;
 
-/// A certificate with its key.
+/// A server certificate with its private key and parsed metadata.
 #[derive(Debug)]
 pub struct ServerCertificate {
-    /// As rustls takes it.
+    /// The chain and signing key for rustls.
     pub(crate) key: Arc<CertifiedKey>,
-    /// The names that it is for, in lower case.
+    /// The DNS names in subjectAltName, in lower case.
     pub(crate) names: Vec<String>,
-    /// The addresses that it is for.
+    /// The IP addresses in subjectAltName.
     pub(crate) addresses: Vec<IpAddr>,
-    /// When it is valid.
     pub(crate) validity: Range<SystemTime>,
-    /// Whether its issuer is its subject.
+    /// Whether the issuer equals the subject.
     pub(crate) is_self_issued: bool,
-    /// Whether the authorities of the system reject it, once that has been checked.
+    /// Whether the system's CAs reject the certificate; computed on first use.
     pub(crate) is_untrusted: OnceLock<bool>,
 }
 
-/// A certificate as it was read, or why it was not, with what its origin calls it.
+/// The result of loading one certificate from a source, with a stable ID.
 pub(crate) struct CertificateEntry {
-    /// The same for a certificate and its renewals.
+    /// An ID that stays the same across renewals.
     pub(crate) id: String,
-    /// The certificate.
     pub(crate) certificate: Result<ServerCertificate, CertificateLoadError>,
 }
-
-// === impl Certificate ===
 
 impl ServerCertificate {
     /// Reads a chain and a key in PEM form. Errors name `files`.
@@ -79,47 +75,47 @@ impl ServerCertificate {
         })
     }
 
-    /// What logs and metrics call it: its first name, or else address.
+    /// Returns the label for logs and metrics: the first DNS name, or else the first IP address.
     pub fn label(&self) -> String {
         let address = || self.addresses.first().map(IpAddr::to_string);
         let label = self.names.first().cloned().or_else(address);
         label.unwrap_or_else(|| "unnamed".to_owned())
     }
 
-    /// The first of its names that is no wildcard.
+    /// Returns the first DNS name that is not a wildcard.
     pub fn host_name(&self) -> Option<&str> {
         let mut names = self.names.iter().map(String::as_str);
         names.find(|name| !name.starts_with('*'))
     }
 
-    /// Whether it is for a name.
+    /// Returns whether the certificate covers `name`, directly or by wildcard.
     pub fn has_name(&self, name: &str) -> bool {
         let name = name.trim_end_matches('.');
         let parent = name.split_once('.').map(|(_, parent)| parent);
         self.names.iter().any(|own| match own.strip_prefix("*.") {
-            // RFC 9525 §6.3: a wildcard stands for one label.
+            // RFC 9525 §6.3: a wildcard matches exactly one label.
             Some(own) => parent.is_some_and(|parent| own.eq_ignore_ascii_case(parent)),
             None => own.eq_ignore_ascii_case(name),
         })
     }
 
-    /// Whether it is for an address.
+    /// Returns whether the certificate covers `address`.
     pub fn has_address(&self, address: IpAddr) -> bool {
         self.addresses.contains(&address)
     }
 
-    /// For how long it was issued.
+    /// Returns the length of the validity period.
     pub(crate) fn lifetime(&self) -> Duration {
         self.time_left(self.validity.start)
     }
 
-    /// How long it stays valid.
+    /// Returns the time until expiry, or zero if the certificate has expired.
     pub(crate) fn time_left(&self, now: SystemTime) -> Duration {
         self.validity.end.duration_since(now).unwrap_or_default()
     }
 }
 
-/// The address of an `iPAddress` (RFC 5280 §4.2.1.6).
+/// Parses the octets of an `iPAddress` (RFC 5280 §4.2.1.6).
 fn address(octets: &[u8]) -> Option<IpAddr> {
     let v4 = <[u8; 4]>::try_from(octets).map(IpAddr::from);
     v4.or_else(|_| <[u8; 16]>::try_from(octets).map(IpAddr::from))

@@ -1,42 +1,43 @@
-//! Why a certificate cannot be loaded.
+//! Errors from loading certificates.
 
 use std::io;
 use std::path::PathBuf;
 
 use portolan_transport::CertificateError;
 
-/// A certificate cannot be loaded.
+/// The error for a server certificate that cannot be loaded.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum CertificateLoadError {
     /// A file or a directory cannot be read.
     #[error("{}: {}{}", .0.display(), .1, remedy(.1))]
     Unreadable(PathBuf, io::Error),
-    /// Traefik's file is closed to this user. Traefik refuses one that is open to others.
+    /// This user may not read Traefik's file. Traefik refuses to use the file if others can read
+    /// it.
     #[error(
         "{}: permission denied: start the server as root once the file exists, or with --user \
          root; do not change the file's mode",
         .0.display()
     )]
     TraefikPermissionDenied(PathBuf),
-    /// The certificate or its key is refused.
+    /// The certificate or its key is invalid.
     #[error(transparent)]
     Invalid(#[from] CertificateError),
-    /// The names or times of the certificate cannot be read.
+    /// The certificate's names or validity period cannot be parsed.
     #[error("{}: the certificate is malformed: {}", .0.display(), .1)]
     Malformed(PathBuf, x509_cert::der::Error),
-    /// A file is not Traefik's.
+    /// The file is not in the format of Traefik's `acme.json`.
     #[error("{}: the file is not in the format of Traefik's acme.json: {}", .0.display(), .1)]
     NotTraefik(PathBuf, String),
-    /// The proxy has obtained none so far.
+    /// The proxy has not obtained any certificate yet.
     #[error("{}: the file contains no certificate yet", .0.display())]
     Empty(PathBuf),
-    /// The system gives no randomness.
+    /// A self-signed certificate cannot be generated, because the system provides no randomness.
     #[error("cannot generate a certificate: {0}")]
     GenerationFailed(rcgen::Error),
 }
 
-/// What to do about a file that cannot be read, where that is not plain.
+/// Returns a hint to append to a read error, or an empty string if none is needed.
 fn remedy(error: &io::Error) -> &'static str {
     match error.kind() {
         io::ErrorKind::PermissionDenied => {

@@ -1,4 +1,4 @@
-//! Files that stay readable after the process has ceased to be root.
+//! Files that stay readable after the process has dropped root privileges.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -12,31 +12,27 @@ use std::path::PathBuf;
 
 use crate::CertificateLoadError;
 
-/// Files that were read, and are kept open. One that only root may open is read again by its
-/// descriptor, for as long as it is written in place.
+/// Open descriptors of certificate files. A file that only root may open can be reread through its
+/// descriptor, as long as it is rewritten in place.
 #[derive(Debug, Default)]
 pub(crate) struct OpenFiles(BTreeMap<PathBuf, File>);
 
-/// What differs once a file has been written, replaced, or given to somebody else.
+/// File metadata that changes when a file is written, replaced or changes owner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct FileStamp {
-    /// Which file it is.
     inode: u64,
-    /// Its length.
     size: u64,
-    /// When it changed last: seconds and nanoseconds.
+    /// The ctime, as seconds and nanoseconds.
     changed: (i64, i64),
 }
 
-// === impl OpenFiles ===
-
 impl OpenFiles {
-    /// What is in a file.
+    /// Reads a file, falling back to its stored descriptor if it cannot be opened.
     pub(crate) fn read(&mut self, path: &Path) -> Result<Vec<u8>, CertificateLoadError> {
         let read = match portolan_text::file::open(path) {
             Ok(file) => {
                 let read = read_all(&file);
-                // certbot renews by turning a link, which an open file would hide.
+                // certbot renews by repointing a symlink, which an open descriptor would hide.
                 match path.is_symlink() {
                     true => self.0.remove(path),
                     false => self.0.insert(path.to_owned(), file),
@@ -48,14 +44,14 @@ impl OpenFiles {
         read.map_err(|error| CertificateLoadError::Unreadable(path.to_owned(), error))
     }
 
-    /// The stamp of a file; `None` if it is out of reach.
+    /// Returns the stamp of a file, or `None` if it is not accessible.
     pub(crate) fn stamp(&self, path: &Path) -> Option<FileStamp> {
         let metadata = fs::metadata(path).ok();
         let metadata = metadata.or_else(|| self.retained(path)?.metadata().ok())?;
         Some(FileStamp::from_metadata(&metadata))
     }
 
-    /// The open file, unless the path is known to lead elsewhere by now.
+    /// Returns the stored descriptor, unless the path is known to refer to a different file by now.
     fn retained(&self, path: &Path) -> Option<&File> {
         let file = self.0.get(path)?;
         let own = file.metadata().ok()?;
@@ -67,10 +63,7 @@ impl OpenFiles {
     }
 }
 
-// === impl Stamp ===
-
 impl FileStamp {
-    /// That of a file.
     fn from_metadata(metadata: &Metadata) -> Self {
         Self {
             inode: metadata.ino(),
@@ -86,5 +79,5 @@ fn read_all(mut file: &File) -> io::Result<Vec<u8>> {
     portolan_text::file::read_to_limit(file, MAX_FILE)
 }
 
-/// Most octets of a file: room for a thousand certificates of Traefik's.
+/// Maximum file size in bytes, enough for a thousand certificates in Traefik's format.
 const MAX_FILE: u64 = 16 << 20;

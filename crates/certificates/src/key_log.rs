@@ -1,4 +1,4 @@
-//! The secrets of connections in a file, for Wireshark (`SSLKEYLOGFILE`).
+//! Logging of TLS session secrets to a file, for Wireshark (`SSLKEYLOGFILE`).
 
 use std::fs::File;
 use std::io;
@@ -8,14 +8,12 @@ use std::path::Path;
 
 use tokio_rustls::rustls::KeyLog;
 
-/// A file that secrets are appended to.
+/// A file that TLS session secrets are appended to, in `SSLKEYLOGFILE` format.
 #[derive(Debug)]
 pub struct KeyLogFile(File);
 
-// === impl KeyFile ===
-
 impl KeyLogFile {
-    /// Opens it, or makes it for its owner alone.
+    /// Opens the file for appending, creating it with mode 0600 if needed.
     pub(crate) fn open(path: &Path) -> io::Result<Self> {
         File::options()
             .create(true)

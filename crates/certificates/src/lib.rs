@@ -1,10 +1,11 @@
-//! The certificates that the server shows to clients.
+//! The TLS certificates that the server presents to clients.
 //!
-//! An [`Origin`] is where certificates are kept: two files, Traefik's `acme.json`, Caddy's
-//! data directory. A [`Store`] has those of one origin in memory, and the [`Watcher`] keeps
-//! all stores up to date. [`ServerTls`] chooses among them for each handshake.
+//! A [`CertificateSource`] is a pair of files, Traefik's `acme.json` or Caddy's data directory. A
+//! [`CertificateStore`] holds the certificates of one source in memory, and the
+//! [`CertificateWatcher`] keeps all stores up to date. [`ServerTls`] selects a certificate for each
+//! handshake.
 //!
-//! The crate obtains no certificate from an authority.
+//! The crate does not obtain certificates from a CA.
 
 #![forbid(unsafe_code)]
 

@@ -14,7 +14,8 @@ pub(crate) const CERTIFICATE_NOT_YET_VALID: ProblemKind =
 pub(crate) const CERTIFICATE_EXPIRING: ProblemKind = ProblemKind::info("certificate_expiring");
 pub(crate) const CERTIFICATE_UNTRUSTED: ProblemKind = ProblemKind::info("certificate_untrusted");
 
-/// An origin cannot be loaded. `is_empty` says that it has not supplied any certificate.
+/// Describes a source that cannot be loaded. `is_empty` is whether it has supplied no certificate
+/// so far.
 pub(crate) fn unloadable(
     origin: &CertificateSource,
     is_empty: bool,
@@ -44,7 +45,7 @@ pub(crate) fn unloadable(
         .with_plugin("tls")
 }
 
-/// A certificate is outside its validity period, or near its end.
+/// Describes a certificate that is outside its validity period or near its end.
 pub(crate) fn validity_problem(name: &str, warning: CertificateWarning) -> Problem {
     let (kind, predicate, remedy) = match warning {
         CertificateWarning::NotYetValid(_) => (
@@ -75,8 +76,8 @@ pub(crate) fn validity_problem(name: &str, warning: CertificateWarning) -> Probl
     .with_plugin("tls")
 }
 
-/// A certificate has no chain, and no authority of the system has signed it. That is correct for
-/// a private authority without intermediates, which cannot be told from a missing chain.
+/// Describes a certificate without a chain that no CA of the system has signed. This is fine for a
+/// private CA without intermediates, but indistinguishable from a missing chain.
 pub(crate) fn untrusted(name: &str) -> Problem {
     let title = format!("The certificate of {name} may lack its intermediate certificate.");
     Problem::new(CERTIFICATE_UNTRUSTED, name, title)

@@ -1,4 +1,4 @@
-//! TLS for those who connect: which certificate each of them is shown.
+//! The server-side TLS configuration, and certificate selection for each connection.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -20,59 +20,58 @@ use crate::CertificateStore;
 use crate::ServerCertificate;
 use crate::key_log::KeyLogFile;
 
-/// TLS of a listener.
+/// The TLS configuration and certificates of one listener.
 #[derive(Debug)]
 pub struct ServerTls {
     /// The certificates, in the order of the configuration.
     stores: Arc<[Arc<CertificateStore>]>,
-    /// What all connections have in common.
+    /// The base configuration, which is cloned for each connection.
     config: ServerConfig,
 }
 
-/// Clients that show a certificate.
+/// The settings for verifying client certificates (mutual TLS).
 #[derive(Debug)]
 pub struct ClientAuth {
-    /// Who vouches for them.
+    /// The CAs that issue client certificates.
     pub authorities: RootCertStore,
-    /// Whether those without one are served as well.
+    /// Whether clients without a certificate are accepted too.
     pub is_optional: bool,
 }
 
-/// TLS cannot be set up.
+/// The error for a server TLS configuration that cannot be built.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum TlsSetupError {
-    /// The system gives no randomness.
+    /// rustls failed, for example because the system provides no randomness.
     #[error(transparent)]
     Rustls(#[from] rustls::Error),
-    /// Nobody vouches for clients.
+    /// There is no usable CA for verifying clients.
     #[error("clients cannot be verified")]
     ClientVerifier(#[from] VerifierBuilderError),
 }
 
-/// Chooses the certificate of one connection.
+/// A rustls resolver that selects the certificate for one connection.
 #[derive(Debug)]
 struct CertificateResolver {
-    /// The certificates.
     stores: Arc<[Arc<CertificateStore>]>,
     /// The address that the client has connected to, which rustls does not know.
     address: Option<IpAddr>,
 }
 
-// === impl ServerTls ===
-
 impl ServerTls {
-    /// TLS with the certificates of some stores.
+    /// Builds a configuration that serves the certificates of `stores` and optionally verifies
+    /// clients.
     ///
     /// # Errors
     ///
-    /// [`SetupError`].
+    /// See [`TlsSetupError`].
     pub fn new(
         stores: Vec<Arc<CertificateStore>>,
         clients: Option<ClientAuth>,
     ) -> Result<Self, TlsSetupError> {
         let provider = Arc::new(CryptoProvider {
-            // Clients send a share of one of these at once: any other costs a round trip.
+            // Clients send a key share for one of these in their first message; any other group
+            // costs a round trip.
             kx_groups: vec![kx_group::X25519, kx_group::SECP256R1],
             ..ring::default_provider()
         });
@@ -99,10 +98,10 @@ impl ServerTls {
             .with_safe_default_protocol_versions()?
             .with_client_cert_verifier(verifier)
             .with_cert_resolver(Arc::new(resolver));
-        // Phones connect anew for nearly every question: a ticket spares them a signature, and
-        // this server the memory of who they were. Its keys change every six hours.
+        // Phones reconnect for nearly every query. A session ticket saves a signature and needs no
+        // per-client state on the server. The ticket keys rotate every six hours.
         config.ticketer = ring::Ticketer::new()?;
-        // RFC 9250 §7.1: early data can be replayed, to learn what was asked.
+        // RFC 9250 §7.1: early data can be replayed to learn what was queried.
         config.max_early_data_size = 0;
         Ok(Self { stores, config })
     }
@@ -112,8 +111,8 @@ impl ServerTls {
         self.config.key_log = file;
     }
 
-    /// TLS for a client that has connected to `address`. If it names protocols (ALPN), one
-    /// has to be among `protocols`.
+    /// Returns the configuration for a connection to the local `address`. If the client offers ALPN
+    /// protocols, one must be in `protocols`.
     pub fn config(&self, address: IpAddr, protocols: &[&str]) -> Arc<ServerConfig> {
         let mut config = self.config.clone();
         config.alpn_protocols = protocols
@@ -127,7 +126,8 @@ impl ServerTls {
         Arc::new(config)
     }
 
-    /// The certificate that a client is shown which asks for `name` at `address`.
+    /// Returns the certificate that is presented to a client that sends the SNI `name` and connects
+    /// to `address`.
     pub fn certificate(
         &self,
         name: Option<&str>,
@@ -137,8 +137,6 @@ impl ServerTls {
     }
 }
 
-// === impl Resolver ===
-
 impl ResolvesServerCert for CertificateResolver {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         let chosen = choose(&self.stores, hello.server_name(), self.address)?;
@@ -146,8 +144,9 @@ impl ResolvesServerCert for CertificateResolver {
     }
 }
 
-/// The certificate with the name, else one with the address, else the first. Among equals a
-/// valid one is preferred: proxies keep those of an issuer that they have left.
+/// Selects a certificate that covers the name, else one that covers the address, else the first.
+/// Among equals a valid one is preferred, because proxies keep expired certificates from former
+/// issuers.
 #[expect(
     clippy::disallowed_methods,
     reason = "rustls asks without telling the time"

@@ -1,4 +1,4 @@
-//! Where certificates are kept.
+//! The sources from which certificates are loaded.
 
 use std::path::Path;
 use std::path::PathBuf;
@@ -13,33 +13,32 @@ use crate::files::FileStamp;
 use crate::files::OpenFiles;
 use crate::traefik;
 
-/// Where certificates are kept.
+/// The location from which server certificates are loaded.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CertificateSource {
-    /// Nowhere: one is made, for which nobody vouches.
+    /// A self-signed certificate that is generated in memory.
     SelfSigned,
-    /// In two files.
+    /// A pair of PEM files.
     Files {
-        /// The certificate, and those between it and an authority.
+        /// The file with the certificate and its intermediates.
         chain: PathBuf,
-        /// Its key.
+        /// The file with the private key.
         key: PathBuf,
     },
-    /// In Traefik's `acme.json`.
+    /// The path of Traefik's `acme.json`.
     Traefik(PathBuf),
-    /// In Caddy's data directory.
+    /// The path of Caddy's data directory.
     Caddy(PathBuf),
 }
 
-// === impl Origin ===
-
 impl CertificateSource {
-    /// Whether certificates may come later: a proxy may need this very server to obtain them.
+    /// Returns whether the certificates come from a reverse proxy. They may then appear later,
+    /// because the proxy may need this server to obtain them.
     pub fn is_proxy(&self) -> bool {
         matches!(self, Self::Traefik(_) | Self::Caddy(_))
     }
 
-    /// Reads the certificates: one entry at least.
+    /// Reads the certificates. On success there is at least one entry.
     pub(crate) fn read(
         &self,
         open: &mut OpenFiles,
@@ -49,7 +48,7 @@ impl CertificateSource {
             Self::Files { chain, key } => return Ok(vec![pair(chain, key, open)]),
             Self::Traefik(path) => (path, traefik::read(path, open)?),
             Self::Caddy(path) => {
-                // Caddy replaces its files: open ones would be of no use.
+                // Caddy replaces its files, so keeping them open would not help.
                 let read =
                     |[chain, key]: &[PathBuf; 2]| pair(chain, key, &mut OpenFiles::default());
                 (path, caddy::files(path)?.iter().map(read).collect())
@@ -61,13 +60,13 @@ impl CertificateSource {
         Ok(entries)
     }
 
-    /// The stamps of its files.
+    /// Returns the stamps of the source's files, for detecting changes.
     pub(crate) fn stamps(&self, open: &OpenFiles) -> Vec<Option<FileStamp>> {
         let paths = match self {
             Self::SelfSigned => Vec::new(),
             Self::Files { chain, key } => vec![chain.clone(), key.clone()],
             Self::Traefik(path) => vec![path.clone()],
-            // A directory that has come and is closed to this user is a change, too.
+            // The appearance of a directory that this user cannot read is a change too.
             Self::Caddy(path) => {
                 caddy::files(path).map_or_else(|_| vec![path.clone()], Vec::into_flattened)
             }
@@ -87,7 +86,7 @@ fn pair(certificate: &Path, key: &Path, open: &mut OpenFiles) -> CertificateEntr
     }
 }
 
-/// Makes a certificate.
+/// Generates a self-signed certificate.
 fn self_signed() -> Result<CertificateEntry, CertificateLoadError> {
     let generated = rcgen::generate_simple_self_signed([OWN_NAME.to_owned()])
         .map_err(CertificateLoadError::GenerationFailed)?;
@@ -103,5 +102,5 @@ fn self_signed() -> Result<CertificateEntry, CertificateLoadError> {
     })
 }
 
-/// The name in a certificate of our own, which nobody checks.
+/// The name in the self-signed certificate. Clients do not verify it.
 const OWN_NAME: &str = "portolan";

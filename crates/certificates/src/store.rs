@@ -1,4 +1,4 @@
-//! The certificates of one origin, in memory.
+//! The in-memory certificates of one source.
 
 use std::sync::Arc;
 use std::sync::Mutex;
@@ -14,47 +14,44 @@ use crate::files::FileStamp;
 use crate::files::OpenFiles;
 use crate::problems;
 
-/// The certificates of one origin. What cannot be used never replaces what can.
+/// The in-memory certificates of one source. A certificate that fails to load never replaces a
+/// working one.
 #[derive(Debug)]
 pub struct CertificateStore {
-    /// Where they are kept.
     origin: CertificateSource,
-    /// Each with the id of its entry. Handshakes read them without a lock.
+    /// The certificates with their entry IDs. Handshakes read them without a lock.
     certificates: ArcSwap<Vec<(String, Arc<ServerCertificate>)>>,
-    /// What is known of the files.
     seen: Mutex<WatchedFiles>,
     /// Holds the problem of files that cannot be loaded.
     reporter: ProblemReporter,
 }
 
-/// What came of a look at the files.
+/// The result of checking a store's files for changes.
 #[derive(Debug, Default)]
 pub(crate) struct RefreshResult {
-    /// Certificates that are new.
+    /// The certificates that were not loaded before.
     pub(crate) renewed: Vec<Arc<ServerCertificate>>,
-    /// What cannot be used.
+    /// The load errors to report.
     pub(crate) errors: Vec<CertificateLoadError>,
-    /// Why a store that has never had a certificate still has none, if that is no error.
+    /// The reason that the store is still waiting for its first certificate, if that is not an
+    /// error.
     pub(crate) waiting: Option<CertificateLoadError>,
-    /// Whether the files were read, and all could be used.
+    /// Whether the files were read without any error.
     pub(crate) is_ok: bool,
 }
 
-/// What is known of the files of an origin.
+/// The open descriptors and last known stamps of a store's files.
 #[derive(Debug, Default)]
 struct WatchedFiles {
-    /// Those that are open.
     open: OpenFiles,
-    /// Their stamps before they were read last.
+    /// The stamps taken just before the last read.
     stamps: Vec<Option<FileStamp>>,
-    /// Whether that reading had errors which are not reported yet.
+    /// Whether the last read had errors that are not reported yet.
     has_pending_errors: bool,
 }
 
-// === impl Store ===
-
 impl CertificateStore {
-    /// Reads an origin. Gives what cannot be used as well.
+    /// Loads the certificates of a source. Returns the store and any load errors.
     pub fn load(origin: CertificateSource) -> (Self, Vec<CertificateLoadError>) {
         let mut store = Self {
             origin,
@@ -69,18 +66,18 @@ impl CertificateStore {
         (store, errors)
     }
 
-    /// Where the certificates are kept.
+    /// Returns the source of the certificates.
     pub fn origin(&self) -> &CertificateSource {
         &self.origin
     }
 
-    /// The certificates.
+    /// Returns the currently loaded certificates.
     pub fn certificates(&self) -> Vec<Arc<ServerCertificate>> {
         let certificates = self.certificates.load();
         certificates.iter().map(|(_, it)| Arc::clone(it)).collect()
     }
 
-    /// Raises the problem for an error of a reading, or clears it if there is none.
+    /// Raises the problem for a load error, or clears it if there is none.
     pub(crate) fn report(&self, error: Option<&CertificateLoadError>) {
         let is_empty = self.certificates.load().is_empty();
         let problem = error.map(|error| problems::unloadable(&self.origin, is_empty, error));
@@ -110,8 +107,8 @@ impl CertificateStore {
         }
     }
 
-    /// Reads the files again if they have changed. Errors are given once, when the files have
-    /// stood still for one more look: a writer may be halfway through.
+    /// Rereads the files if they have changed. Errors are returned once, and only after the files
+    /// have stayed unchanged for one more poll, because a writer may be halfway through.
     pub(crate) fn refresh(&self) -> RefreshResult {
         let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
         let stamps = self.origin.stamps(&seen.open);
@@ -128,7 +125,8 @@ impl CertificateStore {
         refreshed
     }
 
-    /// Reads the files, and takes what can be used. A store that `is_waiting` is known to be empty.
+    /// Reads the files and adopts the usable certificates. With `is_waiting`, the store is known to
+    /// be empty, and an empty source is not an error.
     fn read(&self, open: &mut OpenFiles, is_waiting: bool) -> RefreshResult {
         let mut refreshed = RefreshResult::default();
         let entries = match self.origin.read(open) {

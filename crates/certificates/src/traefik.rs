@@ -14,7 +14,7 @@ use crate::ServerCertificate;
 use crate::certificate::CertificateEntry;
 use crate::files::OpenFiles;
 
-/// The certificates in the file.
+/// Reads all certificates in an `acme.json`.
 pub(crate) fn read(
     path: &Path,
     open: &mut OpenFiles,
@@ -27,7 +27,7 @@ pub(crate) fn read(
         }
         other => other,
     })?;
-    // Traefik begins with an empty file.
+    // Traefik starts with an empty file.
     if text.trim_ascii().is_empty() {
         return Ok(Vec::new());
     }
@@ -45,7 +45,7 @@ pub(crate) fn read(
     Ok(entries)
 }
 
-/// Reads one item of `Certificates`, which errors call `place`.
+/// Parses one item of `Certificates`. `location` identifies it in errors.
 fn certificate(location: &Path, stored: &Value) -> Result<ServerCertificate, CertificateLoadError> {
     let field = |name: &str| {
         let decoded = STANDARD.decode(stored[name].as_str().unwrap_or_default());

@@ -1,4 +1,4 @@
-//! What makes clients refuse a certificate.
+//! Detection of properties that make clients reject a certificate.
 
 use std::time::Duration;
 use std::time::SystemTime;
@@ -14,29 +14,30 @@ use tokio_rustls::rustls::server::ParsedCertificate;
 
 use crate::ServerCertificate;
 
-/// What makes clients refuse a certificate. The text follows its name.
+/// A reason that clients reject a certificate, or soon will. Its message is meant to follow the
+/// certificate's name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
 #[non_exhaustive]
 pub enum CertificateWarning {
-    /// Its time is over.
+    /// The certificate expired at the given time.
     #[error("expired at {}: all clients that check certificates refuse it", format_rfc3339_seconds(*.0))]
     Expired(SystemTime),
-    /// Its time has not begun.
+    /// The certificate is not valid before the given time.
     #[error("is valid from {}: until then all clients that check certificates refuse it", format_rfc3339_seconds(*.0))]
     NotYetValid(SystemTime),
-    /// Less than a tenth of its time is left.
+    /// Less than a tenth of the validity period is left.
     #[error("expires at {}: renew it before then", format_rfc3339_seconds(*.0))]
     Expiring(SystemTime),
-    /// It has a common name at most.
+    /// The certificate has no subjectAltName.
     #[error("has no subjectAltName: phones and browsers refuse it")]
     NoSubjectAltName,
-    /// It is issued for too long.
+    /// The validity period exceeds Apple's limit of 825 days.
     #[error("is issued for more than 825 days: iOS and macOS refuse it")]
     TooLong,
-    /// Its key is of a kind that few clients know.
+    /// The key is Ed25519, which few clients support.
     #[error("has an Ed25519 key: browsers refuse it; use a P-256 key")]
     Ed25519,
-    /// Its chain leads to no authority of the system.
+    /// The chain does not lead to a CA that the system trusts.
     #[error(
         "is not trusted by this system's certificate authorities: Android's Private DNS refuses \
          it when a host name is set, and other clients need its root certificate installed; if a \
@@ -45,10 +46,9 @@ pub enum CertificateWarning {
     Untrusted,
 }
 
-// === impl Flaw ===
-
 impl CertificateWarning {
-    /// All flaws of a certificate; who vouches for it is left open without `authorities`.
+    /// Returns all warnings for a certificate. The chain is verified only if `authorities` is
+    /// given.
     pub fn all(
         certificate: &ServerCertificate,
         authorities: Option<&RootCertStore>,
@@ -68,7 +68,7 @@ impl CertificateWarning {
         warnings.into_iter().flatten().collect()
     }
 
-    /// What is wrong with a certificate at this time.
+    /// Returns the warning about the validity period at `now`, if any.
     pub(crate) fn check_validity(certificate: &ServerCertificate, now: SystemTime) -> Option<Self> {
         let validity = &certificate.validity;
         if now >= validity.end {
@@ -82,8 +82,8 @@ impl CertificateWarning {
     }
 }
 
-/// Returns whether a certificate is [untrusted](Flaw::Untrusted) and has no chain, although
-/// another certificate has signed it. Blocks the first time.
+/// Returns whether a certificate is [untrusted](CertificateWarning::Untrusted) and has no chain,
+/// although another certificate has signed it. The first call blocks to read the system's CAs.
 pub(crate) fn may_lack_intermediate(certificate: &ServerCertificate, now: SystemTime) -> bool {
     let is_untrusted = || {
         let authorities = system_authorities().ok().flatten();
@@ -123,7 +123,7 @@ fn is_trusted(
     })
 }
 
-/// The longest time for which Apple's systems let a private authority issue.
+/// The longest validity period that Apple's systems accept from a private CA.
 const APPLE_LIFETIME: Duration = Duration::from_hours(825 * 24);
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Follows the files of all stores, and the time that their certificates have left.
+//! Polling of all certificate stores for changed files and approaching expiry.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -36,15 +36,14 @@ use crate::ServerCertificate;
 use crate::problems;
 use crate::warning::may_lack_intermediate;
 
-/// Follows stores for as long as somebody uses them. A store outlives a reload, by which time
-/// its files may be closed to the process.
+/// A poller that reloads certificate stores and reports expiry, for as long as each store is in
+/// use. Stores survive a reload, because by then the process may have lost access to their files.
 #[derive(Debug)]
 pub struct CertificateWatcher {
-    /// The stores.
     stores: Mutex<Vec<Weak<CertificateStore>>>,
-    /// The files of `keylog`, which outlive a reload for the same reason.
+    /// The open `keylog` files, which also survive a reload.
     key_files: Mutex<BTreeMap<PathBuf, Weak<KeyLogFile>>>,
-    /// The labels of the certificates that the metric has.
+    /// The labels of the certificates that have a series in the expiry metric.
     measured: Mutex<BTreeSet<String>>,
     /// Holds the problems of certificates that are not valid, or soon will not be.
     reporter: ProblemReporter,
@@ -52,20 +51,16 @@ pub struct CertificateWatcher {
     expiry: GaugeVec,
     /// Starts the task with the first store.
     start: Once,
-    /// Where it runs.
     tasks: TaskTracker,
-    /// Ends it.
     stop: CancellationToken,
 }
 
-// === impl Watcher ===
-
 impl CertificateWatcher {
-    /// Follows nothing yet.
+    /// Creates a watcher with no stores.
     ///
     /// # Errors
     ///
-    /// If its metric is registered already.
+    /// Fails if the expiry metric is already registered.
     pub fn new(
         registry: &Registry,
         tasks: &TaskTracker,
@@ -89,12 +84,12 @@ impl CertificateWatcher {
         }))
     }
 
-    /// The store of an origin, which is followed from now on.
+    /// Returns the store for a source, loading it if needed, and keeps it up to date.
     ///
     /// # Errors
     ///
-    /// If the origin is new and cannot be loaded although it `is_required`. That of
-    /// [a proxy](Origin::is_proxy) never is. A named pipe is always an error.
+    /// Fails if a new source cannot be loaded and `is_required` is set, unless the source is [a
+    /// proxy](CertificateSource::is_proxy). A named pipe is always an error.
     pub fn watch(
         self: &Arc<Self>,
         origin: CertificateSource,
@@ -124,11 +119,11 @@ impl CertificateWatcher {
         Ok(store)
     }
 
-    /// The file for the secrets of connections at a path.
+    /// Returns the key log file at `path`, reusing it if it is already open.
     ///
     /// # Errors
     ///
-    /// If it is not open, and cannot be opened.
+    /// Fails if the file cannot be opened.
     pub fn key_file(&self, path: &Path) -> io::Result<Arc<KeyLogFile>> {
         let mut files = lock(&self.key_files);
         files.retain(|_, file| file.strong_count() > 0);
@@ -140,7 +135,7 @@ impl CertificateWatcher {
         Ok(file)
     }
 
-    /// Looks again and again.
+    /// Polls the stores until the task is cancelled.
     #[expect(clippy::disallowed_methods, reason = "the shell reads the clock")]
     async fn run(self: Arc<Self>) {
         loop {
@@ -151,7 +146,7 @@ impl CertificateWatcher {
         }
     }
 
-    /// Takes what is new in the files.
+    /// Refreshes all stores and updates their problems and metrics.
     fn poll(&self, now: SystemTime) {
         let mut certificates = Vec::new();
         for store in self.stores() {
@@ -169,7 +164,7 @@ impl CertificateWatcher {
             }
             certificates.extend(store.certificates());
         }
-        // Of several with one label the one counts that lasts longest.
+        // Among certificates with the same label, the one that expires last wins.
         certificates.sort_by_key(|certificate| certificate.validity.end);
         self.report(
             &certificates
@@ -180,7 +175,8 @@ impl CertificateWatcher {
         );
     }
 
-    /// Tells the metric how long certificates last, and raises problems if that is short.
+    /// Updates the expiry metric, and raises problems for invalid, expiring and untrusted
+    /// certificates.
     fn report(&self, certificates: &BTreeMap<String, Arc<ServerCertificate>>, now: SystemTime) {
         let mut measured = lock(&self.measured);
         for gone in measured.extract_if(.., |name| !certificates.contains_key(name)) {
@@ -221,7 +217,7 @@ impl CertificateWatcher {
             .replace(problems::CERTIFICATE_UNTRUSTED, untrusted);
     }
 
-    /// The stores that are in use.
+    /// Returns the stores that are still in use, and forgets the others.
     fn stores(&self) -> Vec<Arc<CertificateStore>> {
         let mut stores = lock(&self.stores);
         stores.retain(|store| store.strong_count() > 0);
@@ -238,11 +234,11 @@ fn is_pipe(error: &CertificateLoadError) -> bool {
     path.metadata().is_ok_and(|it| it.file_type().is_fifo())
 }
 
-/// Takes a lock. A panic elsewhere leaves the lists as good as they were.
+/// Locks a mutex, ignoring poisoning: a panic cannot leave the lists inconsistent.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// How often files are looked at. Certificates are renewed by links, by renaming and in
-/// place, on mounts that notify nobody.
+/// The interval for polling the files. Certificates are renewed by symlink, by rename and in place,
+/// on mounts that deliver no change notifications.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

@@ -1,5 +1,5 @@
-//! Control messages (cmsg(3)): a length, a level, a type, then what the type
-//! says, and nothing up to a multiple of the size of the length.
+//! Encoding and decoding of socket control messages (cmsg(3)). Each has a length, a level, a type
+//! and data, padded to a multiple of the size of the length field.
 
 use std::net::IpAddr;
 use std::net::Ipv4Addr;
@@ -7,13 +7,12 @@ use std::net::Ipv6Addr;
 
 use nix::libc;
 
-/// What the kernel is told of all datagrams of one call.
+/// The control data that applies to all datagrams of one send call.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SendControl {
-    /// Where they are sent from; `None` leaves it to the kernel.
+    /// The source address; `None` lets the kernel choose.
     pub local: Option<LocalAddress>,
-    /// The length at which each message is cut up (`UDP_SEGMENT`, udp(7)), in
-    /// octets; 0 is not at all.
+    /// The segment size in octets for segmentation offload (`UDP_SEGMENT`, udp(7)); 0 disables it.
     pub segment: u16,
 }
 
@@ -21,35 +20,32 @@ pub struct SendControl {
 /// (`IP_PKTINFO`, ip(7); RFC 3542 §6.1, §6.2).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LocalAddress {
-    /// The address, as the socket names it.
+    /// The IP address, in the socket's address family.
     pub ip: IpAddr,
-    /// The interface, where the address is good for one interface only; else 0:
-    /// the routing table knows better.
+    /// The interface index for a link-local address. Otherwise 0, which leaves the choice to the
+    /// routing table.
     pub interface: u32,
 }
 
-/// Control messages in wire form.
+/// A fixed-size buffer of encoded control messages.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ControlBuffer {
-    /// The octets.
     bytes: [u8; CONTROL_CAPACITY],
-    /// How many there are.
+    /// The number of bytes in use.
     used: usize,
 }
 
-/// What control messages of a received datagram say.
+/// The decoded control messages of a received datagram.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ControlInfo {
-    /// Where it was sent to.
+    /// The destination address of the datagram.
     pub(crate) local: Option<LocalAddress>,
-    /// The length of the datagrams that were put together.
+    /// The size of each datagram, if the kernel coalesced several (`UDP_GRO`).
     pub(crate) segment: Option<usize>,
 }
 
-// === impl Control ===
-
 impl SendControl {
-    /// Writes the control messages.
+    /// Encodes the control messages.
     pub(crate) fn write(self) -> ControlBuffer {
         let mut octets = ControlBuffer {
             bytes: [0; CONTROL_CAPACITY],
@@ -66,15 +62,13 @@ impl SendControl {
     }
 }
 
-// === impl Local ===
-
 impl LocalAddress {
-    /// Writes it. An IPv6 socket may be told either way for an IPv4 client;
-    /// this is the shorter one, and with it the kernel needs no room beside its
-    /// stack.
+    /// Appends the packet info. For an IPv4 client, an IPv6 socket accepts either form; the IPv4
+    /// form is shorter, so the kernel can keep it on its stack without allocating.
     fn write(self, octets: &mut ControlBuffer) {
         match self.ip.to_canonical() {
-            // Interface, address, and the one that received tells.
+            // `in_pktinfo`: interface, source address, and the destination address, which is used
+            // only on receive.
             IpAddr::V4(ip) => {
                 let mut info = [0; 12];
                 info[4..8].copy_from_slice(&ip.octets());
@@ -89,7 +83,7 @@ impl LocalAddress {
         }
     }
 
-    /// Where an IPv4 datagram was sent to.
+    /// Reads the destination address from an `in_pktinfo`.
     fn v4(info: &[u8]) -> Option<Self> {
         let ip: [u8; 4] = *info.get(8..)?.first_chunk()?;
         Some(Self {
@@ -98,7 +92,7 @@ impl LocalAddress {
         })
     }
 
-    /// Where an IPv6 datagram was sent to.
+    /// Reads the destination address from an `in6_pktinfo`.
     fn v6(info: &[u8]) -> Option<Self> {
         let ip = Ipv6Addr::from(*info.first_chunk::<16>()?);
         let interface = u32::from_ne_bytes(*info.get(16..)?.first_chunk()?);
@@ -113,10 +107,7 @@ impl LocalAddress {
     }
 }
 
-// === impl Octets ===
-
 impl ControlBuffer {
-    /// The octets.
     pub(crate) fn as_slice(&self) -> &[u8] {
         self.bytes.get(..self.used).unwrap_or_default()
     }
@@ -137,10 +128,8 @@ impl ControlBuffer {
     }
 }
 
-// === impl Heard ===
-
 impl ControlInfo {
-    /// Reads control messages. What is not understood is passed over.
+    /// Decodes control messages, skipping unknown ones and stopping at a malformed one.
     #[inline]
     pub(crate) fn read(mut octets: &[u8]) -> Self {
         let mut info = Self::default();
@@ -170,13 +159,13 @@ impl ControlInfo {
     }
 }
 
-/// Control messages begin at a multiple of so many octets.
+/// The alignment of control messages in octets.
 const ALIGN: usize = size_of::<usize>();
 
-/// Octets before what a control message says: its length, its level, its type.
+/// The size of a control message header: length, level and type.
 const HEADER: usize = ALIGN + 8;
 
-/// Octets of all control messages that are sent with a datagram.
+/// The capacity in octets for the control messages of one datagram.
 const CONTROL_CAPACITY: usize = 64;
 
 #[cfg(test)]
@@ -234,16 +223,15 @@ mod tests {
         }
     }
 
-    /// Room that the system headers give to a control message.
+    /// Returns `CMSG_SPACE` for a payload of `length` octets.
     fn space(length: usize) -> usize {
         let length = u32::try_from(length).unwrap();
         #[expect(unsafe_code, reason = "the macro of the system headers")]
-        // SAFETY: it computes with its argument, and nothing else.
+        // SAFETY: the macro only does arithmetic on its argument.
         let space = unsafe { libc::CMSG_SPACE(length) };
         usize::try_from(space).unwrap()
     }
 
-    /// An address of this host.
     fn local(ip: &str, interface: u32) -> LocalAddress {
         LocalAddress {
             ip: ip.parse().unwrap(),

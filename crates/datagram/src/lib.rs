@@ -1,20 +1,18 @@
-//! Datagrams, sent and received many at a time, with what the kernel is told
-//! and says of them: `sendmmsg` and `recvmmsg`.
+//! Batched sending and receiving of UDP datagrams and their control messages, with `sendmmsg` and
+//! `recvmmsg`.
 //!
-//! The C libraries stand between: musl sends the messages of one `sendmmsg` one
-//! by one, and with glibc a thread may be cancelled in each call, which costs
-//! as much as a look-up in the table. So the system calls are made directly.
-//! This is the one library of the workspace with `unsafe` code. What it has to
-//! keep to:
+//! The system calls are made directly, because the C libraries add cost: musl sends the messages of
+//! one `sendmmsg` one by one, and in glibc each call is a cancellation point, which costs as much
+//! as a table lookup. This is the only library in the workspace with `unsafe` code. Its invariants
+//! are:
 //!
-//! 1. A header names octets, an address and control messages that live until
-//!    the call returns, and has their true lengths.
-//! 2. What the kernel writes to is borrowed exclusively.
-//! 3. What the kernel wrote is read as far as it says that it wrote.
-//! 4. Room that headers name from call to call neither grows nor moves.
+//! 1. A header points to data, an address and control messages that live until the call returns,
+//!    and holds their true lengths.
+//! 2. Memory that the kernel writes to is borrowed exclusively.
+//! 3. Only as many bytes are read as the kernel reports having written.
+//! 4. Buffers that headers point to across calls neither grow nor move.
 //!
-//! Control messages are written and read as octets, without pointers: see
-//! [`control`].
+//! Control messages are encoded and decoded as bytes, without pointers: see [`control`].
 
 mod control;
 mod receive;

@@ -1,4 +1,4 @@
-//! Receiving.
+//! Batched receiving of datagrams with `recvmmsg`.
 
 use std::marker::PhantomData;
 use std::net::UdpSocket;
@@ -13,58 +13,53 @@ use crate::LocalAddress;
 use crate::control::ControlInfo;
 use crate::send::empty_header;
 
-/// Most datagrams, or runs of them, that one call receives.
+/// Maximum number of messages that one call receives. With GRO, a message may hold several
+/// datagrams.
 pub const MAX_RECEIVE_BATCH: usize = 32;
 
-/// Receives many datagrams by one system call, into room that is kept. It stays
-/// with the thread that made it.
+/// Reusable buffers for receiving a batch of datagrams with one `recvmmsg` call. The type is not
+/// `Send`.
 ///
-/// A datagram begins in one of the slots, which are next to each other. What
-/// does not fit one goes on in a room as large as may be, of which the system
-/// takes no memory before it is used; then the part in the slot is put before
-/// it.
+/// Each datagram starts in a small slot, and the slots are contiguous. A datagram that exceeds its
+/// slot continues in a full-size overflow area, whose pages the system allocates only on first use.
+/// The part in the slot is then copied in front of the rest.
 #[derive(Debug)]
 pub struct BatchReceiver<P> {
-    /// The slots, then the rooms.
+    /// The slots, followed by the overflow areas.
     octets: Vec<u8>,
-    /// Most octets of a datagram, or of those that are put together.
+    /// The maximum size in octets of a datagram, or of a coalesced group.
     max_len: usize,
-    /// Who sent them.
+    /// The source address of each message.
     peers: Vec<libc::sockaddr_in6>,
-    /// What the kernel says of them.
+    /// The control message buffer of each message.
     controls: Vec<[u8; CONTROL]>,
-    /// Where their octets go. The headers name it.
+    /// The I/O vectors that `headers` point to, stored here to keep them alive.
     _iovecs: Vec<[libc::iovec; 2]>,
-    /// One header each.
     headers: Vec<libc::mmsghdr>,
-    /// How many of the headers the kernel has written to.
+    /// The number of headers that the kernel has modified and that must be reset.
     used: usize,
-    /// What peers are.
     family: PhantomData<P>,
 }
 
-/// A datagram that was received, or several that the kernel has put together.
+/// The metadata of a received datagram, or of several that the kernel coalesced.
 #[derive(Clone, Copy, Debug)]
 pub struct ReceivedDatagram<P> {
-    /// Where its octets begin.
+    /// The offset of the payload in the receiver's buffer.
     pub start: usize,
-    /// How many there are.
+    /// The payload length in octets.
     pub length: usize,
-    /// Whether it had more, which are lost.
+    /// Whether the payload was truncated to fit the buffer.
     pub is_truncated: bool,
-    /// Octets of each but the last, where several may have been put together
-    /// (`UDP_GRO`, udp(7)).
+    /// The size of each datagram but the last, if the kernel coalesced several (`UDP_GRO`, udp(7)).
     pub segment: Option<usize>,
-    /// Who sent it.
+    /// The source address.
     pub peer: P,
-    /// Where it was sent to, if the socket was told to say so.
+    /// The destination address, if packet info is enabled on the socket.
     pub local: Option<LocalAddress>,
 }
 
-// === impl Receiver ===
-
 impl<P: SockaddrLike> BatchReceiver<P> {
-    /// Room for datagrams of up to so many octets.
+    /// Allocates buffers for datagrams of up to `max_len` octets.
     pub fn new(max_len: usize) -> Self {
         let max_len = max_len.max(SLOT_LEN);
         let mut octets = vec![0; overflow_offset(max_len, MAX_RECEIVE_BATCH)];
@@ -111,13 +106,13 @@ impl<P: SockaddrLike> BatchReceiver<P> {
         }
     }
 
-    /// Receives what there is, [`MOST`] datagrams at most; if it `waits`, it does
-    /// so for the first, as long as the socket does. Those whose peer is not of
-    /// the type `P` are left out.
+    /// Receives up to [`MAX_RECEIVE_BATCH`] datagrams. If `should_block` is set, waits for the
+    /// first one, subject to the socket's timeout. Datagrams whose source address is not of type
+    /// `P` are skipped.
     ///
     /// # Errors
     ///
-    /// Those of recvmmsg(2).
+    /// Returns the error of recvmmsg(2).
     pub fn receive(
         &mut self,
         socket: &UdpSocket,
@@ -129,7 +124,7 @@ impl<P: SockaddrLike> BatchReceiver<P> {
             header.msg_hdr.msg_namelen = PEER_ADDRESS_LEN;
             header.msg_hdr.msg_controllen = CONTROL_LENGTH.into();
         }
-        // After an error nobody knows.
+        // After an error it is unknown which headers were modified, so all must be reset.
         self.used = MAX_RECEIVE_BATCH;
         let call = libc::SYS_recvmmsg;
         let descriptor = libc::c_long::from(socket.as_raw_fd());
@@ -144,9 +139,8 @@ impl<P: SockaddrLike> BatchReceiver<P> {
             unsafe_code,
             reason = "nix has no room for control messages that stays"
         )]
-        // SAFETY: invariants 1 and 2. The headers name what `self` owns, which
-        // is as it was made by `new` and borrowed exclusively, with the lengths
-        // it has.
+        // SAFETY: invariants 1 and 2. The headers point, with the correct lengths, to buffers that
+        // `self` owns. These have not moved since `new` and are borrowed exclusively.
         let count =
             unsafe { libc::syscall(call, descriptor, headers, MAX_RECEIVE_BATCH, flags, forever) };
         self.used = usize::try_from(Errno::result(count)?).unwrap_or_default();
@@ -160,13 +154,13 @@ impl<P: SockaddrLike> BatchReceiver<P> {
         Ok((0..self.used).filter_map(|index| self.received(index)))
     }
 
-    /// Where the octets are.
+    /// Returns the receive buffer, into which the `start` of each datagram is an offset.
     #[inline]
     pub fn octets(&self) -> &[u8] {
         &self.octets
     }
 
-    /// What was received with a header.
+    /// Decodes the header at `index`. Returns `None` if the source address is not of type `P`.
     fn received(&self, index: usize) -> Option<ReceivedDatagram<P>> {
         let header = self.headers.get(index)?;
         let control_info = ControlInfo::read(self.controls.get(index)?);
@@ -179,9 +173,8 @@ impl<P: SockaddrLike> BatchReceiver<P> {
         let address = ptr::from_ref(self.peers.get(index)?).cast();
         let address_length = header.msg_hdr.msg_namelen.min(PEER_ADDRESS_LEN);
         #[expect(unsafe_code, reason = "what the kernel wrote is an address")]
-        // SAFETY: invariant 3. There is room for the larger of the two
-        // addresses, all of it is initialized, and it was not written beyond
-        // the length.
+        // SAFETY: invariant 3. The buffer fits the larger address family and is fully initialized,
+        // and the length passed does not exceed its size.
         let peer = unsafe { P::from_raw(address, Some(address_length)) }?;
         Some(ReceivedDatagram {
             start,
@@ -194,35 +187,34 @@ impl<P: SockaddrLike> BatchReceiver<P> {
     }
 }
 
-/// Octets that the kernel wrote.
+/// Returns the number of octets received for a header.
 fn length(header: &libc::mmsghdr) -> usize {
     usize::try_from(header.msg_len).unwrap_or_default()
 }
 
-/// Where a slot begins: a cache line further each time than a power of two, so
-/// that they do not meet in the cache.
+/// Returns the offset of a slot. The stride is a power of two plus one cache line, to avoid cache
+/// set conflicts.
 fn slot(index: usize) -> usize {
     index * (SLOT_LEN + 64)
 }
 
-/// Where the room of a datagram begins that does not fit its slot.
+/// Returns the offset of the overflow area for a datagram that exceeds its slot.
 fn overflow_offset(max_len: usize, index: usize) -> usize {
     slot(MAX_RECEIVE_BATCH) + index * max_len
 }
 
-/// Octets of a slot: any query, and most runs of queries.
+/// The size of a slot in octets, enough for any query and most coalesced groups of queries.
 const SLOT_LEN: usize = 2048;
 
-/// Room for control messages, in octets.
+/// The size of a control message buffer in octets.
 const CONTROL: usize = CONTROL_LENGTH as usize;
 
-/// The same, as any C library can have it.
+/// `CONTROL` as a `u8`, which converts to the length type of every C library.
 const CONTROL_LENGTH: u8 = 64;
 
-/// Octets of the larger of the two addresses.
+/// The size of `sockaddr_in6`, the larger of the two address types.
 const PEER_ADDRESS_LEN: libc::socklen_t = 28;
 
-/// No address.
 const NO_PEER: libc::sockaddr_in6 = libc::sockaddr_in6 {
     sin6_family: 0,
     sin6_port: 0,
@@ -310,7 +302,7 @@ mod tests {
         let octets: Vec<u8> = (0..=u8::MAX).cycle().take(5_500).collect();
         let run = [(&octets[..], address(&client))];
         let mut receiver = BatchReceiver::<SockaddrIn>::new(65_535);
-        // The second one finds what the first has left.
+        // The second round reuses the buffers of the first.
         for octets in [&octets[..], &octets[100..]] {
             let run = run.map(|(_, peer)| (octets, peer)).into_iter();
             assert_eq!(BatchSender::new().send(&server, run, control), Ok(1));
@@ -363,7 +355,7 @@ mod tests {
         }
         client.set_nonblocking(true).unwrap();
         assert_eq!(receiver.receive(&client, true).err(), Some(Errno::EAGAIN));
-        // After an error as before.
+        // The receiver still works after an error.
         server
             .send_to(b"next", client.local_addr().unwrap())
             .unwrap();
@@ -383,7 +375,6 @@ mod tests {
         assert_eq!(sent, Err(Errno::EINVAL));
     }
 
-    /// The datagram that is received.
     fn receive_one<P: SockaddrLike>(
         receiver: &mut BatchReceiver<P>,
         socket: &UdpSocket,
@@ -394,7 +385,6 @@ mod tests {
         first
     }
 
-    /// Its octets.
     fn text<'a, P: SockaddrLike>(
         receiver: &'a BatchReceiver<P>,
         it: &ReceivedDatagram<P>,
@@ -402,7 +392,6 @@ mod tests {
         &receiver.octets()[it.start..it.start + it.length]
     }
 
-    /// The address of a socket.
     fn address(socket: &UdpSocket) -> SockaddrIn {
         match socket.local_addr().unwrap() {
             SocketAddr::V4(v4) => v4.into(),
@@ -410,7 +399,6 @@ mod tests {
         }
     }
 
-    /// A socket of this host.
     fn bind(ip: &str) -> UdpSocket {
         let socket = UdpSocket::bind((ip, 0)).unwrap();
         let timeout = Some(Duration::from_secs(5));

@@ -1,4 +1,4 @@
-//! Sending.
+//! Batched sending of datagrams with `sendmmsg`.
 
 use std::net::UdpSocket;
 use std::os::fd::AsRawFd as _;
@@ -10,25 +10,21 @@ use nix::sys::socket::SockaddrLike;
 
 use crate::SendControl;
 
-/// Most datagrams, or runs of them, that one call sends.
+/// Maximum number of messages that one call sends. With segmentation offload, a message may hold
+/// several datagrams.
 pub const MAX_SEND_BATCH: usize = 64;
 
-/// Sends many datagrams by one system call, from room that is kept. It stays
-/// with the thread that made it.
+/// Reusable buffers for sending a batch of datagrams with one `sendmmsg` call. The type is not
+/// `Send`.
 #[derive(Debug)]
 pub struct BatchSender<P> {
-    /// To whom.
     peers: Vec<P>,
-    /// Where their octets are.
     parts: Vec<libc::iovec>,
-    /// One header each.
     headers: Vec<libc::mmsghdr>,
 }
 
-// === impl Sender ===
-
 impl<P: SockaddrLike + Copy> BatchSender<P> {
-    /// Room for as many as one call sends.
+    /// Allocates buffers for one full batch.
     pub fn new() -> Self {
         Self {
             peers: Vec::with_capacity(MAX_SEND_BATCH),
@@ -37,12 +33,12 @@ impl<P: SockaddrLike + Copy> BatchSender<P> {
         }
     }
 
-    /// Sends datagrams, the first [`MOST`] of them, without waiting. Gives how
-    /// many the kernel took.
+    /// Sends up to [`MAX_SEND_BATCH`] datagrams without blocking. Returns the number that the
+    /// kernel accepted.
     ///
     /// # Errors
     ///
-    /// The error of the first one, if the kernel did not take it.
+    /// Returns the error of the first datagram, if the kernel rejected it.
     pub fn send<'a>(
         &mut self,
         socket: &UdpSocket,
@@ -68,9 +64,9 @@ impl<P: SockaddrLike + Copy> BatchSender<P> {
         let (headers, count) = (self.headers.as_mut_ptr(), self.headers.len());
         let flags = libc::c_long::from(FLAGS);
         #[expect(unsafe_code, reason = "musl makes many calls of it")]
-        // SAFETY: invariant 1. The headers name `parts`, `peers` and `control`,
-        // none of which moves before the end of this function, and octets that
-        // are borrowed for 'a. Invariant 2: the kernel writes to the headers.
+        // SAFETY: invariant 1. The headers point to `parts`, `peers` and `control`, none of which
+        // moves before the end of this function, and to payloads that are borrowed for 'a.
+        // Invariant 2: the kernel writes only to the headers.
         let sent = unsafe { libc::syscall(call, descriptor, headers, count, flags) };
         Errno::result(sent).map(|sent| usize::try_from(sent).unwrap_or_default())
     }
@@ -82,7 +78,7 @@ impl<P: SockaddrLike + Copy> Default for BatchSender<P> {
     }
 }
 
-/// Sends one datagram without waiting. Says whether the kernel took it.
+/// Sends one datagram without blocking. Returns whether the kernel accepted it.
 pub fn send_one<P: SockaddrLike>(
     socket: &UdpSocket,
     octets: &[u8],
@@ -93,13 +89,12 @@ pub fn send_one<P: SockaddrLike>(
     let mut part = part(octets);
     let header = header(&mut part, peer, control.as_slice());
     #[expect(unsafe_code, reason = "with octets for control messages")]
-    // SAFETY: invariant 1. The header names `part`, `control`, and what is
-    // borrowed by this function.
+    // SAFETY: invariant 1. The header points to `part`, `control` and data that this function
+    // borrows.
     let sent = unsafe { libc::sendmsg(socket.as_raw_fd(), &raw const header, FLAGS) };
     sent >= 0
 }
 
-/// Octets to be sent.
 fn part(octets: &[u8]) -> libc::iovec {
     libc::iovec {
         iov_base: octets.as_ptr().cast_mut().cast(),
@@ -107,7 +102,7 @@ fn part(octets: &[u8]) -> libc::iovec {
     }
 }
 
-/// A header of a datagram.
+/// Builds the message header for one datagram.
 fn header(part: &mut libc::iovec, peer: &impl SockaddrLike, control: &[u8]) -> libc::msghdr {
     let mut header = empty_header();
     header.msg_name = peer.as_ptr().cast_mut().cast();
@@ -116,21 +111,21 @@ fn header(part: &mut libc::iovec, peer: &impl SockaddrLike, control: &[u8]) -> l
     header.msg_iovlen = 1;
     if !control.is_empty() {
         header.msg_control = control.as_ptr().cast_mut().cast();
-        // C libraries differ in the type of it.
+        // The type of this field differs between C libraries.
         let length = u8::try_from(control.len()).unwrap_or_default();
         header.msg_controllen = length.into();
     }
     header
 }
 
-/// A header that names nothing.
+/// Returns a zeroed message header.
 pub(crate) fn empty_header() -> libc::msghdr {
     #[expect(unsafe_code, reason = "padding that has no name")]
-    // SAFETY: all of its fields are numbers and pointers, of which 0 is one.
+    // SAFETY: all fields are integers or pointers, for which zero is a valid value.
     unsafe {
         std::mem::zeroed()
     }
 }
 
-/// Whoever sends does not wait.
+/// Sending never blocks.
 const FLAGS: libc::c_int = libc::MSG_DONTWAIT;

@@ -1,4 +1,4 @@
-//! `==` and `!=` between a fact of the query and a text in quotes.
+//! Compilation of `==` and `!=` between a query property and a string literal.
 
 use std::net::IpAddr;
 
@@ -6,17 +6,17 @@ use crate::condition::{ComparisonOp, NumberOperand, QueryCondition, TextOperand}
 use crate::property::{ConnectionSide, TextProperty};
 use crate::{ExpressionWarning, parse_range, record_type};
 
-/// Builds comparisons, and warns about texts that a fact can never equal.
+/// A builder of comparisons that warns about literals that a query property can never equal.
 ///
-/// The `relation` of each method is `==` or `!=`, and `at` is the place of the text.
+/// In each method, `relation` is `==` or `!=`, and `at` is the position of the literal.
 #[derive(Default)]
 pub(crate) struct ComparisonBuilder {
-    /// The warnings so far.
     pub(crate) warnings: Vec<ExpressionWarning>,
 }
 
 impl ComparisonBuilder {
-    /// Compares a fact with a text, after rewriting the text to the form that the fact has.
+    /// Compares a query property with a literal, after normalizing the literal to the property's
+    /// format.
     pub(crate) fn text(
         &mut self,
         fact: TextProperty,

@@ -1,4 +1,4 @@
-//! Conditions as they are evaluated.
+//! The compiled form of a condition, and its evaluation.
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
@@ -11,12 +11,12 @@ use crate::property::ConnectionSide;
 use crate::property::NumberProperty;
 use crate::property::TextProperty;
 
-/// What is true or false of a query.
+/// A compiled boolean expression over the properties of a query.
 #[derive(Clone, Debug)]
 pub(crate) enum QueryCondition {
-    /// Always true, or never.
+    /// A constant.
     Always(bool),
-    /// `do()`: the client wants signatures.
+    /// `do()`: the query has the DO bit set.
     DnssecOk,
     /// `!`
     Not(Box<Self>),
@@ -24,7 +24,7 @@ pub(crate) enum QueryCondition {
     All(Vec<Self>),
     /// `||`
     Any(Vec<Self>),
-    /// Whether two are both true, or neither is.
+    /// `==` between two conditions.
     Same(Box<Self>, Box<Self>),
     /// `incidr()`
     InNetwork(ConnectionSide, IpNet),
@@ -32,31 +32,27 @@ pub(crate) enum QueryCondition {
     Texts(TextOperand, ComparisonOp, TextOperand),
     /// Compares numbers.
     Numbers(NumberOperand, ComparisonOp, NumberOperand),
-    /// Looks for a pattern in a text.
+    /// `matches`: searches a string for a regular expression.
     Matches(TextOperand, Regex),
-    /// Looks for a text in another one.
+    /// `contains`, `startsWith` or `endsWith`.
     Substring(TextOperand, MatchPosition, TextOperand),
 }
 
-/// A text.
+/// A string operand of a comparison: a literal or a query property.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum TextOperand {
-    /// One that is written in the condition.
     Literal(String),
-    /// One that the query has.
     Property(TextProperty),
 }
 
-/// A number.
+/// An integer operand of a comparison: a literal or a query property.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NumberOperand {
-    /// One that is written in the condition.
     Literal(i64),
-    /// One that the query has.
     Property(NumberProperty),
 }
 
-/// How two values are compared.
+/// A comparison operator, such as `==` or `<`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ComparisonOp {
     /// `==`
@@ -73,7 +69,7 @@ pub(crate) enum ComparisonOp {
     AtLeast,
 }
 
-/// Where in a text another one stands.
+/// The position at which a substring must occur: start, end or anywhere.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum MatchPosition {
     /// `startsWith`
@@ -84,10 +80,8 @@ pub(crate) enum MatchPosition {
     Anywhere,
 }
 
-// === impl Condition ===
-
 impl QueryCondition {
-    /// Whether it is true of a query.
+    /// Evaluates the condition for a query.
     pub(crate) fn holds(&self, input: &ExpressionInput<'_>) -> bool {
         match self {
             Self::Always(outcome) => *outcome,
@@ -116,10 +110,8 @@ impl QueryCondition {
     }
 }
 
-// === impl Text ===
-
 impl TextOperand {
-    /// What it is for a query.
+    /// Returns the operand's value for a query.
     fn evaluate(&self, input: &ExpressionInput<'_>) -> Cow<'_, str> {
         match self {
             Self::Literal(text) => text.into(),
@@ -128,10 +120,8 @@ impl TextOperand {
     }
 }
 
-// === impl Number ===
-
 impl NumberOperand {
-    /// What it is for a query.
+    /// Returns the operand's value for a query.
     fn evaluate(self, input: &ExpressionInput<'_>) -> i64 {
         match self {
             Self::Literal(number) => number,
@@ -140,10 +130,8 @@ impl NumberOperand {
     }
 }
 
-// === impl Relation ===
-
 impl ComparisonOp {
-    /// Whether two values that compare so are in this relation.
+    /// Returns whether an ordering satisfies this operator.
     fn holds(self, ordering: Ordering) -> bool {
         match self {
             Self::Equal => ordering.is_eq(),

@@ -24,7 +24,7 @@ pub fn compile_regex(pattern: &str) -> Result<Regex, String> {
     }
     compile(pattern).or_else(|error| {
         compile(&translate(pattern)).map_err(|_| {
-            // The reason is in the last line, below a drawing of the place.
+            // The reason is in the last line, below a marker of the error position.
             let text = error.to_string();
             let reason = text.lines().last().unwrap_or_default();
             reason.trim_start_matches("error: ").to_owned()
@@ -32,7 +32,7 @@ pub fn compile_regex(pattern: &str) -> Result<Regex, String> {
     })
 }
 
-/// An escape sequence or a member of a class, translated.
+/// An escape sequence or character class member, translated to the syntax of the `regex` crate.
 enum RegexAtom {
     /// One character, which may begin a range.
     Character(String),

@@ -1,41 +1,39 @@
-//! The words of a condition.
+//! The lexer for expressions.
 
 use std::iter::Peekable;
 use std::str::Chars;
 
 use crate::ExpressionError;
 
-/// A word, and how many characters come before it.
+/// A token of an expression, with its source position.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Token {
-    /// Where it begins.
+    /// The start position, in characters.
     pub(crate) at: usize,
-    /// What it is.
     pub(crate) kind: TokenKind,
 }
 
-/// What a word is.
+/// The kind and value of an expression token.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum TokenKind {
-    /// A name, `and` and `in` among them.
+    /// An identifier or a keyword such as `and` or `in`.
     Name(String),
-    /// A text between quotes.
+    /// A string literal.
     Text(String),
-    /// A whole number.
+    /// An integer literal.
     Number(i64),
-    /// Anything else: `&&`, `(`.
+    /// An operator or punctuation, such as `&&` or `(`.
     Symbol(&'static str),
 }
 
-/// Takes characters, and counts them.
+/// A character cursor that tracks its position in the expression.
 struct Lexer<'t> {
-    /// What is not read yet.
     rest: Peekable<Chars<'t>>,
-    /// How many have been read.
+    /// The number of characters consumed.
     at: usize,
 }
 
-/// Reads the words of a text.
+/// Splits an expression into tokens.
 pub(crate) fn tokens(text: &str) -> Result<Vec<Token>, ExpressionError> {
     let mut lexer = Lexer {
         rest: text.chars().peekable(),
@@ -62,10 +60,8 @@ pub(crate) fn tokens(text: &str) -> Result<Vec<Token>, ExpressionError> {
     }
 }
 
-// === impl Kind ===
-
 impl TokenKind {
-    /// The name or the sign that it is.
+    /// Returns the text of an identifier or symbol, or `None` for a literal.
     pub(crate) fn plain(&self) -> Option<&str> {
         match self {
             Self::Name(name) => Some(name),
@@ -74,7 +70,7 @@ impl TokenKind {
         }
     }
 
-    /// The word as it is shown in a message.
+    /// Formats the token for an error message.
     pub(crate) fn to_display(&self) -> String {
         match self {
             Self::Name(name) => name.clone(),
@@ -85,10 +81,8 @@ impl TokenKind {
     }
 }
 
-// === impl Reader ===
-
 impl Lexer<'_> {
-    /// Reads a text to its closing quote.
+    /// Lexes a string literal up to its closing quote.
     fn text(&mut self, quote: char, at: usize) -> Result<TokenKind, ExpressionError> {
         let mut text = String::new();
         loop {
@@ -100,7 +94,8 @@ impl Lexer<'_> {
                     Some('r') => text.push('\r'),
                     Some('t') => text.push('\t'),
                     Some(escaped @ ('\\' | '\'' | '"' | '`')) => text.push(escaped),
-                    // A pattern's own, such as `\.`: CoreDNS wants it twice there.
+                    // Regex escapes such as `\.` are kept; CoreDNS requires a double backslash for
+                    // them.
                     Some(other) => text.extend(['\\', other]),
                     None => {}
                 },
@@ -109,7 +104,7 @@ impl Lexer<'_> {
         }
     }
 
-    /// Reads a whole number.
+    /// Lexes an integer literal.
     fn number(&mut self, first: char, at: usize) -> Result<TokenKind, ExpressionError> {
         let mut digits = String::from(first);
         let is_part = |next: char| next == '.' || is_part_of_name(next);
@@ -124,7 +119,7 @@ impl Lexer<'_> {
         })
     }
 
-    /// Reads a sign of one character or two.
+    /// Lexes a symbol of one or two characters.
     fn sign(&mut self, first: char, at: usize) -> Result<TokenKind, ExpressionError> {
         let second = self.rest.peek().copied();
         let pair = SYMBOLS.iter().find(|sign| {
@@ -142,21 +137,18 @@ impl Lexer<'_> {
         })
     }
 
-    /// Takes a character.
     fn next_char(&mut self) -> Option<char> {
         let next = self.rest.next()?;
         self.at += 1;
         Some(next)
     }
 
-    /// Takes a character of a kind.
     fn next_char_if(&mut self, is_wanted: impl Fn(char) -> bool) -> Option<char> {
         self.rest.peek().copied().filter(|next| is_wanted(*next))?;
         self.next_char()
     }
 }
 
-/// A mistake at a place.
 pub(crate) fn error(at: usize, what: impl Into<String>) -> ExpressionError {
     ExpressionError {
         at,
@@ -164,12 +156,12 @@ pub(crate) fn error(at: usize, what: impl Into<String>) -> ExpressionError {
     }
 }
 
-/// Whether a character may stand in a name.
+/// Returns whether a character is valid in an identifier.
 fn is_part_of_name(character: char) -> bool {
     character == '_' || character.is_ascii_alphanumeric()
 }
 
-/// All signs that mean something.
+/// All operators and punctuation.
 const SYMBOLS: [&str; 14] = [
     "&&", "||", "==", "!=", "<=", ">=", "<", ">", "!", "(", ")", "[", "]", ",",
 ];

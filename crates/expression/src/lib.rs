@@ -1,17 +1,16 @@
-//! Conditions on queries, in the language that CoreDNS's `view` has them in.
+//! Conditions on queries, in the expression language of CoreDNS's `view` plugin.
 //!
 //! ```text
 //! incidr(client_ip(), '10.0.0.0/8') && type() not in ['MX', 'TXT']
 //! ```
 //!
-//! It is the part of the language (expr-lang) that is about queries: there is no
-//! arithmetic, and there are no variables. A text is checked when it is read, and each
-//! value has one type, so that a condition always has an outcome: there is nothing that
-//! could fail when a query comes. A text that a fact is compared with is read as the fact is
-//! written: `name() == 'Example.org'` is about `example.org.`.
+//! The crate implements the subset of expr-lang that concerns queries, without arithmetic or
+//! variables. Expressions are type-checked when they are parsed, so evaluation cannot fail. A
+//! literal that is compared with a query property is normalized to that property's format:
+//! `name() == 'Example.org'` matches `example.org.`.
 //!
-//! Regular expressions, address ranges and record types are read here for other directives too,
-//! so that they mean the same throughout a configuration.
+//! Other directives also use this crate to parse regular expressions, address ranges and record
+//! types, so that these mean the same throughout a configuration.
 
 #![forbid(unsafe_code)]
 
@@ -37,55 +36,53 @@ pub use regex_budget::with_regex_budget;
 #[derive(Clone, Debug)]
 pub struct Expression(QueryCondition);
 
-/// Why a text is no condition.
+/// The error for an expression with invalid syntax or types.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{what}")]
 pub struct ExpressionError {
-    /// How many characters come before the mistake.
+    /// The position of the error, in characters from the start.
     pub at: usize,
-    /// What is wrong, and what to write.
+    /// A message that describes the error and how to fix it.
     pub what: String,
 }
 
-/// A part of a condition that is valid, but probably a mistake.
+/// A warning about a part of an expression that is valid but probably unintended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExpressionWarning {
-    /// How many characters come before it.
+    /// The position of that part, in characters from the start.
     pub at: usize,
-    /// How it is read, and what to write instead.
+    /// A message that explains how the part is interpreted and what to write instead.
     pub what: String,
 }
 
-// === impl Expression ===
-
 impl Expression {
-    /// Reads a condition.
+    /// Parses an expression, discarding any warnings.
     ///
     /// # Errors
     ///
-    /// The first mistake.
+    /// Returns the first syntax or type error.
     pub fn parse(text: &str) -> Result<Self, ExpressionError> {
         Self::parse_with_warnings(text).map(|(expression, _)| expression)
     }
 
-    /// Reads a condition, and returns the warnings about it as well.
+    /// Parses an expression and also returns its warnings.
     ///
     /// # Errors
     ///
-    /// The first mistake.
+    /// Returns the first syntax or type error.
     pub fn parse_with_warnings(
         text: &str,
     ) -> Result<(Self, Vec<ExpressionWarning>), ExpressionError> {
         parser::parse(text).map(|(condition, warnings)| (Self(condition), warnings))
     }
 
-    /// Whether it is true of a query.
+    /// Returns whether the expression is true for a query.
     pub fn holds(&self, facts: &ExpressionInput<'_>) -> bool {
         self.0.holds(facts)
     }
 }
 
-/// How deep conditions may be in one another.
+/// Maximum nesting depth of an expression.
 pub const MAX_DEPTH: usize = 64;
 
 #[cfg(test)]

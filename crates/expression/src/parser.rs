@@ -1,4 +1,4 @@
-//! From words to conditions, each value with its type.
+//! The expression parser, which type-checks tokens and compiles them to a condition.
 
 use crate::ExpressionError;
 use crate::ExpressionWarning;
@@ -22,27 +22,22 @@ use crate::property::TextProperty;
 /// `in` copies its left side for each item of the list, so nested lists grow exponentially.
 const MAX_GROWTH: usize = 32;
 
-/// A part of a condition.
+/// A parsed subexpression with its source position.
 struct Subexpression {
-    /// Where it begins.
+    /// The start position, in characters.
     at: usize,
-    /// What it is.
     value: TypedValue,
 }
 
-/// What a part of a condition is.
+/// The typed value of a subexpression: a condition, string, number or list.
 enum TypedValue {
-    /// True or false.
     Condition(QueryCondition),
-    /// A text.
     Text(TextOperand),
-    /// A number.
     Number(NumberOperand),
-    /// A list.
     List(Vec<Subexpression>),
 }
 
-/// What stands between two terms that are compared.
+/// A binary operator between two operands, such as `==`, `in` or `matches`.
 enum BinaryOperator {
     /// `==` and the like.
     Relation(ComparisonOp),
@@ -54,15 +49,14 @@ enum BinaryOperator {
     Substring(MatchPosition),
 }
 
-/// Reads words.
+/// A recursive-descent parser over the tokens of an expression.
 struct ExpressionParser {
-    /// The words.
     tokens: Vec<Token>,
-    /// How many have been read.
+    /// The index of the next token.
     next: usize,
-    /// How many characters the text has.
+    /// The length of the source text in characters.
     end: usize,
-    /// How many conditions are open.
+    /// The current nesting depth.
     depth: usize,
     /// The characters that `in` has copied so far.
     copied: usize,
@@ -70,7 +64,7 @@ struct ExpressionParser {
     comparer: ComparisonBuilder,
 }
 
-/// Reads a condition.
+/// Parses an expression into a condition and its warnings.
 pub(crate) fn parse(
     text: &str,
 ) -> Result<(QueryCondition, Vec<ExpressionWarning>), ExpressionError> {
@@ -90,10 +84,8 @@ pub(crate) fn parse(
     Ok((term.condition()?, parser.comparer.warnings))
 }
 
-// === impl Parser ===
-
 impl ExpressionParser {
-    /// Reads conditions of which one has to be true, or anything else.
+    /// Parses a subexpression at the lowest precedence level: `||`, then `&&`.
     fn term(&mut self) -> Result<Subexpression, ExpressionError> {
         let (join, operators) = (QueryCondition::Any as fn(_) -> _, ["||", "or"]);
         self.joined(join, operators, |parser| {
@@ -102,7 +94,7 @@ impl ExpressionParser {
         })
     }
 
-    /// Reads conditions with one of two words between them.
+    /// Parses operands separated by either spelling of a logical operator.
     fn joined(
         &mut self,
         join: fn(Vec<QueryCondition>) -> QueryCondition,
@@ -121,7 +113,7 @@ impl ExpressionParser {
         Ok(Subexpression::condition_at(at, join(conditions)))
     }
 
-    /// Reads a value, and what it is compared with.
+    /// Parses a value and an optional comparison with a second value.
     fn comparison(&mut self) -> Result<Subexpression, ExpressionError> {
         let (start, copied) = (self.position(), self.copied);
         let left = self.value()?;
@@ -160,7 +152,7 @@ impl ExpressionParser {
         ))
     }
 
-    /// Reads what compares two values.
+    /// Consumes a binary operator if one is next.
     fn operator(&mut self) -> Option<BinaryOperator> {
         let operator = match self.tokens.get(self.next)?.kind.plain()? {
             "==" => BinaryOperator::Relation(ComparisonOp::Equal),
@@ -180,7 +172,7 @@ impl ExpressionParser {
         Some(operator)
     }
 
-    /// Reads a value: a text, a number, a fact, a list, or a condition in parentheses.
+    /// Parses a literal, function call, list, negation or parenthesized expression.
     fn value(&mut self) -> Result<Subexpression, ExpressionError> {
         let at = self.position();
         let Some(token) = self.tokens.get(self.next).cloned() else {
@@ -210,7 +202,7 @@ impl ExpressionParser {
         Ok(Subexpression { at, value })
     }
 
-    /// Reads what is not to be true.
+    /// Parses the operand of `!` or `not`.
     fn negated(&mut self, at: usize) -> Result<TypedValue, ExpressionError> {
         let denied = self.nested(at, Self::value)?;
         if !matches!(denied.value, TypedValue::Condition(_)) {
@@ -222,7 +214,7 @@ impl ExpressionParser {
         Ok(TypedValue::Condition(QueryCondition::Not(condition)))
     }
 
-    /// Reads the terms of a list, and what closes it.
+    /// Parses comma-separated items up to the `close` token.
     fn list(&mut self, close: &str) -> Result<Vec<Subexpression>, ExpressionError> {
         let mut terms = Vec::new();
         while !self.consume(close) {
@@ -237,7 +229,7 @@ impl ExpressionParser {
         Ok(terms)
     }
 
-    /// Reads the arguments of a function, and gives what it says of a query.
+    /// Parses the arguments of a call to the function `name` and returns its value.
     fn fact(&mut self, name: &str, at: usize) -> Result<TypedValue, ExpressionError> {
         if !FUNCTIONS.contains(&name) {
             let message = format!(
@@ -272,12 +264,12 @@ impl ExpressionParser {
             "server_port" => number(NumberProperty::Port(ConnectionSide::Server)),
             "size" => number(NumberProperty::Size),
             "type" => text(TextProperty::Type),
-            // `do` is left.
+            // Only `do` remains.
             _ => TypedValue::Condition(QueryCondition::DnssecOk),
         })
     }
 
-    /// Reads something that is within something else.
+    /// Runs `read` one nesting level deeper. Fails beyond `MAX_DEPTH`.
     fn nested<T>(
         &mut self,
         at: usize,
@@ -293,20 +285,20 @@ impl ExpressionParser {
         inner
     }
 
-    /// Whether the next word is this one.
+    /// Returns whether the next token is `wanted`, without consuming it.
     fn next_is(&self, wanted: &str) -> bool {
         let next = self.tokens.get(self.next);
         next.is_some_and(|token| token.kind.plain() == Some(wanted))
     }
 
-    /// Reads the next word if it is this one.
+    /// Consumes the next token if it is `wanted`, and returns whether it was.
     fn consume(&mut self, wanted: &str) -> bool {
         let found = self.next_is(wanted);
         self.next += usize::from(found);
         found
     }
 
-    /// Reads a word that has to be this one.
+    /// Consumes the next token, which must be `wanted`.
     fn expect(&mut self, wanted: &str) -> Result<(), ExpressionError> {
         if self.consume(wanted) {
             return Ok(());
@@ -317,17 +309,15 @@ impl ExpressionParser {
         ))
     }
 
-    /// Where the next word begins.
+    /// Returns the position of the next token, or the end of the input.
     fn position(&self) -> usize {
         let next = self.tokens.get(self.next);
         next.map_or(self.end, |token| token.at)
     }
 }
 
-// === impl Operator ===
-
 impl BinaryOperator {
-    /// Compares two values.
+    /// Type-checks the operands and builds the condition for this operator.
     fn apply(
         self,
         left: Subexpression,
@@ -366,16 +356,13 @@ impl BinaryOperator {
     }
 }
 
-// === impl Term ===
-
 impl Subexpression {
-    /// A condition.
     fn condition_at(at: usize, condition: QueryCondition) -> Self {
         let value = TypedValue::Condition(condition);
         Self { at, value }
     }
 
-    /// What has to be true or false.
+    /// Converts to a condition, or fails with a type error.
     fn condition(self) -> Result<QueryCondition, ExpressionError> {
         match self.value {
             TypedValue::Condition(condition) => Ok(condition),
@@ -386,7 +373,7 @@ impl Subexpression {
         }
     }
 
-    /// What has to be a text.
+    /// Converts to a string operand, or fails with a type error.
     fn text(self) -> Result<TextOperand, ExpressionError> {
         match self.value {
             TypedValue::Text(text) => Ok(text),
@@ -394,7 +381,7 @@ impl Subexpression {
         }
     }
 
-    /// What has to be a text that is the same for every query.
+    /// Converts to a string literal, or fails with a type error.
     fn fixed(self) -> Result<String, ExpressionError> {
         match self.value {
             TypedValue::Text(TextOperand::Literal(text)) => Ok(text),
@@ -403,10 +390,8 @@ impl Subexpression {
     }
 }
 
-// === impl Value ===
-
 impl TypedValue {
-    /// The same once more; a list or a condition has no equal.
+    /// Clones the value. A list cannot be compared, so it becomes an empty list.
     fn copied(&self) -> Self {
         match self {
             Self::Text(text) => Self::Text(text.clone()),
@@ -417,7 +402,7 @@ impl TypedValue {
     }
 }
 
-/// Compares two values of the same type.
+/// Type-checks two operands and builds their comparison.
 fn build_comparison(
     left: Subexpression,
     relation: ComparisonOp,
@@ -441,7 +426,7 @@ fn build_comparison(
         (TypedValue::Number(one), TypedValue::Number(other)) => {
             Ok(QueryCondition::Numbers(one, relation, other))
         }
-        // CoreDNS has ports as texts.
+        // CoreDNS represents ports as strings.
         (TypedValue::Number(number), TypedValue::Text(TextOperand::Literal(text)))
             if is_equality =>
         {
@@ -478,13 +463,13 @@ fn build_comparison(
     }
 }
 
-/// The number that a text says.
+/// Parses a string literal as an integer.
 fn parse_number(text: &str, at: usize) -> Result<NumberOperand, ExpressionError> {
     let number = text.parse().map(NumberOperand::Literal);
     number.map_err(|_| error(at, format!("'{text}' is not a valid number")))
 }
 
-/// What `incidr` says with these arguments.
+/// Builds the condition for a call to `incidr`.
 fn in_network(arguments: Vec<Subexpression>, at: usize) -> Result<QueryCondition, ExpressionError> {
     let mut arguments = arguments.into_iter();
     let (Some(address), Some(range), None) = (arguments.next(), arguments.next(), arguments.next())
@@ -504,7 +489,7 @@ fn in_network(arguments: Vec<Subexpression>, at: usize) -> Result<QueryCondition
     Ok(QueryCondition::InNetwork(end, network))
 }
 
-/// What a condition may ask about a query.
+/// The functions that expressions can call.
 const FUNCTIONS: [&str; 14] = [
     "incidr",
     "client_ip",

@@ -1,4 +1,4 @@
-//! What can be asked about a query.
+//! The query properties that conditions can test.
 
 use std::borrow::Cow;
 use std::net::IpAddr;
@@ -6,20 +6,20 @@ use std::net::SocketAddr;
 
 use portolan_proto::Query;
 
-/// A query, and where it came from.
+/// The input for evaluating an expression: a query and its connection details.
 #[derive(Clone, Copy, Debug)]
 pub struct ExpressionInput<'a> {
     /// The query.
     pub query: &'a Query<'a>,
-    /// Who asks.
+    /// The client's address.
     pub client: SocketAddr,
-    /// Where it was received.
+    /// The local address on which the query was received.
     pub server: SocketAddr,
-    /// Whether it came over TCP.
+    /// Whether the query arrived over TCP.
     pub is_tcp: bool,
 }
 
-/// A fact that is a text.
+/// A string-valued query property, such as `name()`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TextProperty {
     /// `name()`: in lower case, with a final dot.
@@ -34,7 +34,7 @@ pub(crate) enum TextProperty {
     Address(ConnectionSide),
 }
 
-/// A fact that is a number.
+/// An integer-valued query property, such as `port()`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NumberProperty {
     /// `port()` or `server_port()`.
@@ -43,30 +43,25 @@ pub(crate) enum NumberProperty {
     Id,
     /// `opcode()` of the message.
     Opcode,
-    /// `size()`: octets of the message.
+    /// `size()`: the length of the query in octets.
     Size,
-    /// `bufsize()`: octets that a response may have.
+    /// `bufsize()`: the maximum response size in octets.
     ResponseSize,
 }
 
-/// An end of the way of a query.
+/// The client side or the server side of a query's connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ConnectionSide {
-    /// Who asks.
     Client,
-    /// Who is asked.
     Server,
 }
 
-// === impl Facts ===
-
 impl ExpressionInput<'_> {
-    /// The address of an end.
+    /// Returns the IP address of one side, with IPv4-mapped addresses converted to IPv4.
     pub(crate) fn address(&self, side: ConnectionSide) -> IpAddr {
         self.socket_address(side).ip().to_canonical()
     }
 
-    /// A fact that is a text.
     pub(crate) fn text(&self, fact: TextProperty) -> Cow<'static, str> {
         match fact {
             TextProperty::Name => self.query.qname.to_string().into(),
@@ -81,7 +76,6 @@ impl ExpressionInput<'_> {
         }
     }
 
-    /// A fact that is a number.
     pub(crate) fn number(&self, fact: NumberProperty) -> i64 {
         match fact {
             NumberProperty::Port(side) => self.socket_address(side).port().into(),
@@ -90,14 +84,13 @@ impl ExpressionInput<'_> {
             NumberProperty::Size => i64::try_from(self.query.size).unwrap_or(i64::MAX),
             NumberProperty::ResponseSize if self.is_tcp => u16::MAX.into(),
             NumberProperty::ResponseSize => {
-                // RFC 6891 §6.2.5: less than 512 counts as 512.
+                // RFC 6891 §6.2.5: values below 512 are treated as 512.
                 let payload = self.query.edns.map_or(0, |edns| edns.udp_payload);
                 payload.max(512).into()
             }
         }
     }
 
-    /// Address and port of an end.
     fn socket_address(&self, side: ConnectionSide) -> SocketAddr {
         match side {
             ConnectionSide::Client => self.client,

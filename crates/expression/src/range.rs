@@ -1,4 +1,4 @@
-//! Address ranges, as all directives and conditions write them.
+//! Parsing of address ranges for all directives and conditions.
 
 use std::net::IpAddr;
 

@@ -8,8 +8,8 @@ use regex::{Error, Regex, RegexBuilder};
 
 const MAX_TOTAL: usize = 256 << 20;
 
-/// The `regex` crate does not report the size of a compiled expression. An expression therefore
-/// counts as the first of these limits under which it compiles.
+/// The `regex` crate does not report the size of a compiled expression, so each is charged the
+/// smallest of these limits under which it compiles.
 const SIZES: [usize; 7] = [
     4 << 10,
     16 << 10,

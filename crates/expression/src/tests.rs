@@ -54,7 +54,7 @@ fn conditions_evaluate_query_properties() {
         ("client_ip() in ['10.1.2.4', '::ffff:10.1.2.3']", true),
         ("server_ip() != '10.0.0.1'", false),
         ("name() == 'cam7.example.org.'", true),
-        // As is meant, and not as CoreDNS has it.
+        // Unlike in CoreDNS, the literal is normalized.
         ("name() == 'CAM7.example.org'", true),
         ("name() matches '^cam[0-9]+\\\\.'", true),
         ("name() matches '^cam[0-9]+\\.'", true),
@@ -85,7 +85,7 @@ fn conditions_evaluate_query_properties() {
         ("do() != true", false),
         ("bufsize() > 1000 and bufsize() <= 1232", true),
         ("size() == 45 && id() == 7 && opcode() == 0", true),
-        // `&&` binds more than `||`.
+        // `&&` binds tighter than `||`.
         ("true || true && false", true),
         ("(true || true) && false", false),
         ("!(true || false)", false),
@@ -176,13 +176,13 @@ proptest! {
     }
 }
 
-/// Words that conditions are made of.
+/// Tokens from which random expressions are built.
 const WORDS: [&str; 16] = [
     "true", "not", "!", "(", ")", "[", "]", ",", "==", "in", "&&", "type()", "'A'", "7", "port()",
     "matches",
 ];
 
-/// Whether a condition is true of a question for AAAA over UDP.
+/// Evaluates a condition for an AAAA query over UDP.
 fn holds(condition: &Expression) -> bool {
     let mut message = b"\0\x07\x01\0\0\x01\0\0\0\0\0\x01".to_vec();
     message.extend(b"\x04Cam7\x07example\x03org\0\0\x1c\0\x01");

@@ -1,16 +1,14 @@
-//! How much work a template may make.
+//! The limit on the work of rendering a template.
 
 use crate::MAX_OUTPUT;
 use crate::TemplateErrorKind;
 
-/// Work that is left to do, in octets read, written or moved.
+/// The remaining work allowance of a render, in octets read, written or moved.
 #[derive(Debug)]
 pub(crate) struct RenderBudget(usize);
 
-// === impl Budget ===
-
 impl RenderBudget {
-    /// Takes work off before it is done.
+    /// Deducts work before it is done. Fails if the budget is exhausted.
     pub(crate) fn spend(&mut self, octets: usize) -> Result<(), TemplateErrorKind> {
         self.0 = self
             .0
@@ -21,11 +19,11 @@ impl RenderBudget {
 }
 
 impl Default for RenderBudget {
-    /// That of one template: enough for the longest text and what it takes.
+    /// Returns the budget for one render, which is enough to produce the maximum output.
     fn default() -> Self {
         Self(8 * MAX_OUTPUT)
     }
 }
 
-/// Work of a step, or of an item of a list.
+/// The cost of one evaluation step or list item.
 pub(crate) const STEP_COST: usize = 64;

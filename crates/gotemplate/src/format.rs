@@ -1,12 +1,12 @@
-//! Values as Go prints them.
+//! Formatting of values in Go's default format.
 
 use crate::TemplateErrorKind;
 use crate::budget::RenderBudget;
 use crate::budget::STEP_COST;
 use crate::value::TemplateValue;
 
-/// Appends a value, taking the work off the budget as it goes: lists may share
-/// their items, and be longer in print than in memory.
+/// Appends a value, charging the budget as it goes, because lists may share items and print far
+/// larger than they are in memory.
 pub(crate) fn write_value(
     value: &TemplateValue,
     out: &mut String,

@@ -1,8 +1,7 @@
-//! Functions of Go and of Sprig, as Traefik has them. Those with `env` in their
-//! name are the renderer's, and so is that `and` and `or` stop early.
+//! The Go and Sprig template functions that Traefik offers. The renderer implements the functions
+//! with `env` in their name, and the short-circuiting of `and` and `or`.
 //!
-//! A function that is not here is not known, and neither is one with arguments
-//! that it does not take.
+//! Any other function, or a call with unsupported arguments, has an unknown result.
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
@@ -17,10 +16,9 @@ use crate::lex::parse_integer;
 use crate::printf::printf;
 use crate::value::TemplateValue;
 
-/// What a function comes to; nothing if it is not known.
+/// The result of a function call. `Ok(None)` means that the result is unknown.
 type CallResult = Result<Option<TemplateValue>, TemplateErrorKind>;
 
-/// Calls a function.
 pub(crate) fn call(
     name: &str,
     arguments: &[TemplateValue],
@@ -50,7 +48,7 @@ pub(crate) fn call(
     Ok(number.map(TemplateValue::Number))
 }
 
-/// Functions that take one of their arguments.
+/// Evaluates the functions that select one of their arguments or an element of one.
 fn call_selector(name: &str, arguments: &[TemplateValue]) -> Option<TemplateValue> {
     Some(match (name, arguments) {
         ("default", [otherwise, value]) if !value.is_true() => otherwise.clone(),
@@ -75,7 +73,7 @@ fn call_selector(name: &str, arguments: &[TemplateValue]) -> Option<TemplateValu
                 None => "".into(),
             }
         }
-        // CoreDNS's own: the text of a number, its base, its bits.
+        // A CoreDNS extension. The arguments are the text, the base and the bit size.
         (
             "parseInt",
             [
@@ -112,7 +110,7 @@ fn call_selector(name: &str, arguments: &[TemplateValue]) -> Option<TemplateValu
     })
 }
 
-/// Functions that say yes or no.
+/// Evaluates the functions that return a boolean.
 fn call_predicate(name: &str, arguments: &[TemplateValue]) -> Option<bool> {
     Some(match (name, arguments) {
         ("not" | "empty", [value]) => !value.is_true(),
@@ -136,7 +134,7 @@ fn call_predicate(name: &str, arguments: &[TemplateValue]) -> Option<bool> {
     })
 }
 
-/// Functions that say whether a value is among others.
+/// Evaluates `eq`, `ne` and `has`, which test whether a value is among others.
 fn call_membership(
     name: &str,
     arguments: &[TemplateValue],
@@ -158,7 +156,7 @@ fn call_membership(
     Ok(Some(!is_wanted))
 }
 
-/// The order of two values, of which neither is a list or a map.
+/// Compares two scalars. Returns `None` if either is not a scalar.
 fn order(one: &TemplateValue, other: &TemplateValue) -> Option<Ordering> {
     match (one, other) {
         (TemplateValue::Number(one), TemplateValue::Number(other)) => Some(one.cmp(other)),
@@ -166,7 +164,7 @@ fn order(one: &TemplateValue, other: &TemplateValue) -> Option<Ordering> {
     }
 }
 
-/// Functions that make lists and maps, or a text of them.
+/// Evaluates the functions that build, measure or print lists and maps.
 fn call_collection(
     name: &str,
     arguments: &[TemplateValue],
@@ -240,7 +238,7 @@ fn call_collection(
     })
 }
 
-/// Functions of texts.
+/// Evaluates the string functions.
 fn call_string(name: &str, texts: &[&str], budget: &mut RenderBudget) -> CallResult {
     let text = match (name, texts) {
         ("toString", [text]) => (*text).to_owned(),
@@ -268,7 +266,7 @@ fn call_string(name: &str, texts: &[&str], budget: &mut RenderBudget) -> CallRes
             Ok(length) => text.chars().take(length).collect(),
             Err(_) => return Ok(None),
         },
-        // Traefik's: what is neither letter nor digit becomes one hyphen.
+        // A Traefik extension: each run of non-alphanumeric characters becomes one hyphen.
         ("normalize", [text]) => {
             let words = text.split(|c: char| !c.is_alphanumeric() && !crate::is_marker(c));
             let words: Vec<&str> = words.filter(|word| !word.is_empty()).collect();
@@ -279,7 +277,7 @@ fn call_string(name: &str, texts: &[&str], budget: &mut RenderBudget) -> CallRes
     Ok(Some(text.into()))
 }
 
-/// Functions of numbers. What has no result is unknown.
+/// Evaluates the arithmetic functions. Overflow and division by zero return `None`.
 fn call_arithmetic(name: &str, numbers: &[i64]) -> Option<i64> {
     let fold = |step: fn(i64, i64) -> Option<i64>| {
         let (first, others) = numbers.split_first()?;
@@ -299,7 +297,7 @@ fn call_arithmetic(name: &str, numbers: &[i64]) -> Option<i64> {
     }
 }
 
-/// Numbers from one up to another, which is not among them.
+/// Builds the list of numbers from `begin` up to, but excluding, `end`.
 fn number_range(begin: i64, end: i64, step: i64, budget: &mut RenderBudget) -> CallResult {
     let mut numbers = Vec::new();
     let mut next = begin;
@@ -314,12 +312,11 @@ fn number_range(begin: i64, end: i64, step: i64, budget: &mut RenderBudget) -> C
     Ok(TemplateValue::list(numbers))
 }
 
-/// A length as a value.
 fn length(length: usize) -> Option<TemplateValue> {
     i64::try_from(length).ok().map(TemplateValue::Number)
 }
 
-/// A text whose words begin with capitals.
+/// Capitalizes the first letter of each word.
 fn title(text: &str) -> String {
     let mut titled = String::with_capacity(text.len());
     let mut begins = true;
@@ -334,7 +331,7 @@ fn title(text: &str) -> String {
     titled
 }
 
-/// Texts within quotes.
+/// Quotes each text and joins them with spaces.
 fn quoted(texts: &[&str], quote: char) -> String {
     let texts: Vec<String> = texts
         .iter()

@@ -1,44 +1,44 @@
-//! What a rendered text lacks, and where.
+//! Tracking of values that could not be determined while rendering a template.
 
 use std::collections::HashMap;
 
-/// Something that cannot be told here.
+/// A value that could not be determined while rendering a template.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum UnresolvedValue {
-    /// The value of an environment variable, by name: it is not set, or empty.
+    /// The named environment variable is unset or empty.
     Unset(String),
-    /// The value of a function, a field or a variable of the template, by name.
+    /// The named function, field or template variable is unknown.
     Unknown(String),
 }
 
-/// The gaps of a rendered text. Each is marked by a character of its own.
+/// The unresolved values of a rendered template. Each is represented in the output by its own
+/// private-use marker character.
 #[derive(Debug, Default)]
 pub struct UnresolvedValues {
-    /// The gaps in the order of their characters.
+    /// The unresolved values, in the order of their marker characters.
     gaps: Vec<UnresolvedValue>,
-    /// The place of each.
+    /// The index of each value in `gaps`.
     indices: HashMap<UnresolvedValue, u32>,
 }
 
-// === impl Gaps ===
-
 impl UnresolvedValues {
-    /// The first gap in a part of the rendered text.
+    /// Returns the first unresolved value whose marker occurs in `text`, a part of the rendered
+    /// output.
     pub fn first_in(&self, text: &str) -> Option<&UnresolvedValue> {
         text.chars().find_map(|c| self.by_marker(c))
     }
 
-    /// All gaps, also those that left no mark in the text.
+    /// Iterates over all unresolved values, including those whose marker did not reach the output.
     pub fn iter(&self) -> impl Iterator<Item = &UnresolvedValue> {
         self.gaps.iter()
     }
 
-    /// The character that marks a gap.
+    /// Registers an unresolved value and returns its marker character.
     pub(crate) fn marker_for(&mut self, gap: UnresolvedValue) -> char {
         let next = u32::try_from(self.gaps.len()).unwrap_or(MAX_GAPS);
         let index = match self.indices.get(&gap) {
             Some(&index) => index,
-            // The last one stands for all that follow.
+            // Beyond the limit, all values share the last marker.
             None if next >= MAX_GAPS => MAX_GAPS - 1,
             None => {
                 self.gaps.push(gap.clone());
@@ -49,19 +49,19 @@ impl UnresolvedValues {
         char::from_u32(FIRST_MARKER + index).unwrap_or(char::REPLACEMENT_CHARACTER)
     }
 
-    /// The gap that a character marks.
+    /// Returns the unresolved value that a marker character represents.
     pub(crate) fn by_marker(&self, c: char) -> Option<&UnresolvedValue> {
         let index = u32::from(c).checked_sub(FIRST_MARKER)?;
         self.gaps.get(usize::try_from(index).ok()?)
     }
 }
 
-/// Whether a character may mark a gap.
+/// Returns whether a character is in the range used as markers for unresolved values.
 pub fn is_marker(c: char) -> bool {
     (FIRST_MARKER..FIRST_MARKER + MAX_GAPS).contains(&u32::from(c))
 }
 
-/// A text without marks: what Go would see.
+/// Removes all marker characters, which yields the text that Go would see.
 pub(crate) fn strip_markers(text: &str) -> std::borrow::Cow<'_, str> {
     if text.contains(is_marker) {
         text.replace(is_marker, "").into()
@@ -70,9 +70,9 @@ pub(crate) fn strip_markers(text: &str) -> std::borrow::Cow<'_, str> {
     }
 }
 
-/// The character of the first gap, of the last plane for private use (Unicode
-/// 23.5): YAML and TOML take it within any text, and nobody's font has it.
+/// The first marker character, in the last private-use plane (Unicode 23.5). YAML and TOML accept
+/// these characters in any string, and real text does not use them.
 const FIRST_MARKER: u32 = 0x10_0000;
 
-/// Gaps of one text that are told apart.
+/// Maximum number of distinct markers in one rendered text.
 const MAX_GAPS: u32 = 4096;

@@ -1,43 +1,39 @@
-//! The text between actions, and the words within them.
+//! The template lexer, which splits a template into literal text and tokenized actions.
 
 use std::borrow::Cow;
 
 use crate::TemplateError;
 use crate::TemplateErrorKind;
 
-/// A part of a template.
+/// A run of literal text or one action, with its line number.
 #[derive(Debug)]
 pub(crate) struct TemplateSegment<'a> {
-    /// Where it begins; the first line is 1.
+    /// The 1-based line on which the segment starts.
     pub(crate) line: usize,
-    /// What it is.
     pub(crate) kind: SegmentKind<'a>,
 }
 
-/// What a part of a template is.
+/// The content of a template segment.
 #[derive(Debug)]
 pub(crate) enum SegmentKind<'a> {
-    /// Text.
     Text(&'a str),
-    /// An action, by its words.
+    /// The tokens between `{{` and `}}`.
     Action(Vec<SpacedToken<'a>>),
 }
 
-/// A word of an action.
+/// A token of an action, and whether white space precedes it.
 #[derive(Debug)]
 pub(crate) struct SpacedToken<'a> {
-    /// What it is.
     pub(crate) token: Token<'a>,
-    /// Whether it is apart from the word before.
     pub(crate) follows_space: bool,
 }
 
-/// What a word is.
+/// A lexical token within an action.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Token<'a> {
-    /// A text, without its quotes.
+    /// A string literal, without its quotes.
     Text(Cow<'a, str>),
-    /// A whole number.
+    /// An integer literal.
     Number(i64),
     /// A keyword or the name of a function.
     Name(&'a str),
@@ -61,15 +57,15 @@ pub(crate) enum Token<'a> {
     Assign,
 }
 
-/// The end of an action.
+/// The closing delimiter of an action and the text after it.
 struct ActionEnd<'a> {
-    /// What follows.
+    /// The template text after the closing delimiter.
     rest: &'a str,
-    /// Whether the white space after it goes (`-}}`).
+    /// Whether white space after the action is trimmed (`-}}`).
     trims: bool,
 }
 
-/// Takes a template apart.
+/// Splits a template into literal text and actions.
 pub(crate) fn segments(text: &str) -> Result<Vec<TemplateSegment<'_>>, TemplateError> {
     let mut pieces = Vec::new();
     let mut rest = text;
@@ -110,7 +106,7 @@ pub(crate) fn segments(text: &str) -> Result<Vec<TemplateSegment<'_>>, TemplateE
     Ok(pieces)
 }
 
-/// Takes white space off a text.
+/// Trims white space from the beginning or end of `text`, as requested.
 fn trim(text: &str, begin: bool, end: bool) -> &str {
     let text = if begin {
         text.trim_start_matches(is_space)
@@ -124,7 +120,7 @@ fn trim(text: &str, begin: bool, end: bool) -> &str {
     }
 }
 
-/// The end of an action that is a comment.
+/// Skips a comment action. Returns `None` if `body` does not start with a comment.
 fn skip_comment(body: &str) -> Option<Result<ActionEnd<'_>, TemplateErrorKind>> {
     let comment = body.trim_start_matches(is_space).strip_prefix("/*")?;
     let ending = comment
@@ -135,7 +131,7 @@ fn skip_comment(body: &str) -> Option<Result<ActionEnd<'_>, TemplateErrorKind>> 
     }))
 }
 
-/// The end of an action, if it is here.
+/// Matches the closing delimiter of an action at the start of `text`.
 fn match_action_end(text: &str) -> Option<ActionEnd<'_>> {
     let body = text.trim_start_matches(is_space);
     if let Some(rest) = body.strip_prefix(CLOSE) {
@@ -145,7 +141,7 @@ fn match_action_end(text: &str) -> Option<ActionEnd<'_>> {
     (body.len() < text.len()).then_some(ActionEnd { rest, trims: true })
 }
 
-/// The words of an action.
+/// Tokenizes an action up to its closing delimiter.
 fn tokens(body: &str) -> Result<(Vec<SpacedToken<'_>>, ActionEnd<'_>), TemplateErrorKind> {
     let mut words = Vec::new();
     let mut rest = body;
@@ -164,9 +160,9 @@ fn tokens(body: &str) -> Result<(Vec<SpacedToken<'_>>, ActionEnd<'_>), TemplateE
     }
 }
 
-/// The word that a text begins with; what follows.
+/// Returns the first token of `text` and the remaining text.
 fn next_token(text: &str) -> Result<(Token<'_>, &str), TemplateErrorKind> {
-    // A text within the double quotes of YAML has its own escaped.
+    // Inside a double-quoted YAML string, the template's own quotes are escaped.
     for (quote, token) in [("\\\"", false), ("`", false), ("\"", true)] {
         if let Some(quoted) = text.strip_prefix(quote) {
             if token {
@@ -212,7 +208,7 @@ fn next_token(text: &str) -> Result<(Token<'_>, &str), TemplateErrorKind> {
     }
 }
 
-/// A number. One that is not whole is a text: nobody counts with it.
+/// Lexes a number. Floats become string tokens, because there is no floating-point arithmetic.
 fn number(text: &str, first: char) -> Result<(Token<'_>, &str), TemplateErrorKind> {
     let digits = text.strip_prefix(['-', '+']).unwrap_or(text);
     let (digits, rest) = split_while(digits, |c| c == '.' || is_name(c));
@@ -245,7 +241,7 @@ pub fn parse_integer(text: &str) -> Option<i64> {
     i64::from_str_radix(&format!("{sign}{digits}"), radix).ok()
 }
 
-/// The rest of a text within double quotes; what follows.
+/// Lexes a double-quoted string after its opening quote. Returns the token and the remaining text.
 fn lex_quoted_string(text: &str) -> Result<(Token<'_>, &str), TemplateErrorKind> {
     let end = text
         .find(['"', '\\'])
@@ -264,7 +260,7 @@ fn lex_quoted_string(text: &str) -> Result<(Token<'_>, &str), TemplateErrorKind>
                 'r' => unescaped.push('\r'),
                 't' => unescaped.push('\t'),
                 c @ ('"' | '\\' | '\'') => unescaped.push(c),
-                // No name has a use for the others: they stay as they are.
+                // Other escapes are irrelevant to host names and are kept verbatim.
                 c => unescaped.extend(['\\', c]),
             },
             c => unescaped.push(c),
@@ -273,18 +269,16 @@ fn lex_quoted_string(text: &str) -> Result<(Token<'_>, &str), TemplateErrorKind>
     }
 }
 
-/// The longest beginning of such characters; what follows.
+/// Splits `text` after the longest prefix whose characters satisfy `accepts`.
 fn split_while(text: &str, accepts: impl Fn(char) -> bool) -> (&str, &str) {
     let end = text.find(|c| !accepts(c)).unwrap_or(text.len());
     text.split_at_checked(end).unwrap_or_default()
 }
 
-/// Line feeds of a text.
 fn count_lines(text: &str) -> usize {
     text.bytes().filter(|&octet| octet == b'\n').count()
 }
 
-/// Whether a character may be in a name.
 fn is_name(c: char) -> bool {
     c == '_' || c.is_alphanumeric()
 }
@@ -294,7 +288,7 @@ fn is_space(c: char) -> bool {
     matches!(c, ' ' | '\t' | '\r' | '\n')
 }
 
-/// Words that are signs; the longer ones first.
+/// The punctuation tokens, longest first.
 const PUNCTUATION: &[(&str, Token<'static>)] = &[
     (":=", Token::Declare),
     ("=", Token::Assign),
@@ -304,8 +298,8 @@ const PUNCTUATION: &[(&str, Token<'static>)] = &[
     (",", Token::Comma),
 ];
 
-/// Begins an action.
+/// The opening delimiter of an action.
 const OPEN: &str = "{{";
 
-/// Ends an action.
+/// The closing delimiter of an action.
 const CLOSE: &str = "}}";

@@ -1,26 +1,24 @@
-//! Templates of Go (`text/template`), with the functions of Sprig that
-//! configurations use.
+//! Go templates (`text/template`), with the Sprig functions that configurations use.
 //!
 //! ```text
 //! {{ $domain := env "DOMAIN" }}
 //! {{ range $host := list "nas" "tv" }}{{ $host }}.{{ $domain | lower }} {{ end }}
 //! ```
 //!
-//! It differs from Go in one thing. Go gives a whole template up at a function
-//! that it does not know, and prints nothing for a variable that is not set;
-//! the crates that speak the language (gtmpl, gotmpl) follow it. Here a
-//! template is read for others, who may have the function and the variable. So
-//! both leave a [`Gap`] in the text, a character that passes through functions
-//! like any other: the rest of the text counts, and whoever reads it can tell
-//! which part of it to trust ([`Gaps::first_in`]).
+//! This implementation differs from Go in one respect. Go, like the crates gtmpl and gotmpl, fails
+//! the whole template on an unknown function and prints nothing for an unset variable. The
+//! templates here are written for another program, which may have that function and that variable.
+//! So both become an [`UnresolvedValue`], represented in the output by a marker character that
+//! passes through functions like any other. The rest of the output stays usable, and callers can
+//! find out which parts to trust ([`UnresolvedValues::first_in`]).
 //!
 //! | value | as a condition | as an argument | printed |
 //! |---|---|---|---|
-//! | of a variable that is not set | false | an empty text | a gap |
-//! | of a function that is not known | neither branch counts | makes the result unknown | a gap |
+//! | unset variable | false | an empty string | a marker |
+//! | unknown function | neither branch is used | makes the result unknown | a marker |
 //!
-//! Templates are written by others: text, depth, work and output are bounded,
-//! and nothing panics. There is neither clock nor disk.
+//! Templates are untrusted: input size, depth, work and output are bounded, and nothing panics.
+//! Rendering reads neither the clock nor the disk.
 
 #![forbid(unsafe_code)]
 
@@ -45,53 +43,53 @@ pub use value::TemplateValue;
 pub use value::ValueList;
 pub use value::ValueMap;
 
-/// Why a text is no template, or cannot be rendered.
+/// The error for a template that cannot be parsed or rendered.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("line {line}: {fault}")]
 pub struct TemplateError {
-    /// Where the action begins; the first line is 1.
+    /// The 1-based line on which the failing action starts.
     pub line: usize,
-    /// What is wrong.
+    /// The cause of the error.
     pub fault: TemplateErrorKind,
 }
 
-/// What is wrong with an action.
+/// The cause of a template error.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum TemplateErrorKind {
-    /// It does not end.
+    /// An action has no closing `}}`.
     #[error("'{{{{' is not closed")]
     UnclosedAction,
-    /// A text within it does not end.
+    /// A string literal has no closing quote.
     #[error("a quote is not closed")]
     UnclosedQuote,
-    /// Single quotes enclose a number in Go.
+    /// A single quote, which in Go starts a character constant rather than a string.
     #[error("a string needs double quotes or backticks, not single quotes")]
     SingleQuote,
-    /// No action has this character.
+    /// A character that is not valid in an action.
     #[error("unexpected character {0:?}")]
     Character(char),
-    /// Something is missing or too much.
+    /// The parser expected the given syntax element.
     #[error("{0} is expected")]
     Expected(&'static str),
-    /// `if`, `range`, `with`, `define` or `block` does not end.
+    /// An `if`, `range`, `with`, `define` or `block` has no `end`.
     #[error("'{{{{ end }}}}' is missing")]
     MissingEnd,
-    /// Nothing is open.
+    /// The given keyword has no matching opening action.
     #[error("'{{{{ {0} }}}}' has no matching opening action")]
     Unmatched(&'static str),
-    /// Blocks, groups or templates are too deep in one another.
+    /// Blocks, parentheses or template calls are nested too deeply.
     #[error("more than {MAX_DEPTH} nested blocks or parentheses")]
     TooDeep,
-    /// It would never end, or fill the memory.
+    /// Rendering exceeds the work budget or the output limit.
     #[error("the template's output is longer than {} MiB, or takes too long to render", MAX_OUTPUT >> 20)]
     LimitExceeded,
 }
 
-/// Longest text that comes out of a template, in octets.
+/// Maximum size of a template's output, in bytes.
 pub const MAX_OUTPUT: usize = 4 << 20;
 
-/// How many blocks, groups and templates may be in one another.
+/// Maximum nesting depth of blocks, parentheses and template calls.
 pub const MAX_DEPTH: usize = 64;
 
 #[cfg(test)]

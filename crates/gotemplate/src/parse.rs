@@ -1,4 +1,4 @@
-//! Pieces to a tree.
+//! The template parser, which builds a syntax tree from the lexer's segments.
 //!
 //! ```text
 //! block    = *( text / action / branch )
@@ -29,51 +29,45 @@ use crate::tree::Pipeline;
 use crate::tree::TemplateNode;
 use crate::value::TemplateValue;
 
-/// A template that was read. It can be rendered any number of times.
+/// A parsed Go template, which can be rendered any number of times.
 #[derive(Debug)]
 pub struct Template {
-    /// What is rendered.
+    /// The top-level content.
     pub(crate) block: NodeList,
-    /// What `define` and `block` have named.
+    /// The named templates from `define` and `block`.
     pub(crate) definitions: HashMap<Box<str>, NodeList>,
 }
 
-/// A template that is being read.
+/// A recursive-descent parser for one template.
 struct TemplateParser<'a> {
-    /// What is left of it.
     segments: vec::IntoIter<TemplateSegment<'a>>,
-    /// What was named.
     definitions: HashMap<Box<str>, NodeList>,
-    /// Line of the action at hand.
+    /// The line of the current action.
     line: usize,
-    /// How many blocks and groups are open.
+    /// The number of open blocks and parentheses.
     depth: usize,
 }
 
-/// The words of an action that are left.
+/// A cursor over the remaining tokens of an action.
 struct ActionTokens<'a> {
-    /// The words in reverse.
+    /// The remaining tokens, in reverse order.
     rest: Vec<SpacedToken<'a>>,
 }
 
-/// What ends a block.
+/// The construct that terminates a block.
 enum BlockEnd<'a> {
-    /// The template does.
     EndOfInput,
-    /// `end`.
     End,
-    /// `else`, and what follows it.
+    /// `else`, with the remaining tokens of its action.
     Else(ActionTokens<'a>),
 }
 
-// === impl Template ===
-
 impl Template {
-    /// Reads a template.
+    /// Parses a template.
     ///
     /// # Errors
     ///
-    /// See [`Fault`].
+    /// See [`TemplateErrorKind`].
     pub fn parse(text: &str) -> Result<Self, TemplateError> {
         let mut parser = TemplateParser {
             segments: segments(text)?.into_iter(),
@@ -95,10 +89,7 @@ impl Template {
     }
 }
 
-// === impl Parser ===
-
 impl<'a> TemplateParser<'a> {
-    /// Reads the whole template.
     fn parse_template(&mut self) -> Result<NodeList, TemplateErrorKind> {
         match self.block()? {
             (block, BlockEnd::EndOfInput) => Ok(block),
@@ -107,7 +98,7 @@ impl<'a> TemplateParser<'a> {
         }
     }
 
-    /// Reads up to what ends a block.
+    /// Parses nodes up to the next `end`, `else` or the end of the input.
     fn block(&mut self) -> Result<(NodeList, BlockEnd<'a>), TemplateErrorKind> {
         self.enter()?;
         let mut block = NodeList::new();
@@ -148,7 +139,7 @@ impl<'a> TemplateParser<'a> {
         Ok((block, BlockEnd::EndOfInput))
     }
 
-    /// Reads what a keyword begins.
+    /// Parses an action that starts with a keyword.
     fn statement(
         &mut self,
         keyword: &str,
@@ -177,7 +168,7 @@ impl<'a> TemplateParser<'a> {
         self.branch(kind, tokens)
     }
 
-    /// Reads `define` up to its end.
+    /// Parses a `define` up to its `end`.
     fn definition(&mut self, tokens: &mut ActionTokens<'a>) -> Result<(), TemplateErrorKind> {
         let name = tokens.text()?;
         tokens.finish()?;
@@ -186,7 +177,7 @@ impl<'a> TemplateParser<'a> {
         Ok(())
     }
 
-    /// Reads a block that `end` has to end.
+    /// Parses a block that must be terminated by `end`.
     fn body(&mut self) -> Result<NodeList, TemplateErrorKind> {
         match self.block()? {
             (block, BlockEnd::End) => Ok(block),
@@ -195,7 +186,7 @@ impl<'a> TemplateParser<'a> {
         }
     }
 
-    /// Reads `if`, `with` or `range`, and all that follow by `else`.
+    /// Parses an `if`, `with` or `range` with all its `else` arms.
     fn branch(
         &mut self,
         mut kind: ArmKind,
@@ -231,7 +222,6 @@ impl<'a> TemplateParser<'a> {
         }
     }
 
-    /// Reads a pipeline.
     fn pipeline(&mut self, tokens: &mut ActionTokens<'a>) -> Result<Pipeline, TemplateErrorKind> {
         let mut pipeline = Pipeline {
             line: self.line,
@@ -258,7 +248,6 @@ impl<'a> TemplateParser<'a> {
         }
     }
 
-    /// Reads an operand.
     fn operand(&mut self, tokens: &mut ActionTokens<'a>) -> Result<Operand, TemplateErrorKind> {
         let mut fields = Vec::new();
         let term = match tokens.next() {
@@ -291,7 +280,7 @@ impl<'a> TemplateParser<'a> {
         Ok(Operand { term, fields })
     }
 
-    /// Opens a block or a group.
+    /// Increases the nesting depth, and fails if it exceeds the limit.
     fn enter(&mut self) -> Result<(), TemplateErrorKind> {
         self.depth += 1;
         if self.depth > MAX_DEPTH {
@@ -301,26 +290,21 @@ impl<'a> TemplateParser<'a> {
     }
 }
 
-// === impl Words ===
-
 impl<'a> ActionTokens<'a> {
-    /// All words of an action.
     fn new(mut tokens: Vec<SpacedToken<'a>>) -> Self {
         tokens.reverse();
         Self { rest: tokens }
     }
 
-    /// The next word, which stays.
     fn peek(&self) -> Option<&Token<'a>> {
         self.rest.last().map(|word| &word.token)
     }
 
-    /// The next word.
     fn next(&mut self) -> Option<Token<'a>> {
         self.rest.pop().map(|word| word.token)
     }
 
-    /// The next word, if it is a keyword.
+    /// Consumes the next token if it is a keyword.
     fn keyword(&mut self) -> Option<&'a str> {
         let Some(&Token::Name(name)) = self.peek() else {
             return None;
@@ -331,7 +315,7 @@ impl<'a> ActionTokens<'a> {
         })
     }
 
-    /// The next word, if it is a field of the operand before.
+    /// Consumes the next token if it is a field access directly attached to the previous operand.
     fn field(&mut self) -> Option<&'a str> {
         match self.rest.last()? {
             &SpacedToken {
@@ -345,7 +329,7 @@ impl<'a> ActionTokens<'a> {
         }
     }
 
-    /// The next word, which has to be a text.
+    /// Consumes the next token, which must be a string literal.
     fn text(&mut self) -> Result<Box<str>, TemplateErrorKind> {
         match self.next() {
             Some(Token::Text(text)) => Ok(text.into()),
@@ -355,7 +339,8 @@ impl<'a> ActionTokens<'a> {
         }
     }
 
-    /// The variables that `:=` or `=` follows, which is left.
+    /// Consumes the variables before a `:=` or `=`, but not the operator. Consumes nothing if there
+    /// is no assignment.
     fn variables(&mut self) -> Vec<Box<str>> {
         let mut tokens = self.rest.iter().rev().map(|word| &word.token);
         let mut variables = Vec::new();
@@ -374,7 +359,7 @@ impl<'a> ActionTokens<'a> {
         Vec::new()
     }
 
-    /// Makes sure that no word is left.
+    /// Fails if any token is left.
     fn finish(&self) -> Result<(), TemplateErrorKind> {
         match self.peek() {
             None => Ok(()),
@@ -383,7 +368,7 @@ impl<'a> ActionTokens<'a> {
     }
 }
 
-/// Words that are no functions.
+/// The identifiers that are keywords rather than function names.
 const KEYWORDS: &[&str] = &[
     "if", "with", "range", "else", "end", "define", "template", "block", "break", "continue",
 ];

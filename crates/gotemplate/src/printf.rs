@@ -9,8 +9,8 @@ use crate::format::write_value;
 use crate::gaps::is_marker;
 use crate::value::TemplateValue;
 
-/// Formats values. Returns `None` if the format does not fit them, where Go would print a
-/// complaint such as `%!d(string=a)`.
+/// Formats values like Go's `Sprintf`. Returns `None` if the format does not match them, where Go
+/// would print an error marker such as `%!d(string=a)`.
 pub(crate) fn printf(
     format: &str,
     values: &[TemplateValue],
@@ -41,7 +41,7 @@ pub(crate) fn printf(
     Ok((reader.is_indexed || reader.next == values.len()).then_some(text))
 }
 
-/// The unread part of a format, and its arguments.
+/// A cursor over a format string and its arguments.
 struct FormatReader<'a> {
     rest: &'a str,
     values: &'a [TemplateValue],
@@ -51,7 +51,7 @@ struct FormatReader<'a> {
     is_indexed: bool,
 }
 
-/// How one argument is written.
+/// The flags, width, precision and verb of one `%` directive.
 struct FormatSpec<'a> {
     /// Any of `-`, `0`, `+`, `#` and space.
     flags: &'a str,
@@ -65,7 +65,7 @@ struct FormatSpec<'a> {
 }
 
 impl<'a> FormatReader<'a> {
-    /// Reads what follows a `%`, and takes the argument that it formats.
+    /// Parses the directive after a `%`, and consumes the argument that it formats.
     fn spec(&mut self) -> Option<(FormatSpec<'a>, &'a TemplateValue)> {
         let flags = self.span(|c| "-0+# ".contains(c));
         let width = self.count()?.unwrap_or(0);
@@ -193,7 +193,7 @@ impl FormatSpec<'_> {
             'q' => Some(quoted(&short)),
             'v' if self.has('#') => Some(quoted(&short)),
             's' | 'v' => Some(short),
-            // The bytes of a gap are not known.
+            // The bytes of an unresolved value are unknown.
             'x' | 'X' if !text.contains(is_marker) => {
                 let mut digits = String::new();
                 for (index, byte) in text.bytes().take(limit).enumerate() {
@@ -256,7 +256,7 @@ impl FormatSpec<'_> {
     }
 }
 
-/// Quotes a text, and keeps the marks of its gaps.
+/// Quotes and escapes a string, leaving marker characters intact.
 fn quoted(text: &str) -> String {
     let mut out = String::from('"');
     for c in text.chars() {

@@ -1,4 +1,4 @@
-//! A tree to a text.
+//! Evaluation of a template's syntax tree to text.
 
 use std::iter;
 
@@ -21,53 +21,46 @@ use crate::tree::Pipeline;
 use crate::tree::TemplateNode;
 use crate::value::TemplateValue;
 
-/// What came out of a template.
+/// The output of a rendered template.
 #[derive(Debug)]
 pub struct RenderOutput {
-    /// The text.
+    /// The rendered text, with a marker character for each unresolved value.
     pub text: String,
-    /// What it lacks.
+    /// The values that could not be determined.
     pub gaps: UnresolvedValues,
 }
 
-/// A template that is being rendered.
+/// The evaluation state of one template render.
 struct TemplateRenderer<'t> {
-    /// The template.
     template: &'t Template,
-    /// Looks an environment variable up.
+    /// Looks up an environment variable.
     env: &'t dyn Fn(&str) -> Option<String>,
-    /// Result so far.
     rendered: RenderOutput,
-    /// Variables, those of inner blocks last.
+    /// The variables in scope, innermost last.
     variables: Vec<(&'t str, TemplateValue)>,
-    /// Work that is left.
     budget: RenderBudget,
-    /// Line of the action at hand.
+    /// The line of the current action.
     line: usize,
-    /// How many blocks, groups and templates are open.
+    /// The number of open blocks, parentheses and template calls.
     depth: usize,
 }
 
-/// How a block ended.
+/// The control flow after rendering a block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum BlockFlow {
-    /// At its end.
+    /// The block ran to its end.
     Next,
-    /// `break`.
     Break,
-    /// `continue`.
     Continue,
 }
 
-// === impl Template ===
-
 impl Template {
-    /// Renders the template; `data` is what `.` stands for, `env` looks an
-    /// environment variable up, and an empty one counts as not set.
+    /// Renders the template. `data` is the value of `.`, and `env` looks up an environment
+    /// variable; an empty variable is treated as unset.
     ///
     /// # Errors
     ///
-    /// [`Fault::TooDeep`] and [`Fault::TooMuch`].
+    /// [`TemplateErrorKind::TooDeep`] and [`TemplateErrorKind::LimitExceeded`].
     pub fn render(
         &self,
         data: &TemplateValue,
@@ -95,10 +88,8 @@ impl Template {
     }
 }
 
-// === impl Renderer ===
-
 impl<'t> TemplateRenderer<'t> {
-    /// Renders a block. Its variables end with it.
+    /// Renders a block in its own variable scope.
     fn block(
         &mut self,
         block: &'t [TemplateNode],
@@ -118,7 +109,6 @@ impl<'t> TemplateRenderer<'t> {
         Ok(flow)
     }
 
-    /// Renders a part of a block.
     fn node(
         &mut self,
         node: &'t TemplateNode,
@@ -157,7 +147,7 @@ impl<'t> TemplateRenderer<'t> {
                     None => TemplateValue::Nil,
                 };
                 match self.template.definitions.get(name) {
-                    // It sees its data and no variables.
+                    // A called template sees only its data, not the caller's variables.
                     Some(block) => {
                         let outer =
                             std::mem::replace(&mut self.variables, vec![("", data.clone())]);
@@ -176,8 +166,8 @@ impl<'t> TemplateRenderer<'t> {
         Ok(BlockFlow::Next)
     }
 
-    /// Renders the block of `if`, `with` or `range`, if it is to be. What
-    /// depends on something unknown leaves a gap.
+    /// Renders one arm of an `if`, `with` or `range`, or returns `None` if the arm is not taken. An
+    /// unknown condition prints its marker and skips all remaining arms.
     fn arm(
         &mut self,
         arm: &'t BranchArm,
@@ -204,7 +194,7 @@ impl<'t> TemplateRenderer<'t> {
         self.block(&arm.block, data).map(Some)
     }
 
-    /// Renders a block for each item of a value, if it has any.
+    /// Renders a block for each item of `value`. Returns `None` if there are no items.
     fn range(
         &mut self,
         arm: &'t BranchArm,
@@ -243,7 +233,7 @@ impl<'t> TemplateRenderer<'t> {
         Ok(Some(BlockFlow::Next))
     }
 
-    /// Gives the variables of a pipeline their values.
+    /// Declares or assigns the variables of a pipeline.
     fn bind_variables(
         &mut self,
         pipeline: &'t Pipeline,
@@ -263,14 +253,15 @@ impl<'t> TemplateRenderer<'t> {
         Ok(())
     }
 
-    /// The place of a variable; looking for it is work.
+    /// Returns the index of the innermost variable with this name, charging the search to the
+    /// budget.
     fn find_variable(&mut self, name: &str) -> Result<Option<usize>, TemplateErrorKind> {
         self.budget.spend(self.variables.len())?;
         let mut known = self.variables.iter();
         Ok(known.rposition(|(known, _)| *known == name))
     }
 
-    /// The value of a pipeline.
+    /// Evaluates a pipeline.
     fn pipeline(
         &mut self,
         pipeline: &'t Pipeline,
@@ -286,7 +277,7 @@ impl<'t> TemplateRenderer<'t> {
         Ok(value.unwrap_or_default())
     }
 
-    /// The value of a command; `last` is its last argument.
+    /// Evaluates a command. `last` is the piped value, which becomes the last argument.
     fn command(
         &mut self,
         command: &'t [Operand],
@@ -306,7 +297,7 @@ impl<'t> TemplateRenderer<'t> {
         let mut arguments = Vec::with_capacity(operands.len() + 1);
         for operand in operands {
             let value = self.operand(operand, data)?;
-            // The first that decides is the value, the others do not count.
+            // `and` and `or` short-circuit at the first argument that decides the result.
             let decides = match &**name {
                 "and" => !value.is_true(),
                 "or" => value.is_true(),
@@ -322,8 +313,8 @@ impl<'t> TemplateRenderer<'t> {
         self.fields(value, &first.fields)
     }
 
-    /// What a map has for a text that follows it. Go writes methods so, and they give an
-    /// empty text where they have nothing.
+    /// Evaluates a map followed by a string argument as a lookup. This emulates Go method calls,
+    /// which return an empty string for a missing key.
     fn call_map(
         &mut self,
         map: &'t Operand,
@@ -350,7 +341,7 @@ impl<'t> TemplateRenderer<'t> {
         Ok(value)
     }
 
-    /// The value of an operand.
+    /// Evaluates an operand.
     fn operand(
         &mut self,
         operand: &'t Operand,
@@ -373,7 +364,7 @@ impl<'t> TemplateRenderer<'t> {
         self.fields(value, &operand.fields)
     }
 
-    /// A field of a field of a value. Whoever gets it reads it, which is work.
+    /// Follows a chain of field accesses, and charges the size of the result to the budget.
     fn fields(
         &mut self,
         mut value: TemplateValue,
@@ -392,7 +383,7 @@ impl<'t> TemplateRenderer<'t> {
         Ok(value)
     }
 
-    /// The value of a function.
+    /// Calls a function. An unknown argument makes the result unknown.
     fn call(
         &mut self,
         name: &str,
@@ -409,7 +400,7 @@ impl<'t> TemplateRenderer<'t> {
         Ok(value.unwrap_or_else(|| self.unknown(name.to_owned())))
     }
 
-    /// The value of an environment variable, or its mark.
+    /// Returns the value of an environment variable, or a marker if it is unset or empty.
     fn variable(&mut self, name: &str) -> String {
         match (self.env)(name).filter(|value| !value.is_empty()) {
             Some(value) => value,
@@ -420,7 +411,7 @@ impl<'t> TemplateRenderer<'t> {
         }
     }
 
-    /// A text with `$NAME` and `${NAME}` replaced.
+    /// Expands `$NAME` and `${NAME}` from the environment.
     fn expand(&mut self, text: &str) -> Result<String, TemplateErrorKind> {
         let mut expanded = String::new();
         let mut rest = text;
@@ -446,8 +437,8 @@ impl<'t> TemplateRenderer<'t> {
         Ok(expanded + rest)
     }
 
-    /// Whether a value is the mark of something unknown. No function puts it
-    /// into a longer text.
+    /// Returns whether a value is the marker of an unknown result. No function embeds such a marker
+    /// in a longer string.
     fn is_unknown(&self, value: &TemplateValue) -> bool {
         let TemplateValue::Text(text) = value else {
             return false;
@@ -459,7 +450,7 @@ impl<'t> TemplateRenderer<'t> {
         matches!(gap, Some(UnresolvedValue::Unknown(_)))
     }
 
-    /// The mark of something unknown.
+    /// Registers an unknown function, field or variable and returns its marker as a value.
     fn unknown(&mut self, what: String) -> TemplateValue {
         let mark = self
             .rendered
@@ -468,14 +459,13 @@ impl<'t> TemplateRenderer<'t> {
         TemplateValue::Text(mark.to_string().into())
     }
 
-    /// Prints a text.
     fn print(&mut self, text: &str) -> Result<(), TemplateErrorKind> {
         self.budget.spend(text.len())?;
         self.rendered.text.push_str(text);
         self.check_length()
     }
 
-    /// Makes sure that the result is no longer than it may be.
+    /// Fails if the output exceeds `MAX_OUTPUT`.
     fn check_length(&self) -> Result<(), TemplateErrorKind> {
         if self.rendered.text.len() > MAX_OUTPUT {
             return Err(TemplateErrorKind::LimitExceeded);
@@ -483,7 +473,7 @@ impl<'t> TemplateRenderer<'t> {
         Ok(())
     }
 
-    /// Opens a block or a group.
+    /// Increases the nesting depth, and fails if it exceeds the limit.
     fn enter(&mut self) -> Result<(), TemplateErrorKind> {
         self.budget.spend(STEP_COST)?;
         self.depth += 1;

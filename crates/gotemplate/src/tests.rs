@@ -252,8 +252,7 @@ fn syntax_errors_report_their_line() {
     }
 }
 
-/// Each of these would take hours, all memory or the whole stack if it were
-/// taken at its word.
+/// Without limits, each of these templates would take hours, all memory or the whole stack.
 #[test]
 #[expect(
     clippy::disallowed_methods,
@@ -349,7 +348,7 @@ fn hostile_templates_finish_quickly() {
     ] {
         let _ = render(&part.repeat((1 << 18) / part.len()));
     }
-    // Seconds, and some more on a busy machine; what grows with the square takes hours.
+    // The limit is generous for busy machines; quadratic behavior would take hours.
     assert!(start.elapsed() < std::time::Duration::from_secs(60));
 }
 
@@ -382,18 +381,17 @@ fn render(text: &str) -> Result<RenderOutput, TemplateError> {
     Template::parse(text)?.render(&TemplateValue::map(data.into()).unwrap(), &env)
 }
 
-/// What a template comes to.
 fn text_of(text: &str) -> String {
     let rendered = render(text).unwrap_or_else(|error| panic!("{text}: {error}"));
     rendered.text
 }
 
-/// A rendered text without what marks gaps, and what was not missing.
+/// Returns the output without markers and without the resolved prefix `one.`.
 fn plain_text(rendered: &RenderOutput) -> String {
     rendered.text.replace(is_marker, "").replace("one.", "")
 }
 
-/// Parts of templates.
+/// Fragments from which random templates are built.
 const PARTS: &[&str] = &[
     "{{",
     "}}",

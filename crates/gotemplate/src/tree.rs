@@ -1,86 +1,78 @@
-//! A template that was read.
+//! The syntax tree of a parsed template.
 
 use crate::value::TemplateValue;
 
-/// What stands between two ends.
+/// A sequence of nodes: a whole template, or the body of a branch or definition.
 pub(crate) type NodeList = Vec<TemplateNode>;
 
-/// A part of a block.
+/// A node of a template's syntax tree.
 #[derive(Debug)]
 pub(crate) enum TemplateNode {
     /// Text outside of actions.
     Text(Box<str>),
-    /// A value to print, or to keep in a variable.
+    /// A pipeline whose value is printed or assigned to a variable.
     Print(Pipeline),
-    /// `if`, `with` and `range`, with all that follow by `else`.
+    /// An `if`, `with` or `range` with all its `else` arms.
     Branch {
-        /// The first whose value counts is taken.
+        /// The conditional arms. The first whose condition holds is rendered.
         arms: Vec<BranchArm>,
-        /// What is taken otherwise.
+        /// The final `else` block, which may be empty.
         otherwise: NodeList,
     },
-    /// `template`: a definition, and its data.
+    /// A `template` call, with the name of the definition and its data.
     Template(Box<str>, Option<Pipeline>),
-    /// `break`.
     Break,
-    /// `continue`.
     Continue,
 }
 
-/// One `if`, `with` or `range`.
+/// One `if`, `with` or `range` clause with its condition and body.
 #[derive(Debug)]
 pub(crate) struct BranchArm {
-    /// Which of them.
     pub(crate) kind: ArmKind,
-    /// Its value.
     pub(crate) pipeline: Pipeline,
-    /// What it is about.
     pub(crate) block: NodeList,
 }
 
-/// How a value decides.
+/// The keyword of a branch arm, which determines how its value is used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ArmKind {
-    /// By being true.
+    /// Renders the body if the value is true.
     If,
-    /// By being true, and is the data then.
+    /// Renders the body if the value is true, with `.` set to the value.
     With,
-    /// By having items, each of which is the data once.
+    /// Renders the body once for each item, with `.` set to the item.
     Range,
 }
 
-/// Commands, each of which gets the value of the one before as last argument.
+/// A chain of commands, each of which receives the previous one's value as its last argument.
 #[derive(Debug)]
 pub(crate) struct Pipeline {
     /// Line of the action.
     pub(crate) line: usize,
-    /// Variables that take the value.
+    /// The variables that receive the result.
     pub(crate) variables: Vec<Box<str>>,
-    /// Whether these begin here (`:=`) or are there already (`=`).
+    /// Whether the variables are declared (`:=`) rather than assigned (`=`).
     pub(crate) declares: bool,
     /// The commands: a value, or a function and its arguments.
     pub(crate) commands: Vec<Vec<Operand>>,
 }
 
-/// A term and the fields that are taken of it.
+/// A term followed by a chain of field accesses, such as `$x.a.b`.
 #[derive(Debug)]
 pub(crate) struct Operand {
-    /// The term.
     pub(crate) term: OperandTerm,
-    /// The names of the fields.
     pub(crate) fields: Vec<Box<str>>,
 }
 
-/// Where a value comes from.
+/// The base expression of an operand, before any field access.
 #[derive(Debug)]
 pub(crate) enum OperandTerm {
-    /// The data at this place (`.`).
+    /// The current data (`.`).
     Data,
-    /// A variable, without its `$`; that without a name is the data as given.
+    /// A variable name without its `$`. The empty name is the template's root data.
     Variable(Box<str>),
-    /// It is written there.
+    /// A literal.
     Value(TemplateValue),
-    /// A function.
     Function(Box<str>),
     /// A pipeline within parentheses.
     Group(Pipeline),

@@ -6,61 +6,57 @@ use std::sync::Arc;
 
 use crate::gaps::strip_markers;
 
-/// A value. Cloning is cheap.
+/// A dynamically typed template value. Cloning is cheap.
 #[derive(Clone, Debug, Default)]
 pub enum TemplateValue {
-    /// None.
+    /// Go's `nil`.
     #[default]
     Nil,
-    /// True or false.
+    /// A boolean.
     Bool(bool),
-    /// A whole number.
+    /// An integer.
     Number(i64),
-    /// A text.
+    /// A string.
     Text(Arc<str>),
-    /// A list.
+    /// A list of values.
     List(ValueList),
-    /// Values by name.
+    /// A map with string keys.
     Map(ValueMap),
 }
 
-/// A list of values.
+/// An immutable, shared list of template values.
 #[derive(Clone, Debug)]
 pub struct ValueList {
-    /// The values.
     pub(crate) items: Arc<[TemplateValue]>,
-    /// How many lists and maps are in one another.
+    /// The nesting depth of lists and maps, including this one.
     depth: usize,
 }
 
-/// Values by name.
+/// An immutable, shared map from strings to template values.
 #[derive(Clone, Debug)]
 pub struct ValueMap {
-    /// The values.
     pub(crate) entries: Arc<BTreeMap<String, TemplateValue>>,
-    /// How many lists and maps are in one another.
+    /// The nesting depth of lists and maps, including this one.
     depth: usize,
 }
 
-// === impl Value ===
-
 impl TemplateValue {
-    /// A list, unless lists and maps are too deep in one another: a value is
-    /// let go of by recursion.
+    /// Creates a list. Returns `None` if it would be nested more than `MAX_NESTING` deep, a limit
+    /// needed because values are dropped recursively.
     pub fn list(items: Vec<Self>) -> Option<Self> {
         let depth = depth_above(&items)?;
         let items = items.into();
         Some(Self::List(ValueList { items, depth }))
     }
 
-    /// A map, with the same bound.
+    /// Creates a map. Returns `None` if it would be nested more than `MAX_NESTING` deep.
     pub fn map(entries: BTreeMap<String, Self>) -> Option<Self> {
         let depth = depth_above(entries.values())?;
         let entries = Arc::new(entries);
         Some(Self::Map(ValueMap { entries, depth }))
     }
 
-    /// Whether it counts as true: neither zero nor empty.
+    /// Returns whether the value is true in a condition, that is, neither zero nor empty.
     pub(crate) fn is_true(&self) -> bool {
         match self {
             Self::Nil => false,
@@ -72,7 +68,7 @@ impl TemplateValue {
         }
     }
 
-    /// Octets that whoever judges it or compares it reads.
+    /// Returns the cost in bytes of testing or comparing the value.
     pub(crate) fn size(&self) -> usize {
         match self {
             Self::Text(text) => text.len(),
@@ -80,7 +76,7 @@ impl TemplateValue {
         }
     }
 
-    /// The text of a value that is neither a list nor a map.
+    /// Formats a scalar as text. Returns `None` for lists and maps.
     pub(crate) fn text(&self) -> Option<Cow<'_, str>> {
         Some(match self {
             Self::Nil => "<no value>".into(),
@@ -91,7 +87,7 @@ impl TemplateValue {
         })
     }
 
-    /// The number of a value, or of the text that it is.
+    /// Returns the value as an integer, parsing it if it is a string.
     pub(crate) fn number(&self) -> Option<i64> {
         match self {
             Self::Number(number) => Some(*number),
@@ -100,7 +96,7 @@ impl TemplateValue {
         }
     }
 
-    /// How many lists and maps are in one another.
+    /// Returns the nesting depth of lists and maps, which is 0 for a scalar.
     fn depth(&self) -> usize {
         match self {
             Self::List(list) => list.depth,
@@ -134,7 +130,8 @@ impl From<String> for TemplateValue {
     }
 }
 
-/// The depth of a list or map of these values, within the bound.
+/// Returns the depth of a container holding these values, or `None` if it would exceed
+/// `MAX_NESTING`.
 fn depth_above<'a>(values: impl IntoIterator<Item = &'a TemplateValue>) -> Option<usize> {
     let below = values
         .into_iter()
@@ -144,5 +141,5 @@ fn depth_above<'a>(values: impl IntoIterator<Item = &'a TemplateValue>) -> Optio
     (below < MAX_NESTING).then_some(below + 1)
 }
 
-/// How many lists and maps may be in one another.
+/// Maximum nesting depth of lists and maps.
 const MAX_NESTING: usize = 16;

@@ -1,8 +1,8 @@
 //! Names whose redirection affects far more than one service.
 //!
-//! Sources that are not fully trusted, such as container labels, use [`Sensitive::of`] to find
-//! them. Public suffixes come from the [Public Suffix List](https://publicsuffix.org), which is
-//! compiled in.
+//! Sources that are not fully trusted, such as container labels, use
+//! [`SensitiveNameKind::classify`] to find them. Public suffixes come from the [Public Suffix
+//! List](https://publicsuffix.org), which is compiled in.
 
 #![forbid(unsafe_code)]
 
@@ -21,8 +21,6 @@ pub enum SensitiveNameKind {
     /// A name whose first label is `wpad`. Browsers fetch their proxy settings from it.
     Wpad,
 }
-
-// === impl Sensitive ===
 
 impl SensitiveNameKind {
     /// Returns why a name is sensitive, or `None` for an ordinary name.

@@ -1,10 +1,10 @@
 //! The registry of problems that the server currently has.
 //!
-//! A problem is a lasting state that an operator should know about, such as an unreachable
-//! upstream or an unreadable file. The component that detects it raises it through its own
-//! [`ProblemReporter`], and clears it on recovery. The log line is written at that moment, and `status`,
-//! the console, the API, `explain` and the metric all read [`active`]. None of them derives
-//! problems from other state.
+//! A problem is a lasting state that an operator should know about, such as an unreachable upstream
+//! or an unreadable file. The component that detects it raises it through its own
+//! [`ProblemReporter`], and clears it on recovery. The log line is written at that moment, and
+//! `status`, the console, the API, `explain` and the metric all read [`active`]. None of them
+//! derives problems from other state.
 //!
 //! Like the log, the registry belongs to the process, so a component needs no handle to reach it.
 //!

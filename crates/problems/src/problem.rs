@@ -5,7 +5,7 @@ use std::time::Duration;
 /// The longest text of a problem, in bytes. Texts quote labels and files, which can be any size.
 const MAX_TEXT: usize = 600;
 
-/// How much a problem matters. The worst severity sorts first.
+/// The severity of a problem. The worst severity sorts first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Severity {
     /// Clients get failures or wrong answers, or soon will.
@@ -14,7 +14,7 @@ pub enum Severity {
     Warning,
     /// One item, such as a label or a line of a file, is ignored. The rest works.
     Notice,
-    /// Everything works, but something deserves attention. The server still counts as healthy.
+    /// Everything works, but something deserves attention. The server is still reported as healthy.
     Info,
 }
 
@@ -24,7 +24,7 @@ pub enum Severity {
 /// in `docs/reference/problems.md`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ProblemKind {
-    /// How much problems of this kind matter.
+    /// The severity of problems of this kind.
     pub severity: Severity,
     /// The stable name, in snake case.
     pub code: &'static str,
@@ -51,8 +51,6 @@ pub struct Problem {
     pub lifetime: Option<Duration>,
 }
 
-// === impl Severity ===
-
 impl Severity {
     /// Returns the name used in the API and in the metric.
     pub const fn as_str(self) -> &'static str {
@@ -64,8 +62,6 @@ impl Severity {
         }
     }
 }
-
-// === impl Kind ===
 
 impl ProblemKind {
     /// Declares a kind with [`Severity::Critical`].
@@ -92,8 +88,6 @@ impl ProblemKind {
         Self { severity, code }
     }
 }
-
-// === impl Problem ===
 
 impl Problem {
     /// Creates a problem. It needs a [remedy](Self::with_remedy) before it is raised.

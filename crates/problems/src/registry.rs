@@ -6,7 +6,8 @@ use std::time::{Instant, SystemTime};
 use crate::problem::truncated;
 use crate::{Problem, ProblemKind};
 
-/// The most problems of one kind that one reporter can hold. Further ones are only logged.
+/// The maximum number of problems of one kind that one reporter can hold. Further ones are only
+/// logged.
 pub const MAX_PER_KIND: usize = 1024;
 
 /// A problem that is currently raised.
@@ -14,11 +15,11 @@ pub const MAX_PER_KIND: usize = 1024;
 pub struct ActiveProblem {
     /// The latest description.
     pub problem: Problem,
-    /// When the problem was first raised.
+    /// The time at which the problem was first raised.
     pub since: SystemTime,
 }
 
-/// The identity of a reporter.
+/// The unique ID of a problem reporter.
 pub(crate) type ReporterId = u64;
 
 /// One moment on both clocks. Lifetimes use the monotonic one, because a wrong wall clock is one
@@ -40,8 +41,6 @@ struct RegistryEntry {
     active: ActiveProblem,
     expires: Option<Instant>,
 }
-
-// === impl Registry ===
 
 impl ProblemRegistry {
     pub(crate) const fn new() -> Self {
@@ -136,8 +135,6 @@ impl ProblemRegistry {
         all
     }
 }
-
-// === impl Entry ===
 
 impl RegistryEntry {
     fn is_live(&self, now: ClockReading) -> bool {

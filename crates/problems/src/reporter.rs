@@ -26,8 +26,6 @@ pub fn active() -> Vec<ActiveProblem> {
     registry().active(|_| true, now())
 }
 
-// === impl Reporter ===
-
 impl ProblemReporter {
     /// Creates a reporter without problems.
     pub fn new() -> Self {

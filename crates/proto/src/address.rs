@@ -1,9 +1,10 @@
-//! Classes of addresses: from where each can be reached (RFC 6890).
+//! Classification of IP addresses by reachability: private, documentation or global (RFC 6890).
 
 use std::net::{IpAddr, Ipv4Addr};
 
-/// Whether an address is one of a host or a private network: loopback, link-local, for private
-/// use (RFC 1918, RFC 4193) or [shared](is_shared). IPv4 that is mapped to IPv6 counts as IPv4.
+/// Returns whether an address is local to a host or a private network: loopback, link-local,
+/// private use (RFC 1918, RFC 4193) or [shared](is_shared). An IPv4-mapped IPv6 address is treated
+/// as IPv4.
 pub fn is_private(address: IpAddr) -> bool {
     match address.to_canonical() {
         IpAddr::V4(v4) => {
@@ -13,12 +14,12 @@ pub fn is_private(address: IpAddr) -> bool {
     }
 }
 
-/// Whether an address is one that carriers use behind their NAT (RFC 6598).
+/// Returns whether an address is in the shared address space for carrier-grade NAT (RFC 6598).
 pub fn is_shared(address: Ipv4Addr) -> bool {
     matches!(address.octets(), [100, 64..=127, ..])
 }
 
-/// Whether an address is one of those for documentation of RFC 5737 and RFC 3849.
+/// Returns whether an address is in a documentation range of RFC 5737 or RFC 3849.
 pub fn is_documentation(address: IpAddr) -> bool {
     match address {
         IpAddr::V4(v4) => v4.is_documentation(),
@@ -26,7 +27,7 @@ pub fn is_documentation(address: IpAddr) -> bool {
     }
 }
 
-/// Whether an address is globally reachable unicast. One that is mapped to IPv6 is not.
+/// Returns whether an address is globally reachable unicast. IPv4-mapped IPv6 addresses are not.
 pub fn is_global(address: IpAddr) -> bool {
     // RFC 9637 §6: 3fff::/20 is for documentation, too.
     let is_example =
@@ -34,7 +35,7 @@ pub fn is_global(address: IpAddr) -> bool {
     is_global_or_documentation(address) && !is_documentation(address) && !is_example
 }
 
-/// Whether an address is [global](is_global), or for documentation.
+/// Returns whether an address is [global](is_global) or reserved for documentation.
 pub fn is_global_or_documentation(address: IpAddr) -> bool {
     match address {
         IpAddr::V4(v4) => {

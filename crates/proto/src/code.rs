@@ -1,4 +1,4 @@
-//! The numbers of the DNS and their mnemonics.
+//! Numeric DNS codes (type, class, RCODE, opcode, extended error) and their mnemonics.
 
 use std::fmt;
 use std::str::FromStr;
@@ -15,7 +15,7 @@ pub struct Class(pub u16);
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Rcode(pub u16);
 
-/// Kind of a message (RFC 6895 §2.2).
+/// The operation code in a message header (RFC 6895 §2.2).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Opcode(pub u8);
 
@@ -23,14 +23,14 @@ pub struct Opcode(pub u8);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Ede(pub u16);
 
-/// Defines the constants of a number type, its mnemonics and its display.
+/// Defines the constants of a code type, with `mnemonic`, `Display` and `FromStr`.
 macro_rules! mnemonics {
     ($type:ident, $unknown:literal, $($name:ident = $value:literal => $text:literal,)+) => {
         impl $type {
             $(#[doc = concat!("`", $text, "`")]
             pub const $name: Self = Self($value);)+
 
-            /// The mnemonic, where there is one.
+            /// Returns the mnemonic, or `None` for an unknown code.
             pub fn mnemonic(self) -> Option<&'static str> {
                 match self.0 {
                     $($value => Some($text),)+
@@ -57,7 +57,7 @@ macro_rules! mnemonics {
                     $($text => Ok(Self($value)),)+
                     other => other
                         .strip_prefix($unknown)
-                        // Integers of Rust may have a sign.
+                        // Rust's integer parser would also accept a sign.
                         .filter(|digits| digits.bytes().all(|octet| octet.is_ascii_digit()))
                         .and_then(|digits| digits.parse().ok())
                         .map(Self)
@@ -68,7 +68,7 @@ macro_rules! mnemonics {
     };
 }
 
-/// A text that names no known number.
+/// The error for text that is neither a known mnemonic nor a generic form such as `TYPE123`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("unknown mnemonic")]
 pub struct UnknownMnemonic;
@@ -108,21 +108,21 @@ mnemonics! { Opcode, "OPCODE",
 impl Ede {
     /// The answer is older than its TTL allows.
     pub const STALE_ANSWER: Self = Self(3);
-    /// A failure is answered from the cache.
+    /// A cached failure is returned.
     pub const CACHED_ERROR: Self = Self(13);
     /// The server cannot answer yet.
     pub const NOT_READY: Self = Self(14);
     /// The operator of the server blocks the name (§4.16).
     pub const BLOCKED: Self = Self(15);
-    /// The client has the name filtered out (§4.18).
+    /// The name is blocked at the client's request (§4.18).
     pub const FILTERED: Self = Self(17);
-    /// The client may not ask this.
+    /// The client is not authorized to send this query.
     pub const PROHIBITED: Self = Self(18);
     /// No upstream could be reached.
     pub const NO_REACHABLE_AUTHORITY: Self = Self(22);
-    /// The network failed on the way to an upstream.
+    /// A network error occurred while contacting an upstream.
     pub const NETWORK_ERROR: Self = Self(23);
-    /// Nobody may ask for this type (RFC 9824 §3.5).
+    /// The type is not valid in a query (RFC 9824 §3.5).
     pub const INVALID_QUERY_TYPE: Self = Self(30);
 }
 

@@ -14,10 +14,10 @@ pub const OPTION_TCP_KEEPALIVE: u16 = 11;
 /// Option code of an extended DNS error (RFC 8914 §2).
 pub const OPTION_EDE: u16 = 15;
 
-/// What an OPT record says.
+/// The parsed contents of an OPT record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Edns<'a> {
-    /// Largest UDP payload its sender can take, as sent; 0 to 65535 octets.
+    /// The largest UDP payload that the sender accepts, in octets. The value is not clamped.
     pub udp_payload: u16,
     /// Upper eight bits of the extended RCODE.
     pub extended_rcode: u8,
@@ -25,22 +25,22 @@ pub struct Edns<'a> {
     pub version: u8,
     /// The DO bit: the sender wants DNSSEC records (RFC 3225).
     pub dnssec_ok: bool,
-    /// The CO bit: the sender takes NXDOMAIN with a compact denial (RFC 9824 §5.1).
+    /// The CO bit: the sender accepts NXDOMAIN with a compact denial of existence (RFC 9824 §5.1).
     pub compact_ok: bool,
     /// The options, known to be well-formed.
     pub options: EdnsOptions<'a>,
 }
 
-/// What the OPT of a response says.
+/// The contents of the OPT record to write into a response.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct EdnsReply<'a> {
-    /// Largest UDP payload this server takes, in octets.
+    /// The largest UDP payload that this server accepts, in octets.
     pub udp_payload: u16,
-    /// Extended error and its text, at most 255 octets of it.
+    /// The extended error and its text. The text is truncated to 255 octets.
     pub ede: Option<(Ede, &'a str)>,
-    /// Idle time of the connection in units of 100 ms (RFC 7828 §3.1).
+    /// The idle timeout of the connection, in units of 100 ms (RFC 7828 §3.1).
     pub tcp_keepalive: Option<u16>,
-    /// Name of the server.
+    /// The name server identifier (RFC 5001).
     pub nsid: Option<&'a [u8]>,
     /// The CO bit (RFC 9824 §5.1).
     pub compact_ok: bool,
@@ -49,8 +49,6 @@ pub struct EdnsReply<'a> {
 /// The options of an OPT record, in wire form.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct EdnsOptions<'a>(&'a [u8]);
-
-// === impl Edns ===
 
 impl<'a> Edns<'a> {
     /// Reads the class, TTL and data of an OPT record; `None` if the options
@@ -68,11 +66,9 @@ impl<'a> Edns<'a> {
     }
 }
 
-// === impl EdnsReply ===
-
 impl EdnsReply<'_> {
-    /// This, without the text of the error if the OPT has to do with `room`
-    /// octets and cannot.
+    /// Returns a copy that omits the extended error text if the full record would exceed `room`
+    /// octets.
     pub(crate) fn shrunk_to_fit(&self, room: usize) -> Self {
         if self.wire_len() <= room {
             return *self;
@@ -83,14 +79,14 @@ impl EdnsReply<'_> {
         }
     }
 
-    /// Octets of the OPT.
+    /// Returns the encoded length of the OPT record in octets.
     pub(crate) fn wire_len(&self) -> usize {
         let ede = self.ede.map_or(0, |(_, text)| 6 + ede_text(text).len());
         let nsid = self.nsid.map_or(0, |name| 4 + name.len());
         11 + ede + self.tcp_keepalive.map_or(0, |_| 6) + nsid
     }
 
-    /// Appends the OPT.
+    /// Appends the OPT record to `out`.
     pub(crate) fn write_to(&self, out: &mut Vec<u8>, rcode: Rcode, dnssec_ok: bool) {
         out.push(0);
         out.extend_from_slice(&Rtype::OPT.0.to_be_bytes());
@@ -123,10 +119,8 @@ impl EdnsReply<'_> {
     }
 }
 
-// === impl EdnsOptions ===
-
 impl<'a> EdnsOptions<'a> {
-    /// Takes options in wire form; `None` unless their lengths add up.
+    /// Wraps options in wire form. Returns `None` if their lengths do not add up.
     pub(crate) fn read(rdata: &'a [u8]) -> Option<Self> {
         let mut rest = rdata;
         while !rest.is_empty() {
@@ -135,7 +129,7 @@ impl<'a> EdnsOptions<'a> {
         Some(Self(rdata))
     }
 
-    /// The options as code and data.
+    /// Iterates over the options as pairs of code and data.
     pub fn iter(self) -> impl Iterator<Item = (u16, &'a [u8])> {
         let mut rest = self.0;
         std::iter::from_fn(move || {
@@ -145,7 +139,7 @@ impl<'a> EdnsOptions<'a> {
         })
     }
 
-    /// The data of the first option with a code.
+    /// Returns the data of the first option with the given code.
     pub fn find(self, code: u16) -> Option<&'a [u8]> {
         self.iter()
             .find(|(found, _)| *found == code)
@@ -158,7 +152,7 @@ pub fn append_options(message: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>)) {
     let start = message.len();
     write(message);
     let length = u16::try_from(message.len() - start).unwrap_or(0);
-    // The length of the options is what the OPT ended with.
+    // The last two octets of an empty OPT record are its RDLENGTH.
     let length_at = start
         .checked_sub(2)
         .and_then(|at| message.get_mut(at..start));
@@ -167,7 +161,7 @@ pub fn append_options(message: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>)) {
     }
 }
 
-/// Appends an option in wire form; one that is too long has no data.
+/// Appends an option in wire form. Data longer than 65,535 octets is omitted.
 pub fn write_option(out: &mut Vec<u8>, code: u16, data: &[u8]) {
     let length = u16::try_from(data.len());
     let data = if length.is_ok() { data } else { &[] };
@@ -176,7 +170,7 @@ pub fn write_option(out: &mut Vec<u8>, code: u16, data: &[u8]) {
     out.extend_from_slice(data);
 }
 
-/// Splits the first option off: code, data, rest.
+/// Splits off the first option and returns its code, its data and the remaining octets.
 fn split_option(octets: &[u8]) -> Option<(u16, &[u8], &[u8])> {
     let (head, tail) = octets.split_first_chunk::<4>()?;
     let [c0, c1, l0, l1] = *head;
@@ -184,14 +178,14 @@ fn split_option(octets: &[u8]) -> Option<(u16, &[u8], &[u8])> {
     Some((u16::from_be_bytes([c0, c1]), data, rest))
 }
 
-/// As much of an error text as is sent, in whole characters (RFC 8914 §2: it
-/// is UTF-8).
+/// Truncates an error text to `MAX_EDE_TEXT` octets at a character boundary (RFC 8914 §2 requires
+/// UTF-8).
 fn ede_text(text: &str) -> &[u8] {
     let (head, _) = text.split_at(text.floor_char_boundary(MAX_EDE_TEXT));
     head.as_bytes()
 }
 
-/// Most octets of the text of an extended error.
+/// Maximum length of an extended error text, in octets.
 const MAX_EDE_TEXT: usize = 255;
 
 #[cfg(test)]

@@ -8,14 +8,12 @@ use crate::{Opcode, Rcode};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Flags(pub u16);
 
-// === impl Flags ===
-
 impl Flags {
     /// QR: the message is a response.
     pub const RESPONSE: u16 = 0x8000;
     /// AA: the answer is authoritative.
     pub const AUTHORITATIVE: u16 = 0x0400;
-    /// TC: the answer was cut to fit.
+    /// TC: the message was truncated.
     pub const TRUNCATED: u16 = 0x0200;
     /// RD: the client wants recursion.
     pub const RECURSION_DESIRED: u16 = 0x0100;
@@ -26,23 +24,23 @@ impl Flags {
     /// CD: the client validates itself (RFC 4035 §3.2.2).
     pub const CHECKING_DISABLED: u16 = 0x0010;
 
-    /// Whether all of `bits` are set.
+    /// Returns whether all of `bits` are set.
     pub fn has(self, bits: u16) -> bool {
         self.0 & bits == bits
     }
 
-    /// The kind of message.
+    /// Returns the opcode.
     pub fn opcode(self) -> Opcode {
         Opcode(self.0.to_be_bytes()[0] >> 3 & 0x0f)
     }
 
-    /// The four bits of the RCODE.
+    /// Returns the four RCODE bits of the header, without the EDNS extension.
     pub fn rcode(self) -> Rcode {
         Rcode(self.0 & 0x000f)
     }
 }
 
-/// As the query log prints them: `qr,aa,tc,rd,ra,z,ad,cd`.
+/// Formats the set flags as the query log prints them: `qr,aa,tc,rd,ra,z,ad,cd`.
 impl fmt::Display for Flags {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut separator = "";

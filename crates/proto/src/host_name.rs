@@ -1,30 +1,28 @@
-//! Names that somebody writes into a label or a rule, for clients to ask for.
+//! Parsing of host names that users write in container labels and routing rules.
 
 use crate::name::{Name, NameError};
 
-/// Why a text is not a name that clients can ask for.
+/// The error for text that is not a valid host name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum HostNameError {
-    /// It is no name at all.
+    /// The text is not a valid domain name.
     #[error(transparent)]
     Name(#[from] NameError),
-    /// It is the root.
+    /// The name is the root.
     #[error("the root is not a valid host name")]
     Root,
-    /// It has a `*` that makes no wildcard.
+    /// The name contains a `*` that is not a wildcard label in front of a domain.
     #[error("a wildcard must be the whole first label, as in *.example.org")]
     Wildcard,
-    /// It has a character that host names do not have.
+    /// The name contains a character that is not allowed in host names.
     #[error("a character is not allowed in a host name")]
     Character,
 }
 
-// === impl Name ===
-
 impl Name {
-    /// Reads a name that clients can ask for: letters, digits and hyphens,
-    /// where underscores and a first label `*` are fine too.
+    /// Parses a host name: letters, digits, hyphens and underscores, optionally with `*` as the
+    /// first label.
     ///
     /// # Errors
     ///

@@ -1,13 +1,12 @@
 //! DNS names, queries and responses in wire form.
 //!
-//! The crate reads the one message a server is sent, the query ([`Query`]),
-//! and the one it is sent back from elsewhere, the response ([`Message`]); and
-//! it writes responses ([`ResponseWriter`]). It does not know sockets, time or
-//! where an answer comes from.
+//! The crate parses queries from clients ([`Query`]) and responses from other servers
+//! ([`Message`]), and writes responses ([`ResponseWriter`]). It does no I/O, reads no clock and
+//! does not know where answers come from.
 //!
-//! Everything here takes octets from the network: each function is total,
-//! bounded by the length of its input, and returns an error for what it cannot
-//! read. The tests hold it against an independent implementation.
+//! All input is untrusted: no function panics on it, the work is bounded by the input length, and
+//! malformed input yields an error. The tests compare the results with an independent
+//! implementation.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! Reading a response from elsewhere, and keeping it as octets.
+//! Parsing of responses from other servers, which are kept in wire form.
 
 mod compress;
 mod expand;
@@ -15,26 +15,26 @@ use crate::{
     Rcode, Rtype,
 };
 
-/// A response as it came, its records located and its OPT taken out.
+/// A response from another server in wire form, with its records indexed and its OPT record
+/// removed.
 ///
-/// The octets are never taken apart and put together again: unknown types,
-/// flags and the compression of the sender pass through. What concerns only
-/// one hop, the OPT record, is read and removed (RFC 6891 §6.2.1).
+/// The message is never decoded and re-encoded, so unknown types, flags and the sender's name
+/// compression pass through. The OPT record applies to one hop only, so it is parsed and removed
+/// (RFC 6891 §6.2.1).
 #[derive(Clone, Debug)]
 pub struct Message {
     /// The message without its OPT.
     wire: Vec<u8>,
-    /// Where the question ends, if there is one.
+    /// The offset just past the question, or past the header if there is no question.
     question_end: usize,
-    /// Where each record stands, in order.
     spans: RecordSpans,
     /// The response code, extended by the OPT.
     rcode: Rcode,
-    /// Whether there was an OPT.
+    /// Whether the response had an OPT record.
     edns: bool,
     /// The first extended error of the OPT.
     ede: Option<Ede>,
-    /// Idle time of the connection that the OPT offers.
+    /// The idle timeout offered in the OPT record, in units of 100 ms.
     tcp_keepalive: Option<u16>,
 }
 
@@ -52,41 +52,37 @@ pub enum Section {
 /// One record of a [`Message`].
 #[derive(Clone, Copy, Debug)]
 pub struct Record<'a> {
-    /// The message it stands in.
     message: &'a [u8],
-    /// Where it begins.
     start: usize,
-    /// Where its data begins.
     rdata_at: usize,
-    /// Where it ends.
     end: usize,
-    /// Section.
+    /// The section that contains the record.
     pub section: Section,
-    /// Type.
+    /// The record type.
     pub rtype: Rtype,
-    /// Class.
+    /// The record class.
     pub class: Class,
     /// TTL in seconds, as sent; 0 where the top bit is set (RFC 2181 §8).
     pub ttl: u32,
 }
 
-/// Where records stand. Most responses have so few that this takes no allocation.
+/// The record positions of a message. Most responses have so few records that no allocation is
+/// needed.
 type RecordSpans = SmallVec<[RecordSpan; 2]>;
 
-/// Where a record stands.
+/// The position of a record within a message.
 #[derive(Clone, Copy, Debug)]
 struct RecordSpan {
-    /// First octet of the owner.
+    /// The offset of the owner name.
     start: u16,
-    /// First octet of the TTL.
+    /// The offset of the TTL field.
     ttl_at: u16,
     /// One past the last octet.
     end: u16,
-    /// Section.
     section: Section,
 }
 
-/// Why octets are no response.
+/// The error for octets that cannot be parsed as a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum MessageError {
@@ -104,13 +100,11 @@ pub enum MessageError {
     Record,
 }
 
-// === impl Message ===
-
 impl Message {
-    /// Reads a response.
+    /// Parses a response.
     ///
-    /// Octets after the last record are dropped. A response with TC set whose
-    /// records break off loses its records and keeps its header.
+    /// Octets after the last record are dropped. If TC is set and the records are incomplete, all
+    /// records are dropped and only the header and question are kept.
     ///
     /// # Errors
     ///
@@ -151,40 +145,40 @@ impl Message {
         Ok(message)
     }
 
-    /// Message id.
+    /// Returns the message ID.
     pub fn id(&self) -> u16 {
         let [i0, i1, ..] = *self.header();
         u16::from_be_bytes([i0, i1])
     }
 
-    /// Header flags.
+    /// Returns the header flags.
     pub fn flags(&self) -> Flags {
         let [_, _, f0, f1, ..] = *self.header();
         Flags(u16::from_be_bytes([f0, f1]))
     }
 
-    /// Response code, extended ones included.
+    /// Returns the response code, including the upper bits from the OPT record.
     pub fn rcode(&self) -> Rcode {
         self.rcode
     }
 
-    /// Whether the sender spoke EDNS.
+    /// Returns whether the response had an OPT record.
     pub fn has_edns(&self) -> bool {
         self.edns
     }
 
-    /// The extended error the sender gave.
+    /// Returns the first extended DNS error of the response, if any.
     pub fn ede(&self) -> Option<Ede> {
         self.ede
     }
 
-    /// How long the sender lets the connection be idle, in units of 100 ms, if
-    /// it says so (RFC 7828 §3.1). Over UDP that means nothing.
+    /// Returns the idle timeout that the sender offers for the connection, in units of 100 ms (RFC
+    /// 7828 §3.1). The value is meaningless over UDP.
     pub fn tcp_keepalive(&self) -> Option<u16> {
         self.tcp_keepalive
     }
 
-    /// The question, if there is one: name, type, class.
+    /// Returns the name, type and class of the question, or `None` if there is no question.
     pub fn question(&self) -> Option<(Qname, Rtype, Class)> {
         let octets = self.wire.get(HEADER_LEN..self.question_end)?;
         let qname = Qname::read(octets)?;
@@ -197,7 +191,7 @@ impl Message {
         ))
     }
 
-    /// The records in order, without the OPT.
+    /// Iterates over the records in order, without the OPT record.
     pub fn records(&self) -> impl Iterator<Item = Record<'_>> {
         self.spans.iter().filter_map(|span| {
             let start = usize::from(span.start);
@@ -216,72 +210,71 @@ impl Message {
         })
     }
 
-    /// Leaves out the authority and the additional section.
+    /// Removes the authority and additional sections.
     pub fn keep_answers(&mut self) {
         self.spans.retain(|span| span.section == Section::Answer);
         let last = self.spans.last();
-        // Names point backwards only: nothing that is left needs what is cut off.
+        // Compression pointers only point backwards, so the remaining records stay valid.
         let end = last.map_or(self.question_end, |span| usize::from(span.end));
         self.wire.truncate(end);
         self.write_counts();
     }
 
-    /// Replaces every TTL by what `change` makes of it.
+    /// Applies `change` to every TTL.
     pub fn map_ttls(&mut self, change: impl Fn(u32) -> u32) {
         for span in &self.spans {
             change_ttl(&mut self.wire, span, &change);
         }
     }
 
-    /// Lowers every TTL of a section to `most`.
+    /// Limits every TTL in a section to `max_ttl`.
     pub fn cap_ttls(&mut self, section: Section, max_ttl: u32) {
         for span in self.spans.iter().filter(|span| span.section == section) {
             change_ttl(&mut self.wire, span, |ttl| ttl.min(max_ttl));
         }
     }
 
-    /// Replaces every TTL by what `change` makes of it in a copy of the message.
+    /// Applies `change` to every TTL in `copy`, which must be a copy of this message's octets.
     pub(crate) fn change_ttls(&self, copy: &mut [u8], change: impl Fn(u32) -> u32) {
         for span in &self.spans {
             change_ttl(copy, span, &change);
         }
     }
 
-    /// The octets, without the OPT.
+    /// Returns the message in wire form, without the OPT record.
     pub fn wire(&self) -> &[u8] {
         &self.wire
     }
 
-    /// Where the records begin.
+    /// Returns the offset of the first record.
     pub(crate) fn question_end(&self) -> usize {
         self.question_end
     }
 
-    /// Octets of each piece that is held on the heap.
+    /// Returns the size in octets of each heap allocation, for memory accounting.
     pub fn heap_sizes(&self) -> [usize; 2] {
         let spans = self.spans.capacity() * size_of::<RecordSpan>();
         let spans = if self.spans.spilled() { spans } else { 0 };
         [self.wire.capacity(), spans]
     }
 
-    /// Gives back what the vectors hold in reserve, before keeping it long.
+    /// Releases unused capacity. Call this before storing the message for a long time.
     pub fn shrink(&mut self) {
         self.wire.shrink_to_fit();
         self.spans.shrink_to_fit();
     }
 
-    /// How many records each section has.
+    /// Returns the number of answer, authority and additional records.
     pub(crate) fn counts(&self) -> [u16; 3] {
         let [_, _, _, _, _, _, a0, a1, n0, n1, r0, r1] = *self.header();
         [[a0, a1], [n0, n1], [r0, r1]].map(u16::from_be_bytes)
     }
 
-    /// The header.
     fn header(&self) -> &[u8; HEADER_LEN] {
         self.wire.first_chunk().expect("a message has a header")
     }
 
-    /// Writes the counts of the records that are left.
+    /// Updates the header's record counts to match the remaining records.
     fn write_counts(&mut self) {
         let mut counts = [0u16; 3];
         for span in &self.spans {
@@ -296,30 +289,28 @@ impl Message {
     }
 }
 
-// === impl Record ===
-
 impl<'a> Record<'a> {
-    /// The owner; `None` if its compression loops or is too long.
+    /// Returns the owner name, or `None` if its compression pointers loop or it is too long.
     pub fn owner(&self) -> Option<Name> {
         read_name(self.message, self.start)
     }
 
-    /// The data.
+    /// Returns the RDATA as received. Names in it may be compressed.
     pub fn rdata(&self) -> &'a [u8] {
         self.message
             .get(self.rdata_at..self.end)
             .unwrap_or_default()
     }
 
-    /// The name that the data begins with: what a CNAME, NS or PTR points to;
-    /// `None` if it does not end within the data (RFC 9267 §5).
+    /// Returns the name at the start of the RDATA, such as the target of a CNAME, NS or PTR.
+    /// Returns `None` if the name does not end within the RDATA (RFC 9267 §5).
     pub fn rdata_name(&self) -> Option<Name> {
         skip_name(self.message, self.rdata_at).filter(|&end| end <= self.end)?;
         read_name(self.message, self.rdata_at)
     }
 
-    /// The last field of a SOA, for how long its absence may be believed
-    /// (RFC 2308 §4).
+    /// Returns the MINIMUM field of a SOA record, which is the negative caching TTL (RFC 2308 §4).
+    /// Returns `None` for other types.
     pub fn soa_minimum(&self) -> Option<u32> {
         if self.rtype != Rtype::SOA {
             return None;
@@ -330,24 +321,20 @@ impl<'a> Record<'a> {
     }
 }
 
-// === Walk ===
-
-/// What one pass over the records found.
+/// The record positions and EDNS data collected in one pass over a message.
 #[derive(Default)]
 struct RecordScan {
     /// The records before the OPT, or all if the OPT is last or absent.
     spans: RecordSpans,
     /// Upper bits of the response code.
     extended_rcode: u8,
-    /// Whether there is an OPT.
     edns: bool,
-    /// First extended error.
     ede: Option<Ede>,
-    /// Idle time of the connection.
+    /// The idle timeout of the connection, in units of 100 ms.
     tcp_keepalive: Option<u16>,
 }
 
-/// Replaces the TTL of a record by what `change` makes of it.
+/// Applies `change` to the TTL of one record.
 fn change_ttl(wire: &mut [u8], span: &RecordSpan, change: impl Fn(u32) -> u32) {
     let octets = wire.get_mut(usize::from(span.ttl_at)..);
     if let Some(octets) = octets.and_then(|tail| tail.first_chunk_mut::<4>()) {
@@ -358,7 +345,8 @@ fn change_ttl(wire: &mut [u8], span: &RecordSpan, change: impl Fn(u32) -> u32) {
     }
 }
 
-/// Where the question ends.
+/// Returns the offset just past a question section with `count` questions. More than one is an
+/// error.
 fn question_end(wire: &[u8], count: u16) -> Result<usize, MessageError> {
     match count {
         0 => Ok(HEADER_LEN),
@@ -376,12 +364,11 @@ fn question_end(wire: &[u8], count: u16) -> Result<usize, MessageError> {
     }
 }
 
-/// Locates the records; `None` if one cannot be read.
+/// Locates the records. Returns `None` if one is malformed.
 ///
-/// The OPT is taken out by ending the message before it. What stands behind
-/// an OPT goes with it: additional data that nothing depends on, or a
-/// signature of the hop (TSIG, SIG(0)). RFC 6891 §6.1.1: there is one OPT, in
-/// the additional section, owned by the root.
+/// The OPT record is removed by ending the message before it. Records after the OPT are dropped
+/// too: they are optional additional data or a hop-by-hop signature (TSIG, SIG(0)). RFC 6891 §6.1.1
+/// allows one OPT record, in the additional section, owned by the root.
 fn walk(wire: &[u8], start: usize, counts: [u8; 6]) -> Option<RecordScan> {
     let [a0, a1, n0, n1, r0, r1] = counts;
     let mut walk = RecordScan::default();
@@ -391,7 +378,7 @@ fn walk(wire: &[u8], start: usize, counts: [u8; 6]) -> Option<RecordScan> {
         (Section::Authority, u16::from_be_bytes([n0, n1])),
         (Section::Additional, u16::from_be_bytes([r0, r1])),
     ] {
-        // The OPT is among the additional records, and needs no room.
+        // The additional count includes the OPT record, which needs no span.
         if section != Section::Additional {
             walk.spans
                 .reserve(usize::from(count).min(MAX_RESERVED_SPANS));
@@ -406,7 +393,7 @@ fn walk(wire: &[u8], start: usize, counts: [u8; 6]) -> Option<RecordScan> {
                     return None;
                 }
                 walk.edns = true;
-                // The code counts even where the options are malformed.
+                // The extended RCODE applies even if the options are malformed.
                 walk.extended_rcode = record.ttl.to_be_bytes()[0];
                 (walk.ede, walk.tcp_keepalive) = read_options(&record);
             } else if !walk.edns {
@@ -423,7 +410,7 @@ fn walk(wire: &[u8], start: usize, counts: [u8; 6]) -> Option<RecordScan> {
     Some(walk)
 }
 
-/// The first extended error of an OPT, and the idle time.
+/// Returns the first extended error and the TCP keepalive timeout of an OPT record.
 fn read_options(opt: &RawRecord<'_>) -> (Option<Ede>, Option<u16>) {
     let Some(edns) = Edns::read(opt.class.0, opt.ttl, opt.rdata) else {
         return (None, None);
@@ -432,7 +419,7 @@ fn read_options(opt: &RawRecord<'_>) -> (Option<Ede>, Option<u16>) {
     let number = |octets: &[u8; 2]| u16::from_be_bytes(*octets);
     let ede = options.find(OPTION_EDE).and_then(<[u8]>::first_chunk);
     let idle = options.find(OPTION_TCP_KEEPALIVE);
-    // RFC 7828 §3.1: a response has two octets there.
+    // RFC 7828 §3.1: in a response the option holds two octets.
     let idle = idle.and_then(|data| <&[u8; 2]>::try_from(data).ok());
     (ede.map(|code| Ede(number(code))), idle.map(number))
 }
@@ -442,9 +429,8 @@ pub(crate) fn read_name(message: &[u8], at: usize) -> Option<Name> {
     Name::from_wire(&expand_name(message, at)?).ok()
 }
 
-/// Spells out a name that may be compressed. Each pointer has to point before the
-/// labels it ends, so the walk ends; a name of 127 labels has no use for more
-/// than [`MAX_POINTERS`], so it ends soon (RFC 9267 §2).
+/// Decompresses a name. Each pointer must point before the labels that it terminates, which rules
+/// out loops. At most [`MAX_POINTERS`] are followed, enough for a name of 127 labels (RFC 9267 §2).
 fn expand_name(message: &[u8], at: usize) -> Option<Vec<u8>> {
     let mut wire = Vec::with_capacity(64);
     let mut next = at;
@@ -480,10 +466,10 @@ fn expand_name(message: &[u8], at: usize) -> Option<Vec<u8>> {
     }
 }
 
-/// Most compression pointers that are followed for one name.
+/// Maximum number of compression pointers followed for one name.
 const MAX_POINTERS: usize = 127;
 
-/// Most records that room is made for on the word of a header.
+/// Maximum number of spans to preallocate from the untrusted counts in a header.
 const MAX_RESERVED_SPANS: usize = 16;
 
 #[cfg(test)]

@@ -19,33 +19,31 @@ pub const MAX_LABEL: usize = 63;
 
 /// An absolute domain name in lower-case, uncompressed wire form.
 ///
-/// Names are compared without regard to case (RFC 4343), so the one spelling
-/// that is kept is the lower-case one; a response echoes the spelling of its
-/// query. Cloning is cheap: most names are short enough to be in the value
-/// itself, others are shared.
+/// Names are compared case-insensitively (RFC 4343), so only the lower-case spelling is stored; a
+/// response echoes the spelling of its query. Cloning is cheap: most names are stored inline, and
+/// longer ones are reference-counted.
 #[derive(Clone)]
 pub struct Name(NameStorage);
 
-/// The octets of a name. Hosts files of 100,000 lines have twice as many names
-/// for a moment; they leave no holes in the heap.
+/// The inline or heap storage of a name. Loading a hosts file of 100,000 lines briefly creates
+/// twice as many names, and inline storage keeps them from fragmenting the heap.
 #[derive(Clone)]
 enum NameStorage {
-    /// As many as `length` says.
+    /// A name of up to `MAX_INLINE_LEN` octets.
     Inline {
-        /// How many.
         length: u8,
-        /// The octets, and zeros behind them.
+        /// The name, padded with zeros.
         octets: [u8; MAX_INLINE_LEN],
     },
-    /// More than [`SHORT`].
+    /// A name of more than `MAX_INLINE_LEN` octets.
     Heap(Arc<[u8]>),
 }
 
-/// Why a text is not a domain name.
+/// The error for text or octets that are not a valid domain name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum NameError {
-    /// There is no text.
+    /// The text is empty.
     #[error("empty name")]
     Empty,
     /// Two dots follow one another, or the name begins with one.
@@ -57,31 +55,28 @@ pub enum NameError {
     /// The name is longer than [`MAX_NAME`] octets.
     #[error("name longer than 255 bytes")]
     LongName,
-    /// An octet that no host name holds: a control character, white space.
+    /// The text contains a control character or white space.
     #[error("character {0:?} is not allowed in a name")]
     BadCharacter(char),
     /// The text is internationalized and not valid under IDNA 2008 (UTS 46).
     #[error("not a valid internationalized name")]
     BadIdn,
-    /// The octets are no uncompressed name in wire form.
+    /// The octets are not an uncompressed name in wire form.
     #[error("not a valid name in wire format")]
     BadWire,
 }
 
-// === impl Name ===
-
 impl Name {
-    /// The root of the name space.
+    /// Returns the root name.
     pub fn root() -> Self {
         Self::from_octets(&[0])
     }
 
-    /// Reads a name as people write it: ASCII or internationalized, with or
-    /// without the final dot. The result is absolute and lower-case.
+    /// Parses a name as users write it: ASCII or internationalized, with or without the final dot.
+    /// The result is absolute and lower-case.
     ///
-    /// Printable ASCII other than `.` is taken as it stands, so underscores,
-    /// a leading hyphen and a `*` label are fine; other text goes through
-    /// IDNA (RFC 5891, UTS 46) to A-labels.
+    /// Printable ASCII other than `.` is accepted as is, including underscores, a leading hyphen
+    /// and a `*` label. Other text is converted to A-labels with IDNA (RFC 5891, UTS 46).
     ///
     /// # Errors
     ///
@@ -115,7 +110,7 @@ impl Name {
         Self::from_lower_wire(&wire)
     }
 
-    /// Takes octets that are already lower-case labels.
+    /// Creates a name from lower-case wire form, checking only its length.
     fn from_lower_wire(wire: &[u8]) -> Result<Self, NameError> {
         if wire.len() > MAX_NAME {
             return Err(NameError::LongName);
@@ -123,7 +118,7 @@ impl Name {
         Ok(Self::from_octets(wire))
     }
 
-    /// Takes the octets of a name, lower-case.
+    /// Creates a name from lower-case wire form without validation.
     fn from_octets(name: &[u8]) -> Self {
         let mut octets = [0; MAX_INLINE_LEN];
         match (octets.get_mut(..name.len()), u8::try_from(name.len())) {
@@ -135,7 +130,7 @@ impl Name {
         }
     }
 
-    /// Takes an uncompressed name in wire form, of any case.
+    /// Parses an uncompressed name in wire form and converts it to lower case.
     ///
     /// # Errors
     ///
@@ -165,8 +160,7 @@ impl Name {
         Ok(name)
     }
 
-    /// The name that reverse look-ups of an address ask for (RFC 1035 §3.5,
-    /// RFC 3596 §2.5).
+    /// Returns the `in-addr.arpa` or `ip6.arpa` name of an address (RFC 1035 §3.5, RFC 3596 §2.5).
     pub fn reverse(address: IpAddr) -> Self {
         let mut wire = Vec::with_capacity(74);
         match address {
@@ -191,7 +185,7 @@ impl Name {
         Self::from_octets(&wire)
     }
 
-    /// The name in wire form.
+    /// Returns the name in wire form.
     #[inline]
     pub fn as_wire(&self) -> &[u8] {
         match &self.0 {
@@ -217,7 +211,7 @@ impl Name {
         wire_is_within(self.as_wire(), apex.as_wire())
     }
 
-    /// The name without its first label; the root has none.
+    /// Returns the name without its first label, or `None` for the root.
     pub fn parent(&self) -> Option<Self> {
         let wire = self.as_wire();
         let length = usize::from(*wire.first()?);
@@ -227,7 +221,7 @@ impl Name {
         wire.get(1 + length..).map(Self::from_octets)
     }
 
-    /// The labels, first one first, without the root label.
+    /// Iterates over the labels from left to right, without the root label.
     pub fn labels(&self) -> impl Iterator<Item = &[u8]> {
         let mut rest = self.as_wire();
         std::iter::from_fn(move || {
@@ -241,12 +235,12 @@ impl Name {
         })
     }
 
-    /// How many labels the name has, the root label not counted.
+    /// Returns the number of labels, not counting the root label.
     pub fn label_count(&self) -> usize {
         self.labels().count()
     }
 
-    /// `*.` and this name, unless that is too long.
+    /// Returns this name with a `*` label prepended, or `None` if that would be too long.
     pub fn wildcard_child(&self) -> Option<Self> {
         let mut wire = Vec::with_capacity(self.as_wire().len() + 2);
         push_valid_label(&mut wire, b"*");
@@ -258,7 +252,7 @@ impl Name {
 impl PartialEq for Name {
     fn eq(&self, other: &Self) -> bool {
         match (&self.0, &other.0) {
-            // Of a fixed size, they are compared in registers. A name tells its own length.
+            // Fixed-size arrays are compared in registers. The wire form encodes its own length.
             (NameStorage::Inline { octets, .. }, NameStorage::Inline { octets: others, .. }) => {
                 octets == others
             }
@@ -316,7 +310,7 @@ impl fmt::Debug for Name {
 /// Whether the name in wire form `name` is `apex` or below it. Both are
 /// lower-case and uncompressed.
 pub(crate) fn wire_is_within(name: &[u8], apex: &[u8]) -> bool {
-    // Most servers have the root for a zone, and all is below it.
+    // Most servers have the root as a zone, and it contains every name.
     if apex == [0] {
         return !name.is_empty();
     }
@@ -376,14 +370,14 @@ fn push_label(wire: &mut Vec<u8>, label: &[u8]) -> Result<(), NameError> {
     Ok(())
 }
 
-/// Appends one label that is known to be short and lower-case.
+/// Appends a label that is already known to be valid and lower-case.
 fn push_valid_label(wire: &mut Vec<u8>, label: &[u8]) {
     wire.push(u8::try_from(label.len()).expect("a label is at most 63 octets"));
     wire.extend_from_slice(label);
 }
 
-/// Most octets of a name in the value itself: those of an IPv4 address
-/// reversed, and of most hosts.
+/// Maximum length of a name stored inline, in octets. It covers IPv4 reverse names and most host
+/// names.
 const MAX_INLINE_LEN: usize = 38;
 
 /// Digits of IPv6 reverse names.

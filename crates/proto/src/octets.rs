@@ -1,6 +1,7 @@
-//! Comparing short runs of octets on the path of a query.
+//! Fast comparison of short byte slices on the query path.
 
-/// Whether two runs of octets are equal. `==` calls `memcmp`, and musl's goes octet by octet.
+/// Returns whether two slices are equal, comparing eight octets at a time. `==` calls `memcmp`,
+/// which in musl compares one octet at a time.
 #[inline]
 pub fn are_equal(one: &[u8], other: &[u8]) -> bool {
     if one.len() != other.len() {

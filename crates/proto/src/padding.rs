@@ -1,16 +1,16 @@
-//! Padding: on an encrypted connection the length of a message tells what was asked, unless
-//! all have one of few lengths (RFC 7830, RFC 8467).
+//! EDNS padding, which keeps the length of an encrypted message from revealing its content (RFC
+//! 7830, RFC 8467).
 
 use crate::Rtype;
 use crate::edns::write_option;
 use crate::query::HEADER_LEN;
 use crate::query::skip_name;
 
-/// Code of the option that is nothing but octets (RFC 7830 §3).
+/// Option code of EDNS padding (RFC 7830 §3).
 pub const OPTION_PADDING: u16 = 12;
 
-/// Makes a message that ends with an OPT record a multiple of `block` octets long. Others
-/// stay as they are.
+/// Pads a message to a multiple of `block` octets. A message that does not end with an OPT record
+/// is left unchanged.
 pub fn pad(message: &mut Vec<u8>, block: u16) {
     let block = usize::from(block.max(1));
     let Some(length_at) = last_opt(message) else {
@@ -28,7 +28,8 @@ pub fn pad(message: &mut Vec<u8>, block: u16) {
     }
 }
 
-/// Where the length of the options stands, if the last record is an OPT.
+/// Returns the offset of the OPT record's RDLENGTH field, or `None` if the last record is not an
+/// OPT.
 fn last_opt(message: &[u8]) -> Option<usize> {
     let header = message.first_chunk::<HEADER_LEN>()?;
     let [_, _, _, _, q0, q1, a0, a1, n0, n1, r0, r1] = *header;

@@ -9,21 +9,19 @@ use crate::{MAX_LABEL, MAX_NAME, Name, name};
 pub struct Qname {
     /// The labels and the root label.
     wire: [u8; BUFFER_LEN],
-    /// How much of `wire` is the name.
+    /// The number of octets of `wire` in use.
     length: u8,
 }
 
-// === impl Qname ===
-
 impl Qname {
-    /// The name in lower-case wire form.
+    /// Returns the name in lower-case wire form.
     pub fn as_wire(&self) -> &[u8] {
         self.wire
             .get(..usize::from(self.length))
             .unwrap_or_default()
     }
 
-    /// Takes over another name, in place of this one.
+    /// Replaces this name with a copy of `other`.
     pub fn copy_from(&mut self, other: &Self) {
         let octets = usize::from(other.length);
         if let Some((own, others)) = self.wire.get_mut(..octets).zip(other.wire.get(..octets)) {
@@ -32,7 +30,7 @@ impl Qname {
         }
     }
 
-    /// The name, on the heap.
+    /// Converts the query name to an owned `Name`.
     pub fn to_name(self) -> Name {
         Name::from_wire(self.as_wire()).expect("a query name is a name")
     }
@@ -51,17 +49,15 @@ impl Qname {
         Some(qname)
     }
 
-    /// Reads a name as [`Self::read`] does, in place of this one. Gives its
-    /// length. Where there is no name, what this one is does not matter any
-    /// more.
+    /// Replaces this name with the uncompressed name at the start of `octets` and returns its
+    /// length. After `None`, the content of `self` is unspecified.
     #[inline]
     pub(crate) fn refill(&mut self, octets: &[u8]) -> Option<usize> {
         let at = name_length(octets)?;
         let source = octets.get(..at)?;
         self.wire.get_mut(..at)?.copy_from_slice(source);
-        // A whole register at a time; what is behind the name is not looked
-        // at. No length of a label is an upper-case letter: those are 63 at
-        // most.
+        // Lower-case a whole register at a time; octets after the name are ignored. Label lengths
+        // are at most 63, so they are never mistaken for upper-case letters.
         let whole = at.next_multiple_of(REGISTER_LEN);
         for register in self
             .wire
@@ -76,7 +72,7 @@ impl Qname {
     }
 }
 
-/// The root, in room for any name.
+/// The default is the root name.
 impl Default for Qname {
     fn default() -> Self {
         Self {
@@ -112,8 +108,8 @@ impl fmt::Debug for Qname {
     }
 }
 
-/// The length of the name that octets begin with, the root label included;
-/// `None` if there is no name, or a compressed one.
+/// Returns the length of the name at the start of `octets`, including the root label. Returns
+/// `None` if the name is malformed or compressed.
 #[inline]
 pub(crate) fn name_length(octets: &[u8]) -> Option<usize> {
     let mut at = 0;
@@ -129,8 +125,8 @@ pub(crate) fn name_length(octets: &[u8]) -> Option<usize> {
     }
 }
 
-/// Octets that are put into lower case at a time.
+/// The number of octets that are lower-cased at once.
 const REGISTER_LEN: usize = 16;
 
-/// Octets of the longest name in whole registers.
+/// The maximum name length, rounded up to whole registers.
 const BUFFER_LEN: usize = MAX_NAME.next_multiple_of(REGISTER_LEN);

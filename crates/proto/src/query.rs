@@ -1,73 +1,70 @@
-//! Reading a query.
+//! Parsing of queries from clients.
 
 use crate::{Class, Edns, Flags, MAX_NAME, Opcode, Qname, Rcode, Rtype};
 
-/// Octets of a message header (RFC 1035 §4.1.1).
+/// Length of a message header in octets (RFC 1035 §4.1.1).
 pub const HEADER_LEN: usize = 12;
 
-/// A query of one question, as it was sent.
+/// A parsed query with exactly one question.
 #[derive(Clone, Copy, Debug)]
 pub struct Query<'a> {
     /// Message id, to be echoed.
     pub id: u16,
     /// Header flags.
     pub flags: Flags,
-    /// Name asked for, in lower case.
+    /// The query name, in lower case.
     pub qname: Qname,
-    /// Type asked for.
+    /// The query type.
     pub qtype: Rtype,
-    /// Class asked for.
+    /// The query class.
     pub qclass: Class,
     /// The question as sent, for the response to echo octet by octet.
     pub question: &'a [u8],
     /// The OPT record, if the query has one.
     pub edns: Option<Edns<'a>>,
-    /// Octets of the whole message.
+    /// The length of the whole message in octets.
     pub size: usize,
 }
 
-/// What to do about a message that is no query to be answered.
+/// The error for a message that is not a valid query, which determines how the server reacts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum QueryReadError {
-    /// Say nothing: it is a response, or too short to be answered. An answer
-    /// to an answer is a loop.
+    /// Do not respond: the message is a response or is shorter than a header. Responding to a
+    /// response could cause a loop.
     Ignore,
-    /// Answer with a header alone.
+    /// Respond with only a header.
     Answer {
-        /// Id of the message.
+        /// The ID of the rejected message.
         id: u16,
-        /// Its flags.
+        /// The header flags of the rejected message.
         flags: Flags,
-        /// What is wrong with it.
+        /// The response code to send.
         rcode: Rcode,
     },
 }
 
-// === impl Query ===
-
 impl<'a> Query<'a> {
-    /// Reads a message from a client.
+    /// Parses a message from a client.
     ///
     /// # Errors
     ///
-    /// [`ReadError::Ignore`] for a response and for what is shorter than a
-    /// header. Otherwise the response code that the client is owed: NOTIMP
-    /// for any opcode but QUERY; FORMERR where the counts or the records are
-    /// not those of a query (RFC 9619 §4: one question).
+    /// [`QueryReadError::Ignore`] for a response or a message shorter than a header. Otherwise the
+    /// error holds the response code to send: NOTIMP for any opcode but QUERY, and FORMERR if the
+    /// counts or records are invalid for a query (RFC 9619 §4: one question).
     pub fn read(message: &'a [u8]) -> Result<Self, QueryReadError> {
         Self::read_as(message, Opcode::QUERY)
     }
 
-    /// Reads a notice that a zone has changed, which is made as a query is (RFC 1996 §3).
+    /// Parses a NOTIFY message, which has the same format as a query (RFC 1996 §3).
     ///
     /// # Errors
     ///
-    /// As [`Self::read`], for any opcode but NOTIFY.
+    /// The errors of [`Self::read`], with NOTIMP for any opcode but NOTIFY.
     pub fn read_notify(message: &'a [u8]) -> Result<Self, QueryReadError> {
         Self::read_as(message, Opcode::NOTIFY)
     }
 
-    /// Reads a message of one kind.
+    /// Parses a message that must have the given opcode.
     #[inline]
     fn read_as(message: &'a [u8], opcode: Opcode) -> Result<Self, QueryReadError> {
         let (header, body) = message
@@ -83,7 +80,7 @@ impl<'a> Query<'a> {
         if flags.opcode() != opcode {
             return Err(answer(Rcode::NOTIMP));
         }
-        // It is large: it is filled where it stands.
+        // The struct is large, so it is filled in place.
         let mut query = Self {
             id,
             flags,
@@ -100,7 +97,7 @@ impl<'a> Query<'a> {
         }
     }
 
-    /// Reads what follows the header; `None` is a format error.
+    /// Parses the sections after the header. `None` means a format error.
     #[inline]
     fn read_body(&mut self, message: &'a [u8], body: &'a [u8], counts: [u8; 8]) -> Option<()> {
         let [
@@ -138,18 +135,18 @@ impl<'a> Query<'a> {
         Some(())
     }
 
-    /// Largest response the client takes over UDP, in octets: what it
-    /// advertises, at least 512 (RFC 6891 §6.2.3), at most `ceiling`.
+    /// Returns the maximum size of a UDP response in octets: the size that the client advertises,
+    /// but at least 512 (RFC 6891 §6.2.3) and at most `ceiling`.
     pub fn udp_limit(&self, ceiling: u16) -> usize {
         let advertised = self.edns.map_or(512, |edns| edns.udp_payload.max(512));
         usize::from(advertised.min(ceiling.max(512)))
     }
 
-    /// Serial of the SOA that follows the question in the message that this was read from:
-    /// what the sender has of the zone (RFC 1995 §3, RFC 1996 §3.7).
+    /// Returns the sender's zone serial from the SOA record after the question, if there is one
+    /// (RFC 1995 §3, RFC 1996 §3.7). `message` must be the message that this query was parsed from.
     pub fn serial(&self, message: &[u8]) -> Option<u32> {
         let record = RawRecord::read(message, HEADER_LEN + self.question.len())?;
-        // Behind the serial are four more numbers (RFC 1035 §3.3.13).
+        // Four more 32-bit fields follow the serial (RFC 1035 §3.3.13).
         let serial = record.rdata.last_chunk::<20>()?.first_chunk()?;
         (record.rtype == Rtype::SOA).then(|| u32::from_be_bytes(*serial))
     }
@@ -159,35 +156,30 @@ impl<'a> Query<'a> {
         self.edns.is_some_and(|edns| edns.dnssec_ok)
     }
 
-    /// Whether the client wants DNSSEC records, and takes NXDOMAIN with a compact denial.
+    /// Returns whether the client set both DO and CO, and so accepts NXDOMAIN with a compact denial
+    /// of existence.
     pub fn compact_ok(&self) -> bool {
         self.edns
             .is_some_and(|edns| edns.dnssec_ok && edns.compact_ok)
     }
 }
 
-// === RawRecord ===
-
-/// One record of a message, located.
+/// The fixed fields and offsets of one record in a message. Names are not decoded.
 pub(crate) struct RawRecord<'a> {
     /// Whether the owner is the root, spelled as one zero octet.
     pub(crate) root_owner: bool,
-    /// Type.
     pub(crate) rtype: Rtype,
-    /// Class.
     pub(crate) class: Class,
     /// TTL in seconds.
     pub(crate) ttl: u32,
-    /// Where the TTL stands.
+    /// The offset of the TTL field.
     pub(crate) ttl_at: usize,
-    /// Data.
     pub(crate) rdata: &'a [u8],
-    /// Where the next record begins.
+    /// The offset just past the record.
     pub(crate) end: usize,
 }
 
 impl<'a> RawRecord<'a> {
-    /// Reads the record at `at`.
     pub(crate) fn read(message: &'a [u8], at: usize) -> Option<Self> {
         let fixed_at = skip_name(message, at)?;
         let (fixed, _) = message.get(fixed_at..)?.split_first_chunk::<10>()?;
@@ -206,9 +198,9 @@ impl<'a> RawRecord<'a> {
     }
 }
 
-/// Where the name at `at` ends. A pointer ends it and has to point back
-/// (RFC 1035 §4.1.4: to a prior occurrence), though not into the header, which
-/// holds no name and differs from hop to hop (RFC 9267 §2).
+/// Returns the offset just past the name at `at`, or `None` if the name is malformed. A pointer
+/// ends the name and must point backwards (RFC 1035 §4.1.4), but not into the header, which holds
+/// no name and differs from hop to hop (RFC 9267 §2).
 pub(crate) fn skip_name(message: &[u8], at: usize) -> Option<usize> {
     let mut next = at;
     loop {

@@ -1,11 +1,11 @@
-//! The record data that local sources assert.
+//! The RDATA types that local sources can provide.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use crate::{Name, Rtype};
 
-/// Data of a record that a source can assert. What an upstream says is never
-/// turned into this: it passes through as octets.
+/// The RDATA of a record from a local source. Upstream responses are never decoded into this type;
+/// they stay in wire form.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Rdata {
     /// An IPv4 address (RFC 1035 §3.4.1).
@@ -18,10 +18,8 @@ pub enum Rdata {
     Ptr(Name),
 }
 
-// === impl Rdata ===
-
 impl Rdata {
-    /// The type of a record with this data.
+    /// Returns the record type of this RDATA.
     pub fn rtype(&self) -> Rtype {
         match self {
             Self::A(_) => Rtype::A,

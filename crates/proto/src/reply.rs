@@ -1,42 +1,39 @@
-//! A response of single records, to be made or to be changed.
+//! A decoded response whose records can be created and edited individually.
 
 use crate::name::wire_is_within;
 use crate::{Class, Flags, HEADER_LEN, Message, Name, Qname, Rcode, Rtype, Section};
 
-/// A response taken apart. A [`Message`] keeps octets as they came; this is for
-/// what makes records, or puts others in their place.
+/// A response decoded into individual records. Use this type to create or replace records; a
+/// [`Message`] keeps the octets as received.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DecodedReply {
     /// Response code.
     pub rcode: Rcode,
-    /// AA, TC, RA and AD.
+    /// The header flags. Only AA, TC, RA and AD are encoded.
     pub flags: Flags,
-    /// The records.
+    /// The records of all sections.
     pub records: Vec<ReplyRecord>,
 }
 
-/// One record of a [`Reply`].
+/// One record of a [`DecodedReply`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplyRecord {
-    /// Section.
+    /// The section that contains the record.
     pub section: Section,
-    /// Owner.
+    /// The owner name.
     pub owner: Name,
-    /// Type.
+    /// The record type.
     pub rtype: Rtype,
-    /// Class.
+    /// The record class.
     pub class: Class,
     /// TTL in seconds.
     pub ttl: u32,
-    /// Data, with its names spelled out.
+    /// The RDATA, with its names uncompressed.
     pub rdata: Vec<u8>,
 }
 
-// === impl Reply ===
-
 impl DecodedReply {
-    /// Takes a message apart. Records with a name that cannot be read are left
-    /// out.
+    /// Decodes a message. Records with a malformed name are omitted.
     pub fn from_message(message: &Message) -> Self {
         let records = message.records().filter_map(|record| {
             Some(ReplyRecord {
@@ -55,8 +52,8 @@ impl DecodedReply {
         }
     }
 
-    /// Puts the message together, as an answer to `question`: name, type and class
-    /// in wire form. `None` if it would be too long, or a record is not sound.
+    /// Encodes the reply as a response to `question` (name, type and class in wire form). Returns
+    /// `None` if the message would be too long or a record is malformed.
     pub fn to_message(&self, question: &[u8]) -> Option<Message> {
         let lengths = self.records.iter().map(ReplyRecord::wire_len);
         let mut wire = Vec::with_capacity(HEADER_LEN + question.len() + lengths.sum::<usize>());
@@ -70,7 +67,7 @@ impl DecodedReply {
                 counts[section as usize] += 1;
             }
         }
-        // The upper bits of the code have their place in an OPT (RFC 6891 §6.1.3).
+        // The upper bits of the RCODE go into an OPT record (RFC 6891 §6.1.3).
         let [high, low] = (self.rcode.0 >> 4).to_be_bytes();
         if (high, low) != (0, 0) {
             wire.extend_from_slice(&[0, 0, 41, 2, 0, low, 0, 0, 0, 0, 0]);
@@ -89,16 +86,14 @@ impl DecodedReply {
     }
 }
 
-// === impl ReplyRecord ===
-
 impl ReplyRecord {
-    /// Octets of the record in a message, without compression.
+    /// Returns the encoded length of the record in octets, without compression.
     pub fn wire_len(&self) -> usize {
         self.owner.as_wire().len() + 10 + self.rdata.len()
     }
 
-    /// Appends the record to a message that asks for `qname`. An owner at or below
-    /// that name points to it, so that it has the case that the client has written.
+    /// Appends the record to a response for `qname`. An owner at or below `qname` is compressed to
+    /// point to the question, which preserves the client's letter case.
     fn write_to(&self, wire: &mut Vec<u8>, qname: &Qname) -> Option<()> {
         let (owner, query_name) = (self.owner.as_wire(), qname.as_wire());
         match owner.get(..owner.len().wrapping_sub(query_name.len())) {
@@ -125,7 +120,7 @@ const QNAME: [u8; 2] = [0xc0, 12];
 mod tests {
     use super::*;
 
-    /// A record about `a.`.
+    /// Builds a record owned by `a.`.
     fn record(section: Section, rtype: Rtype, rdata: &[u8]) -> ReplyRecord {
         ReplyRecord {
             section,

@@ -5,45 +5,44 @@ use crate::{
     Section,
 };
 
-/// What the header of a response says.
+/// The response code and flags that the server sets in a response header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ResponseHeader {
-    /// Response code; above 15 only where the query has an OPT.
+    /// The response code. Values above 15 require an OPT record in the query.
     pub rcode: Rcode,
     /// AA: the data is our own.
     pub authoritative: bool,
-    /// RA: this server resolves names elsewhere too.
+    /// RA: this server offers recursion.
     pub recursion_available: bool,
-    /// AD: the upstream that is trusted says it validated.
+    /// AD: a trusted upstream reported that it validated the data.
     pub authentic_data: bool,
 }
 
-/// The SOA that negative answers about local names carry.
+/// The parameters of the synthesized SOA record in negative responses for local names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NegativeSoa {
-    /// Where the apex stands in the response: in the query name, or in the
-    /// target of a CNAME.
+    /// The offset of the apex name in the response, within the query name or a CNAME target.
     pub apex: u16,
-    /// Octets of the apex.
+    /// The length of the apex name in octets.
     pub apex_length: usize,
-    /// Version of the data.
+    /// The zone serial.
     pub serial: u32,
-    /// Seconds for which absence may be believed (RFC 2308 §5).
+    /// The negative caching TTL in seconds (RFC 2308 §5).
     pub negative_ttl: u32,
 }
 
-/// Writes one response into a buffer, within a limit.
+/// A writer that encodes one response into a buffer, within a size limit.
 ///
-/// The space of the OPT is set aside first, so that it is always there. A
-/// record that does not fit is left out with all that follow, and TC is set
-/// (RFC 2181 §9) unless the record is additional.
+/// Space for the OPT record is reserved first, so that it always fits. A record that does not fit
+/// is omitted along with all later ones, and TC is set (RFC 2181 §9) unless the record is
+/// additional.
 #[derive(Debug)]
 pub struct ResponseWriter<'b> {
     /// The response so far.
     out: &'b mut Vec<u8>,
-    /// Most octets of the whole response.
+    /// The maximum size of the response in octets.
     limit: usize,
-    /// Octets of it that are set aside for the OPT.
+    /// The octets of `limit` that are reserved for the OPT record.
     reserve: usize,
     /// Records in each section.
     counts: [u16; 3],
@@ -51,10 +50,8 @@ pub struct ResponseWriter<'b> {
     full: bool,
 }
 
-// === impl ResponseHead ===
-
 impl ResponseHeader {
-    /// A head with a code and no flag.
+    /// Creates a header with the given response code and no flags set.
     pub fn new(rcode: Rcode) -> Self {
         Self {
             rcode,
@@ -64,8 +61,8 @@ impl ResponseHeader {
         }
     }
 
-    /// The flags of a response to a query with `flags`, that has an OPT or
-    /// has none.
+    /// Returns the flags word of the response to a query with `flags`. `edns` is whether the query
+    /// has an OPT record.
     #[inline]
     pub(crate) fn flags(self, flags: Flags, edns: bool) -> u16 {
         // RFC 6895 §2.3: a code above 15 needs an OPT. Its lower bits alone
@@ -91,23 +88,20 @@ impl ResponseHeader {
     }
 }
 
-// === impl Soa ===
-
 impl NegativeSoa {
-    /// Octets of the record.
+    /// Returns the encoded length of the record in octets.
     #[inline]
     pub fn wire_len(self) -> usize {
         2 + 10 + self.rdata_len()
     }
 
-    /// Octets of its data.
     #[inline]
     fn rdata_len(self) -> usize {
         2 + self.mailbox().len() + 2 + 20
     }
 
-    /// What RNAME has before the apex: RNAME is hostmaster at the apex, or the
-    /// apex where that would be too long a name.
+    /// Returns the label that precedes the apex in RNAME: `hostmaster`, or nothing if the name
+    /// would be too long.
     #[inline]
     fn mailbox(self) -> &'static [u8] {
         if self.apex_length + HOSTMASTER.len() > MAX_NAME {
@@ -133,13 +127,11 @@ impl NegativeSoa {
     }
 }
 
-// === impl ResponseWriter ===
-
 impl<'b> ResponseWriter<'b> {
-    /// Where the query name stands in every response.
+    /// The offset of the query name in every response.
     pub const QNAME: u16 = 12;
 
-    /// Begins a response: header and question. `limit` is in octets.
+    /// Starts a response by writing the header and the question. `limit` is in octets.
     pub fn new(
         out: &'b mut Vec<u8>,
         query: &Query<'_>,
@@ -159,13 +151,11 @@ impl<'b> ResponseWriter<'b> {
         }
     }
 
-    /// Appends a record whose octets from the type on are `record`, owned by
-    /// the name at offset `owner`. Gives where its data begins, or `None` if
-    /// it does not fit.
+    /// Appends a record owned by the name at offset `owner`. `record` is the wire form from the
+    /// type field on. Returns the offset of the RDATA, or `None` if the record does not fit.
     pub fn record(&mut self, section: Section, owner: u16, record: &[u8]) -> Option<u16> {
         let start = self.out.len();
-        // RFC 1035 §4.1.4: an offset has 14 bits; what stands behind cannot
-        // be pointed to.
+        // RFC 1035 §4.1.4: a pointer has 14 bits, so it cannot reach later offsets.
         if owner > MAX_OFFSET {
             self.overflow(section);
             return None;
@@ -178,7 +168,7 @@ impl<'b> ResponseWriter<'b> {
         u16::try_from(start + 12).ok()
     }
 
-    /// Appends a record with a name of its own as owner.
+    /// Appends a record of class IN with an uncompressed owner name.
     pub fn named_record(
         &mut self,
         section: Section,
@@ -215,18 +205,18 @@ impl<'b> ResponseWriter<'b> {
         }
     }
 
-    /// Ends the response: counts, and an OPT if the query has one.
+    /// Completes the response by writing the counts, and an OPT record if the query has one.
     pub fn finish(self, query: &Query<'_>, rcode: Rcode, edns: &EdnsReply<'_>) {
         end(self.out, query, rcode, edns, self.counts, self.limit);
     }
 
-    /// Sets TC: what there is to say is more than was written (RFC 2181 §9).
+    /// Sets the TC bit to mark the response as incomplete (RFC 2181 §9).
     pub fn truncate(&mut self) {
         set_truncated(self.out);
     }
 
-    /// Counts a record of `length` octets if it fits; if not, notes that it
-    /// is left out.
+    /// Counts a record of `length` octets if it fits. Otherwise marks the response as full and
+    /// returns `false`.
     fn claim(&mut self, section: Section, length: usize) -> bool {
         if self.full || self.out.len() + length + self.reserve > self.limit {
             self.overflow(section);
@@ -236,7 +226,7 @@ impl<'b> ResponseWriter<'b> {
         true
     }
 
-    /// Notes that a record did not fit.
+    /// Marks the response as full, and sets TC unless the omitted record is additional.
     fn overflow(&mut self, section: Section) {
         self.full = true;
         if section != Section::Additional {
@@ -244,12 +234,12 @@ impl<'b> ResponseWriter<'b> {
         }
     }
 
-    /// Writes a response that is a header alone, to what could not be read.
+    /// Writes a header-only response to a message that could not be parsed.
     pub fn header_only(out: &mut Vec<u8>, id: u16, flags: Flags, rcode: Rcode) {
         out.clear();
         out.extend_from_slice(&id.to_be_bytes());
-        // RFC 4035 §3.2.2: CD says something of queries. In other messages its
-        // place is reserved, and 0 in responses (RFC 2136 §2.2).
+        // RFC 4035 §3.2.2 defines CD only for queries. With other opcodes the bit is reserved and
+        // must be 0 in responses (RFC 2136 §2.2).
         let echoed = match flags.opcode() {
             Opcode::QUERY => flags,
             _ => Flags(flags.0 & !Flags::CHECKING_DISABLED),
@@ -259,10 +249,9 @@ impl<'b> ResponseWriter<'b> {
         out.extend_from_slice(&[0; 8]);
     }
 
-    /// Writes a response that passes on a message from an upstream: its
-    /// records as they are, under the id, question, RD, CD and OPT of this
-    /// hop. Where they do not fit, names are compressed, and the first record that
-    /// does not fit all the same is left out with those that follow.
+    /// Writes a response that relays an upstream's records unchanged, with the ID, question, RD, CD
+    /// and OPT of this hop. If the records do not fit, their names are compressed; the first record
+    /// that still does not fit is omitted along with all later ones.
     pub fn relay(
         out: &mut Vec<u8>,
         query: &Query<'_>,
@@ -281,8 +270,7 @@ impl<'b> ResponseWriter<'b> {
         );
     }
 
-    /// The same, with the TTLs that `ttl` makes of those of the message: those
-    /// of an answer which was kept for a while.
+    /// Relays a cached message like `relay`, applying `ttl` to each of its TTLs.
     pub fn relay_cached(
         out: &mut Vec<u8>,
         query: &Query<'_>,
@@ -294,8 +282,8 @@ impl<'b> ResponseWriter<'b> {
         relay_message(out, query, head, (message, Some(ttl)), limit, edns);
     }
 
-    /// Writes a query to an upstream: the second 16 bits of the header and the
-    /// question as given, and an OPT of a UDP payload and DO, if given.
+    /// Writes a query for an upstream. `bits` is the header's flags word and `question` is in wire
+    /// form. If `edns` is given, an OPT record with that UDP payload size and DO bit is added.
     pub fn query(
         out: &mut Vec<u8>,
         id: u16,
@@ -320,8 +308,8 @@ impl<'b> ResponseWriter<'b> {
         }
     }
 
-    /// A query about a name and a type in the class IN, without an OPT. `bits` are the
-    /// second 16 bits of its header.
+    /// Builds a query for a name and type in class IN, without an OPT record. `bits` is the
+    /// header's flags word.
     pub fn build_query(id: u16, bits: u16, qname: &Name, qtype: Rtype) -> Vec<u8> {
         let (qtype, qclass) = (qtype.0.to_be_bytes(), Class::IN.0.to_be_bytes());
         let question = [qname.as_wire(), &qtype, &qclass].concat();
@@ -331,7 +319,7 @@ impl<'b> ResponseWriter<'b> {
     }
 }
 
-/// Passes a message on, with its own TTLs or with what is made of them.
+/// Relays a message, applying `ttl` to its TTLs if given.
 fn relay_message(
     out: &mut Vec<u8>,
     query: &Query<'_>,
@@ -346,8 +334,8 @@ fn relay_message(
     begin(out, query, flags);
     let reserve = opt_reserve(query, edns, limit.saturating_sub(out.len()));
     let mut counts = [0u16; 3];
-    // Offsets within the records hold only under a question of the same
-    // length; without one there is nothing to pass on.
+    // Compression pointers in the records are valid only if the question has the same length.
+    // Otherwise no records are relayed.
     if message.question_end() == out.len() {
         let room = limit.saturating_sub(reserve);
         if message.wire().len() <= room {
@@ -369,7 +357,7 @@ fn relay_message(
     end(out, query, head.rcode, edns, counts, limit);
 }
 
-/// Begins a response: header without counts, and question.
+/// Clears `out` and writes the header, with zero record counts, and the question.
 fn begin(out: &mut Vec<u8>, query: &Query<'_>, flags: u16) {
     out.clear();
     out.extend_from_slice(&query.id.to_be_bytes());
@@ -378,7 +366,7 @@ fn begin(out: &mut Vec<u8>, query: &Query<'_>, flags: u16) {
     out.extend_from_slice(query.question);
 }
 
-/// Octets to set aside for the OPT, of `room` that are left.
+/// Returns the number of octets to reserve for the OPT record when `room` octets remain.
 fn opt_reserve(query: &Query<'_>, edns: &EdnsReply<'_>, room: usize) -> usize {
     match query.edns {
         Some(_) => edns.shrunk_to_fit(room).wire_len(),
@@ -427,7 +415,7 @@ fn write_counts(out: &mut [u8], counts: [u16; 3]) {
     }
 }
 
-/// Most octets of a message (RFC 1035 §4.2.2).
+/// Maximum length of a message in octets (RFC 1035 §4.2.2).
 const MAX_MESSAGE: usize = 65_535;
 
 /// Largest offset that a compression pointer holds.

@@ -5,29 +5,24 @@ use std::sync::Arc;
 
 use crate::{Qname, Rdata, Rtype};
 
-/// All records of one owner and type, encoded once so that an answer is a
-/// copy.
+/// All records of one owner and type, encoded once so that answering only copies octets.
 ///
-/// The records stand one behind the other, each without its owner: type,
-/// class, TTL, length and data. The writer puts the owner before each. Cloning
-/// is cheap.
+/// The records are stored consecutively without their owner: type, class, TTL, length and data. The
+/// response writer prepends the owner to each. Cloning is cheap.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Rrset(Arc<[u8]>);
 
-/// An [`Rrset`] on loan.
+/// A borrowed view of an [`Rrset`].
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct RrsetRef<'a>(&'a [u8]);
 
-// === impl Rrset ===
-
 impl Rrset {
-    /// Most octets of one RRset: it has to fit a message with its question,
-    /// owners and OPT.
+    /// Maximum size of an RRset in octets, chosen so that it fits into a message with the question,
+    /// owners and OPT record.
     pub const MAX_WIRE: usize = 48 * 1024;
 
-    /// Encodes the values of one owner and type. Values of another type than
-    /// the first one's are left out, and so is what would exceed
-    /// [`Self::MAX_WIRE`]; there is no set of nothing.
+    /// Encodes the values of one owner and type. Values of a different type than the first are
+    /// omitted, as are those beyond [`Self::MAX_WIRE`]. Returns `None` if there are no values.
     pub fn encode<'a>(values: impl IntoIterator<Item = &'a Rdata>, ttl: u32) -> Option<Self> {
         let mut values = values.into_iter().peekable();
         let rtype = values.peek()?.rtype();
@@ -44,7 +39,7 @@ impl Rrset {
         Some(Self(octets.into()))
     }
 
-    /// Appends a record to others of its set.
+    /// Appends one record to the encoded `records` of an RRset.
     pub fn write_record(records: &mut Vec<u8>, rtype: Rtype, ttl: u32, rdata: &[u8]) {
         let length = u16::try_from(rdata.len()).expect("a name or address is short");
         records.extend_from_slice(&rtype.0.to_be_bytes());
@@ -55,34 +50,34 @@ impl Rrset {
         records.extend_from_slice(rdata);
     }
 
-    /// The set, on loan.
+    /// Returns a borrowed view of the RRset.
     pub fn borrowed(&self) -> RrsetRef<'_> {
         RrsetRef(&self.0)
     }
 
-    /// Type of the records.
+    /// Returns the type of the records.
     pub fn rtype(&self) -> Rtype {
         self.borrowed().rtype()
     }
 
-    /// TTL of the records in seconds (RFC 2181 §5.2: one for the set).
+    /// Returns the TTL in seconds, which all records share (RFC 2181 §5.2).
     pub fn ttl(&self) -> u32 {
         self.borrowed().ttl()
     }
 
-    /// How many records there are; at least one.
+    /// Returns the number of records, which is at least one.
     #[expect(clippy::len_without_is_empty, reason = "an RRset is never empty")]
     pub fn len(&self) -> usize {
         self.borrowed().len()
     }
 
-    /// The octets of one record after its owner: type, class, TTL, length,
-    /// data.
+    /// Returns the record at `index` without its owner: type, class, TTL, length and data.
     pub fn record(&self, index: usize) -> &[u8] {
         self.borrowed().record(index)
     }
 
-    /// The records, beginning with the one `rotation` asks for and wrapping.
+    /// Iterates over all records, starting at index `rotation` modulo their number and wrapping
+    /// around.
     pub fn rotated(&self, rotation: usize) -> impl Iterator<Item = &[u8]> {
         self.borrowed().rotated(rotation)
     }
@@ -94,27 +89,25 @@ impl fmt::Debug for Rrset {
     }
 }
 
-// === impl RrsetRef ===
-
 impl<'a> RrsetRef<'a> {
-    /// Takes records as [`Rrset`] encodes them, one behind the other.
+    /// Wraps consecutive records in the encoding of [`Rrset`].
     #[inline]
     pub fn from_wire(records: &'a [u8]) -> Self {
         Self(records)
     }
 
-    /// The records, one behind the other.
+    /// Returns the encoded records, without their owners.
     #[inline]
     pub fn as_wire(self) -> &'a [u8] {
         self.0
     }
 
-    /// The set, kept.
+    /// Copies the records into an owned `Rrset`.
     pub fn to_rrset(self) -> Rrset {
         Rrset(self.0.into())
     }
 
-    /// Type of the records.
+    /// Returns the type of the records.
     #[inline]
     pub fn rtype(self) -> Rtype {
         match self.0 {
@@ -123,7 +116,7 @@ impl<'a> RrsetRef<'a> {
         }
     }
 
-    /// TTL of the records in seconds (RFC 2181 §5.2: one for the set).
+    /// Returns the TTL in seconds, which all records share (RFC 2181 §5.2).
     pub fn ttl(self) -> u32 {
         match self.0 {
             [_, _, _, _, t0, t1, t2, t3, ..] => u32::from_be_bytes([*t0, *t1, *t2, *t3]),
@@ -131,7 +124,7 @@ impl<'a> RrsetRef<'a> {
         }
     }
 
-    /// How many records there are; at least one.
+    /// Returns the number of records, which is at least one.
     #[expect(clippy::len_without_is_empty, reason = "an RRset is never empty")]
     #[inline]
     pub fn len(self) -> usize {
@@ -141,7 +134,7 @@ impl<'a> RrsetRef<'a> {
         }
     }
 
-    /// What the CNAME points to, if this is one.
+    /// Returns the CNAME target, or `None` if this is not a CNAME RRset.
     pub fn target(self) -> Option<Qname> {
         if self.rtype() != Rtype::CNAME {
             return None;
@@ -149,8 +142,7 @@ impl<'a> RrsetRef<'a> {
         Qname::read(self.record(0).get(FIXED_FIELDS_LEN..)?)
     }
 
-    /// The octets of one record after its owner: type, class, TTL, length,
-    /// data.
+    /// Returns the record at `index` without its owner: type, class, TTL, length and data.
     #[inline]
     pub fn record(self, index: usize) -> &'a [u8] {
         let record = match self.record_length() {
@@ -160,12 +152,13 @@ impl<'a> RrsetRef<'a> {
         record.unwrap_or_default()
     }
 
-    /// The data of the records, in wire form.
+    /// Iterates over the RDATA of the records, in wire form.
     pub fn rdata(self) -> impl Iterator<Item = &'a [u8]> {
         RecordIter(self.0).map(|record| record.get(FIXED_FIELDS_LEN..).unwrap_or_default())
     }
 
-    /// The records, beginning with the one `rotation` asks for and wrapping.
+    /// Iterates over all records, starting at index `rotation` modulo their number and wrapping
+    /// around.
     #[inline]
     pub fn rotated(self, rotation: usize) -> impl Iterator<Item = &'a [u8]> {
         let first = rotation.checked_rem(self.len()).unwrap_or(0);
@@ -176,7 +169,7 @@ impl<'a> RrsetRef<'a> {
         tail.chain(head)
     }
 
-    /// Octets of each record, where all are equally long.
+    /// Returns the length of each record in octets, or `None` for types with variable-length RDATA.
     fn record_length(self) -> Option<usize> {
         match self.rtype() {
             Rtype::A => Some(FIXED_FIELDS_LEN + 4),
@@ -196,10 +189,8 @@ impl fmt::Debug for RrsetRef<'_> {
     }
 }
 
-/// Records one behind the other, each without its owner.
+/// An iterator over consecutive encoded records without owners.
 struct RecordIter<'a>(&'a [u8]);
-
-// === impl Records ===
 
 impl<'a> Iterator for RecordIter<'a> {
     type Item = &'a [u8];
@@ -214,11 +205,10 @@ impl<'a> Iterator for RecordIter<'a> {
     }
 }
 
-/// Octets of a record between its owner and its data: type, class, TTL,
-/// length.
+/// Length of the fields between a record's owner and its RDATA: type, class, TTL and RDLENGTH.
 const FIXED_FIELDS_LEN: usize = 10;
 
-/// The indices `0..count`, beginning at `rotation` and wrapping.
+/// Iterates over the indices `0..count`, starting at `rotation` modulo `count` and wrapping around.
 pub fn rotated(count: usize, rotation: usize) -> impl Iterator<Item = usize> {
     let first = if count == 0 { 0 } else { rotation % count };
     (first..count).chain(0..first)

@@ -1,4 +1,4 @@
-//! Finding the signature of a message (TSIG, RFC 8945 §4.2).
+//! Locating the TSIG record of a message (RFC 8945 §4.2).
 
 use crate::message::read_name;
 use crate::query::{RawRecord, skip_name};
@@ -7,34 +7,31 @@ use crate::{Class, HEADER_LEN, Name, Rtype};
 /// The TSIG record that ends a message.
 #[derive(Clone, Debug)]
 pub struct TsigRecord<'a> {
-    /// Where the record begins: what stands before it is signed.
+    /// The offset of the record. The octets before it are signed.
     pub start: usize,
     /// Name of the key.
     pub key: Name,
-    /// Data of the record.
+    /// The RDATA of the TSIG record.
     pub rdata: &'a [u8],
 }
 
-/// A message that cannot be read up to its end, or whose TSIG record is not the last one
-/// or not the only one.
+/// The error for a malformed message, or one whose TSIG record is invalid, duplicated or not last.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("malformed message, or a TSIG record out of place")]
 pub struct TsigFormatError;
 
-// === impl Signature ===
-
 impl<'a> TsigRecord<'a> {
-    /// Finds the signature of a message, if it has one.
+    /// Finds the TSIG record of a message, if it has one.
     ///
     /// # Errors
     ///
-    /// RFC 8945 §5.1: a TSIG record is the last of the additional section, and the only
-    /// one. Its class is ANY and its TTL is 0.
+    /// Fails if the message is malformed or violates RFC 8945 §5.1: a TSIG record must be the only
+    /// one and the last of the additional section, with class ANY and TTL 0.
     pub fn find(message: &'a [u8]) -> Result<Option<Self>, TsigFormatError> {
         Self::walk(message).ok_or(TsigFormatError)
     }
 
-    /// Looks at all records; `None` if they are not as they should be.
+    /// Scans all records for a TSIG. The outer `None` means that the message is malformed.
     fn walk(message: &'a [u8]) -> Option<Option<Self>> {
         let header = message.first_chunk::<HEADER_LEN>()?;
         let (counts, _) = header.get(4..)?.as_chunks::<2>();
@@ -75,7 +72,7 @@ impl<'a> TsigRecord<'a> {
 mod tests {
     use super::*;
 
-    /// A query about the root with these additional records.
+    /// Builds a query for the root with the given additional records.
     fn message(additional: &[&[u8]]) -> Vec<u8> {
         let count = u8::try_from(additional.len()).unwrap();
         let mut message = vec![0, 1, 0, 0, 0, 1, 0, 0, 0, 0, 0, count, 0, 0, 6, 0, 1];

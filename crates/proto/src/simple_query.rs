@@ -1,45 +1,43 @@
-//! The ordinary query, and the answer to it: the short way.
+//! Parsing and answering of simple queries on the fast path.
 //!
-//! Nearly all queries are alike: one question of class IN, an OPT perhaps, and
-//! nothing else. For these there is a reader that copies no more than the
-//! name, and a writer that puts prebuilt records behind the question. What
-//! they read and write is what [`Query::read`] and [`ResponseWriter`] do, to
-//! the octet; whatever is not ordinary is theirs.
+//! Nearly all queries are simple: one question of class IN, an optional OPT record and nothing
+//! else. For these, the parser copies only the name, and the writer appends prebuilt records to the
+//! question. The results are identical, octet for octet, to those of [`Query::read`] and
+//! [`ResponseWriter`], which handle all other queries.
 //!
 //! [`Query::read`]: crate::Query::read
 //! [`ResponseWriter`]: crate::ResponseWriter
 
 use crate::{EdnsOptions, Flags, HEADER_LEN, NegativeSoa, Qname, ResponseHeader, Rtype};
 
-/// An ordinary query. Its name is kept beside it, in lower case.
+/// A query with one question of class IN and at most an OPT record, parsed for the fast path. The
+/// lower-case name is stored separately in a `Qname`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SimpleQuery<'a> {
     /// Message id, to be echoed.
     pub id: u16,
     /// Header flags.
     pub flags: Flags,
-    /// Type asked for.
+    /// The query type.
     pub qtype: Rtype,
     /// The question as sent, for the response to echo octet by octet.
     pub question: &'a [u8],
-    /// What the OPT says, if the query has one.
+    /// The OPT record, if the query has one.
     pub opt: Option<SimpleOpt>,
 }
 
-/// What the OPT of an ordinary query says.
+/// The fields of an OPT record that the fast path needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SimpleOpt {
-    /// Largest UDP payload its sender can take, as sent.
+    /// The largest UDP payload that the client accepts, in octets. The value is not clamped.
     pub udp_payload: u16,
     /// The DO bit.
     pub dnssec_ok: bool,
 }
 
-// === impl Ordinary ===
-
 impl<'a> SimpleQuery<'a> {
-    /// Reads a message, and its name into `qname`; `None` if it is not
-    /// ordinary, which says nothing about whether it is a query.
+    /// Parses a simple query and stores its name in `qname`. Returns `None` for any other message,
+    /// which may still be a valid query.
     #[inline]
     pub fn read(message: &'a [u8], qname: &mut Qname) -> Option<Self> {
         let (header, body) = message.split_first_chunk::<HEADER_LEN>()?;
@@ -69,8 +67,8 @@ impl<'a> SimpleQuery<'a> {
         })
     }
 
-    /// Octets that the records of a response may have, their owners included.
-    /// `ceiling` is what is sent over UDP at most.
+    /// Returns the number of octets available for the response's records, including their owners.
+    /// `ceiling` is the server's maximum UDP response size.
     #[inline]
     pub fn record_space(&self, ceiling: u16) -> usize {
         let (advertised, opt) = match self.opt {
@@ -81,8 +79,8 @@ impl<'a> SimpleQuery<'a> {
         limit.saturating_sub(HEADER_LEN + self.question.len() + opt)
     }
 
-    /// Appends a response of these records, each without its owner, which is
-    /// the name asked for. They have to fit in [`Self::room`].
+    /// Appends a response with the given answer records. Each record is passed without its owner,
+    /// which is the query name. The records must fit in `record_space`.
     #[inline]
     pub fn answer<'r>(
         &self,
@@ -106,8 +104,8 @@ impl<'a> SimpleQuery<'a> {
         self.end(out, udp_payload);
     }
 
-    /// Appends a response without answers (RFC 2308 §3). The SOA has to fit in
-    /// [`Self::room`].
+    /// Appends a negative response with a SOA record (RFC 2308 §3). The SOA must fit in
+    /// `record_space`.
     #[inline]
     pub fn answer_negative(
         &self,
@@ -121,7 +119,7 @@ impl<'a> SimpleQuery<'a> {
         self.end(out, udp_payload);
     }
 
-    /// Appends header and question. There are no answers yet.
+    /// Appends the header and the question, with an answer count of zero.
     #[inline]
     fn begin(&self, out: &mut Vec<u8>, head: ResponseHeader, authorities: u8) {
         let [i0, i1] = self.id.to_be_bytes();
@@ -149,10 +147,8 @@ impl<'a> SimpleQuery<'a> {
     }
 }
 
-// === impl Opt ===
-
 impl SimpleOpt {
-    /// Reads an OPT record of version 0.
+    /// Parses an OPT record. Returns `None` if it is malformed or its EDNS version is not 0.
     #[inline]
     fn read(octets: &[u8]) -> Option<Self> {
         let (fixed, rest) = octets.split_first_chunk::<OPT_LEN>()?;
@@ -176,5 +172,5 @@ const OPCODE: u16 = 0x7800;
 /// Low octet of the type OPT.
 const OPT: u8 = 41;
 
-/// Octets of an OPT record without options.
+/// Length of an OPT record without options, in octets.
 const OPT_LEN: usize = 11;

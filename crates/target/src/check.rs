@@ -1,71 +1,71 @@
-//! Health checks as they are written.
+//! Health check definitions and their parser.
 
 use std::fmt;
 use std::time::Duration;
 
 use portolan_proto::{Name, Rtype};
 
-/// What an address has to do to count as up.
+/// A health check: the test that an address must pass to be considered up.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum HealthCheck {
-    /// Accept a connection at a port, and keep it.
+    /// The address must accept a TCP connection on this port and keep it open.
     Tcp(u16),
-    /// Answer a GET request at a port.
+    /// The address must answer a GET request on this port.
     Http(u16, Box<HttpCheck>),
-    /// Answer a question with NOERROR; without a question, answer in any way.
+    /// The address must answer the question with NOERROR. Without a question, any DNS response
+    /// passes.
     Dns(u16, Option<(Name, Rtype)>),
 }
 
-/// A request, and what its response has to be.
+/// The request of an HTTP health check and the expected response.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct HttpCheck {
-    /// Whether it goes over TLS.
+    /// Whether the request uses HTTPS.
     pub is_tls: bool,
-    /// Whether any certificate will do.
+    /// Whether certificate verification is skipped.
     pub is_insecure: bool,
     /// The name for `Host` and for TLS.
     pub host: String,
-    /// The path.
+    /// The request path, starting with `/`.
     pub path: String,
-    /// The lowest and the highest status.
+    /// The inclusive range of accepted status codes.
     pub status: (u16, u16),
-    /// What the body has to contain; may be empty.
+    /// Text that the response body must contain; may be empty.
     pub body: String,
 }
 
-/// How often an address is probed, and how many results it takes to change its state.
+/// The probe interval and timeout of a health check, and its thresholds for changing state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct CheckTiming {
-    /// From one probe to the next.
+    /// The time between probes.
     pub interval: Duration,
-    /// How long a probe may take.
+    /// The timeout of one probe.
     pub timeout: Duration,
-    /// So many successes in a row make it up.
+    /// The number of consecutive successes that mark an address up.
     pub rise: u8,
-    /// So many failures make it down.
+    /// The number of failures that mark an address down.
     pub fall: u8,
 }
 
-/// A mistake in a check.
+/// The error for an invalid health check definition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CheckParseError {
-    /// Which word is wrong or missing, from 0.
+    /// The 0-based index of the invalid or missing argument.
     pub word: usize,
-    /// What to write there.
+    /// A message that describes the expected argument.
     pub remedy: &'static str,
 }
 
-/// Longest path, and longest text that is looked for, in octets.
+/// Maximum length of the path and of the expected body text, in bytes.
 const MAX_TEXT: usize = 1_024;
 
-// === impl Check ===
-
 impl HealthCheck {
-    /// Reads the words behind `check`. Requests are for `name`, unless they say otherwise.
+    /// Parses the arguments of `check`. HTTP requests use `name` as the host unless the `host`
+    /// option is given.
     ///
     /// # Errors
     ///
-    /// The first mistake.
+    /// Returns the first invalid argument.
     pub fn parse(words: &[&str], name: &Name) -> Result<Self, CheckParseError> {
         let word = |index: usize| words.get(index).copied().unwrap_or_default();
         let port = |text: &str| {
@@ -116,7 +116,7 @@ impl HealthCheck {
         }
     }
 
-    /// Its kind, as it is written.
+    /// Returns the check type as it is written in the configuration.
     pub fn kind(&self) -> &'static str {
         match self {
             Self::Tcp(_) => "tcp",
@@ -126,14 +126,14 @@ impl HealthCheck {
         }
     }
 
-    /// Its port.
+    /// Returns the port that is probed.
     pub fn port(&self) -> u16 {
         let (Self::Tcp(port) | Self::Http(port, _) | Self::Dns(port, _)) = self;
         *port
     }
 
-    /// All that it says. Members of a cluster compare digests of this text, so its form is a
-    /// part of their protocol.
+    /// Returns a canonical text with all parameters of the check. Cluster members compare digests
+    /// of this text, so its format is part of their protocol.
     pub fn canonical(&self) -> String {
         match self {
             Self::Tcp(_) | Self::Dns(_, None) => self.to_string(),
@@ -153,17 +153,15 @@ impl HealthCheck {
     }
 }
 
-/// Kind and port alone: a path may hold a secret.
+/// Formats only the type and port, because a path may contain a secret.
 impl fmt::Display for HealthCheck {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.kind(), self.port())
     }
 }
 
-// === impl Http ===
-
 impl HttpCheck {
-    /// Reads what follows the kind and the port.
+    /// Parses the options after the check type and port.
     fn read_options(&mut self, words: &[&str]) -> Result<(), CheckParseError> {
         let mut words = words.iter().copied().enumerate().skip(2);
         while let Some((index, option)) = words.next() {
@@ -206,14 +204,13 @@ impl HttpCheck {
     }
 }
 
-// === impl Timing ===
-
 impl CheckTiming {
-    /// The same with a timeout, or with the default that fits its interval.
+    /// Returns a copy with the given timeout. For `None`, the current timeout is capped at half the
+    /// interval.
     ///
     /// # Errors
     ///
-    /// If the timeout does not fit.
+    /// Fails if the timeout is zero or not less than the interval.
     pub fn with_timeout(self, timeout: Option<Duration>) -> Result<Self, &'static str> {
         let timeout = timeout.unwrap_or_else(|| self.timeout.min(self.interval / 2));
         if timeout.is_zero() || timeout >= self.interval {
@@ -234,12 +231,11 @@ impl Default for CheckTiming {
     }
 }
 
-/// A mistake in a word.
 fn invalid_argument(word: usize, remedy: &'static str) -> CheckParseError {
     CheckParseError { word, remedy }
 }
 
-/// A name as HTTP has it; the parent stands for a wildcard.
+/// Formats a name as an HTTP host. A wildcard is replaced by its parent.
 fn host(name: &Name) -> String {
     name.to_string()
         .trim_start_matches("*.")

@@ -1,7 +1,7 @@
-//! What names may point to, and how that is checked: the terms that the configuration, labels
-//! and the tasks that obey them have in common.
+//! Configuration types for address targets, pools, health checks and public address discovery,
+//! shared by the configuration, container labels and the tasks that act on them.
 //!
-//! The crate knows no clock and no socket.
+//! The crate reads no clock and does no I/O.
 
 #![forbid(unsafe_code)]
 

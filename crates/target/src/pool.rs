@@ -1,4 +1,4 @@
-//! A pool as it is configured.
+//! The configuration of address pools, and weighted selection from them.
 
 use std::net::IpAddr;
 use std::str::FromStr;
@@ -9,63 +9,65 @@ use portolan_proto::Name;
 use crate::check::{CheckTiming, HealthCheck};
 use crate::target::{AddressTarget, alias};
 
-/// Names, and the addresses that they may have.
+/// The configuration of a pool: a set of names that resolve to whichever of its targets are
+/// healthy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PoolDefinition {
-    /// The names; the pool is called by the first.
+    /// The names that the pool answers for. The first one identifies the pool.
     pub names: Vec<Name>,
     /// The targets, by tier.
     pub targets: Vec<PoolTarget>,
-    /// What each has to pass.
+    /// The health checks that each target must pass.
     pub checks: Vec<Arc<HealthCheck>>,
-    /// How often.
+    /// The interval, timeout and thresholds of the checks.
     pub timing: CheckTiming,
     /// TTL in seconds. Default 30.
     pub ttl: u32,
-    /// How many addresses an answer has at most. Default all.
+    /// The maximum number of addresses in an answer; `None`, the default, means all.
     pub answer: Option<u8>,
-    /// How many targets of one family a tier needs. Default 1.
+    /// The number of targets of one address family that must be up for a tier to be used.
+    /// Default 1.
     pub min_up: u8,
-    /// What is answered when no target is up.
+    /// The answer to give when no target is up.
     pub all_down: AllDownPolicy,
-    /// What percentage of the votes keeps a target up; none to do without votes. Default 50.
+    /// The percentage of cluster votes that keeps a target up; `None` disables voting. Default 50.
     pub agree: Option<u8>,
 }
 
 /// One target of a pool.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PoolTarget {
-    /// Where its addresses come from.
+    /// The source of the target's addresses.
     pub source: AddressSource,
     /// 0 for `target`, and one more for each `backup`.
     pub tier: u8,
-    /// How often it is first, compared with the others.
+    /// The relative frequency with which the target is listed first.
     pub weight: u8,
-    /// Whether it was taken out by hand.
+    /// Whether the operator has disabled the target.
     pub is_off: bool,
 }
 
 /// The source of the addresses of a pool target.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AddressSource {
-    /// An IP address, or a word for the public address.
+    /// An IP address, or a `wan` keyword for the public address.
     Address(AddressTarget),
     /// A host name in lower case. It ends in a dot only if it was written with one.
     Host(Arc<str>),
 }
 
-/// What is answered when no target is up.
+/// The policy for answering when all targets of a pool are down.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AllDownPolicy {
-    /// The whole first tier.
+    /// Answer with the whole first tier.
     All,
-    /// What was up last.
+    /// Answer with the targets that were up last.
     Last,
-    /// These addresses; `nodata` has none.
+    /// Answer with these addresses. The list is empty for `nodata`.
     Fallback(Vec<AddressTarget>),
 }
 
-/// The TTL of answers that may soon be others, in seconds.
+/// The TTL in seconds for answers that are likely to change soon.
 pub const SHORT_TTL: u32 = 5;
 
 /// The maximum number of targets in a pool, both as written and after host names are resolved.
@@ -74,10 +76,8 @@ pub const MAX_POOL_TARGETS: u8 = 128;
 /// The maximum number of addresses that a pool takes from one host name.
 pub const MAX_HOST_ADDRESSES: usize = 32;
 
-// === impl Pool ===
-
 impl PoolDefinition {
-    /// A pool without targets.
+    /// Creates a pool with default settings and no targets.
     pub fn new(names: Vec<Name>) -> Self {
         Self {
             names,
@@ -92,7 +92,7 @@ impl PoolDefinition {
         }
     }
 
-    /// Whether it depends on the public address.
+    /// Returns whether any target depends on this host's public address.
     pub fn is_public(&self) -> bool {
         self.weights().any(|(target, _)| target.is_public())
     }
@@ -112,16 +112,17 @@ impl PoolDefinition {
         self.targets.len() + self.hosts().count() * (MAX_HOST_ADDRESSES - 1)
     }
 
-    /// Whether the addresses of each answer have to be drawn.
+    /// Returns whether addresses must be selected for each answer, because weights differ or the
+    /// answer size is limited.
     pub fn needs_selection(&self) -> bool {
         let mut weights = self.targets.iter().map(|it| it.weight);
         let first = weights.next();
         self.answer.is_some() || weights.any(|weight| Some(weight) != first)
     }
 
-    /// The addresses of one answer: one that is drawn by weight, and those that follow it in
-    /// the list. `None` if they are not addresses of this pool. Host names match no address, so
-    /// they have to be replaced by their addresses first.
+    /// Selects the addresses of one answer: one chosen at random by weight, then those that follow
+    /// it in configuration order. Returns `None` if an address does not belong to this pool. Host
+    /// name targets match no address, so they must be resolved first.
     pub fn select_addresses(&self, addresses: &[IpAddr], random: u32) -> Option<Vec<IpAddr>> {
         let mut listed: Vec<(usize, IpAddr, u32)> = Vec::with_capacity(addresses.len());
         for &address in addresses {
@@ -154,7 +155,7 @@ impl PoolDefinition {
         )
     }
 
-    /// All that may be answered, with weights.
+    /// Iterates over all address targets with their weights, including the fallback addresses.
     fn weights(&self) -> impl Iterator<Item = (AddressTarget, u8)> {
         let fallback = match &self.all_down {
             AllDownPolicy::Fallback(targets) => &targets[..],
@@ -167,8 +168,6 @@ impl PoolDefinition {
         listed.chain(fallback.iter().map(|target| (*target, 1)))
     }
 }
-
-// === impl AddressSource ===
 
 impl AddressSource {
     /// Returns the address, unless this is a host name.

@@ -1,43 +1,42 @@
-//! An address, or a word for the public address.
+//! Address targets: fixed IP addresses and the `wan` keywords for the public address.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::str::FromStr;
 
 use portolan_proto::Name;
 
-/// What a name points to.
+/// The address that a name points to: a fixed IP address or this host's public address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AddressTarget {
-    /// This address.
+    /// A fixed IP address.
     Fixed(IpAddr),
     /// `wan`: the public addresses of both families.
     Wan,
-    /// `wan4`.
+    /// `wan4`: the public IPv4 address.
     Wan4,
-    /// `wan6`, or its prefix with another host part: `wan6+::53`.
+    /// `wan6`: the public IPv6 address, optionally with a different host part as in `wan6+::53`.
     Wan6(Option<Ipv6Addr>),
 }
 
 /// The public addresses of this host, as far as they are known.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct PublicAddresses {
-    /// That of IPv4.
+    /// The public IPv4 address.
     pub v4: Option<Ipv4Addr>,
-    /// That of IPv6.
+    /// The public IPv6 address.
     pub v6: Option<Ipv6Addr>,
-    /// How many bits of the latter are its prefix.
+    /// The prefix length of the IPv6 address in bits.
     pub prefix: u8,
 }
 
-// === impl Target ===
-
 impl AddressTarget {
-    /// Whether it depends on the public address.
+    /// Returns whether the target depends on this host's public address.
     pub fn is_public(&self) -> bool {
         !matches!(self, Self::Fixed(_))
     }
 
-    /// How well an address fits it, whatever the public address is: the higher the better.
+    /// Scores how well an address matches this target without knowing the public address. Higher is
+    /// better, and `None` means no match.
     pub(crate) fn match_score(self, address: IpAddr) -> Option<u32> {
         match (self, address) {
             (Self::Fixed(own), _) => (own == address).then_some(u32::MAX),
@@ -70,10 +69,8 @@ impl FromStr for AddressTarget {
     }
 }
 
-// === impl Public ===
-
 impl PublicAddresses {
-    /// The addresses that targets stand for now, each once.
+    /// Resolves targets to their current addresses, without duplicates.
     pub fn resolve(&self, targets: &[AddressTarget]) -> Vec<IpAddr> {
         let (v4, v6) = (self.v4.map(IpAddr::V4), self.v6.map(IpAddr::V6));
         let mut addresses = Vec::new();
@@ -94,7 +91,7 @@ impl PublicAddresses {
         addresses
     }
 
-    /// Whether an address is one of the two.
+    /// Returns whether `address` is the public IPv4 or IPv6 address.
     pub fn has(&self, address: IpAddr) -> bool {
         match address {
             IpAddr::V4(v4) => self.v4 == Some(v4),
@@ -102,12 +99,13 @@ impl PublicAddresses {
         }
     }
 
-    /// Whether neither is known.
+    /// Returns whether neither public address is known.
     pub fn is_unknown(&self) -> bool {
         self.v4.is_none() && self.v6.is_none()
     }
 
-    /// The IPv6 prefix with another host part.
+    /// Combines the public IPv6 prefix with the host part of `host`. Returns `None` if there is no
+    /// public IPv6 address.
     pub fn with_host(&self, host: Ipv6Addr) -> Option<Ipv6Addr> {
         let mask = u128::MAX.checked_shr(self.prefix.into()).unwrap_or(0);
         Some(Ipv6Addr::from_bits(
@@ -116,8 +114,8 @@ impl PublicAddresses {
     }
 }
 
-/// The name that a text points to. A wildcard is none, and neither is a mistyped address
-/// (RFC 1123 §2.1).
+/// Parses the target name of an alias. Returns `None` for an invalid name, a wildcard, or a numeric
+/// last label, which suggests a mistyped address (RFC 1123 §2.1).
 pub fn alias(text: &str) -> Option<Name> {
     let name = Name::from_host(text).ok()?;
     let is_numeric = name.labels().last()?.iter().all(u8::is_ascii_digit);

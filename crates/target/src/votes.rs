@@ -1,36 +1,34 @@
-//! What follows when the members of a cluster see a target differently.
+//! Voting among cluster members on the health of pool targets.
 
 use std::collections::BTreeMap;
 
-/// Whether one member sees each target up, once it knows. A target goes by a digest of its
-/// pool, its checks and its address.
+/// One member's health votes: up, down or not yet known for each target. The key is a digest of the
+/// target's pool, checks and address.
 pub type HealthBallot = BTreeMap<u64, Option<bool>>;
 
-/// What the other members say of the targets of this one.
+/// The other cluster members' health votes on this member's targets.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PeerVotes {
-    /// The votes of those that do not abstain.
+    /// The tally for each target, from the members that do not abstain.
     others: BTreeMap<u64, VoteTally>,
-    /// Whether this member abstains.
+    /// Whether this member abstains, because it sees most targets down that the others see up.
     pub abstains: bool,
 }
 
-/// The votes on one target.
+/// The number of up and down votes on one target.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct VoteTally {
-    /// How many see it up.
+    /// The number of members that see the target up.
     pub up: u16,
-    /// How many see it down.
+    /// The number of members that see the target down.
     pub down: u16,
 }
 
-/// Most votes of one member: two addresses for each target that can be configured.
+/// Maximum number of votes per member: two addresses for each target that can be configured.
 pub const MAX_VOTES: usize = 20_000;
 
-/// Fewer targets than these do not tell a broken link from broken targets.
+/// The minimum number of targets needed to distinguish a member's broken link from broken targets.
 const MIN_TO_ABSTAIN: usize = 4;
-
-// === impl Count ===
 
 impl PeerVotes {
     /// Counts the ballots of the other members.
@@ -45,8 +43,8 @@ impl PeerVotes {
         }
     }
 
-    /// The votes that count for a target. A member that abstains goes by what it sees itself
-    /// only where nobody else votes.
+    /// Returns the votes on a target, including `own`. If this member abstains, its vote is used
+    /// only when there are no others.
     pub fn tally(&self, target: u64, own: Option<bool>) -> VoteTally {
         let mut tally = self.others.get(&target).copied().unwrap_or_default();
         if let Some(is_up) = own.filter(|_| !self.abstains || tally == VoteTally::default()) {
@@ -56,23 +54,20 @@ impl PeerVotes {
     }
 }
 
-// === impl Tally ===
-
 impl VoteTally {
-    /// Whether at least `percent` of the votes say that it is up, if there are any.
+    /// Returns whether at least `percent` of the votes are up, or `None` if there are no votes.
     pub fn is_up(self, percent: u8) -> Option<bool> {
         let all = u32::from(self.up) + u32::from(self.down);
         (all > 0).then(|| u32::from(self.up) * 100 >= all * u32::from(percent))
     }
 
-    /// Adds a vote.
     fn add(&mut self, is_up: bool) {
         self.up += u16::from(is_up);
         self.down += u16::from(!is_up);
     }
 }
 
-/// The votes of some ballots on the targets of `own`.
+/// Tallies `ballots` for the targets that appear in `own`.
 fn tallies(own: &HealthBallot, ballots: &[&HealthBallot]) -> BTreeMap<u64, VoteTally> {
     let mut tallies: BTreeMap<u64, VoteTally> = BTreeMap::new();
     for (target, vote) in ballots.iter().copied().flatten() {
@@ -132,7 +127,7 @@ mod tests {
         );
     }
 
-    /// What the first member makes of each target, and whether it abstains.
+    /// Returns the first member's verdict on each target, and whether that member abstains.
     fn outcome(members: &[&str], agree: u8) -> (String, bool) {
         let ballot = |text: &&str| (0..).zip(text.chars().map(|it| Some(it == '+'))).collect();
         let ballots: Vec<HealthBallot> = members.iter().map(ballot).collect();

@@ -1,45 +1,45 @@
-//! How the public address is found, and the records that follow it.
+//! Settings for discovering the public address, and the state of records that track it.
 
 use std::net::{IpAddr, Ipv6Addr};
 use std::time::Duration;
 
 use portolan_proto::Name;
 
-/// How the public address is found.
+/// The settings for discovering this host's public address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WanSettings {
-    /// Who is asked.
+    /// The servers to query.
     pub servers: Vec<WanServer>,
-    /// An interface that has the address. It counts as a server.
+    /// A local interface that has the public address. It votes like a server.
     pub interface: Option<String>,
-    /// From one round to the next. Default 5 minutes.
+    /// The time between discovery rounds. Default 5 minutes.
     pub interval: Duration,
-    /// How long a server may take. Default 3 s.
+    /// The timeout for each server. Default 3 s.
     pub timeout: Duration,
-    /// How many have to agree. Default more than half.
+    /// The number of servers that must agree; `None`, the default, means a majority.
     pub quorum: Option<usize>,
-    /// The host part that is put behind the IPv6 prefix.
+    /// The host part to append to the IPv6 prefix.
     pub suffix: Option<Ipv6Addr>,
-    /// How many bits that prefix has. Default 64.
+    /// The IPv6 prefix length in bits. Default 64.
     pub prefix: u8,
-    /// Whether addresses are taken that are not globally reachable.
+    /// Whether addresses that are not globally reachable are accepted.
     pub allows_private: bool,
 }
 
-/// A server that tells its clients their addresses.
+/// A STUN or HTTP server that reports the public address of its clients.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct WanServer {
-    /// How it is asked.
+    /// The protocol used to query the server.
     pub protocol: WanProtocol,
-    /// Its name or address, without brackets.
+    /// The host name or IP address, without brackets.
     pub host: String,
-    /// Its port.
+    /// The server's port.
     pub port: u16,
     /// The path, for HTTP.
     pub path: String,
 }
 
-/// How a server is asked.
+/// The protocol for querying a server for the public address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum WanProtocol {
     /// STUN over UDP.
@@ -55,47 +55,45 @@ pub enum WanProtocol {
 /// An address of one of this host's interfaces.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InterfaceAddress {
-    /// The address.
+    /// The IP address.
     pub address: IpAddr,
-    /// The interface.
+    /// The name of the interface.
     pub interface: String,
-    /// Whether it is neither temporary nor deprecated.
+    /// Whether the address is neither temporary nor deprecated.
     pub is_stable: bool,
-    /// Whether the default route sends from it.
+    /// Whether this is the source address of the default route.
     pub is_routed: bool,
 }
 
-/// A record that is to have the public address, here or at another server.
+/// A local or published record that should hold the public address, and its sync state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PublicRecord {
-    /// Its name.
+    /// The owner name.
     pub name: Name,
-    /// Its zone.
+    /// The zone that contains the record.
     pub zone: Name,
-    /// The address that it was compared with last.
+    /// The public address that the record was last compared with.
     pub address: IpAddr,
-    /// Its TTL in seconds.
+    /// The TTL in seconds.
     pub ttl: u32,
-    /// Whether it has that address.
+    /// Whether the record holds `address`.
     pub state: RecordSyncState,
-    /// Whether a publisher has written that address since it last reported the record.
+    /// Whether a publisher has written `address` since it last reported the record.
     pub was_written: bool,
 }
 
-/// Whether a record has the address that it should.
+/// The sync state of a record that should hold the public address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RecordSyncState {
-    /// It has.
+    /// The record holds the expected address.
     InSync,
-    /// It has not.
+    /// The record does not hold the expected address.
     Differs,
-    /// The other server cannot be read or changed.
+    /// The external server cannot be read or updated.
     Failed,
-    /// The other server has refused the change.
+    /// The external server refused the update.
     Refused,
 }
-
-// === impl WanSettings ===
 
 impl Default for WanSettings {
     fn default() -> Self {

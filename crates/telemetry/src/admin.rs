@@ -1,16 +1,15 @@
-//! HTTP endpoints: health, readiness, metrics, and the routes that are handed in.
+//! The admin HTTP server: health, readiness, metrics, and routes that other crates supply.
 //!
-//! They live on a thread with a runtime of their own: whatever the rest of the
-//! server is busy with, a probe is answered, and whatever a client does to these
-//! endpoints, the rest of the server does not notice.
+//! It runs on its own thread and runtime, so probes are answered however busy the DNS server is,
+//! and admin clients cannot slow down DNS.
 //!
-//! Changing the endpoints takes two steps, so that a reload can fail before
-//! anything has changed. [`Admin::prepare`] listens on the addresses that are
-//! new; [`Admin::commit`] starts serving them, changes what the kept addresses
-//! serve, and closes the others. A [`Prepared`] that is dropped leaves no trace.
+//! Endpoints are changed in two steps, so that a reload can fail before anything has changed.
+//! [`AdminServer::prepare`] binds the new addresses; [`AdminServer::commit`] starts serving them,
+//! updates the routes of the existing addresses and closes the others. Dropping a
+//! [`PreparedEndpoints`] undoes the preparation.
 //!
-//! A port that another program has keeps nobody else from being served:
-//! [`Admin::retry`] takes it once it is free.
+//! A port that another program is using does not block the other endpoints: [`AdminServer::retry`]
+//! binds it once it is free.
 
 mod access;
 mod address;
@@ -58,147 +57,141 @@ pub use self::route::{
 };
 pub use self::socket::SOCKET_PREFIX;
 
-/// The admin endpoints of the process.
+/// The HTTP server for the admin endpoints of the process: health, readiness, metrics and console.
 #[derive(Debug)]
 pub struct AdminServer {
-    /// What the endpoints tell about.
     services: AdminServices,
-    /// The addresses served now.
+    /// The active listeners, by address.
     listening: BTreeMap<ListenAddress, ActiveListener>,
-    /// What is to be served as soon as its port is free.
+    /// The endpoints that are waiting for their port to become free.
     waiting: ListenerPlan,
-    /// How much that is.
+    /// The gauge for the number of waiting addresses.
     waiting_count: IntGauge,
     /// The addresses at which `/health` is polled.
     polled: watch::Sender<Vec<SocketAddr>>,
-    /// The thread that serves. Last, so that it ends after the listeners.
+    /// The serving thread. Declared last, so that it is dropped after the listeners.
     engine: AdminThread,
 }
 
-/// One endpoint, as the configuration has it.
+/// A configured admin endpoint: an address and the service offered there.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AdminEndpoint {
-    /// Where to listen, as `host:port`; no host means every address.
+    /// The listen address as `host:port`; an empty host means all addresses.
     pub addr: String,
-    /// What is found there.
+    /// The service offered at the address.
     pub serves: EndpointKind,
 }
 
-/// What an endpoint serves, beside the routes that are handed in for it.
+/// The kind of service that an admin endpoint offers, which selects its routes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum EndpointKind {
     /// `/health`: the process is alive.
     Health,
-    /// `/ready`: every part is ready.
+    /// `/ready`: every component is ready.
     Ready,
     /// `/metrics`: the metrics of the process.
     Metrics,
-    /// The pages and the API, by routes that are handed in.
+    /// The console pages and the API, through supplied routes.
     Console,
-    /// The public address, by a route that is handed in.
+    /// The public address, through a supplied route.
     PublicAddress,
-    /// A summary of the public address at `/`, unless the console has that path.
+    /// A summary of the public address at `/`, unless the console uses that path.
     PublicAddressPage,
-    /// The version, by a route that is handed in. The server does without it: an
-    /// address where only this is found may stay closed.
+    /// The version, through a supplied route. This endpoint is optional: an address that serves
+    /// nothing else is skipped if it cannot be bound.
     Version,
 }
 
-/// Endpoints that are ready to be served.
+/// A set of admin endpoints that are bound but not served until they are committed.
 #[derive(Debug)]
 #[must_use = "endpoints are served when committed"]
 pub struct PreparedEndpoints {
-    /// What is to be served, and where.
     plan: ListenerPlan,
-    /// Listeners on the addresses that are new.
+    /// The listeners on new addresses.
     fresh: BTreeMap<ListenAddress, BoundListener>,
-    /// The reasons why some addresses have to wait.
+    /// The errors of the addresses that have to wait for their port.
     taken: Vec<AdminBindError>,
-    /// The optional endpoints that are left out: each address as typed, and the cause.
+    /// The optional endpoints that are left out: each address as configured, and the cause.
     skipped: Vec<(String, String)>,
     /// Ports shared with listeners that are to be closed.
     sharing: ReusePortGuard,
 }
 
-/// What the endpoints tell about.
+/// The data sources, routes and access policy behind the admin endpoints.
 #[derive(Debug, Clone)]
 pub struct AdminServices {
-    /// For `/metrics`.
+    /// The metrics that `/metrics` exports.
     pub metrics: MetricsRegistry,
-    /// For `/ready`.
+    /// The readiness that `/ready` reports.
     pub readiness: Readiness,
-    /// What else is found at the endpoints: a path and method only once.
+    /// Additional routes. Each combination of path and method may appear only once.
     pub routes: Vec<AdminRoute>,
-    /// Who may read what is not for everybody.
+    /// The access policy of the console and the API.
     pub access_policy: AccessPolicy,
 }
 
-/// The endpoints could not be served.
+/// The error for admin endpoints that cannot be started.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum AdminBindError {
-    /// An address of the configuration is none.
+    /// A configured address is invalid.
     #[error(transparent)]
     Address(#[from] ListenAddressError),
     /// An address cannot be listened on.
     #[error("cannot listen on {addr}")]
     Listen {
-        /// The address as typed.
+        /// The address as configured.
         addr: String,
-        /// What the system says.
+        /// The operating system's error.
         source: io::Error,
     },
     /// The thread or its runtime did not start.
     #[error("cannot start the admin thread")]
     Thread(#[source] io::Error),
-    /// Metrics of the endpoints are registered already.
+    /// The endpoints' metrics are already registered.
     #[error("cannot register the metrics of /health")]
     Metrics(#[source] prometheus::Error),
 }
 
-/// The endpoints by address.
+/// The configured admin endpoints, grouped by listen address.
 type ListenerPlan = BTreeMap<ListenAddress, PlannedListener>;
 
-/// What the configuration wants of one address.
+/// The endpoints that are configured for one listen address.
 #[derive(Debug)]
 struct PlannedListener {
-    /// The address as typed first.
+    /// The address as it was first written in the configuration.
     typed: String,
-    /// Everything that is found there.
+    /// The services offered at the address.
     serves: BTreeSet<EndpointKind>,
 }
 
-/// A listener that is not served yet.
+/// A listener that is bound but not yet accepting connections.
 #[derive(Debug)]
 struct BoundListener {
-    /// The listener.
     listener: TcpListener,
-    /// The same socket, for its options.
+    /// A second handle to the socket, for setting options.
     socket: Arc<Socket>,
-    /// The address it got.
+    /// The bound local address.
     local: SocketAddr,
 }
 
-/// A listener that is served.
+/// The handle to a running admin listener.
 #[derive(Debug)]
 struct ActiveListener {
-    /// The address it got.
+    /// The bound local address.
     local: SocketAddr,
     /// The endpoints at this address.
     serves: BTreeSet<EndpointKind>,
-    /// The same socket, for its options.
+    /// A second handle to the socket, for setting options and shutting it down.
     socket: Arc<Socket>,
-    /// Replaces what is served.
+    /// Replaces the listener's routes.
     router: watch::Sender<Router>,
-    /// Ends it.
     stop: CancellationToken,
 }
 
-/// How long connections may take to end when their listener is closed.
+/// The time that connections get to finish after their listener is closed.
 pub const CLOSE_GRACE: Duration = Duration::from_secs(1);
-
-// === impl Admin ===
 
 impl AdminServer {
     /// Starts the admin thread and serves `endpoints`.
@@ -232,13 +225,13 @@ impl AdminServer {
         Ok(admin)
     }
 
-    /// Listens on the addresses of `endpoints` that are not served yet.
+    /// Binds the addresses of `endpoints` that are not served yet.
     ///
-    /// Nothing changes until the result is given to [`Admin::commit`]; of several
-    /// results, only the first may be. Names other than `localhost` are looked up,
-    /// which may block. An address that nobody waits for and that cannot be
-    /// listened on is left out, and listed by [`Prepared::skipped`]. One that is in use, or
-    /// that the host does not have yet, waits and is listed by [`Prepared::taken`].
+    /// Nothing changes until the result is passed to [`AdminServer::commit`]; of several results,
+    /// only the first may be committed. Host names other than `localhost` are resolved, which may
+    /// block. An optional address that cannot be bound is left out and listed by
+    /// [`PreparedEndpoints::skipped`]. An address that is in use, or that the host does not have
+    /// yet, waits and is listed by [`PreparedEndpoints::taken`].
     pub fn prepare(
         &self,
         endpoints: &[AdminEndpoint],
@@ -253,7 +246,7 @@ impl AdminServer {
             .filter(|listen| !self.listening.contains_key(listen))
             .copied()
             .collect();
-        // What has to be there takes the port first.
+        // Required endpoints get their ports before optional ones.
         missing.sort_by_key(|listen| plan.get(listen).is_some_and(PlannedListener::is_optional));
         for listen in missing {
             let bound = self.listen(listen, &plan, &mut sharing);
@@ -292,7 +285,7 @@ impl AdminServer {
         })
     }
 
-    /// Serves exactly what was prepared.
+    /// Switches to the prepared endpoints and closes all others.
     pub fn commit(&mut self, prepared: PreparedEndpoints) {
         let PreparedEndpoints {
             plan,
@@ -332,13 +325,13 @@ impl AdminServer {
         serving.map(|listener| listener.local).collect()
     }
 
-    /// Whether something waits for its port.
+    /// Returns whether any endpoint is waiting for its port.
     pub fn is_waiting(&self) -> bool {
         !self.waiting.is_empty()
     }
 
-    /// Serves what waits for its port, if that is free by now. Returns the addresses that
-    /// were opened, as typed.
+    /// Tries again to bind the waiting endpoints. Returns the addresses that were opened, as
+    /// configured.
     pub fn retry(&mut self) -> Vec<String> {
         let mut opened = Vec::new();
         for (listen, wanted) in std::mem::take(&mut self.waiting) {
@@ -358,7 +351,7 @@ impl AdminServer {
         opened
     }
 
-    /// Serves what is wanted of an address.
+    /// Starts serving the planned endpoints on a bound listener.
     fn open(&mut self, listen: ListenAddress, wanted: PlannedListener, fresh: BoundListener) {
         let PlannedListener { typed, serves } = wanted;
         if serves.contains(&EndpointKind::Version) {
@@ -369,7 +362,7 @@ impl AdminServer {
         self.listening.insert(listen, listening);
     }
 
-    /// Tells the self-poll and the metrics what is served, and what waits.
+    /// Updates the targets of the health self-check and the gauge of waiting addresses.
     fn publish_state(&self) {
         self.polled
             .send_replace(self.addresses(EndpointKind::Health));
@@ -377,12 +370,12 @@ impl AdminServer {
         self.waiting_count.set(waiting);
     }
 
-    /// Serves programs beside this one, whatever is found at a `health` endpoint and the API, at a socket
-    /// that is named after the port. Gives its name.
+    /// Serves the health routes and the API to local programs, on an abstract Unix socket named
+    /// after `port`. Returns the socket's name.
     ///
     /// # Errors
     ///
-    /// What the system says, if there can be no such socket.
+    /// Fails if the socket cannot be created.
     pub fn open_socket(&self, port: u16) -> io::Result<String> {
         let (listener, name) = socket::listen(port)?;
         let listener = {
@@ -391,7 +384,7 @@ impl AdminServer {
         };
         let serves = BTreeSet::from([EndpointKind::Health, EndpointKind::Console]);
         let router = routes::router(&serves, &self.services);
-        // What is served there never changes.
+        // The routes of this socket never change.
         let (_, routes) = watch::channel(router);
         let stop = self.engine.stop.child_token();
         self.engine
@@ -399,7 +392,8 @@ impl AdminServer {
         Ok(name)
     }
 
-    /// Listens on one address, if need be beside a listener that `plan` closes.
+    /// Binds one address, temporarily sharing the port with listeners that `plan` closes if
+    /// necessary.
     fn listen(
         &self,
         listen: ListenAddress,
@@ -422,7 +416,7 @@ impl AdminServer {
         self.register_socket(socket)
     }
 
-    /// Makes a listener of a socket.
+    /// Registers a listening socket with the admin runtime.
     fn register_socket(&self, socket: Arc<Socket>) -> io::Result<BoundListener> {
         let listener = net::TcpListener::from(socket.try_clone()?);
         let local = listener.local_addr()?;
@@ -434,7 +428,7 @@ impl AdminServer {
         })
     }
 
-    /// Whether a listener that `plan` keeps stands in the way of `listen`.
+    /// Returns whether a listener that `plan` keeps conflicts with `listen`.
     fn is_planned(&self, listen: ListenAddress, plan: &ListenerPlan) -> bool {
         let mut kept = self.listening.iter();
         kept.any(|(served, listening)| {
@@ -442,7 +436,7 @@ impl AdminServer {
         })
     }
 
-    /// The listeners that `plan` closes and that stand in the way of `listen`.
+    /// Returns the sockets that conflict with `listen` and that `plan` closes.
     fn closing(&self, listen: ListenAddress, plan: &ListenerPlan) -> Vec<Arc<Socket>> {
         let served = self.listening.iter();
         let closing = served.filter(|(served, listening)| {
@@ -479,41 +473,36 @@ impl AdminServer {
     }
 }
 
-// === impl Endpoint ===
-
 impl AdminEndpoint {
-    /// Whether it cannot be served beside a listener on `other`. What is wrong with
-    /// its own address is said when it is prepared.
+    /// Returns whether this endpoint conflicts with a listener on `other`. An invalid address
+    /// returns `false` here and is reported when it is prepared.
     pub fn overlaps(&self, other: SocketAddr) -> bool {
         let port = self
             .addr
             .rsplit(':')
             .next()
             .and_then(|port| port.parse().ok());
-        // A name is looked up only where it matters: that may take seconds.
+        // Resolve the name only if the ports match, because that may take seconds.
         port == Some(other.port())
             && ListenAddress::resolve(&self.addr).is_ok_and(|listen| listen.overlaps(other))
     }
 }
 
-// === impl Prepared ===
-
 impl PreparedEndpoints {
-    /// Why some endpoints have to wait: the port is in use, or the host lacks the address.
+    /// Takes the errors of the endpoints that have to wait, because the port is in use or the host
+    /// lacks the address.
     pub fn waiting_errors(&mut self) -> Vec<AdminBindError> {
         std::mem::take(&mut self.taken)
     }
 
-    /// Returns the optional endpoints that are left out: each address as typed, and the cause.
+    /// Returns the optional endpoints that are left out: each address as configured, and the cause.
     pub fn skipped(&mut self) -> Vec<(String, String)> {
         std::mem::take(&mut self.skipped)
     }
 }
 
-// === impl BindError ===
-
 impl AdminBindError {
-    /// The address that it is about, as typed.
+    /// Returns the affected address as configured, if the error concerns one.
     pub fn addr(&self) -> Option<&str> {
         match self {
             Self::Address(error) => Some(error.addr()),
@@ -523,10 +512,8 @@ impl AdminBindError {
     }
 }
 
-// === impl Wanted ===
-
 impl PlannedListener {
-    /// Whether the server does without.
+    /// Returns whether the server can run without this listener.
     fn is_optional(&self) -> bool {
         self.serves
             .iter()
@@ -534,20 +521,17 @@ impl PlannedListener {
     }
 }
 
-// === impl Listening ===
-
 impl ActiveListener {
-    /// Takes no more connections from now on, and lets requests finish.
+    /// Stops accepting connections, and lets running requests finish.
     fn close(&self) {
         self.stop.cancel();
-        // The thread drops the socket in its own time; until then it would take
-        // connections that are meant for the address that replaces it. An error
-        // means that it is closed already.
+        // The admin thread drops the socket later, and until then it would accept connections meant
+        // for its replacement. An error means that it is already closed.
         let _ = self.socket.shutdown(Shutdown::Both);
     }
 }
 
-/// Sorts endpoints by address. Optional ones without a valid address go to `skipped`.
+/// Groups endpoints by address. Optional ones without a valid address go to `skipped`.
 fn plan(
     endpoints: &[AdminEndpoint],
     skipped: &mut Vec<(String, String)>,

@@ -1,9 +1,9 @@
-//! The `errors` directive: failed queries in the log, similar ones consolidated.
+//! The `errors` directive, which logs failed queries and consolidates similar ones.
 //!
-//! [`ErrorLog`] decides, with the time as an argument: an error that matches a
-//! rule opens a window and is counted, and when the window ends one line says
-//! how many there were. [`ErrorReporter`] runs it: it reads the clock, sends the
-//! lines to the log and closes windows on time.
+//! [`ErrorConsolidator`] holds the logic and takes the time as an argument: an error that matches a
+//! rule opens a window and is counted, and one summary line is logged when the window ends.
+//! [`ErrorReporter`] drives it: it reads the clock, writes the lines to the log and closes windows
+//! on time.
 
 mod reporter;
 
@@ -18,86 +18,84 @@ use regex::Regex;
 
 pub use self::reporter::ErrorReporter;
 
-/// Consolidates errors by rule.
+/// The logic of the `errors` directive, which consolidates matching errors into summary lines. It
+/// does no I/O.
 #[derive(Debug, Default)]
 pub struct ErrorConsolidator {
-    /// In the order of the configuration: the first that matches decides.
+    /// The rules in configuration order. The first match wins.
     rules: Vec<ConsolidateRule>,
-    /// One window for each rule, and whether there will be more.
     state: Mutex<ConsolidationState>,
 }
 
-/// One `consolidate` rule.
+/// One `consolidate` rule of the `errors` directive.
 #[derive(Debug, Clone)]
 pub struct ConsolidateRule {
-    /// How long errors are collected after the first.
+    /// The length of the window that the first matching error opens.
     pub period: Duration,
-    /// The errors that the rule is about, by their text.
+    /// The pattern that an error's text must match.
     pub pattern: Regex,
     /// The level of the rule's lines.
     pub level: ErrorLogLevel,
-    /// Log the first error of a window at once.
+    /// Whether the first error of each window is logged immediately.
     pub show_first: bool,
 }
 
-/// The level of a line.
+/// The log level of a line from the `errors` directive.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum ErrorLogLevel {
-    /// For those who look for a defect.
+    /// Logged at DEBUG.
     Debug,
-    /// For the record.
+    /// Logged at INFO.
     Info,
-    /// Worth an alert.
+    /// Logged at WARN.
     Warning,
-    /// Broken; what CoreDNS takes where no level is given.
+    /// Logged at ERROR. This is the default, as in CoreDNS.
     #[default]
     Error,
 }
 
-/// A query that failed.
+/// A failed query, as reported to the `errors` directive.
 #[derive(Debug, Clone, Copy)]
 pub struct QueryFailure<'a> {
-    /// The rcode that the client was given, as a number.
+    /// The numeric response code that was sent to the client.
     pub rcode: u16,
     /// The qname, in lower case.
     pub name: &'a str,
     /// The qtype.
     pub qtype: &'a str,
-    /// What went wrong; rules match on this alone.
+    /// The error message, which is the only part that rules match against.
     pub text: &'a str,
 }
 
-/// A line to be logged.
+/// A log line produced by the `errors` directive.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ErrorLogLine {
-    /// Its level.
+    /// The log level.
     pub level: ErrorLogLevel,
-    /// Its text.
+    /// The message.
     pub text: String,
 }
 
-/// The part of [`ErrorLog`] that changes.
+/// The mutable state of [`ErrorConsolidator`]: the open window of each rule.
 #[derive(Debug, Default)]
 struct ConsolidationState {
-    /// The window of each rule, where one is open.
+    /// One entry per rule; `None` if the rule has no open window.
     windows: Vec<Option<ConsolidationWindow>>,
-    /// Nothing is collected any more.
+    /// Whether consolidation has ended, so that errors are logged immediately.
     closed: bool,
 }
 
-/// Errors collected for a rule.
+/// A period in which the errors that match one rule are counted instead of logged.
 #[derive(Debug, Clone, Copy)]
 struct ConsolidationWindow {
-    /// When it is summed up.
+    /// The time at which the summary is due.
     ends: Instant,
-    /// Errors so far, never none.
+    /// The number of errors so far, at least 1.
     count: u64,
 }
 
-// === impl ErrorLog ===
-
 impl ErrorConsolidator {
-    /// A log that consolidates by `rules`.
+    /// Creates a consolidator with the given rules.
     pub fn new(rules: Vec<ConsolidateRule>) -> Self {
         let windows = vec![None; rules.len()];
         Self {
@@ -109,7 +107,7 @@ impl ErrorConsolidator {
         }
     }
 
-    /// Takes one error and returns what is to be logged now.
+    /// Records one error and returns the lines to log immediately.
     pub fn report(&self, failure: &QueryFailure<'_>, now: Instant) -> Vec<ErrorLogLine> {
         // Matching is the costly part and needs no lock.
         let rule = self
@@ -153,7 +151,8 @@ impl ErrorConsolidator {
         lines
     }
 
-    /// When [`ErrorLog::handle_timeout`] should be called next.
+    /// Returns the time at which [`ErrorConsolidator::handle_timeout`] should next be called, or
+    /// `None` if no window is open.
     pub fn poll_timeout(&self) -> Option<Instant> {
         self.lock()
             .windows
@@ -163,20 +162,19 @@ impl ErrorConsolidator {
             .min()
     }
 
-    /// Sums up the windows that have ended.
+    /// Closes the windows that have ended and returns their summary lines.
     pub fn handle_timeout(&self, now: Instant) -> Vec<ErrorLogLine> {
         self.close_windows(&mut self.lock(), |window| window.ends <= now)
     }
 
-    /// Sums up all windows and collects no more: what comes now is logged at
-    /// once.
+    /// Closes all windows and returns their summary lines. Later errors are logged immediately.
     pub fn flush(&self) -> Vec<ErrorLogLine> {
         let mut state = self.lock();
         state.closed = true;
         self.close_windows(&mut state, |_| true)
     }
 
-    /// Sums up the windows that are `over`.
+    /// Closes the windows for which `over` is true and returns their summary lines.
     fn close_windows(
         &self,
         state: &mut ConsolidationState,
@@ -196,10 +194,8 @@ impl ErrorConsolidator {
     }
 }
 
-// === impl Rule ===
-
 impl ConsolidateRule {
-    /// The line at the end of a window, unless its only error was shown.
+    /// Returns the summary line of a window, or `None` if its only error was already logged.
     fn summary(&self, window: ConsolidationWindow) -> Option<ErrorLogLine> {
         if self.show_first && window.count == 1 {
             return None;
@@ -217,8 +213,6 @@ impl ConsolidateRule {
     }
 }
 
-// === impl Failure ===
-
 impl fmt::Display for QueryFailure<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
@@ -232,8 +226,6 @@ impl fmt::Display for QueryFailure<'_> {
 /// A duration as Go prints it: `1h0m0s`, `5m0s`, `1.5s`, `250ms`.
 #[derive(Debug, Clone, Copy)]
 pub struct GoDuration(pub Duration);
-
-// === impl GoDuration ===
 
 impl fmt::Display for GoDuration {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -256,7 +248,7 @@ impl fmt::Display for GoDuration {
     }
 }
 
-/// Writes `nanos / unit` exactly, without zeros at the end.
+/// Writes `nanos / unit` exactly, without trailing zeros.
 fn write_fraction(
     f: &mut fmt::Formatter<'_>,
     nanos: u128,

@@ -1,4 +1,4 @@
-//! Escapes the characters that a terminal or a viewer would obey instead of showing.
+//! Escaping of control characters that a terminal or viewer would interpret instead of display.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;

@@ -1,14 +1,12 @@
-//! Logs, metrics and admin HTTP.
+//! Logs, metrics and the admin HTTP server.
 //!
-//! Everything an operator sees of the server besides its answers: log lines on
-//! standard output ([`log`]), the query log ([`query_log`]), consolidated errors
-//! ([`errors`]), Prometheus metrics ([`metrics`]) and the HTTP endpoints
-//! ([`admin`]).
+//! This crate provides everything that an operator sees besides DNS answers: log lines on standard
+//! output ([`log`]), the query log ([`query_log`]), consolidated errors ([`errors`]), Prometheus
+//! metrics ([`metrics`]) and the HTTP endpoints ([`admin`]).
 //!
-//! Nothing here may hold up a query: log lines are queued in bounded memory and
-//! dropped when the reader stalls, and the HTTP endpoints live on a thread of
-//! their own. This crate decides nothing about DNS and uses no other crate of
-//! the workspace except the problem registry.
+//! Nothing here may delay a query: log lines go through a bounded queue and are dropped when the
+//! reader stalls, and the HTTP endpoints run on their own thread. The crate has no DNS logic, and
+//! depends on no other workspace crate except the problem registry.
 
 #![forbid(unsafe_code)]
 

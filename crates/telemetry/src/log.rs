@@ -1,19 +1,17 @@
-//! Log lines on standard output, as JSON or in the form of CoreDNS.
+//! Logging to standard output, as JSON or in the text format of CoreDNS.
 //!
-//! Events reach this module through `tracing`. Each becomes one line, is put in
-//! a bounded queue, and is written by a thread of its own ([`queue`]). Whoever
-//! logs never waits for standard output, whatever state that is in.
+//! Events arrive through `tracing`. Each becomes one line, is put into a bounded queue, and is
+//! written by a dedicated thread ([`queue`]). Logging therefore never blocks on standard output.
 //!
-//! Three event targets mean something to the formatter:
+//! Three event targets are special:
 //!
-//! - [`QUERY_TARGET`] is the query log: as text the message alone, as JSON with
-//!   all fields;
-//! - [`BANNER_TARGET`] is start-up output: as text the bare message without a
-//!   level, and nothing at all when [`LogConfig::quiet`] is set;
-//! - [`PLUGIN_TARGET`] and targets that begin with `portolan` are the server's
-//!   own; all others are libraries and are heard from WARN upward.
+//! - [`QUERY_TARGET`] is the query log: text prints only the message, JSON all fields;
+//! - [`BANNER_TARGET`] is startup output: text prints the message without a level, and nothing is
+//!   printed when [`LogConfig::quiet`] is set;
+//! - [`PLUGIN_TARGET`] and targets that begin with `portolan` are the server's own; all others are
+//!   libraries, which are logged only at WARN and above.
 //!
-//! Spans are not printed: a line carries the fields of its event.
+//! Spans are not printed: a line contains only the fields of its event.
 
 mod json;
 mod layer;
@@ -47,42 +45,42 @@ pub use self::layer::set_redactor;
 pub use self::queue::DroppedLineCounter;
 pub use self::text::escape;
 
-/// What log lines look like and which are written.
+/// The format and verbosity of the log.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct LogConfig {
-    /// The form of a line.
+    /// The output format.
     pub format: LogFormat,
-    /// Also write lines of level DEBUG of the server's own code.
+    /// Whether DEBUG lines of the server's own code are written.
     pub debug: bool,
-    /// Leave out the banner.
+    /// Whether the startup banner is omitted.
     pub quiet: bool,
-    /// Leave out every line that is less severe than this, whatever its target.
+    /// The minimum level of any line, regardless of its target.
     pub threshold: Option<Level>,
 }
 
-/// The form of a log line.
+/// The output format of the log: JSON or text.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum LogFormat {
-    /// One JSON object a line, with typed fields.
+    /// One JSON object per line, with typed fields.
     #[default]
     Json,
     /// `[INFO] plugin/NAME: text key=value`, as CoreDNS writes.
     Text,
 }
 
-/// Keeps logging alive; dropping it writes what is queued, for a bounded time.
+/// A guard that keeps logging active. Dropping it flushes the queued lines, waiting at most
+/// `FLUSH_TIMEOUT`.
 #[derive(Debug)]
 #[must_use = "dropping the guard ends logging"]
 pub struct LogGuard {
-    /// The lines on their way out.
     queue: Arc<LogQueue>,
-    /// Changes the level while running.
+    /// The handle for changing the level at run time.
     filter: reload::Handle<Targets, Registry>,
     /// As given to [`init`].
     config: LogConfig,
 }
 
-/// Logging could not be set up.
+/// The error for a failure to set up logging.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum LogInitError {
@@ -92,7 +90,7 @@ pub enum LogInitError {
     /// The writer thread did not start.
     #[error("cannot start the log writer thread")]
     Thread(#[source] io::Error),
-    /// Logging was set up before.
+    /// A global subscriber is already installed.
     #[error("logging is already set up")]
     AlreadySet(#[source] SetGlobalDefaultError),
 }
@@ -103,16 +101,16 @@ pub const QUERY_TARGET: &str = "query";
 /// The target of start-up output that `-quiet` leaves out.
 pub const BANNER_TARGET: &str = "banner";
 
-/// A target for events that speak for a directive.
+/// The target of events that are logged on behalf of a directive.
 pub const PLUGIN_TARGET: &str = "plugin";
 
-/// Longest time that dropping a [`LogGuard`] waits for standard output.
+/// The maximum time that dropping a [`LogGuard`] waits for standard output.
 pub const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Sends all `tracing` events of the process to standard output.
 pub fn init(config: LogConfig) -> Result<LogGuard, LogInitError> {
-    // A descriptor of our own: the lock and the buffer of `io::stdout` would
-    // make whoever else touches it wait for a stalled reader.
+    // Duplicate the descriptor: with the lock and buffer of `io::stdout`, a stalled reader would
+    // block every other user of it.
     let stdout = io::stdout()
         .as_fd()
         .try_clone_to_owned()
@@ -127,15 +125,13 @@ pub fn init(config: LogConfig) -> Result<LogGuard, LogInitError> {
     })
 }
 
-// === impl LogGuard ===
-
 impl LogGuard {
-    /// The count of lines that were dropped, for metrics.
+    /// Returns the counter of dropped lines, for metrics.
     pub fn dropped_lines(&self) -> DroppedLineCounter {
         self.queue.dropped_lines()
     }
 
-    /// Starts or stops writing lines of level DEBUG, as a reload may ask for.
+    /// Enables or disables DEBUG lines, for example after a reload.
     pub fn set_debug(&self, debug: bool) {
         let config = LogConfig {
             debug,
@@ -145,8 +141,7 @@ impl LogGuard {
         let _ = self.filter.reload(targets(config));
     }
 
-    /// Waits until all lines are written, at most for `limit`; says whether
-    /// they were.
+    /// Waits up to `limit` for all queued lines to be written. Returns `false` on timeout.
     pub fn flush(&self, limit: Duration) -> bool {
         self.queue.flush(limit)
     }
@@ -159,7 +154,7 @@ impl Drop for LogGuard {
     }
 }
 
-/// The subscriber that writes to `queue`, and the handle to change its filter.
+/// Builds the subscriber that writes to `queue`, and the handle for changing its filter.
 fn subscriber(
     config: LogConfig,
     queue: &Arc<LogQueue>,
@@ -175,7 +170,7 @@ fn subscriber(
     )
 }
 
-/// Which events become lines.
+/// Builds the filter that selects events by target and level.
 fn targets(config: LogConfig) -> Targets {
     let ours = if config.debug {
         LevelFilter::DEBUG
@@ -194,13 +189,13 @@ fn targets(config: LogConfig) -> Targets {
         .with_default(LevelFilter::WARN.min(threshold))
         .with_targets(
             [
-                // A target is matched by its beginning: this is every crate of ours.
+                // Targets match by prefix, so this covers all of our crates.
                 ("portolan", ours),
                 (PLUGIN_TARGET, ours),
                 (QUERY_TARGET, LevelFilter::INFO),
                 (BANNER_TARGET, banner),
-                // It calls an error what any stranger can cause; what matters of it
-                // is told by the cluster.
+                // memberlist logs errors that any remote host can trigger. The cluster code logs
+                // the relevant ones itself.
                 ("memberlist", LevelFilter::OFF),
             ]
             .map(|(target, level)| (target, level.min(threshold))),

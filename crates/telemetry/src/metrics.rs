@@ -1,10 +1,9 @@
 //! The metrics of the process, and their exposition to Prometheus.
 //!
-//! [`Metrics`] owns the one registry. The other parts of the server register
-//! their families with [`Metrics::registry`]; the families registered here
-//! describe the process itself. Names are CoreDNS's wherever it has the metric,
-//! so that existing dashboards keep working, and begin with `portolan_`
-//! otherwise.
+//! [`MetricsRegistry`] owns the only registry. Other components register their families with
+//! [`MetricsRegistry::registry`]; the families registered here describe the process itself. Metrics
+//! that CoreDNS also has use its names, so that existing dashboards keep working. All others begin
+//! with `portolan_`.
 
 mod callback;
 mod problems;
@@ -22,18 +21,17 @@ pub use prometheus::Registry;
 
 pub use self::callback::CallbackMetric;
 
-/// The registry with the families that describe the process.
+/// The Prometheus registry of the process, with the metrics about the process itself.
 ///
 /// Clones share the registry.
 #[derive(Debug, Clone)]
 pub struct MetricsRegistry {
-    /// All families of the process.
     registry: Registry,
     /// Panics caught anywhere in the process.
     panics: IntCounter,
 }
 
-/// What this build is, for the `_build_info` families.
+/// The version details of this build, for the `_build_info` metrics.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BuildInfo {
     /// The server's own version.
@@ -44,17 +42,14 @@ pub struct BuildInfo {
     pub compiler: String,
 }
 
-/// The version in `coredns_build_info`: the CoreDNS whose metrics we have.
+/// The version in `coredns_build_info`: the CoreDNS release whose metrics we reproduce.
 ///
-/// Dashboards choose the names of metrics by this version (Netdata does above
-/// 1.6.9), so it must be a CoreDNS version, not ours; ours is in
-/// `portolan_build_info`.
+/// Dashboards choose metric names by this version (Netdata does above 1.6.9), so it must be a
+/// CoreDNS version. Ours is in `portolan_build_info`.
 pub const COREDNS_VERSION: &str = "1.14.7";
 
-/// The content type of [`Metrics::encode`]'s text.
+/// The content type of [`MetricsRegistry::encode`]'s text.
 pub const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
-
-// === impl Metrics ===
 
 impl MetricsRegistry {
     /// Creates the registry and registers the families of the process.
@@ -75,24 +70,24 @@ impl MetricsRegistry {
         Ok(Self { registry, panics })
     }
 
-    /// The registry, for the families of other parts.
+    /// Returns the registry, in which other components register their metrics.
     pub fn registry(&self) -> &Registry {
         &self.registry
     }
 
-    /// The count of panics, for the panic hook.
+    /// Returns the panic counter, for the panic hook.
     pub fn panics(&self) -> &IntCounter {
         &self.panics
     }
 
-    /// All families in the text format of Prometheus, of type [`CONTENT_TYPE`].
+    /// Encodes all metrics in the Prometheus text format, with the type [`CONTENT_TYPE`].
     pub fn encode(&self) -> prometheus::Result<String> {
         let text = TextEncoder::new().encode_to_string(&self.registry.gather())?;
         Ok(crate::escape::exposition(&text).into_owned())
     }
 }
 
-/// Registers the families that say what this build is.
+/// Registers the `_build_info` metrics.
 fn register_build_info(registry: &Registry, build: &BuildInfo) -> prometheus::Result<()> {
     let coredns = Opts::new(
         "coredns_build_info",
@@ -116,7 +111,7 @@ fn register_build_info(registry: &Registry, build: &BuildInfo) -> prometheus::Re
     Ok(())
 }
 
-/// A count as a sample, exact up to 2^53.
+/// Converts a count to a sample value, which is exact up to 2^53.
 fn float(count: u64) -> f64 {
     #[expect(
         clippy::cast_precision_loss,
@@ -177,7 +172,6 @@ mod tests {
         assert!(after.contains("\ncoredns_panics_total 1\n"), "{after}");
     }
 
-    /// Metrics of some build.
     fn metrics() -> MetricsRegistry {
         let build = BuildInfo {
             version: "0.1.0".to_owned(),

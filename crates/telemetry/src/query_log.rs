@@ -1,10 +1,9 @@
-//! The `log` directive: one line for each query.
+//! The `log` directive, which writes one line for each query.
 //!
-//! [`Template`] is the FORMAT of the directive, parsed once; rendering it over a
-//! [`QueryRecord`] gives the text of a line. [`emit`] logs that text together
-//! with the record as typed fields, so that the JSON form of the log can be
-//! searched without parsing the text. Which queries are logged at all is decided
-//! by the caller.
+//! [`QueryLogFormat`] is the directive's FORMAT, parsed once; rendering it with a [`QueryLogEntry`]
+//! gives the text of a line. [`emit`] logs that text together with the record as typed fields, so
+//! that the JSON log can be searched without parsing the text. The caller decides which queries are
+//! logged.
 
 mod record;
 mod template;
@@ -19,7 +18,7 @@ use crate::log::QUERY_TARGET;
 pub use self::record::{QueryLogEntry, ResponseClass, ResponseType};
 pub use self::template::{COMBINED, COMMON, QueryLogFormat};
 
-/// Logs `record`, with the text that `template` gives it.
+/// Logs `record` with typed fields and the message rendered from `template`.
 pub fn emit(template: &QueryLogFormat, record: &QueryLogEntry<'_>) {
     if !enabled!(target: QUERY_TARGET, Level::INFO) {
         return;

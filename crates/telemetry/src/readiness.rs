@@ -1,77 +1,70 @@
-//! Whether the server is ready to serve, as `/ready` tells it.
+//! The readiness of the server, as reported by `/ready`.
 //!
-//! Each part that has to learn something first takes a [`Latch`] and releases it
-//! when it has. The server is ready when no latch is held, until it shuts down.
+//! Each component that must initialize first takes a [`ReadinessLatch`] and releases it when it is
+//! done. The server is ready while no latch is held, until it shuts down.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// A handle on the readiness of the process; clones share it.
+/// A handle to the readiness state of the process. Clones share the state.
 #[derive(Debug, Clone, Default)]
 pub struct Readiness {
-    /// Shared with the latches.
     state: Arc<Mutex<ReadinessState>>,
 }
 
-/// One part's say in readiness. It is held at first; dropping it withdraws it.
+/// One component's hold on the readiness of the server. It starts out held; dropping it removes it.
 #[derive(Debug)]
 #[must_use = "a latch that is dropped holds nothing up"]
 pub struct ReadinessLatch {
-    /// The key in [`State::latches`].
+    /// The key in [`ReadinessState::latches`].
     id: u64,
-    /// Where the latch is kept.
     readiness: Readiness,
 }
 
-/// What happens when a part that was ready no longer is.
+/// The policy for a component that was ready and no longer is.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum ReadinessMode {
-    /// Nothing: once ready, a part stays ready.
+    /// Once ready, a component stays ready.
     #[default]
     UntilReady,
-    /// The server is not ready until the part is again.
+    /// The server is unready until the component is ready again.
     Continuously,
 }
 
-/// The answer to "ready?".
+/// The readiness of the server: ready, waiting for components, or shutting down.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ReadinessStatus {
-    /// Every part is ready.
+    /// Every component is ready.
     Ready,
-    /// These parts are not, in alphabetical order.
+    /// The names of the components that are not ready, in alphabetical order.
     Unready(Vec<String>),
-    /// The server is about to end.
+    /// The server is shutting down.
     ShuttingDown,
 }
 
-/// What the handles share.
+/// The state shared by all readiness handles and latches.
 #[derive(Debug, Default)]
 struct ReadinessState {
-    /// How readiness that was lost counts.
     monitor: ReadinessMode,
-    /// The server is about to end.
     shutting_down: bool,
     /// The key of the next latch.
     next_id: u64,
-    /// All latches there are.
     latches: BTreeMap<u64, LatchState>,
 }
 
-/// What is known of one latch.
+/// The state of one component's readiness latch.
 #[derive(Debug)]
 struct LatchState {
-    /// The part's name.
+    /// The component's name.
     name: String,
-    /// It is ready now.
+    /// Whether the component is ready now.
     ready: bool,
-    /// It has been ready before.
+    /// Whether the component has ever been ready.
     was_ready: bool,
 }
 
-// === impl Readiness ===
-
 impl Readiness {
-    /// Adds a part by the name that `/ready` gives it; it is not ready yet.
+    /// Registers a component that is not ready yet, under the name that `/ready` lists.
     pub fn latch(&self, name: &str) -> ReadinessLatch {
         let mut state = self.lock();
         let id = state.next_id;
@@ -89,17 +82,17 @@ impl Readiness {
         }
     }
 
-    /// Decides how readiness that was lost counts.
+    /// Sets whether a component that loses readiness makes the server unready.
     pub fn set_monitor(&self, monitor: ReadinessMode) {
         self.lock().monitor = monitor;
     }
 
-    /// Makes the server unready for good: it is about to end.
+    /// Marks the server as shutting down, which makes it permanently unready.
     pub fn shut_down(&self) {
         self.lock().shutting_down = true;
     }
 
-    /// Whether the server is ready now.
+    /// Returns the current readiness, with the names of any unready components.
     pub fn status(&self) -> ReadinessStatus {
         let state = self.lock();
         if state.shutting_down {
@@ -123,21 +116,18 @@ impl Readiness {
     }
 }
 
-// === impl Latch ===
-
 impl ReadinessLatch {
-    /// The part is ready.
+    /// Marks the component as ready.
     pub fn release(&self) {
         self.set(true);
     }
 
-    /// The part is not ready any more; this counts only under
-    /// [`Monitor::Continuously`].
+    /// Marks the component as no longer ready. This has an effect only with
+    /// [`ReadinessMode::Continuously`].
     pub fn hold(&self) {
         self.set(false);
     }
 
-    /// Records whether the part is ready.
     fn set(&self, ready: bool) {
         if let Some(entry) = self.readiness.lock().latches.get_mut(&self.id) {
             entry.ready = ready;
@@ -214,7 +204,6 @@ mod tests {
         assert_eq!(readiness.status(), ReadinessStatus::ShuttingDown);
     }
 
-    /// The status with these names.
     fn unready(names: &[&str]) -> ReadinessStatus {
         ReadinessStatus::Unready(names.iter().map(|&name| name.to_owned()).collect())
     }

@@ -1,4 +1,4 @@
-//! A whole process whose standard output nobody reads.
+//! A test of a whole process whose standard output is never read.
 
 use std::env;
 use std::process::{Child, Command, ExitStatus, Stdio};
@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use portolan_telemetry::log::{LogConfig, PLUGIN_TARGET, init};
 use tracing::info;
 
-/// Without the variable this is an empty test; with it, the process under test.
+/// The process under test. It does nothing unless the `CHILD` variable is set.
 #[test]
 fn child() {
     if env::var_os(CHILD).is_none() {
@@ -43,7 +43,7 @@ fn a_process_with_stalled_output_keeps_running_and_exits() {
     assert_eq!(status.code(), Some(DROPPED));
 }
 
-/// Waits for the end of `child`, and ends it if that takes too long.
+/// Waits for `child` to exit. Kills it and panics after `limit`.
 fn wait(child: &mut Child, limit: Duration) -> ExitStatus {
     let start = now();
     while start.elapsed() < limit {
@@ -56,7 +56,6 @@ fn wait(child: &mut Child, limit: Duration) -> ExitStatus {
     panic!("the process is blocked after {limit:?}");
 }
 
-/// The time, to measure with.
 #[expect(clippy::disallowed_methods, reason = "a test measures real time")]
 fn now() -> Instant {
     Instant::now()

@@ -1,12 +1,12 @@
-//! Base 64 in secrets, keys and zone files.
+//! Base64 decoding for secrets, keys and zone files.
 
 use base64::Engine as _;
 use base64::alphabet;
 use base64::engine::GeneralPurpose;
 use base64::engine::general_purpose::PAD;
 
-/// The octets of base 64 (RFC 4648 §4). Bits beyond the last octet need not be zero: a secret
-/// that somebody has typed may have any, and CoreDNS takes it.
+/// Decodes base64 (RFC 4648 §4), or returns `None` if the text is invalid. Non-zero trailing bits
+/// are accepted, as in CoreDNS, because a hand-typed secret may have them.
 pub fn base64(text: &str) -> Option<Vec<u8>> {
     const LENIENT: GeneralPurpose = GeneralPurpose::new(
         &alphabet::STANDARD,

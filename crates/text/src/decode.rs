@@ -1,11 +1,9 @@
-//! Octets of a file to lines in UTF-8.
+//! Conversion of file contents to UTF-8 with normalized line endings.
 
-/// The text of a file in UTF-8, without a byte order mark, each line ended by
-/// LF or CR LF.
+/// Converts a file's contents to UTF-8 without a byte order mark, with lines ending in LF or CR LF.
 ///
-/// UTF-16 is read in either order of octets. Octets that are neither UTF-8 nor
-/// UTF-16 stay as they are: they may stand in a comment. A text that needs no
-/// change is not copied.
+/// UTF-16 is accepted in either byte order. Octets that are neither UTF-8 nor UTF-16 are left
+/// unchanged, because they may be in a comment. Text that needs no change is not copied.
 pub fn decode(mut octets: Vec<u8>) -> Vec<u8> {
     if let Some(order) = utf16_order(&octets) {
         octets = utf16_to_utf8(&octets, order);
@@ -17,11 +15,11 @@ pub fn decode(mut octets: Vec<u8>) -> Vec<u8> {
     octets
 }
 
-/// How UTF-16 orders the two octets of a unit.
+/// A function that decodes a UTF-16 code unit in a particular byte order.
 type Utf16UnitDecoder = fn([u8; 2]) -> u16;
 
-/// The order of octets, if a text is UTF-16: told by its byte order mark or,
-/// without one, by the zero in its first character, which no text in UTF-8 has.
+/// Detects UTF-16 and its byte order, from the byte order mark or else from a zero octet in the
+/// first character, which UTF-8 text never has.
 fn utf16_order(octets: &[u8]) -> Option<Utf16UnitDecoder> {
     match octets {
         [0xff, 0xfe, ..] => Some(u16::from_le_bytes),
@@ -32,8 +30,7 @@ fn utf16_order(octets: &[u8]) -> Option<Utf16UnitDecoder> {
     }
 }
 
-/// UTF-16 in UTF-8, its byte order mark included. What is no character
-/// becomes U+FFFD.
+/// Converts UTF-16 to UTF-8, keeping the byte order mark. Invalid code units become U+FFFD.
 fn utf16_to_utf8(octets: &[u8], order: Utf16UnitDecoder) -> Vec<u8> {
     let (pairs, _) = octets.as_chunks();
     let units = pairs.iter().copied().map(order);
@@ -43,8 +40,8 @@ fn utf16_to_utf8(octets: &[u8], order: Utf16UnitDecoder) -> Vec<u8> {
     text.into_bytes()
 }
 
-/// Makes LF of each CR that ends a line alone, as files of old Macs have it.
-/// In front of LF, where one or more belong to the end of the line, CR stays.
+/// Replaces each lone CR (the classic Mac OS line ending) with LF. CRs directly before an LF are
+/// kept.
 fn end_lines_with_lf(octets: &mut [u8]) {
     let mut before_lf = false;
     for octet in octets.iter_mut().rev() {

@@ -8,7 +8,7 @@ use std::io::{self, ErrorKind, Read};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
-/// The error for a pipe, a socket or a device.
+/// The error for a path that is a pipe, a socket or a device.
 #[derive(Debug, thiserror::Error)]
 #[error("not a regular file")]
 struct NotRegularFileError;
@@ -17,7 +17,7 @@ struct NotRegularFileError;
 ///
 /// # Errors
 ///
-/// Those of [`open`] and of [`read_to_limit`].
+/// Returns the errors of [`open`] and [`read_to_limit`].
 pub fn read(path: impl AsRef<Path>, limit: u64) -> io::Result<Vec<u8>> {
     let file = open(path)?;
     if file.metadata()?.len() > limit {
@@ -62,7 +62,7 @@ pub fn read_to_limit(source: impl Read, limit: u64) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Returns whether an error says that the path is a directory, a pipe, a socket or a device.
+/// Returns whether an error means that the path is a directory, a pipe, a socket or a device.
 pub fn is_not_regular(error: &io::Error) -> bool {
     error.kind() == ErrorKind::IsADirectory
         || error

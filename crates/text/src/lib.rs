@@ -1,10 +1,9 @@
-//! Text as people write it: encodings, line ends, lists, quotes, selectors of labels,
-//! patterns of names.
+//! Parsing of hand-written text: encodings, line endings, lists, quotes, label selectors and name
+//! patterns.
 //!
-//! Configuration, hosts files, variables and labels are written by hand, in
-//! any editor. [`decode()`] is the one place that knows how files are saved,
-//! [`words()`] the one that knows how lists are typed, and [`file`](mod@file) the one that
-//! reads configured files.
+//! Configuration, hosts files, variables and labels are written by hand, in any editor.
+//! [`decode()`] handles all file encodings, [`words()`] splits all lists, and [`file`](mod@file)
+//! reads all configured files.
 
 #![forbid(unsafe_code)]
 

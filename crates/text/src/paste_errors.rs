@@ -1,8 +1,9 @@
-//! What other programs leave in a text.
+//! Detection of copy-and-paste artifacts such as code fences, typographic quotes and no-break
+//! spaces.
 
 use crate::is_quote;
 
-/// What a line has that no file of this kind means, and what to do about it.
+/// Returns a hint for the user if a line contains a copy-and-paste artifact.
 pub fn paste_error_hint(line: &str) -> Option<&'static str> {
     if line.trim_start().starts_with("```") {
         return Some("this line is a Markdown code fence: remove it");

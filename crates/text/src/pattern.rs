@@ -1,50 +1,48 @@
-//! Patterns of names, with places for what is known of a container.
+//! Name patterns with placeholders for the properties of a container.
 //!
-//! A configuration has them, and whoever knows the container fills them in.
+//! Patterns come from the configuration, and the record source fills them in for each container.
 
-/// A pattern such as `{service}.{project}.example`, part by part.
+/// A parsed name pattern such as `{service}.{project}.example`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NamePattern(pub Vec<PatternSegment>);
 
-/// A part of a pattern.
+/// One segment of a name pattern: literal text or a placeholder.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PatternSegment {
-    /// Stands as it is.
+    /// Literal text.
     Text(String),
-    /// Is replaced.
+    /// A placeholder that is replaced with a property of the container.
     Value(Placeholder),
 }
 
-/// What stands in the place of a value.
+/// A container property that can appear in braces in a name pattern.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Placeholder {
     /// `{service}`: the service of Compose or Swarm.
     Service,
     /// `{project}`: the project of Compose, or the stack of Swarm.
     Project,
-    /// `{number}`: which of the service's containers it is.
+    /// `{number}`: the container's replica number within its service.
     Number,
     /// `{container}`: the container's name.
     Container,
-    /// `{image}`: the name of its image.
+    /// `{image}`: the name of the container's image.
     Image,
-    /// `{name}`: what Traefik calls its name, service and project, else the container's
-    /// name.
+    /// `{name}`: the name that Traefik uses, which is the service and project, or else the
+    /// container's name.
     Name,
     /// `{node}`: the host.
     Node,
-    /// `{hostname}`: the name that the container has for itself.
+    /// `{hostname}`: the container's own host name.
     Hostname,
-    /// `{alias}`: the names that it has in its networks.
+    /// `{alias}`: the container's network aliases.
     Alias,
     /// `{label:KEY}`: the names in a label.
     Label(String),
 }
 
-// === impl Pattern ===
-
 impl NamePattern {
-    /// What is replaced.
+    /// Iterates over the placeholders in the pattern.
     pub fn placeholders(&self) -> impl Iterator<Item = &Placeholder> {
         self.0.iter().filter_map(|part| match part {
             PatternSegment::Value(placeholder) => Some(placeholder),
@@ -52,14 +50,14 @@ impl NamePattern {
         })
     }
 
-    /// Whether that is replaced.
+    /// Returns whether the pattern contains the given placeholder.
     pub fn has(&self, wanted: &Placeholder) -> bool {
         self.placeholders().any(|placeholder| placeholder == wanted)
     }
 }
 
 impl std::fmt::Display for NamePattern {
-    /// Writes it as a configuration has it.
+    /// Formats the pattern in configuration syntax.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         self.0.iter().try_for_each(|part| match part {
             PatternSegment::Text(text) => f.write_str(text),
@@ -68,10 +66,8 @@ impl std::fmt::Display for NamePattern {
     }
 }
 
-// === impl Placeholder ===
-
 impl std::fmt::Display for Placeholder {
-    /// Writes what stands between braces.
+    /// Formats the placeholder without its braces.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
             Self::Service => "service",

@@ -1,9 +1,9 @@
-//! Texts as parts of a URL.
+//! Percent-encoding of URL components.
 
 use std::fmt::Write as _;
 
-/// A text with each octet written as `%XX` (RFC 3986 §2.1), but for letters, digits and
-/// those that are `kept`, which have to be ASCII.
+/// Percent-encodes every octet (RFC 3986 §2.1) except letters, digits and the characters in `kept`,
+/// which must be ASCII.
 pub fn percent_encoded(text: &str, kept: &[u8]) -> String {
     let mut encoded = String::with_capacity(text.len());
     for octet in text.bytes() {

@@ -1,46 +1,42 @@
-//! Label selectors, as Kubernetes has them.
+//! Label selectors in Kubernetes syntax.
 
 use std::str::FromStr;
 
-/// Conditions on labels, all of which have to hold: `k=v,!other,k in (a,b)`.
+/// A label selector such as `k=v,!other,k in (a,b)`, all of whose conditions must hold.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LabelSelector(Vec<LabelRequirement>);
 
-/// A text is no selector.
+/// The error for an invalid label selector. It holds the offending condition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SelectorError(String);
 
 /// A condition on one label.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct LabelRequirement {
-    /// The label.
     key: String,
-    /// What its value has to be.
     operator: SelectorOperator,
 }
 
-/// What the value of a label has to be.
+/// The test that a selector applies to the value of a label.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum SelectorOperator {
-    /// Anything.
+    /// The label exists, with any value.
     Exists,
-    /// There is no such label.
+    /// The label does not exist.
     Missing,
-    /// One of these.
+    /// The label has one of these values.
     In(Vec<String>),
-    /// None of these; the label may be missing.
+    /// The label is missing or has none of these values.
     NotIn(Vec<String>),
 }
 
-// === impl Selector ===
-
 impl LabelSelector {
-    /// The labels that the conditions are about.
+    /// Iterates over the label keys that the selector tests.
     pub fn keys(&self) -> impl Iterator<Item = &str> {
         self.0.iter().map(|requirement| requirement.key.as_str())
     }
 
-    /// Whether labels, of which `label` gives the values, fulfil all conditions.
+    /// Returns whether all conditions hold. `label` looks up the value of a label by its key.
     pub fn matches<'l>(&self, label: impl Fn(&str) -> Option<&'l str>) -> bool {
         self.0.iter().all(|requirement| {
             let value = label(&requirement.key);
@@ -68,8 +64,6 @@ impl FromStr for LabelSelector {
     }
 }
 
-// === impl SelectorError ===
-
 impl std::fmt::Display for SelectorError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let Self(part) = self;
@@ -82,10 +76,7 @@ impl std::fmt::Display for SelectorError {
 
 impl std::error::Error for SelectorError {}
 
-// === impl Requirement ===
-
 impl LabelRequirement {
-    /// Reads a condition.
     fn parse(text: &str) -> Option<Self> {
         let of = |key: &str, operator| {
             let key = key.trim();
@@ -123,7 +114,7 @@ impl LabelRequirement {
     }
 }
 
-/// The conditions of a selector: what is between commas outside of parentheses.
+/// Splits a selector into conditions at the commas outside parentheses.
 fn split(text: &str) -> impl Iterator<Item = &str> {
     let mut is_inside = false;
     text.split(move |c| {
@@ -132,7 +123,7 @@ fn split(text: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-/// Whether a text can be the key of a label.
+/// Returns whether `text` is a valid label key.
 fn is_key(text: &str) -> bool {
     let is_odd = |c: char| c.is_whitespace() || c.is_control() || "!=(),".contains(c);
     !text.is_empty() && !text.contains(is_odd)

@@ -1,22 +1,20 @@
-//! Lists and quotes as people type them.
+//! Splitting and unquoting of hand-typed lists.
 
-/// The words of a list: apart by commas or white space, without the quotes
-/// that stand around the whole list or around a word.
+/// Splits a list at commas and white space, removing quotes around the whole list or a word.
 ///
-/// It is for names, addresses and the like, none of which holds a quote.
+/// Meant for names, addresses and similar values, which never contain quotes.
 pub fn words(text: &str) -> impl Iterator<Item = &str> {
     text.split(|c: char| c == ',' || c.is_whitespace())
         .map(unquoted)
         .filter(|word| !word.is_empty())
 }
 
-/// A text without the white space and the quotes around it.
+/// Trims white space and quotes from both ends of `text`.
 pub fn unquoted(text: &str) -> &str {
     text.trim_matches(|c: char| c.is_whitespace() || is_quote(c))
 }
 
-/// Whether a character is a quote: a straight one, or one that text processors
-/// make of it.
+/// Returns whether a character is a straight or typographic quote.
 pub fn is_quote(c: char) -> bool {
     matches!(
         c,

@@ -1,40 +1,40 @@
-//! What makes a text no rule.
+//! Errors and limits of the rule parser.
 
-/// Why a text is not a rule. Traefik would not take it either.
+/// The error for a malformed router rule. Traefik would reject the rule too.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum RuleError {
-    /// It is longer than [`MAX_RULE`].
+    /// The rule is longer than [`MAX_RULE`].
     #[error("longer than {MAX_RULE} bytes")]
     TooLong,
-    /// More than [`MAX_DEPTH`] groups are in one another.
+    /// Parentheses are nested more than [`MAX_DEPTH`] levels deep.
     #[error("parentheses are nested more than {MAX_DEPTH} levels deep")]
     TooDeep,
-    /// A character that no rule has outside of quotes.
+    /// An invalid character outside of quotes.
     #[error("unexpected character {0:?}")]
     Character(char),
-    /// A text within single quotes.
+    /// A string in single quotes.
     #[error("names must be enclosed in backticks or double quotes, not single quotes")]
     SingleQuote,
-    /// A text does not end.
+    /// A string has no closing quote.
     #[error("a quote is not closed")]
     OpenQuote,
-    /// A matcher or a group has to follow.
+    /// A matcher or an opening parenthesis was expected.
     #[error("a matcher such as Host(`example.org`) is missing")]
     NoMatcher,
-    /// A word is not followed by its parentheses.
+    /// A matcher name is not followed by parentheses.
     #[error("a matcher has no parentheses")]
     NoArguments,
-    /// Something else than texts and commas stands between parentheses.
+    /// A matcher's arguments are not comma-separated strings.
     #[error("the arguments of a matcher must be enclosed in backticks or double quotes")]
     BadArguments,
-    /// A matcher of names has none.
+    /// A host matcher has no arguments.
     #[error("a host matcher contains no name")]
     NoName,
-    /// Two operands follow one another.
+    /// Two operands have no operator between them.
     #[error("'&&' or '||' is missing")]
     NoOperator,
-    /// A parenthesis closes nothing.
+    /// A closing parenthesis has no matching opening one.
     #[error("a closing parenthesis has no opening one")]
     StrayClose,
     /// A parenthesis is not closed.
@@ -42,8 +42,8 @@ pub enum RuleError {
     OpenGroup,
 }
 
-/// Longest rule that is read, in octets.
+/// Maximum length of a rule in bytes.
 pub const MAX_RULE: usize = 64 * 1024;
 
-/// How many groups may be in one another.
+/// Maximum nesting depth of parentheses.
 pub const MAX_DEPTH: usize = 256;

@@ -1,12 +1,10 @@
-//! What Traefik's configuration says of names.
+//! Extraction of host names from Traefik router rules.
 //!
-//! A router of Traefik has a [`Rule`], which names the hosts that it is for.
-//! Rules stand in files and in the labels of containers alike, so both sources
-//! of names read them here. The crate does not know files, containers or
-//! records.
+//! Each Traefik router has a [`RouterRule`] that names the hosts it serves. Rules appear both in
+//! files and in container labels, and both sources parse them with this crate. It knows nothing
+//! about files, containers or records.
 //!
-//! Rules are written by others: everything is bounded, read in one pass, and
-//! nothing panics.
+//! Rules are untrusted: size and depth are bounded, parsing takes one pass, and nothing panics.
 
 #![forbid(unsafe_code)]
 

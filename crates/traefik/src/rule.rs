@@ -1,12 +1,10 @@
-//! Rules of routers.
+//! The parser for router rules.
 //!
-//! A rule is an expression of matchers. What counts here is which names it is
-//! for, not whether a request matches, so no tree is built: each matcher is
-//! taken as it is read, and all there is to know of its surroundings is
-//! whether an odd number of `!` stands before it and before the groups that it
-//! is in. `&&` and `||` do not matter, and neither do the matchers that look
-//! at something else than the name: a router that is for a name under some
-//! condition is for that name.
+//! A rule is a boolean expression of matchers. Only the host names matter here, not whether a
+//! request matches, so no tree is built. Each matcher is handled as it is parsed, and its only
+//! context is whether it is negated: whether an odd number of `!` precedes it and its enclosing
+//! groups. `&&`, `||` and matchers on anything but the host are ignored, because a router that
+//! serves a name under some condition needs that name.
 //!
 //! ```text
 //! rule     = operand *( ( "&&" / "||" ) operand )
@@ -14,7 +12,7 @@
 //! matcher  = word "(" [ text *( "," text ) [ "," ] ] ")"
 //! ```
 //!
-//! Version 2 of Traefik lets a matcher have several texts, version 3 one.
+//! Traefik 2 allows several arguments per matcher, Traefik 3 only one.
 
 use std::borrow::Cow;
 use std::collections::HashSet;
@@ -30,57 +28,53 @@ use crate::error::RuleError;
 use crate::tokens::RuleLexer;
 use crate::tokens::Token;
 
-/// The names that a rule is for.
+/// The host names extracted from a Traefik router rule.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RouterRule {
     /// The names, each once, in the order written.
     pub names: Vec<Name>,
-    /// Texts that stand for a name and are none.
+    /// The host matcher arguments that are not valid host names.
     pub bad_names: Vec<InvalidHostName>,
-    /// Whether the rule is also for names that match a pattern: nobody can
-    /// say which these are.
+    /// Whether the rule also matches hosts by regular expression. Those names cannot be listed.
     pub has_pattern: bool,
 }
 
-/// A text in the place of a name.
+/// A host matcher argument that is not a valid host name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InvalidHostName {
-    /// The text.
+    /// The argument as written.
     pub text: String,
-    /// What is wrong with it.
+    /// The reason that the name is invalid.
     pub error: HostNameError,
 }
 
-/// What a matcher looks at.
+/// The kind of a rule matcher, by how it selects host names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum MatcherKind {
-    /// The name of the host.
+    /// `Host` or `HostHeader`.
     Host,
-    /// The name that the client asks TLS for.
+    /// `HostSNI`, the TLS server name.
     Sni,
-    /// A name, by pattern.
+    /// `HostRegexp` or `HostSNIRegexp`.
     Pattern,
-    /// Anything else.
+    /// A matcher that does not test the host.
     Other,
 }
 
-/// The rule so far.
+/// The state of parsing one router rule.
 #[derive(Default)]
 struct RuleParser {
-    /// Result so far.
     rule: RouterRule,
-    /// The names so far.
+    /// The names found so far, for removing duplicates.
     seen: HashSet<Name>,
-    /// For each open group, whether what is around it is negated.
+    /// For each open group, whether its enclosing group is negated.
     groups: Vec<bool>,
-    /// Whether what stands in the present group is negated.
+    /// Whether the current group is negated.
     negated: bool,
 }
 
-// === impl Rule ===
-
 impl RouterRule {
-    /// Reads a rule of Traefik 2 or 3.
+    /// Parses a rule of Traefik 2 or 3.
     ///
     /// # Errors
     ///
@@ -100,10 +94,8 @@ impl RouterRule {
     }
 }
 
-// === impl BadName ===
-
 impl fmt::Display for InvalidHostName {
-    /// Shows the beginning of the text, without what could spoil a log.
+    /// Formats the text, truncated and escaped for logs, followed by the error.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_char('"')?;
         for c in self.text.chars().take(MAX_DISPLAY_CHARS) {
@@ -116,12 +108,10 @@ impl fmt::Display for InvalidHostName {
     }
 }
 
-// === impl Matcher ===
-
 impl MatcherKind {
-    /// The matcher of a name, in any case: Traefik knows most spellings.
+    /// Classifies a matcher name, ignoring case because Traefik accepts most spellings.
     fn from_name(word: &str) -> Self {
-        // `HostHeader` is an old name of `Host`, until version 2.
+        // `HostHeader` is an alias of `Host` up to Traefik 2.
         for (known, matcher) in [
             ("Host", Self::Host),
             ("HostHeader", Self::Host),
@@ -137,10 +127,8 @@ impl MatcherKind {
     }
 }
 
-// === impl Reader ===
-
 impl RuleParser {
-    /// Reads an operand, the beginnings of the groups before it included.
+    /// Parses an operand, including any `!` and opening parentheses before it.
     fn operand(&mut self, tokens: &mut RuleLexer<'_>) -> Result<(), RuleError> {
         let mut inverted = false;
         loop {
@@ -161,8 +149,8 @@ impl RuleParser {
         }
     }
 
-    /// Reads the ends of groups and the operator after an operand. True at
-    /// the end of the rule.
+    /// Parses the closing parentheses and the operator after an operand. Returns `true` at the end
+    /// of the rule.
     fn operator(&mut self, tokens: &mut RuleLexer<'_>) -> Result<bool, RuleError> {
         loop {
             match tokens.next()? {
@@ -177,7 +165,7 @@ impl RuleParser {
         }
     }
 
-    /// Reads the texts of a matcher.
+    /// Parses the arguments of a matcher.
     fn matcher(
         &mut self,
         matcher: MatcherKind,
@@ -213,12 +201,12 @@ impl RuleParser {
         Ok(())
     }
 
-    /// Takes a text of a matcher.
+    /// Records one argument of a matcher that is not negated.
     fn add_argument(&mut self, matcher: MatcherKind, text: Cow<'_, str>) {
         match matcher {
             MatcherKind::Other => {}
             MatcherKind::Pattern => self.rule.has_pattern = true,
-            // Every name at all, which connections without TLS have to be for.
+            // The catch-all that routers for non-TLS connections must use.
             MatcherKind::Sni if text == "*" => {}
             MatcherKind::Host | MatcherKind::Sni => match Name::from_host(&text) {
                 Ok(name) => {
@@ -235,7 +223,7 @@ impl RuleParser {
     }
 }
 
-/// Characters of a bad name that are shown.
+/// Maximum number of characters of an invalid name to display.
 const MAX_DISPLAY_CHARS: usize = 48;
 
 #[cfg(test)]

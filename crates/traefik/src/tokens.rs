@@ -1,7 +1,7 @@
-//! The words of a rule.
+//! The lexer for router rules.
 //!
-//! Traefik reads rules as expressions of Go, so these are Go's: identifiers,
-//! texts within `"` or backticks, `&&`, `||`, `!`, parentheses and commas.
+//! Traefik parses rules as Go expressions, so the tokens are Go's: identifiers, strings in `"` or
+//! backticks, `&&`, `||`, `!`, parentheses and commas.
 
 use std::borrow::Cow;
 use std::iter::Peekable;
@@ -9,12 +9,12 @@ use std::str::CharIndices;
 
 use crate::error::RuleError;
 
-/// A word of a rule.
+/// A lexical token of a router rule.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Token<'a> {
     /// The name of a matcher.
     Word(&'a str),
-    /// A text, without its quotes.
+    /// A string literal, without its quotes.
     Text(Cow<'a, str>),
     /// `&&`.
     And,
@@ -30,19 +30,14 @@ pub(crate) enum Token<'a> {
     Comma,
 }
 
-/// Reads words one by one.
+/// A lexer that yields the tokens of a router rule.
 #[derive(Debug)]
 pub(crate) struct RuleLexer<'a> {
-    /// The rule.
     text: &'a str,
-    /// The characters not read.
     rest: Peekable<CharIndices<'a>>,
 }
 
-// === impl Tokens ===
-
 impl<'a> RuleLexer<'a> {
-    /// The words of a rule.
     pub(crate) fn new(text: &'a str) -> Self {
         Self {
             text,
@@ -50,7 +45,7 @@ impl<'a> RuleLexer<'a> {
         }
     }
 
-    /// The next word, if there is one.
+    /// Returns the next token, or `None` at the end of the rule.
     pub(crate) fn next(&mut self) -> Result<Option<Token<'a>>, RuleError> {
         while self.rest.next_if(|(_, c)| c.is_whitespace()).is_some() {}
         let Some((at, c)) = self.rest.next() else {
@@ -77,7 +72,7 @@ impl<'a> RuleLexer<'a> {
         Ok(Some(token))
     }
 
-    /// The second half of an operator.
+    /// Consumes the second character of `&&` or `||`.
     fn double(&mut self, half: char, token: Token<'a>) -> Result<Token<'a>, RuleError> {
         match self.rest.next_if(|(_, c)| *c == half) {
             Some(_) => Ok(token),
@@ -85,9 +80,8 @@ impl<'a> RuleLexer<'a> {
         }
     }
 
-    /// The rest of a text that begins with a quote. In double quotes, a
-    /// backslash protects a quote and itself; other escapes stay as they are,
-    /// since no name has any use for them.
+    /// Lexes a string after its opening quote. In double quotes, a backslash escapes a quote or a
+    /// backslash; other escapes are irrelevant to host names and are kept verbatim.
     fn quoted(&mut self, open: usize, quote: char) -> Result<Token<'a>, RuleError> {
         let start = open + quote.len_utf8();
         let mut unescaped = None::<String>;
@@ -176,7 +170,6 @@ mod tests {
         }
     }
 
-    /// All words of a text.
     fn all(text: &str) -> Result<Vec<Token<'_>>, RuleError> {
         let mut tokens = RuleLexer::new(text);
         let mut all = Vec::new();

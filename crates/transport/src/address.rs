@@ -1,4 +1,4 @@
-//! Where a server listens, and connections to it.
+//! Server addresses (Unix socket, TCP or TLS) and connecting to them.
 
 use std::fmt;
 use std::io;
@@ -16,19 +16,19 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::ClientConfig;
 use tokio_rustls::rustls::pki_types::ServerName;
 
-/// How long a connect, with its look-up and its TLS handshake, may take.
+/// Timeout for connecting, including name resolution and the TLS handshake.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Where a server listens, and whether it is spoken to over TLS.
+/// The address of a server and the transport used to reach it.
 #[derive(Clone, Debug)]
 pub enum ServerEndpoint {
     /// A Unix socket.
     Unix(PathBuf),
-    /// TCP.
+    /// Plain TCP.
     Tcp(HostPort),
-    /// TLS. The server has to prove the name of its host.
+    /// TLS, verifying the certificate against the host name.
     Tls(HostPort, Arc<ClientConfig>),
-    /// TLS. The server has to prove this name instead.
+    /// TLS, verifying the certificate against the given name instead of the host.
     TlsWithName(HostPort, Arc<ClientConfig>, String),
 }
 
@@ -41,25 +41,22 @@ pub struct HostPort {
     pub port: u16,
 }
 
-/// A byte stream of any kind.
+/// An async byte stream over any transport, for use as a trait object.
 pub trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> ByteStream for T {}
-
-// === impl Address ===
 
 impl ServerEndpoint {
     /// Opens a connection, or gives up after [`CONNECT_TIMEOUT`].
     ///
     /// # Errors
     ///
-    /// What kept it from being opened.
+    /// Fails on timeout, or if name resolution, connecting or the TLS handshake fails.
     pub async fn connect(&self) -> io::Result<Box<dyn ByteStream>> {
         let connected = timeout(CONNECT_TIMEOUT, self.open()).await;
         connected.map_err(|_| io::Error::new(io::ErrorKind::TimedOut, "connect timed out"))?
     }
 
-    /// Opens a connection.
     async fn open(&self) -> io::Result<Box<dyn ByteStream>> {
         match self {
             Self::Unix(path) => Ok(Box::new(UnixStream::connect(path).await?)),
@@ -70,10 +67,8 @@ impl ServerEndpoint {
     }
 }
 
-// === impl HostPort ===
-
 impl HostPort {
-    /// Reads `host`, `host:port`, `[v6]` or `[v6]:port`.
+    /// Parses `host`, `host:port`, `[v6]` or `[v6]:port`. Returns `None` if the text is invalid.
     pub fn parse(text: &str, default_port: u16) -> Option<Self> {
         let (host, port) = match text.strip_prefix('[') {
             Some(bracketed) => {
@@ -98,7 +93,7 @@ impl HostPort {
         })
     }
 
-    /// Opens a TLS connection to a server that proves a name.
+    /// Opens a TLS connection and verifies the server's certificate against `name`.
     async fn connect_tls(
         &self,
         config: &Arc<ClientConfig>,
@@ -110,7 +105,6 @@ impl HostPort {
         Ok(Box::new(connector.connect(name, stream).await?))
     }
 
-    /// Opens a TCP connection.
     async fn connect(&self) -> io::Result<TcpStream> {
         let stream = TcpStream::connect((self.host.as_str(), self.port)).await?;
         stream.set_nodelay(true)?;

@@ -1,26 +1,22 @@
-//! Growing delays between attempts.
+//! Exponential backoff between retries.
 
 use std::time::Duration;
 
-/// Part of a delay that is left to chance, so that many servers do not come
-/// back at the same moment.
+/// The fraction of a delay that is randomized, so that many clients do not retry at the same
+/// moment.
 const JITTER: f64 = 0.25;
 
-/// Delays that double from a shortest to a longest one.
+/// Exponential backoff with jitter: the delay doubles from a minimum up to a maximum.
 #[derive(Clone, Debug)]
 pub struct Backoff {
-    /// The first delay; none is shorter.
     min_delay: Duration,
-    /// No delay is longer.
     max_delay: Duration,
-    /// The next delay, before chance has its part.
+    /// The next delay, before jitter is applied.
     next: Duration,
 }
 
-// === impl Backoff ===
-
 impl Backoff {
-    /// Starts with the shortest delay.
+    /// Creates a backoff that starts at `min_delay`.
     pub fn new(min_delay: Duration, max_delay: Duration) -> Self {
         Self {
             min_delay,
@@ -29,14 +25,14 @@ impl Backoff {
         }
     }
 
-    /// The next delay; `chance` is uniform in `0.0..1.0`.
+    /// Returns the next delay. `random` must be uniform in `0.0..1.0`.
     pub fn next(&mut self, random: f64) -> Duration {
         let delay = self.next;
         self.next = (delay * 2).min(self.max_delay);
         delay.mul_f64(1.0 - JITTER * random).max(self.min_delay)
     }
 
-    /// Starts again with the shortest delay.
+    /// Resets the delay to the minimum.
     pub fn reset(&mut self) {
         self.next = self.min_delay;
     }

@@ -1,4 +1,4 @@
-//! Bodies of HTTP, never longer than their reader wants them.
+//! Reading of HTTP bodies with a size limit.
 
 use bytes::Buf as _;
 use bytes::Bytes;
@@ -9,23 +9,20 @@ use hyper::body::Incoming;
 
 use crate::HttpError;
 
-/// The lines of a body, for as long as it goes on.
+/// A reader that splits a streaming HTTP body into lines of limited length.
 #[derive(Debug)]
 pub struct BodyLines<B = Incoming> {
-    /// What is to come.
     body: B,
-    /// Longest line, in octets.
+    /// The maximum line length in bytes.
     max_len: usize,
-    /// What came and was not read.
+    /// Data that was received but not yet returned.
     octets: BytesMut,
-    /// How much of that is known to have no end of a line.
+    /// The number of buffered bytes known to contain no newline.
     searched: usize,
 }
 
-// === impl Lines ===
-
 impl<B: Body<Data = Bytes, Error: Into<HttpError>> + Unpin> BodyLines<B> {
-    /// Reads a body whose lines have `longest` octets at most.
+    /// Creates a reader for lines of at most `max_len` bytes.
     pub fn new(body: B, max_len: usize) -> Self {
         Self {
             body,
@@ -35,12 +32,12 @@ impl<B: Body<Data = Bytes, Error: Into<HttpError>> + Unpin> BodyLines<B> {
         }
     }
 
-    /// The next line, without its end; none once the body has ended. What comes
-    /// after the last end of a line is none. Cancel safe.
+    /// Returns the next line without its newline, or `None` at the end of the body. An unterminated
+    /// last line is discarded. Cancel safe.
     ///
     /// # Errors
     ///
-    /// If the connection breaks or a line is too long.
+    /// Fails if the connection breaks or a line is too long.
     pub async fn next(&mut self) -> Result<Option<BytesMut>, HttpError> {
         loop {
             let line = self.take_line();
@@ -61,7 +58,7 @@ impl<B: Body<Data = Bytes, Error: Into<HttpError>> + Unpin> BodyLines<B> {
         }
     }
 
-    /// The next line, if all of it is there.
+    /// Removes and returns the next line if it is completely buffered.
     fn take_line(&mut self) -> Option<BytesMut> {
         let rest = self.octets.get(self.searched..)?;
         let Some(end) = rest.iter().position(|octet| *octet == b'\n') else {
@@ -75,11 +72,11 @@ impl<B: Body<Data = Bytes, Error: Into<HttpError>> + Unpin> BodyLines<B> {
     }
 }
 
-/// Reads a body of `longest` octets at most.
+/// Reads a whole body of at most `max_len` bytes.
 ///
 /// # Errors
 ///
-/// If the connection breaks or the body is longer.
+/// Fails if the connection breaks or the body is longer.
 pub async fn read_body<B>(mut body: B, max_len: usize) -> Result<Vec<u8>, HttpError>
 where
     B: Body<Data = Bytes, Error: Into<HttpError>> + Unpin,
@@ -139,7 +136,7 @@ mod tests {
         }
     }
 
-    /// A body that comes in pieces of this size.
+    /// Builds a body that arrives in frames of `size` bytes.
     fn body(text: &[u8], size: usize) -> impl Body<Data = Bytes, Error = HttpError> + Unpin {
         let frame = |piece: &[u8]| Ok(Frame::data(Bytes::copy_from_slice(piece)));
         let frames: Vec<_> = text.chunks(size).map(frame).collect();

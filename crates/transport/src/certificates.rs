@@ -1,7 +1,6 @@
-//! Certificates: whom a client trusts, and who it is.
+//! Loading of CA certificates and client certificates for TLS.
 //!
-//! Files are in PEM form. An error names the file, and what to do about it where
-//! that is not plain.
+//! Files are in PEM format. Each error names the file and, where it is not obvious, the fix.
 
 use std::io;
 use std::path::Path;
@@ -21,7 +20,7 @@ use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use tokio_rustls::rustls::sign::CertifiedKey;
 use tokio_rustls::rustls::sign::SingleCertAndKey;
 
-/// Where systems keep the authorities they trust, in one file each.
+/// The usual paths of the system's CA bundle.
 const SYSTEM_AUTHORITIES: &[&str] = &[
     // Debian, Alpine.
     "/etc/ssl/certs/ca-certificates.crt",
@@ -33,64 +32,58 @@ const SYSTEM_AUTHORITIES: &[&str] = &[
     "/etc/ssl/cert.pem",
 ];
 
-/// Variable that names another file of authorities.
+/// The environment variable that overrides the path of the CA bundle.
 const AUTHORITIES_VARIABLE: &str = "SSL_CERT_FILE";
 
-/// Files that say who somebody is.
+/// The paths of a certificate chain and its private key.
 #[derive(Clone, Copy, Debug)]
 pub struct IdentityPaths<'a> {
-    /// Its certificate, and those between it and an authority.
+    /// The file with the certificate and its intermediates.
     pub certificate: &'a Path,
-    /// The key of its certificate.
+    /// The file with the certificate's private key.
     pub key: &'a Path,
 }
 
-/// A file that is of no use, and why.
+/// The error for a certificate or key file that cannot be used, with its path.
 #[derive(Debug, thiserror::Error)]
 #[error("{}: {fault}", path.display())]
 pub struct CertificateError {
-    /// The file.
     path: PathBuf,
-    /// Why.
     fault: PemError,
 }
 
-/// Why a file of certificates, or of a key, is of no use.
+/// The reason that a certificate or key file cannot be used.
 #[derive(Debug, thiserror::Error)]
 enum PemError {
-    /// It cannot be read.
     #[error("{0}")]
     Unreadable(io::Error),
-    /// It is a directory.
     #[error(
         "the path is a directory, not a file: Docker creates a directory when the source of a \
          mount does not exist"
     )]
     Directory,
-    /// It is not in PEM form.
+    /// The file is not valid PEM.
     #[error(transparent)]
     Malformed(#[from] pem::Error),
-    /// It has no certificate.
     #[error(
         "the file contains no certificate: a PEM certificate begins with -----BEGIN \
          CERTIFICATE-----"
     )]
     NoCertificate,
-    /// It has no key.
     #[error(
         "the file contains no private key: the key must be in PEM format, without a passphrase"
     )]
     NoKey,
-    /// An authority in it is refused.
+    /// rustls rejects a CA certificate in the file.
     #[error("{0}")]
     Refused(rustls::Error),
-    /// The key in it is of a kind that cannot sign here.
+    /// The key's algorithm or size is not supported.
     #[error("its key cannot be used: use P-256, P-384, or RSA of 2,048 to 4,096 bits")]
     UnsupportedKey,
-    /// The certificate in it cannot be shown.
+    /// The certificate is invalid or not X.509 version 3.
     #[error("its certificate must be X.509 version 3: reissue it with a subjectAltName ({0})")]
     InvalidCertificate(rustls::Error),
-    /// The certificate in it is that of another key.
+    /// The certificate does not match the key in the given file.
     #[error(
         "its certificate does not match the key in {}; in a chain, the key's certificate must \
          come first",
@@ -99,14 +92,12 @@ enum PemError {
     KeyMismatch(PathBuf),
 }
 
-// === impl Identity ===
-
 impl IdentityPaths<'_> {
-    /// The certificate with its key, of what has been read from the two files.
+    /// Parses the contents of the certificate and key files.
     ///
     /// # Errors
     ///
-    /// If either cannot be used, or they do not belong together.
+    /// Fails if either is invalid or the certificate does not match the key.
     pub fn parse(self, certificate: &[u8], key: &[u8]) -> Result<CertifiedKey, CertificateError> {
         let chain = chain(certificate).map_err(|cause| cause.in_file(self.certificate))?;
         let private = private_key(key).map_err(|cause| cause.in_file(self.key))?;
@@ -114,7 +105,7 @@ impl IdentityPaths<'_> {
         key.map_err(|error| self.attribute_error(error))
     }
 
-    /// Says which file is of no use.
+    /// Attributes a rustls error to the certificate file or the key file.
     fn attribute_error(self, error: rustls::Error) -> CertificateError {
         match error {
             rustls::Error::InconsistentKeys(_) => {
@@ -128,10 +119,8 @@ impl IdentityPaths<'_> {
     }
 }
 
-// === impl Fault ===
-
 impl PemError {
-    /// Names the file.
+    /// Attaches the file's path to the error.
     fn in_file(self, path: &Path) -> CertificateError {
         CertificateError {
             path: path.to_owned(),
@@ -140,12 +129,12 @@ impl PemError {
     }
 }
 
-/// TLS for a client that trusts these authorities and, if it has an identity,
-/// shows it to servers that ask.
+/// Builds a TLS client configuration that trusts `authorities` and presents the client certificate
+/// in `identity`, if any.
 ///
 /// # Errors
 ///
-/// If the identity cannot be used.
+/// Fails if the certificate or key cannot be loaded.
 pub fn client_config(
     authorities: RootCertStore,
     identity: Option<IdentityPaths<'_>>,
@@ -158,7 +147,8 @@ pub fn client_config(
     Ok(client_config_with(authorities, Some(key)))
 }
 
-/// As [`client_config`], with an identity that has been read.
+/// Builds a TLS client configuration like [`client_config`], from a client certificate that is
+/// already loaded.
 pub fn client_config_with(authorities: RootCertStore, key: Option<CertifiedKey>) -> ClientConfig {
     let builder = builder().with_root_certificates(authorities);
     match key {
@@ -167,20 +157,20 @@ pub fn client_config_with(authorities: RootCertStore, key: Option<CertifiedKey>)
     }
 }
 
-/// The authorities of a file that somebody named: all have to be good.
+/// Loads the CA certificates from a configured file.
 ///
 /// # Errors
 ///
-/// If the file cannot be used.
+/// Fails if the file cannot be read, contains no certificate or contains an invalid one.
 pub fn authorities(path: &Path) -> Result<RootCertStore, CertificateError> {
     parse_authorities(path, &read(path).map_err(|cause| cause.in_file(path))?)
 }
 
-/// As [`authorities`], of what has been read from the file.
+/// Parses CA certificates from the contents of a file. `path` is used only in errors.
 ///
 /// # Errors
 ///
-/// If the text cannot be used.
+/// Fails if the text contains no certificate or an invalid one.
 pub fn parse_authorities(path: &Path, text: &[u8]) -> Result<RootCertStore, CertificateError> {
     let mut authorities = RootCertStore::empty();
     for certificate in chain(text).map_err(|cause| cause.in_file(path))? {
@@ -191,12 +181,12 @@ pub fn parse_authorities(path: &Path, text: &[u8]) -> Result<RootCertStore, Cert
     Ok(authorities)
 }
 
-/// The authorities that this system trusts: those of the file that
-/// `SSL_CERT_FILE` names, or of the usual one. A system may have none.
+/// Loads the system's CA certificates from `SSL_CERT_FILE` or the usual path. Returns `None` if the
+/// system has no CA bundle.
 ///
 /// # Errors
 ///
-/// If the file cannot be used.
+/// Fails if the bundle cannot be read or contains no certificate.
 pub fn system_authorities() -> Result<Option<RootCertStore>, CertificateError> {
     let named = std::env::var_os(AUTHORITIES_VARIABLE).map(PathBuf::from);
     let usual = || SYSTEM_AUTHORITIES.iter().map(PathBuf::from);
@@ -204,27 +194,27 @@ pub fn system_authorities() -> Result<Option<RootCertStore>, CertificateError> {
         return Ok(None);
     };
     let mut authorities = RootCertStore::empty();
-    // Authorities of the system that cannot be read are left out.
+    // Invalid certificates in the system bundle are skipped.
     authorities
         .add_parsable_certificates(certificates(&path).map_err(|cause| cause.in_file(&path))?);
     Ok(Some(authorities))
 }
 
-/// What every client begins with.
+/// Starts a client configuration with ring and the default protocol versions.
 fn builder() -> ConfigBuilder<ClientConfig, WantsVerifier> {
-    // The provider is named: a process-wide default may not exist, and is not
-    // ours to choose.
+    // Pass the provider explicitly: a process-wide default may not exist, and a library should not
+    // set one.
     ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
         .with_safe_default_protocol_versions()
         .expect("ring has cipher suites for the versions that are safe")
 }
 
-/// The certificates of a file, one at least.
+/// Reads the certificates of a file. Fails if there are none.
 fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, PemError> {
     chain(&read(path)?)
 }
 
-/// The certificates of a text, one at least.
+/// Parses the certificates of a PEM text. Fails if there are none.
 fn chain(text: &[u8]) -> Result<Vec<CertificateDer<'static>>, PemError> {
     let certificates: Vec<_> =
         CertificateDer::pem_slice_iter(without_bom(text)).collect::<Result<_, _>>()?;
@@ -234,7 +224,7 @@ fn chain(text: &[u8]) -> Result<Vec<CertificateDer<'static>>, PemError> {
     Ok(certificates)
 }
 
-/// The first private key of a text.
+/// Parses the first private key of a PEM text.
 fn private_key(text: &[u8]) -> Result<PrivateKeyDer<'static>, PemError> {
     PrivateKeyDer::from_pem_slice(without_bom(text)).map_err(|error| match error {
         // A key of PKCS #1 with a passphrase has headers where base64 is expected.
@@ -243,12 +233,11 @@ fn private_key(text: &[u8]) -> Result<PrivateKeyDer<'static>, PemError> {
     })
 }
 
-/// A text without the byte order mark that editors on Windows begin it with.
+/// Strips the byte order mark that Windows editors add.
 fn without_bom(text: &[u8]) -> &[u8] {
     text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text)
 }
 
-/// What is in a file.
 fn read(path: &Path) -> Result<Vec<u8>, PemError> {
     portolan_text::file::read(path, MAX_FILE).map_err(|error| match error.kind() {
         io::ErrorKind::IsADirectory => PemError::Directory,

@@ -23,23 +23,22 @@ pub struct GetRequest<'a> {
     pub host: &'a str,
     /// The path.
     pub path: &'a str,
-    /// Whom to trust; none for plain HTTP.
+    /// The certificate verification policy, or `None` for plain HTTP.
     pub tls: Option<TlsVerification>,
-    /// How many octets of the body are read.
+    /// The maximum number of body bytes to read.
     pub max_body: usize,
 }
 
-/// Most octets of the head of a response.
+/// Maximum size of a response's status line and headers, in bytes.
 const MAX_HEAD: usize = 32 << 10;
 
-// === impl Get ===
-
 impl GetRequest<'_> {
-    /// Gives the status and the beginning of the body. The caller bounds the time.
+    /// Sends the request and returns the status and up to `max_body` bytes of the body. The caller
+    /// must apply a timeout.
     ///
     /// # Errors
     ///
-    /// If there is no response.
+    /// Fails if the TLS handshake or the HTTP exchange fails.
     pub async fn send(self, stream: TcpStream) -> Result<(u16, Vec<u8>), HttpError> {
         stream.set_nodelay(true)?;
         let host = if self.host.contains(':') {
@@ -76,7 +75,7 @@ impl GetRequest<'_> {
             Ok((response.status().as_u16(), body))
         };
         let drive = async {
-            // The exchange learns how the connection has ended.
+            // A connection error is also reported to `exchange`.
             drop(connection.await);
             std::future::pending().await
         };

@@ -1,4 +1,4 @@
-//! HTTP/1.1 to a server, one connection a request.
+//! An HTTP/1.1 client that opens one connection per request.
 
 use std::io;
 
@@ -14,44 +14,39 @@ use tokio_util::task::TaskTracker;
 
 use crate::ServerEndpoint;
 
-/// Asks one server.
+/// An HTTP/1.1 client for one server, which opens a new connection for each request.
 #[derive(Clone, Debug)]
 pub struct HttpClient {
-    /// Where it listens.
     address: ServerEndpoint,
-    /// Shutdown waits for connections here.
+    /// Tracks the connection tasks, so that shutdown can wait for them.
     tracker: TaskTracker,
-    /// Shutdown ends connections by this.
+    /// Closes the connections at shutdown.
     cancel: CancellationToken,
 }
 
-/// Why there is no response, or not all of it.
+/// The error for an HTTP request that got no response or an incomplete one.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum HttpError {
-    /// There is no connection, or it broke.
+    /// Connecting failed, or the connection broke.
     #[error(transparent)]
     Io(#[from] io::Error),
-    /// What came over the connection is no HTTP, or the connection ended
-    /// within it.
+    /// The response is not valid HTTP, or the connection closed in the middle of it.
     #[error(transparent)]
     Http(#[from] hyper::Error),
     /// The request cannot be written as HTTP.
     #[error(transparent)]
     Request(#[from] hyper::http::Error),
-    /// The body is too long.
+    /// The body exceeds the given limit in bytes.
     #[error("the response is larger than {0} bytes")]
     BodyTooLarge(usize),
-    /// A line of the body is too long.
+    /// A line of the body exceeds the given limit in bytes.
     #[error("a line of the response is longer than {0} bytes")]
     LineTooLong(usize),
 }
 
-// === impl HttpClient ===
-
 impl HttpClient {
-    /// Prepares a client; nothing is sent yet. Connections run in `tracker`
-    /// until `cancel` ends them.
+    /// Creates a client without connecting. Connections run in `tracker` until `cancel` ends them.
     pub fn new(address: ServerEndpoint, tracker: &TaskTracker, cancel: &CancellationToken) -> Self {
         Self {
             address,
@@ -60,18 +55,17 @@ impl HttpClient {
         }
     }
 
-    /// Sends a request for a path and what may follow it, and waits until the
-    /// response begins.
+    /// Sends a request whose URI is a path with an optional query, and waits for the response
+    /// headers.
     ///
     /// # Errors
     ///
-    /// If there is no connection in time, or no response on it.
+    /// Fails if connecting fails or times out, or if no valid response arrives.
     pub async fn send(
         &self,
         mut request: Request<String>,
     ) -> Result<Response<Incoming>, HttpError> {
-        // RFC 9112 §3.2: the host stands in every request, also where it says
-        // nothing.
+        // RFC 9112 §3.2: every request needs a Host header, even over a Unix socket.
         let host = match &self.address {
             ServerEndpoint::Unix(_) => HeaderValue::from_static("localhost"),
             ServerEndpoint::Tcp(server)
@@ -87,7 +81,7 @@ impl HttpClient {
         self.tracker.spawn(async move {
             tokio::select! {
                 () = cancel.cancelled() => {}
-                // How it ends, its reader learns too.
+                // A connection error is also reported to the reader of the response.
                 _ = connection => {}
             }
         });
@@ -171,7 +165,6 @@ mod tests {
         assert_eq!(error.kind(), io::ErrorKind::ConnectionRefused);
     }
 
-    /// Asks for a greeting.
     async fn get_greeting(address: ServerEndpoint) -> Result<String, HttpError> {
         let client = HttpClient::new(address, &TaskTracker::new(), &CancellationToken::new());
         let request = Request::get("/greeting?to=me").body(String::new())?;
@@ -191,7 +184,7 @@ mod tests {
         String::from_utf8(request).unwrap()
     }
 
-    /// TLS, with a certificate of this name, before a server.
+    /// Starts a TLS proxy in front of `backend`, with a certificate for `name`.
     async fn tls_proxy(name: &str, backend: SocketAddr) -> (ServerEndpoint, TlsFront) {
         let authority = TestAuthority::new().unwrap();
         let file = tempfile::NamedTempFile::new().unwrap();
@@ -207,14 +200,13 @@ mod tests {
         )
     }
 
-    /// A port of this host.
+    /// Listens on a free loopback port.
     async fn listen() -> (TcpListener, SocketAddr) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let at = listener.local_addr().unwrap();
         (listener, at)
     }
 
-    /// The same as clients are told.
     fn server(at: SocketAddr) -> HostPort {
         HostPort::parse(&at.to_string(), 0).unwrap()
     }

@@ -1,12 +1,10 @@
-//! Connections to servers that speak TLS or HTTP: whom to trust, who we
-//! are, and when to try again.
+//! HTTP and TLS clients, with certificate loading and retry backoff.
 //!
-//! [`HttpClient`] sends requests to an [`Address`]; [`read_body`] and [`Lines`]
-//! read responses, up to a bound. [`client_config`] is TLS with ring, for whoever
-//! has a protocol of their own as well. [`Backoff`] says how long to wait before
-//! the next attempt.
+//! [`HttpClient`] sends requests to a [`ServerEndpoint`]; [`read_body`] and [`BodyLines`] read
+//! responses up to a size limit. [`client_config`] sets up TLS with ring, also for protocols other
+//! than HTTP. [`Backoff`] computes the delay before a retry.
 //!
-//! The crate does not know what is asked.
+//! The crate knows nothing about the content of requests.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! TLS for single requests, set up when it is first needed.
+//! Shared TLS configurations for one-off requests, built on first use.
 
 use std::io;
 use std::sync::{Arc, OnceLock};
@@ -15,23 +15,21 @@ use tokio_rustls::rustls::{
 
 use crate::certificates::{client_config, system_authorities};
 
-/// Which servers are believed.
+/// The policy for verifying a server's TLS certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TlsVerification {
-    /// Those that an authority of the system vouches for.
+    /// Verifies the certificate against the system's CA bundle.
     System,
-    /// Any: for health checks that say `insecure`.
+    /// Accepts any certificate, for health checks configured as `insecure`.
     Insecure,
 }
 
-/// Takes any certificate.
+/// A certificate verifier that accepts any certificate.
 #[derive(Debug)]
 struct InsecureVerifier;
 
-// === impl Trust ===
-
 impl TlsVerification {
-    /// The configuration of TLS.
+    /// Returns the cached TLS configuration for this policy, building it on first use.
     pub(crate) fn config(self) -> io::Result<&'static Arc<ClientConfig>> {
         static SYSTEM: OnceLock<Arc<ClientConfig>> = OnceLock::new();
         static INSECURE: OnceLock<Arc<ClientConfig>> = OnceLock::new();
@@ -60,8 +58,6 @@ impl TlsVerification {
         Ok(cached.get_or_init(|| Arc::new(config)))
     }
 }
-
-// === impl Unverified ===
 
 impl ServerCertVerifier for InsecureVerifier {
     fn verify_server_cert(

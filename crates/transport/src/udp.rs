@@ -5,11 +5,11 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use tokio::net::UdpSocket;
 
-/// A socket that hears nobody but `server`.
+/// Opens a UDP socket connected to `server`, so that it receives only from that address.
 ///
 /// # Errors
 ///
-/// If there is no socket, or no route.
+/// Fails if no socket can be created or there is no route.
 pub async fn connect_udp(server: SocketAddr) -> io::Result<UdpSocket> {
     let any: IpAddr = match server {
         SocketAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),

@@ -6,12 +6,12 @@ use std::str::FromStr;
 use portolan_proto::Name;
 use ring::hmac;
 
-/// A keyed hash. HMAC-MD5 is not among them: it must not be used any more.
+/// A TSIG HMAC algorithm. HMAC-MD5 is not supported, because RFC 8945 forbids its use.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum TsigAlgorithm {
     /// `hmac-sha1`, for old peers.
     Sha1,
-    /// `hmac-sha256`, which every peer has.
+    /// `hmac-sha256`, which every peer supports.
     #[default]
     Sha256,
     /// `hmac-sha384`
@@ -20,24 +20,21 @@ pub enum TsigAlgorithm {
     Sha512,
 }
 
-/// A text that names none of them.
+/// The error for text that does not name a supported TSIG algorithm.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("not one of hmac-sha256, hmac-sha384, hmac-sha512 and hmac-sha1")]
 pub struct UnknownAlgorithm;
 
-// === impl Algorithm ===
-
 impl TsigAlgorithm {
-    /// All of them.
     const ALL: [Self; 4] = [Self::Sha1, Self::Sha256, Self::Sha384, Self::Sha512];
 
-    /// The one that a record names.
+    /// Returns the algorithm that a TSIG record names, or `None` if it is not supported.
     pub(crate) fn from_name(name: &Name) -> Option<Self> {
         let mut all = Self::ALL.into_iter();
         all.find(|algorithm| algorithm.wire() == name.as_wire())
     }
 
-    /// Its name in wire form.
+    /// Returns the algorithm's name in wire form.
     pub(crate) fn wire(self) -> &'static [u8] {
         match self {
             Self::Sha1 => b"\x09hmac-sha1\0",
@@ -47,12 +44,10 @@ impl TsigAlgorithm {
         }
     }
 
-    /// Its name.
     pub(crate) fn to_name(self) -> Name {
         Name::from_wire(self.wire()).expect("the name of an algorithm is a name")
     }
 
-    /// The hash.
     pub(crate) fn hash(self) -> hmac::Algorithm {
         match self {
             Self::Sha1 => hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY,
@@ -62,7 +57,7 @@ impl TsigAlgorithm {
         }
     }
 
-    /// Octets of a whole signature.
+    /// Returns the length of an untruncated MAC in octets.
     pub(crate) fn length(self) -> usize {
         self.hash().digest_algorithm().output_len()
     }

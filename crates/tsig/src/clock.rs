@@ -1,9 +1,10 @@
-//! The clock, for those who sign and verify: all else here is told the time.
+//! The wall clock for callers that sign and verify. The rest of the crate takes the time as an
+//! argument.
 
 use std::time::SystemTime;
 use std::time::UNIX_EPOCH;
 
-/// Seconds since 1970, as signatures have them.
+/// Returns the current Unix time in seconds, as TSIG records use it.
 #[expect(clippy::disallowed_methods, reason = "the shell reads the clock")]
 pub fn unix_seconds() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH);

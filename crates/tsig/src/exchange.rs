@@ -1,4 +1,4 @@
-//! Signed requests of our own, and their responses.
+//! The client side of TSIG: signing requests and verifying their responses.
 
 use portolan_proto::Flags;
 use portolan_proto::Rcode;
@@ -14,44 +14,42 @@ use crate::record::change_count;
 use crate::record::digest_mac;
 use crate::refusal::TsigErrorCode;
 
-/// A request that was signed, and what verifies the messages that answer it.
+/// The client state of a TSIG exchange, which signs one request and verifies its response messages.
 #[derive(Clone, Debug)]
 pub struct TsigExchange {
-    /// The key.
     key: TsigKey,
-    /// What is signed next: the signature before, and messages without one since.
+    /// The running digest for the next MAC: the previous MAC and all unsigned messages since.
     context: hmac::Context,
     /// Messages without a signature since the last one.
     unsigned: u32,
-    /// Whether there was a response.
+    /// Whether the first response has been verified.
     has_begun: bool,
 }
 
-/// Why a response is not taken.
+/// The error for a response that fails TSIG verification.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum TsigVerifyError {
-    /// There is no signature where one has to be.
+    /// A required signature is missing.
     #[error("the response is not signed")]
     Unsigned,
-    /// The signature is not that of this message and key.
+    /// The signature does not match the message and key.
     #[error("the response is signed with a different key, or was modified in transit")]
     Signature,
-    /// The clocks differ.
+    /// The clocks of client and server differ by more than the fudge.
     #[error("the clocks differ by more than 5 minutes")]
     Time,
     /// The server does not know the key.
     #[error("the server does not know the key {0} with this algorithm")]
     UnknownKey(String),
-    /// The server has another secret for the key.
+    /// The server has a different secret for the key.
     #[error("the server has a different secret for the key {0}")]
     SecretMismatch(String),
 }
 
-// === impl Exchange ===
-
 impl TsigExchange {
-    /// Signs a request. `now` is in seconds since 1970.
+    /// Signs a request and returns the state for verifying its responses. `now` is the Unix time in
+    /// seconds.
     pub fn begin(key: &TsigKey, message: &mut Vec<u8>, now: u64) -> Self {
         let algorithm = key.algorithm();
         let id = message.first_chunk().copied().unwrap_or_default();
@@ -81,23 +79,23 @@ impl TsigExchange {
         }
     }
 
-    /// What is signed behind a signature.
+    /// Starts the digest for the message that follows `mac`.
     fn chained_context(key: &TsigKey, mac: &[u8]) -> hmac::Context {
         let mut context = key.begin(key.algorithm());
         digest_mac(mac, &mut context);
         context
     }
 
-    /// Verifies the next message that answers the request, and takes the signature out of
-    /// it. `now` is in seconds since 1970.
+    /// Verifies the next response message and removes its TSIG record. `now` is the Unix time in
+    /// seconds.
     ///
     /// # Errors
     ///
-    /// See [`Unverified`]. Nothing of the message is to be used then.
+    /// See [`TsigVerifyError`]. After an error, no part of the message may be used.
     pub fn verify(&mut self, message: &mut Vec<u8>, now: u64) -> Result<(), TsigVerifyError> {
         let found = TsigRecord::find(message).map_err(|_| TsigVerifyError::Signature)?;
         let Some(found) = found else {
-            // RFC 8945 §5.3.1: of the messages between, 99 may be without.
+            // RFC 8945 §5.3.1: up to 99 consecutive intermediate messages may be unsigned.
             if !self.has_begun || self.unsigned == MAX_UNSIGNED {
                 return Err(TsigVerifyError::Unsigned);
             }
@@ -134,14 +132,14 @@ impl TsigExchange {
         Ok(())
     }
 
-    /// Whether the last message was signed, as that of a transfer has to be (RFC 8945
-    /// §5.3.1).
+    /// Returns whether the latest message was signed, which the last message of a transfer must be
+    /// (RFC 8945 §5.3.1).
     pub fn is_complete(&self) -> bool {
         self.has_begun && self.unsigned == 0
     }
 
-    /// What a server says that refuses the signature. It cannot sign that (RFC 8945
-    /// §5.3.2), so it is believed no more than any failure is.
+    /// Fails if the server reports BADKEY or BADSIG. Such a response is unsigned (RFC 8945 §5.3.2),
+    /// so it is trusted no more than any other failure.
     fn check_rejection(&self, message: &[u8], error: u16) -> Result<(), TsigVerifyError> {
         let flags = message.get(2..).and_then(<[u8]>::first_chunk);
         let flags = Flags(flags.map_or(0, |octets| u16::from_be_bytes(*octets)));
@@ -157,7 +155,7 @@ impl TsigExchange {
     }
 }
 
-/// Messages without a signature that may follow one another.
+/// Maximum number of consecutive unsigned messages.
 const MAX_UNSIGNED: u32 = 99;
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Shared secrets.
+//! TSIG keys.
 
 use std::fmt;
 use std::sync::Arc;
@@ -8,22 +8,19 @@ use ring::hmac;
 
 use crate::TsigAlgorithm;
 
-/// A secret that two servers share.
+/// A named shared secret for signing DNS messages.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct TsigKey {
-    /// Its name, which both have to know.
+    /// The key name, which must be the same on both sides.
     name: Name,
-    /// What requests of our own are signed with. Those of others may be signed with any
-    /// algorithm: which one is no secret.
+    /// The algorithm for our own requests. Incoming requests may use any supported algorithm,
+    /// because the choice is not secret.
     algorithm: TsigAlgorithm,
-    /// The secret.
     secret: Arc<[u8]>,
 }
 
-// === impl Key ===
-
 impl TsigKey {
-    /// A key of a name and a secret.
+    /// Creates a key. `algorithm` is used to sign outgoing requests.
     pub fn new(name: Name, algorithm: TsigAlgorithm, secret: &[u8]) -> Self {
         Self {
             name,
@@ -32,23 +29,23 @@ impl TsigKey {
         }
     }
 
-    /// Its name.
+    /// Returns the key name.
     pub fn name(&self) -> &Name {
         &self.name
     }
 
-    /// What requests are signed with.
+    /// Returns the algorithm that outgoing requests are signed with.
     pub fn algorithm(&self) -> TsigAlgorithm {
         self.algorithm
     }
 
-    /// Begins a signature.
+    /// Starts an HMAC computation with this key's secret.
     pub(crate) fn begin(&self, algorithm: TsigAlgorithm) -> hmac::Context {
         hmac::Context::with_key(&hmac::Key::new(algorithm.hash(), &self.secret))
     }
 }
 
-/// Without the secret, so that no log has it.
+/// Omits the secret, so that it cannot end up in a log.
 impl fmt::Debug for TsigKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Key")
@@ -58,7 +55,7 @@ impl fmt::Debug for TsigKey {
     }
 }
 
-/// Whether two signatures are equal. How long it takes does not tell where they differ.
+/// Compares two MACs in constant time.
 pub(crate) fn constant_time_eq(one: &[u8], other: &[u8]) -> bool {
     let pairs = one.iter().zip(other);
     let differences = pairs.fold(0, |differences, (a, b)| differences | (a ^ b));

@@ -14,24 +14,22 @@ use crate::key::constant_time_eq;
 use crate::record::TsigRdata;
 use crate::refusal::TsigErrorCode;
 
-/// Keys by name.
+/// The TSIG keys that a server accepts, indexed by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TsigKeyring(BTreeMap<Name, TsigKey>);
 
-// === impl Keys ===
-
 impl TsigKeyring {
-    /// The key of a name.
+    /// Returns the key with the given name.
     pub fn get(&self, name: &Name) -> Option<&TsigKey> {
         self.0.get(name)
     }
 
-    /// Verifies a request. `None` if it is not signed; else what signs the response.
-    /// `now` is in seconds since 1970.
+    /// Verifies a request and returns the signer for its responses, or `None` if the request is
+    /// unsigned. `now` is the Unix time in seconds.
     ///
     /// # Errors
     ///
-    /// What the client has to be told, in the order of RFC 8945 §5.2.
+    /// Returns the error to report to the client. The checks run in the order of RFC 8945 §5.2.
     pub fn verify(
         &self,
         message: &[u8],
@@ -48,8 +46,8 @@ impl TsigKeyring {
             .get(&found.key)
             .zip(TsigAlgorithm::from_name(&tsig.algorithm));
         let (key, algorithm) = known.ok_or_else(|| refuse(TsigErrorCode::Key))?;
-        // RFC 8945 §5.2.2.1: a part of a signature would do, but that is for the server
-        // to decide.
+        // RFC 8945 §5.2.2.1 allows truncated MACs within these bounds. Our policy rejects them
+        // below.
         let length = algorithm.length();
         if tsig.mac.len() > length || tsig.mac.len() < (length / 2).max(10) {
             return Err(RejectedRequest::malformed());
@@ -85,6 +83,5 @@ impl FromIterator<TsigKey> for TsigKeyring {
     }
 }
 
-/// A client may not ask for a wider window than this, in which a message could be sent
-/// again by somebody else.
+/// The largest fudge that is honored, in seconds. It limits the window for replay attacks.
 const MAX_FUDGE: u16 = 2 * FUDGE;

@@ -1,8 +1,8 @@
-//! Signed DNS messages (TSIG, RFC 8945): who asks is known by a shared secret.
+//! Authentication of DNS messages with a shared secret (TSIG, RFC 8945).
 //!
-//! A server gives what it receives to [`Keys::verify`] and signs what it answers with the
-//! [`Signer`] that it gets. A client begins an [`Exchange`] by signing its request, and
-//! has it verify the answers. Both work on octets and are told the time.
+//! A server passes each request to [`TsigKeyring::verify`] and signs its responses with the
+//! returned [`TsigSigner`]. A client starts an [`TsigExchange`] by signing its request, and uses it
+//! to verify the responses. Both work on wire-form messages and take the time as an argument.
 
 #![forbid(unsafe_code)]
 
@@ -25,5 +25,5 @@ pub use keys::TsigKeyring;
 pub use refusal::RejectedRequest;
 pub use signer::TsigSigner;
 
-/// Seconds that two clocks may differ by (RFC 8945 §10).
+/// The allowed clock difference in seconds (RFC 8945 §10).
 pub const FUDGE: u16 = 300;

@@ -1,4 +1,4 @@
-//! The record that has a signature (RFC 8945 §4.2), and what is signed.
+//! Encoding and decoding of the TSIG record (RFC 8945 §4.2), and the input to its MAC.
 
 use portolan_proto::Class;
 use portolan_proto::HEADER_LEN;
@@ -8,29 +8,25 @@ use ring::hmac;
 
 use crate::TsigAlgorithm;
 
-/// The data of a TSIG record.
+/// The RDATA of a TSIG record.
 #[derive(Clone, Debug)]
 pub(crate) struct TsigRdata<'a> {
     /// Name of the algorithm.
     pub(crate) algorithm: Name,
-    /// When the message was signed, in seconds since 1970.
+    /// The signing time, as Unix time in seconds.
     pub(crate) time: u64,
-    /// By how many seconds the clocks may differ.
+    /// The allowed clock difference in seconds.
     pub(crate) fudge: u16,
-    /// The signature.
     pub(crate) mac: &'a [u8],
-    /// The id that was signed: a server between may have changed that of the message.
+    /// The message ID at signing time. A forwarder may have changed the ID in the header.
     pub(crate) original_id: u16,
-    /// Why a request was refused.
+    /// The TSIG error code, or 0.
     pub(crate) error: u16,
-    /// The time of the server, if that is why.
+    /// The server's time if the error is BADTIME, otherwise empty.
     pub(crate) other: &'a [u8],
 }
 
-// === impl Tsig ===
-
 impl<'a> TsigRdata<'a> {
-    /// Reads the data.
     pub(crate) fn read(rdata: &'a [u8]) -> Option<Self> {
         let mut end = 0;
         while let length @ 1.. = usize::from(*rdata.get(end)?) {
@@ -56,7 +52,7 @@ impl<'a> TsigRdata<'a> {
         })
     }
 
-    /// Appends a record with this data to a message, and counts it.
+    /// Appends a TSIG record with this RDATA to a message and increments ARCOUNT.
     pub(crate) fn append(&self, key: &Name, message: &mut Vec<u8>) {
         message.extend_from_slice(key.as_wire());
         message.extend_from_slice(&Rtype::TSIG.0.to_be_bytes());
@@ -73,7 +69,7 @@ impl<'a> TsigRdata<'a> {
         change_count(message, |count| count.wrapping_add(1));
     }
 
-    /// The variables that are signed with the first message of each side (RFC 8945
+    /// Returns the TSIG variables that are signed with the first message of each side (RFC 8945
     /// §4.3.3).
     pub(crate) fn variables(&self, key: &Name) -> Vec<u8> {
         let mut octets = key.as_wire().to_vec();
@@ -86,7 +82,7 @@ impl<'a> TsigRdata<'a> {
         octets
     }
 
-    /// The variables that are signed with the further messages (RFC 8945 §5.3.1).
+    /// Returns the TSIG timers that are signed with subsequent messages (RFC 8945 §5.3.1).
     pub(crate) fn timers(&self) -> [u8; 8] {
         let [.., t0, t1, t2, t3, t4, t5] = self.time.to_be_bytes();
         let [f0, f1] = self.fudge.to_be_bytes();
@@ -105,35 +101,35 @@ impl<'a> TsigRdata<'a> {
     }
 }
 
-/// Digests a signature that others follow (RFC 8945 §4.3.1).
+/// Digests the previous MAC with its length prefix (RFC 8945 §4.3.1).
 pub(crate) fn digest_mac(mac: &[u8], context: &mut hmac::Context) {
     let mut octets = Vec::with_capacity(2 + mac.len());
     push_with_length(mac, &mut octets);
     context.update(&octets);
 }
 
-/// Most octets of a record that signs.
+/// Returns the maximum length of a TSIG record in octets.
 pub(crate) fn max_record_len(key: &Name, algorithm: TsigAlgorithm) -> usize {
     // Name, type, class, TTL, length; then the data with a time of six octets.
     let data = algorithm.wire().len() + 8 + 2 + algorithm.length() + 6 + 6;
     key.as_wire().len() + 10 + data
 }
 
-/// Reads a number of two octets.
+/// Splits a big-endian `u16` off the front.
 fn number(octets: &[u8]) -> Option<(u16, &[u8])> {
     let (number, rest) = octets.split_first_chunk()?;
     Some((u16::from_be_bytes(*number), rest))
 }
 
-/// Appends octets behind their number.
+/// Appends octets with a two-octet length prefix.
 fn push_with_length(octets: &[u8], out: &mut Vec<u8>) {
-    // Each has a bound that is far lower.
+    // All inputs are far shorter than 65,535 octets.
     let length = u16::try_from(octets.len()).unwrap_or(u16::MAX);
     out.extend_from_slice(&length.to_be_bytes());
     out.extend_from_slice(octets);
 }
 
-/// Changes the number of additional records that a header tells.
+/// Applies `change` to the ARCOUNT field of a message header.
 pub(crate) fn change_count(message: &mut [u8], change: impl FnOnce(u16) -> u16) {
     let count = message.get_mut(HEADER_LEN - 2..HEADER_LEN);
     if let Some(count) = count.and_then(<[u8]>::first_chunk_mut) {

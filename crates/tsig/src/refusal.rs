@@ -1,4 +1,4 @@
-//! Why a request is not taken, and what the client is told.
+//! Rejection of requests that fail TSIG verification, and the error response.
 
 use portolan_proto::Name;
 use portolan_proto::Rcode;
@@ -6,47 +6,42 @@ use portolan_proto::Rcode;
 use crate::TsigSigner;
 use crate::record::TsigRdata;
 
-/// A request whose signature does not hold.
+/// The rejection of a request that failed TSIG verification, with the data for the error response.
 #[derive(Debug)]
 pub struct RejectedRequest {
-    /// What is wrong with it; `None` if it is no signature at all.
+    /// The TSIG error, or `None` if the record is malformed.
     error: Option<TsigErrorCode>,
-    /// The record to answer with.
+    /// The TSIG record to respond with, unless the request's record is malformed.
     record: Option<ErrorTsig>,
 }
 
-/// What a response has that tells of an error.
+/// The fields of the TSIG record in an error response, copied from the request.
 #[derive(Debug)]
 struct ErrorTsig {
-    /// Name of the key.
     key: Name,
-    /// Name of the algorithm.
     algorithm: Name,
-    /// When the request was signed.
+    /// The signing time of the request.
     time: u64,
-    /// Its fudge.
     fudge: u16,
-    /// Signs the response, if the secrets are the same.
+    /// The signer for the response, if the request's MAC was valid.
     signer: Option<TsigSigner>,
 }
 
-/// What is wrong with a signature (RFC 8945 §5.2).
+/// The error code in a TSIG record (RFC 8945 §5.2).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TsigErrorCode {
-    /// BADSIG: the secret is another one, or the message was changed.
+    /// BADSIG: the secret differs, or the message was modified.
     Signature = 16,
     /// BADKEY: there is no such key.
     Key = 17,
     /// BADTIME: the clocks differ too much.
     Time = 18,
-    /// BADTRUNC: too little is left of the signature.
+    /// BADTRUNC: the MAC is truncated.
     Truncated = 22,
 }
 
-// === impl Refusal ===
-
 impl RejectedRequest {
-    /// RFC 8945 §5.1, §5.2: what cannot be read is a format error.
+    /// Rejects a malformed request with a format error (RFC 8945 §5.1, §5.2).
     pub(crate) fn malformed() -> Box<Self> {
         Box::new(Self {
             error: None,
@@ -54,7 +49,8 @@ impl RejectedRequest {
         })
     }
 
-    /// RFC 8945 §5.3.2: who does not have the secret gets no signature.
+    /// Rejects with an unsigned response, because the client has not proved that it has the secret
+    /// (RFC 8945 §5.3.2).
     pub(crate) fn unsigned(error: TsigErrorCode, key: &Name, tsig: &TsigRdata<'_>) -> Box<Self> {
         Box::new(Self {
             error: Some(error),
@@ -62,7 +58,7 @@ impl RejectedRequest {
         })
     }
 
-    /// Refuses somebody who has the secret.
+    /// Rejects with a signed response, for a request whose MAC was valid.
     pub(crate) fn signed(
         error: TsigErrorCode,
         signer: TsigSigner,
@@ -75,12 +71,12 @@ impl RejectedRequest {
         })
     }
 
-    /// Code of the response.
+    /// Returns the response code: FORMERR for a malformed record, otherwise NOTAUTH.
     pub fn rcode(&self) -> Rcode {
         self.error.map_or(Rcode::FORMERR, |_| Rcode::NOTAUTH)
     }
 
-    /// What is wrong, for logs.
+    /// Returns a description of the error for logs.
     pub fn reason(&self) -> &'static str {
         match self.error {
             None => "malformed TSIG record",
@@ -91,7 +87,8 @@ impl RejectedRequest {
         }
     }
 
-    /// Appends to the response what is wrong. `now` is in seconds since 1970.
+    /// Appends the TSIG error record to the response, unless the request was malformed. `now` is
+    /// the Unix time in seconds.
     pub fn append(self, message: &mut Vec<u8>, now: u64) {
         let Some((error, record)) = self.error.zip(self.record) else {
             return;
@@ -100,8 +97,7 @@ impl RejectedRequest {
         let id = message.first_chunk().copied().unwrap_or_default();
         let tsig = TsigRdata {
             algorithm: record.algorithm,
-            // RFC 8945 §5.2.3: the time is that of the request, so that the client
-            // takes the response.
+            // RFC 8945 §5.2.3: echo the request's time, so that the client accepts the response.
             time: record.time,
             fudge: record.fudge,
             mac: &[],
@@ -120,10 +116,7 @@ impl RejectedRequest {
     }
 }
 
-// === impl Told ===
-
 impl ErrorTsig {
-    /// What repeats the record of the request.
     fn from_request(key: Name, tsig: &TsigRdata<'_>, signer: Option<TsigSigner>) -> Self {
         Self {
             key,

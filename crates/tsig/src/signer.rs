@@ -9,23 +9,20 @@ use crate::record::TsigRdata;
 use crate::record::digest_mac;
 use crate::record::max_record_len;
 
-/// Signs the responses to one request, which was signed with the same key.
+/// A signer for the responses to one verified request, using that request's key.
 #[derive(Clone, Debug)]
 pub struct TsigSigner {
-    /// The key.
     key: TsigKey,
     /// The algorithm of the request.
     algorithm: TsigAlgorithm,
-    /// The signature before: first that of the request.
+    /// The previous MAC, initially that of the request.
     mac: Vec<u8>,
-    /// Whether there was a response.
+    /// Whether the first response has been signed.
     has_begun: bool,
 }
 
-// === impl Signer ===
-
 impl TsigSigner {
-    /// Signs what responds to a request with a signature.
+    /// Creates a signer for the responses to a request with the given MAC.
     pub(crate) fn new(key: TsigKey, algorithm: TsigAlgorithm, mac: &[u8]) -> Self {
         Self {
             key,
@@ -35,17 +32,17 @@ impl TsigSigner {
         }
     }
 
-    /// Name of the key that the request was signed with.
+    /// Returns the name of the key that the request was signed with.
     pub fn key(&self) -> &Name {
         self.key.name()
     }
 
-    /// Most octets that a signature adds to a message.
+    /// Returns the maximum number of octets that signing adds to a message.
     pub fn max_overhead(&self) -> usize {
         max_record_len(self.key.name(), self.algorithm)
     }
 
-    /// Signs the next message. `now` is in seconds since 1970.
+    /// Signs the next response message. `now` is the Unix time in seconds.
     pub fn sign(&mut self, message: &mut Vec<u8>, now: u64) {
         let id = message.first_chunk().copied().unwrap_or_default();
         let tsig = TsigRdata {
@@ -60,7 +57,7 @@ impl TsigSigner {
         self.append(tsig, message);
     }
 
-    /// Signs the next message with a record that lacks the algorithm and the signature.
+    /// Fills in the algorithm and MAC of `tsig` and appends it to the message.
     pub(crate) fn append(&mut self, tsig: TsigRdata<'_>, message: &mut Vec<u8>) {
         let tsig = TsigRdata {
             algorithm: self.algorithm.to_name(),

@@ -1,46 +1,41 @@
-//! A YAML document as far as it matters here: texts, lists and maps.
+//! A minimal YAML document model: scalars, lists and maps.
 //!
-//! All nodes stand in one list and refer to one another by number, so that an
-//! alias costs no more than any node, whatever it stands for, and nothing
-//! recurses. Aliases may lead in circles and merge keys (`<<`) may multiply;
-//! each step of a look-up is paid from one purse for the whole document.
+//! All nodes are stored in one arena and refer to each other by index, so an alias is never
+//! expanded and nothing recurses. Aliases may form cycles and merge keys (`<<`) may multiply the
+//! work, so all lookups in a document share one step budget.
 
 use std::borrow::Cow;
 use std::cell::Cell;
 use std::collections::HashSet;
 
-/// A document.
+/// A parsed YAML document.
 #[derive(Debug)]
 pub struct YamlDocument<'a> {
     /// The nodes; the first is the root.
     nodes: Vec<YamlNode<'a>>,
-    /// Steps that look-ups have left.
+    /// The remaining step budget for lookups.
     steps_left: Cell<usize>,
 }
 
-/// One node.
+/// A scalar, list or map in a YAML document.
 #[derive(Debug)]
 pub(crate) enum YamlNode<'a> {
-    /// A text, a number or what else is written as such.
+    /// A scalar of any type, as text.
     Text(Cow<'a, str>),
-    /// A list.
     List(Vec<NodeId>),
-    /// A map. The order is that of the text.
+    /// A map, with its entries in source order.
     Map(Vec<(NodeId, NodeId)>),
 }
 
-/// Number of a node.
+/// The index of a node in its YAML document.
 pub type NodeId = usize;
 
-/// A document costs too much to look through.
+/// The error for a document that exceeds the limit on nodes or lookup steps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("more than {MAX_NODES} nodes, or too many references")]
 pub struct TooComplexError;
 
-// === impl Document ===
-
 impl<'a> YamlDocument<'a> {
-    /// A document without a node.
     pub(crate) fn new() -> Self {
         Self {
             nodes: Vec::new(),
@@ -48,7 +43,6 @@ impl<'a> YamlDocument<'a> {
         }
     }
 
-    /// Adds a node.
     pub(crate) fn add(&mut self, node: YamlNode<'a>) -> Result<NodeId, TooComplexError> {
         if self.nodes.len() == MAX_NODES {
             return Err(TooComplexError);
@@ -57,17 +51,16 @@ impl<'a> YamlDocument<'a> {
         Ok(self.nodes.len() - 1)
     }
 
-    /// A node, to be changed.
     pub(crate) fn node_mut(&mut self, id: NodeId) -> Option<&mut YamlNode<'a>> {
         self.nodes.get_mut(id)
     }
 
-    /// The root, if there is anything.
+    /// Returns the root node, or `None` if the document is empty.
     pub fn root(&self) -> Option<NodeId> {
         (!self.nodes.is_empty()).then_some(0)
     }
 
-    /// The text of a node that is one.
+    /// Returns the text of a scalar node, or `None` for other nodes.
     pub fn text(&self, id: NodeId) -> Option<&str> {
         match self.nodes.get(id) {
             Some(YamlNode::Text(text)) => Some(text),
@@ -75,7 +68,7 @@ impl<'a> YamlDocument<'a> {
         }
     }
 
-    /// The items of a node that is a list.
+    /// Returns the items of a list node, or an empty slice for other nodes.
     pub fn items(&self, id: NodeId) -> &[NodeId] {
         match self.nodes.get(id) {
             Some(YamlNode::List(items)) => items,
@@ -83,8 +76,8 @@ impl<'a> YamlDocument<'a> {
         }
     }
 
-    /// The value of a key of a map, whatever its case: Traefik has it so. A
-    /// node that is no map has no keys.
+    /// Looks up a key in a map, ignoring case as Traefik does. Returns `None` if the key is missing
+    /// or the node is not a map.
     pub fn value(&self, map: NodeId, key: &str) -> Result<Option<NodeId>, TooComplexError> {
         let mut found = None;
         self.visit(map, |name, value| {
@@ -96,7 +89,8 @@ impl<'a> YamlDocument<'a> {
         Ok(found)
     }
 
-    /// The keys and values of a map, each key once.
+    /// Returns the entries of a map, including merged ones. For a duplicate key the first value
+    /// wins.
     pub fn entries(&self, map: NodeId) -> Result<Vec<(&str, NodeId)>, TooComplexError> {
         let mut seen = HashSet::new();
         let mut entries = Vec::new();
@@ -109,8 +103,8 @@ impl<'a> YamlDocument<'a> {
         Ok(entries)
     }
 
-    /// Visits the entries of a map, then those of maps that are merged into
-    /// it, nearest first, for as long as the visitor goes on.
+    /// Visits the entries of a map, then those of its merged maps, nearest first, until `visitor`
+    /// returns `false`.
     fn visit<'d>(
         &'d self,
         map: NodeId,
@@ -137,7 +131,7 @@ impl<'a> YamlDocument<'a> {
                         }
                     }
                 }
-                // Only a merge key leads to a list: of maps to merge.
+                // A list is reached only through a merge key, and holds the maps to merge.
                 Some(YamlNode::List(maps)) if id != map => {
                     for &map in maps.iter().rev() {
                         self.spend_step()?;
@@ -150,7 +144,7 @@ impl<'a> YamlDocument<'a> {
         Ok(())
     }
 
-    /// Pays for one step.
+    /// Deducts one step from the lookup budget.
     fn spend_step(&self) -> Result<(), TooComplexError> {
         let left = self
             .steps_left
@@ -165,8 +159,8 @@ impl<'a> YamlDocument<'a> {
 /// The key that merges other maps into a map.
 const MERGE: &str = "<<";
 
-/// Nodes of one document.
+/// Maximum number of nodes in a document.
 const MAX_NODES: usize = 1 << 18;
 
-/// Steps of all look-ups in one document.
+/// Maximum total number of steps for all lookups in a document.
 const MAX_STEPS: usize = 1 << 22;

@@ -1,4 +1,4 @@
-//! YAML to texts, lists and maps, at a bounded cost: Traefik's files and kubeconfigs.
+//! A YAML parser with bounded cost, for Traefik's files and kubeconfigs.
 
 #![forbid(unsafe_code)]
 

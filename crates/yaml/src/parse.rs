@@ -1,4 +1,4 @@
-//! YAML to a document.
+//! Parsing of YAML text into a document.
 
 use std::collections::HashMap;
 
@@ -11,25 +11,23 @@ use crate::document::TooComplexError;
 use crate::document::YamlDocument;
 use crate::document::YamlNode;
 
-/// Why a text is no YAML that can be read.
+/// The error for text that cannot be parsed as a YAML document.
 #[derive(Debug, thiserror::Error)]
 pub enum YamlError {
-    /// It is none.
+    /// A syntax error, with a hint if a copy-and-paste artifact is the likely cause.
     #[error("line {}: {}{}", .0.marker().line(), .0.info(), .1.map_or(String::new(), |odd| format!(" ({odd})")))]
     Syntax(ScanError, Option<&'static str>),
-    /// It is too large.
+    /// The document has too many nodes.
     #[error(transparent)]
     TooComplex(#[from] TooComplexError),
 }
 
-/// A document that is being read.
+/// A builder that turns parser events into a document.
 struct DocumentBuilder<'a> {
-    /// The nodes so far.
     document: YamlDocument<'a>,
-    /// Lists and maps that have not ended, and the key of a map that waits
-    /// for its value.
+    /// The stack of open lists and maps, each with the map key that still needs its value.
     open: Vec<(NodeId, Option<NodeId>)>,
-    /// Nodes that aliases may stand for.
+    /// The node of each anchor, for resolving aliases.
     anchors: HashMap<usize, NodeId>,
 }
 
@@ -56,10 +54,7 @@ pub fn parse(text: &str) -> Result<YamlDocument<'_>, YamlError> {
     Ok(composer.document)
 }
 
-// === impl Composer ===
-
 impl<'a> DocumentBuilder<'a> {
-    /// Takes what comes next.
     fn on_event(&mut self, event: Event<'a>) -> Result<(), TooComplexError> {
         match event {
             Event::Scalar(text, _, anchor, _) => {
@@ -90,7 +85,7 @@ impl<'a> DocumentBuilder<'a> {
         Ok(())
     }
 
-    /// Adds a node where the last one left off; 0 is no anchor.
+    /// Adds a node to the innermost open list or map. An `anchor` of 0 means none.
     fn add(&mut self, node: YamlNode<'a>, anchor: usize) -> Result<NodeId, TooComplexError> {
         let id = self.document.add(node)?;
         if anchor != 0 {

@@ -108,7 +108,6 @@ fn ten_thousand_symlink_renewals_leak_nothing() {
     assert_eq!(open.filter(|path| path.starts_with(&directory)).count(), 2);
 }
 
-/// A certificate for a name.
 fn identity(name: &str) -> PemIdentity {
     PemIdentity::self_signed(&[name]).unwrap()
 }
@@ -131,7 +130,6 @@ fn acme(certificates: &[(&str, &PemIdentity)]) -> Vec<u8> {
     file.to_string().into_bytes()
 }
 
-/// What the certificates of a store are called.
 fn labels(store: &CertificateStore) -> Vec<String> {
     store.certificates().iter().map(|it| it.label()).collect()
 }

@@ -1,20 +1,18 @@
-//! Names of a message that is being written, as short as may be (RFC 1035
-//! §4.1.4).
+//! Name compression for a message that is being written (RFC 1035 §4.1.4).
 
 use super::MAX_POINTERS;
 
-/// Where names stand in a message, for others to point to.
+/// A name compressor that remembers the names already written to a message, as targets for
+/// pointers.
 #[derive(Debug, Default)]
 pub(super) struct NameCompressor {
-    /// The first octet of each, and how many it has when it is spelled out.
+    /// The offset and uncompressed length of each name.
     targets: Vec<(u16, usize)>,
 }
 
-// === impl Names ===
-
 impl NameCompressor {
-    /// Appends a name, which is spelled out in wire form. Where it stands
-    /// already, or a name above it, a pointer does.
+    /// Appends an uncompressed wire-form name, replacing the longest suffix already in the message
+    /// with a pointer.
     pub(super) fn write(&mut self, out: &mut Vec<u8>, name: &[u8]) {
         let mut rest = name;
         while let Some((label, tail)) = split_label(rest) {
@@ -29,7 +27,7 @@ impl NameCompressor {
         out.push(0);
     }
 
-    /// Takes in a name that stands at a place, spelled out.
+    /// Registers all suffixes of an uncompressed name at offset `at` as pointer targets.
     pub(super) fn register_name(&mut self, at: usize, name: &[u8]) {
         let mut rest = name;
         while let Some((_, tail)) = split_label(rest) {
@@ -38,7 +36,7 @@ impl NameCompressor {
         }
     }
 
-    /// Takes in one name, if it can be pointed to and there is room.
+    /// Adds one pointer target, unless its offset is too large or the list is full.
     fn add_target(&mut self, at: usize, length: usize) {
         if let Ok(at) = u16::try_from(at)
             && at <= MAX_OFFSET
@@ -48,7 +46,7 @@ impl NameCompressor {
         }
     }
 
-    /// Where a name stands, in any case (RFC 4343 §4.1).
+    /// Returns the offset of an earlier occurrence of `name`, ignoring case (RFC 4343 §4.1).
     fn find(&self, message: &[u8], name: &[u8]) -> Option<u16> {
         let is_it = |(at, length): &&(u16, usize)| {
             *length == name.len() && is_name_at(message, usize::from(*at), name)
@@ -57,14 +55,13 @@ impl NameCompressor {
     }
 }
 
-/// The first label of a name, with its length, and what follows; `None` at the
-/// root.
+/// Splits a name after its first label (length octet included). Returns `None` at the root.
 fn split_label(name: &[u8]) -> Option<(&[u8], &[u8])> {
     let length = usize::from(*name.first()?);
     (length > 0).then(|| name.split_at_checked(1 + length))?
 }
 
-/// Whether a name stands at a place, compressed or not.
+/// Returns whether the possibly compressed name at offset `at` starts with the labels of `name`.
 fn is_name_at(message: &[u8], mut at: usize, name: &[u8]) -> bool {
     let mut rest = name;
     while let Some((label, tail)) = split_label(rest) {
@@ -78,8 +75,7 @@ fn is_name_at(message: &[u8], mut at: usize, name: &[u8]) -> bool {
     true
 }
 
-/// The label at a place, with its length, or where pointers lead from there; the
-/// place moves behind it.
+/// Returns the label at `at` with its length octet, following pointers, and advances `at` past it.
 fn label_at<'a>(message: &'a [u8], at: &mut usize) -> Option<&'a [u8]> {
     for _ in 0..=MAX_POINTERS {
         let length = *message.get(*at)?;
@@ -97,7 +93,7 @@ fn label_at<'a>(message: &'a [u8], at: &mut usize) -> Option<&'a [u8]> {
 /// Largest offset that a pointer holds.
 const MAX_OFFSET: u16 = 0x3fff;
 
-/// Most names that are pointed to: more than a datagram has room for.
+/// Maximum number of pointer targets, which is more than fit into a datagram.
 const MAX_TARGETS: usize = 256;
 
 #[cfg(test)]

@@ -1,21 +1,19 @@
-//! Record data without compression, for a record that moves to another
-//! message.
+//! Decompression of RDATA, for copying a record into another message.
 
 use super::{Record, expand_name};
 use crate::Rtype;
 
 impl Record<'_> {
-    /// The data with its names spelled out. `None` if a name cannot be read.
+    /// Returns the RDATA with its names decompressed, or `None` if a name is malformed.
     pub fn expanded_rdata(&self) -> Option<Vec<u8>> {
         let mut expanded = Vec::with_capacity(self.rdata().len());
         self.expand(&mut expanded, |out, name| out.extend_from_slice(name))?;
         Some(expanded)
     }
 
-    /// Appends the data, each name in it as `write_name` does when it is given the
-    /// name spelled out. Only the types of RFC 1035 (and SRV, which early senders
-    /// compressed) may hold compressed names (RFC 3597 §4); the data of other
-    /// types is what was sent. `None` if a name cannot be read.
+    /// Appends the RDATA to `out`, passing each decompressed name to `write_name`. Only the types
+    /// of RFC 1035 (and SRV, which early senders compressed) may hold compressed names (RFC 3597
+    /// §4); the RDATA of other types is copied as is. Returns `None` if a name is malformed.
     pub(super) fn expand(
         &self,
         out: &mut Vec<u8>,

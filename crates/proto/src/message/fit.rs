@@ -1,37 +1,35 @@
-//! As much of a message as there is room for.
+//! Truncation of a message to a size limit.
 //!
-//! Clients that take 512 octets may not know TCP, and ignore TC: what is of use
-//! to them has to be among what fits. So all names are compressed that may be, a
-//! part of the answers is better than none, and an address goes before the aliases
-//! that lead to it where there is no room for both.
+//! Clients limited to 512 octets may not support TCP and may ignore TC, so the part that fits must
+//! be useful. Names are therefore compressed wherever allowed, a partial answer is preferred to
+//! none, and an address is moved ahead of its CNAME chain if both do not fit.
 //!
-//! Whoever wants signatures has EDNS, and is no such client: a part of a signed
-//! RRset is of no use.
+//! Signed RRsets are never split: a partial one is useless, and clients that request signatures
+//! support EDNS.
 
 use super::compress::NameCompressor;
 use super::{Message, Record, Section, expand_name};
 use crate::{HEADER_LEN, Rtype};
 
-/// What was written of a message.
+/// A summary of the records that were written within a size limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct FitSummary {
-    /// How many records there are in each section.
+    /// The number of records written to each section.
     pub(crate) counts: [u16; 3],
-    /// Whether one is missing that is not additional, or without which nobody can follow a
-    /// referral.
+    /// Whether an answer, an authority record or the required glue of a referral was omitted.
     pub(crate) truncated: bool,
     /// Whether there is an address among the answers.
     has_address: bool,
 }
 
 impl Message {
-    /// Appends the records to a response that has a header and the question of
-    /// this message, up to the first that does not end within `limit`. `ttl` makes
-    /// the TTLs that are sent.
+    /// Appends this message's records to `out`, which already holds the header and question,
+    /// stopping at the first record that would exceed `limit`. `ttl` maps each stored TTL to the
+    /// one sent.
     ///
-    /// An RRset is there whole, with its signatures, or not at all, but for answers
-    /// without any: of these there may be a part. TC says so, unless what is missing
-    /// is additional (RFC 2181 §9) and no glue of a referral (RFC 9471 §3.1).
+    /// An RRset is written whole, with its signatures, or not at all; only unsigned answers may be
+    /// partial. The result is marked as truncated unless the omitted records are additional data
+    /// (RFC 2181 §9) other than the glue of a referral (RFC 9471 §3.1).
     pub(crate) fn write_fitting(
         &self,
         out: &mut Vec<u8>,
@@ -54,8 +52,8 @@ impl Message {
     }
 }
 
-/// Appends records to a response that has a header and a question, as
-/// [`Message::write_fitting`] does.
+/// Appends records in the given order until `limit` is reached. See [`Message::write_fitting`] for
+/// the rules.
 fn write_records<'m>(
     records: impl Iterator<Item = Record<'m>>,
     out: &mut Vec<u8>,
@@ -68,7 +66,7 @@ fn write_records<'m>(
         names.register_name(HEADER_LEN, &qname);
     }
     let mut fitted = FitSummary::default();
-    // What there was before the RRset in hand.
+    // The state to roll back to if the current RRset does not fit.
     let mut before = (out.len(), fitted);
     let mut last: Option<Record<'_>> = None;
     let mut delegation: Option<Record<'_>> = None;
@@ -100,26 +98,26 @@ fn write_records<'m>(
     fitted
 }
 
-/// Whether a record is the address of a server below the delegation to it.
+/// Returns whether `record` is an address at or below the zone cut of the NS record `servers`.
 fn is_glue(record: &Record<'_>, servers: &Record<'_>) -> bool {
     let names = record.owner().zip(servers.owner());
     matches!(record.rtype, Rtype::A | Rtype::AAAA)
         && names.is_some_and(|(owner, cut)| owner.is_within(&cut))
 }
 
-/// Whether a record is an address that was asked for.
+/// Returns whether a record is an A or AAAA record in the answer section.
 fn is_address(record: &Record<'_>) -> bool {
     record.section == Section::Answer && matches!(record.rtype, Rtype::A | Rtype::AAAA)
 }
 
-/// Whether two records are of one RRset. Its signatures go with it, but for
-/// additional data: an address is of use without.
+/// Returns whether two records belong to the same RRset. Signatures belong to the RRset that they
+/// cover, except in the additional section, where an address is useful without them.
 fn is_same_rrset(one: &Record<'_>, other: &Record<'_>) -> bool {
     let set = |record: &Record<'_>| (record.section, record.class, rrset_type(record));
     set(one) == set(other) && one.owner() == other.owner()
 }
 
-/// The type of the RRset that a record is part of, or vouches for.
+/// Returns the record's type, or the covered type for an RRSIG outside the additional section.
 fn rrset_type(record: &Record<'_>) -> Rtype {
     // RFC 4034 §3.1.1: a signature begins with the type that it covers.
     match record.rdata().first_chunk::<2>() {
@@ -131,8 +129,7 @@ fn rrset_type(record: &Record<'_>) -> Rtype {
 }
 
 impl Record<'_> {
-    /// Appends the record to another message; `None` if a name in it cannot be
-    /// read.
+    /// Appends the record to another message. Returns `None` if one of its names is malformed.
     fn write(&self, out: &mut Vec<u8>, names: &mut NameCompressor, ttl: u32) -> Option<()> {
         names.write(out, &expand_name(self.message, self.start)?);
         for number in [self.rtype.0, self.class.0] {
@@ -141,7 +138,7 @@ impl Record<'_> {
         out.extend_from_slice(&ttl.to_be_bytes());
         let length_at = out.len();
         out.extend_from_slice(&[0, 0]);
-        // RFC 3597 §4: names are compressed in the types of RFC 1035 alone.
+        // RFC 3597 §4: only names in the types of RFC 1035 may be compressed.
         let is_compressed = !matches!(self.rtype, Rtype::SRV | Rtype::DNAME);
         self.expand(out, |out, name| {
             if is_compressed {
@@ -228,7 +225,7 @@ mod tests {
         let a = [0, 1, 7, 7, 7, 7];
         let txt = [0, 16, 7, 7, 7, 7];
         let records: &[RecordSpec<'_>] = &[
-            // 16 octets; 18 a signature.
+            // 16 octets per record, 18 per signature.
             (b"\xc0\x0c", Rtype::A, &[1; 4], Section::Answer),
             (b"\x01A\0", Rtype::A, &[2; 4], Section::Answer),
             (b"\xc0\x0c", Rtype::RRSIG, &a, Section::Answer),
@@ -301,10 +298,10 @@ mod tests {
         }
     }
 
-    /// Octets of the header and the question.
+    /// Length of the header and the question.
     const START: usize = 12 + 7;
 
-    /// What there is room for of a response about `a.`, 7 s later.
+    /// Fits a response for `a.` into `room` octets of records, with TTLs reduced by 7 s.
     fn fit(records: &[RecordSpec<'_>], room: usize) -> (FitSummary, Message) {
         let mut wire = b"\0\x01\x80\0\0\x01\0\0\0\0\0\0\x01a\0\0\x01\0\x01".to_vec();
         let mut out = wire.clone();

@@ -1,4 +1,4 @@
-//! Another order of the addresses of a message.
+//! In-place reordering of the address records of a message.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -6,23 +6,21 @@ use std::net::IpAddr;
 use super::{Message, Section};
 use crate::{Name, Rtype};
 
-/// What the addresses of one set share.
+/// The section, owner and type that identify an address RRset.
 type AddressSetKey = (Section, Name, Rtype);
 
 /// Addresses that belong to one owner and type.
 #[derive(Default)]
 struct AddressSet {
-    /// Where the data of each begins.
+    /// The RDATA offset of each address.
     at: Vec<usize>,
-    /// The addresses.
     addresses: Vec<IpAddr>,
 }
 
 impl Message {
-    /// Puts the addresses of each owner and type in the order that `order`
-    /// gives as indices. Only the data changes place, so that the compression
-    /// of the message stays valid. An answer of `order` that is no
-    /// permutation leaves the set alone.
+    /// Reorders the addresses of each RRset by the indices that `order` returns. Only the RDATA
+    /// moves, so the message's compression pointers stay valid. An RRset is left unchanged if the
+    /// indices are not a permutation.
     pub fn reorder_addresses(&mut self, mut order: impl FnMut(&Name, &[IpAddr]) -> Vec<usize>) {
         for ((_, owner, _), set) in self.address_sets() {
             if set.addresses.len() < 2 {
@@ -44,7 +42,7 @@ impl Message {
         }
     }
 
-    /// The address sets of all sections.
+    /// Groups the A and AAAA records of all sections into RRsets.
     fn address_sets(&self) -> BTreeMap<AddressSetKey, AddressSet> {
         let mut sets: BTreeMap<AddressSetKey, AddressSet> = BTreeMap::new();
         for record in self.records() {
@@ -65,7 +63,6 @@ impl Message {
         sets
     }
 
-    /// Overwrites octets in place.
     fn overwrite(&mut self, at: usize, octets: &[u8]) {
         if let Some(target) = self.wire.get_mut(at..at + octets.len()) {
             target.copy_from_slice(octets);

@@ -131,7 +131,7 @@ fn trailing_octets_are_dropped() {
     let message = Message::parse([&wire[..], &[1; 40]].concat()).unwrap();
     assert_eq!(message.wire(), wire);
 
-    // Counts that promise less make what follows such octets.
+    // Records beyond the header's counts are trailing octets too.
     let mut fewer = ResponseBuilder::new(0x8180).a().a().build();
     fewer[7] = 1;
     assert_eq!(Message::parse(fewer).unwrap().wire(), wire);
@@ -151,7 +151,7 @@ fn the_opt_is_removed_at_any_position() {
             glue(ResponseBuilder::new(0x8180).a()).opt(0, &[]),
             &one,
         ),
-        // What stands behind it goes with it.
+        // Records after the OPT are removed with it.
         (
             "first",
             glue(ResponseBuilder::new(0x8180).a().opt(0, &[])),
@@ -250,7 +250,7 @@ fn the_tcp_keepalive_timeout_is_returned() {
     }
 }
 
-/// The mistakes of RFC 9267 in the owner of a record.
+/// Puts the anti-patterns of RFC 9267 into the owner of a record.
 #[test]
 fn owners_that_cannot_be_read_are_refused() {
     let label = |length: u8| [vec![length], vec![b'a'; length.into()]].concat();
@@ -288,8 +288,8 @@ fn data_longer_than_the_message_is_refused() {
     }
 }
 
-/// Compression that can be walked over, but not read: the record is there and
-/// has no owner.
+/// A bad pointer target invalidates the message only if an owner points to it. In opaque RDATA it
+/// just yields no name.
 #[test]
 fn invalid_pointer_targets_yield_no_name() {
     // The data of the first record, at offset 45, is what the owner of the
@@ -470,17 +470,15 @@ fn shrink_releases_unused_capacity() {
     assert_eq!(message.records().count(), 1);
 }
 
-/// A name.
 fn name(text: &str) -> Name {
     text.parse().unwrap()
 }
 
-/// A pointer to an offset.
 fn pointer_to(offset: usize) -> [u8; 2] {
     (0xc000 | u16::try_from(offset).unwrap()).to_be_bytes()
 }
 
-/// Every record of a message as a line.
+/// Formats each record of a message as one line.
 fn listing(message: &Message) -> Vec<String> {
     message
         .records()
@@ -497,18 +495,16 @@ fn listing(message: &Message) -> Vec<String> {
         .collect()
 }
 
-/// A response to `www.example.org A` with id 0x1234, in the making. The
-/// question is at 12, `example.org` at 16, the first record at 33.
+/// A builder for a response to `www.example.org A` with ID 0x1234. The question is at offset 12,
+/// `example.org` at 16 and the first record at 33.
 #[derive(Clone)]
 struct ResponseBuilder {
-    /// The octets, counts not written.
+    /// The message so far. `build` fills in the record counts.
     octets: Vec<u8>,
-    /// Records in each section.
     counts: [u16; 3],
 }
 
 impl ResponseBuilder {
-    /// A response without records.
     fn new(flags: u16) -> Self {
         let mut octets = vec![0x12, 0x34];
         octets.extend_from_slice(&flags.to_be_bytes());
@@ -520,12 +516,12 @@ impl ResponseBuilder {
         }
     }
 
-    /// An address record in the answer section.
+    /// Adds an A record to the answer section.
     fn a(self) -> Self {
         self.record(Section::Answer, b"\xc0\x0c", 1, 60, &[192, 0, 2, 1])
     }
 
-    /// A record of class IN.
+    /// Adds a record of class IN.
     fn record(
         mut self,
         section: Section,
@@ -545,12 +541,10 @@ impl ResponseBuilder {
         self
     }
 
-    /// An OPT.
     fn opt(self, ttl: u32, options: &[u8]) -> Self {
         self.record(Section::Additional, &[0], 41, ttl, options)
     }
 
-    /// The octets.
     fn build(mut self) -> Vec<u8> {
         for (index, count) in self.counts.into_iter().enumerate() {
             self.octets[6 + 2 * index..8 + 2 * index].copy_from_slice(&count.to_be_bytes());

@@ -1,10 +1,9 @@
-//! Whether the names of a record can be read.
+//! Validation of the names in a record.
 //!
-//! What an upstream says passes through as octets, and whoever reads it next
-//! may follow a pointer for ever, or find a name to be longer than its data.
-//! A message with such a name is none (RFC 9267 §2, §5). Neither is one with a
-//! name in octets that we write anew, TTLs and addresses: it would be another
-//! name then, or none.
+//! Upstream responses are passed on in wire form, so a pointer loop or a name that overruns its
+//! RDATA would reach the next parser. Messages with such names are rejected (RFC 9267 §2, §5). So
+//! are messages in which a name points into octets that we rewrite (TTLs and addresses), because
+//! rewriting would corrupt the name.
 
 use std::ops::Range;
 
@@ -13,9 +12,9 @@ use super::RecordSpan;
 use crate::query::RawRecord;
 use crate::{HEADER_LEN, MAX_NAME, Rtype};
 
-/// Whether the owner of the record at `at` can be read, and the names in its
-/// data. Only the types that may hold compressed names are looked into
-/// (RFC 3597 §4): the data of others has no pointers.
+/// Returns whether the owner of the record at `at` and the names in its RDATA are well-formed. Only
+/// types that may hold compressed names are inspected (RFC 3597 §4); the RDATA of other types has
+/// no pointers.
 pub(super) fn has_valid_names(
     message: &[u8],
     before: &[RecordSpan],
@@ -43,14 +42,14 @@ pub(super) fn has_valid_names(
     next + after == record.end
 }
 
-/// Whether the name at `at` is a pointer to that of the question, which has been read.
+/// Returns whether the name at `at` is a pointer to the question name, which is already validated.
 fn is_qname(message: &[u8], at: usize) -> bool {
     let has_question = matches!(message, [_, _, _, _, 0, 1, ..]);
     has_question && matches!(message.get(at..), Some([0xc0, 12, ..]))
 }
 
-/// Whether octets stay as they are, whatever becomes of the TTLs and of the
-/// order of the addresses of this record and of those before it.
+/// Returns whether a range of octets is unaffected by rewriting TTLs and reordering addresses, in
+/// this record and all earlier ones.
 fn is_stable(
     message: &[u8],
     before: &[RecordSpan],
@@ -62,7 +61,7 @@ fn is_stable(
     let begins_before = |span: &&RecordSpan| usize::from(span.start) < octets.end;
     let mut met = match before.first() {
         Some(span) if begins_before(&span) => &before[before.partition_point(is_past)..],
-        // The question, as a rule.
+        // Usually the range is in the question.
         _ => &[],
     }
     .iter()
@@ -78,9 +77,9 @@ fn is_stable(
     !changes && !meets(record.ttl_at, record.ttl_at + 4)
 }
 
-/// Where the name at `at` ends, if it can be read to its root and stays what
-/// it is. Each pointer has to point before the labels it ends, so that the
-/// walk ends.
+/// Returns the offset just past the name at `at`, or `None` if the name is malformed or points into
+/// octets that are not stable. Each pointer must point before the labels that it terminates, which
+/// rules out loops.
 fn name_end(message: &[u8], at: usize, is_stable: impl Fn(&Range<usize>) -> bool) -> Option<usize> {
     let (mut next, mut limit, mut length) = (at, at, 0);
     let mut end = None;
@@ -121,17 +120,17 @@ fn name_end(message: &[u8], at: usize, is_stable: impl Fn(&Range<usize>) -> bool
     None
 }
 
-/// Types whose data is put in another order.
+/// The types whose RDATA may be reordered.
 const ADDRESS_TYPES: [Rtype; 2] = [Rtype::A, Rtype::AAAA];
 
 #[cfg(test)]
 mod tests {
     use crate::{HEADER_LEN, Message, Rtype};
 
-    /// Where the record begins in [`message`].
+    /// The offset of the record in [`message`].
     const OWNER: u8 = 12 + 3 + 4;
 
-    /// A response about `a.` with one record.
+    /// Builds a response for `a.` with one record.
     fn message(owner: &[u8], rtype: Rtype, rdata: &[u8]) -> Vec<u8> {
         let mut wire = b"\0\x01\x80\0\0\x01\0\x01\0\0\0\0\x01a\0\0\x01\0\x01".to_vec();
         wire.extend_from_slice(owner);
@@ -154,7 +153,7 @@ mod tests {
                 Rtype::SOA,
                 &[&b"\xc0\x0c\xc0\x0c"[..], &[0; 20]].concat(),
             ),
-            // What has no names may look as it likes.
+            // RDATA without names is not inspected.
             (b"\xc0\x0c", Rtype(65280), b"\xc0\xff"),
             (b"\xc0\x0c", Rtype::A, b"\xc0\xff\0\0"),
         ] {
@@ -214,8 +213,8 @@ mod tests {
 
     #[test]
     fn names_pointing_into_rewritten_octets_are_rejected() {
-        // The first record's TTL and data hold a name each, and so does its
-        // owner; the second record has the name at one of these places.
+        // The first record's owner, TTL and RDATA each hold a name. The second record's owner
+        // points to one of them.
         let address = usize::from(OWNER) + 3 + 10;
         for (at, rtype, is_valid) in [
             (usize::from(OWNER), Rtype::A, true),

@@ -29,7 +29,7 @@ fn an_opt_is_read_field_by_field() {
 
     assert_eq!(edns.udp_payload, 1232);
     assert_eq!(edns.extended_rcode, 0);
-    // The version is the server's business: it answers BADVERS.
+    // The parser accepts any version; the server responds with BADVERS.
     assert_eq!(edns.version, 2);
     assert!(edns.dnssec_ok);
     assert_eq!(
@@ -89,7 +89,7 @@ fn responses_and_short_messages_are_ignored() {
 fn every_opcode_but_query_is_notimp() {
     for opcode in 1..16u16 {
         let flags = Flags(opcode << 11 | 0x0100);
-        // The rest does not matter: other kinds have other counts.
+        // The counts are not checked, because other opcodes use them differently.
         let message = header(flags.0, [0, 7, 0, 0]);
         assert_eq!(
             read(&message),
@@ -253,7 +253,7 @@ fn a_query_name_is_not_compressed_and_within_its_lengths() {
     }
 }
 
-/// The mistakes of RFC 9267, each in the owner of a record that is read past.
+/// Puts each anti-pattern of RFC 9267 into the owner of a record that the parser skips.
 #[test]
 fn record_owners_are_validated_per_rfc_9267() {
     for (name, owner, readable) in [
@@ -366,14 +366,13 @@ fn qname_and_name_convert_to_each_other() {
 /// `www.example.org` in wire form.
 const WWW: &[u8] = b"\x03www\x07example\x03org\x00";
 
-/// What the client of [`header`] is owed for a malformed query.
+/// The expected error for a malformed query built with [`header`].
 const FORMERR: QueryReadError = QueryReadError::Answer {
     id: 0x1234,
     flags: Flags(0x0100),
     rcode: Rcode::FORMERR,
 };
 
-/// Whether a message is read, and if not, why.
 fn read(message: &[u8]) -> Result<(), QueryReadError> {
     Query::read(message).map(|_| ())
 }
@@ -426,7 +425,6 @@ fn record(owner: &[u8], rtype: u16, rdata: &[u8]) -> Vec<u8> {
     .concat()
 }
 
-/// An OPT record.
 fn opt(payload: u16, ttl: u32, options: &[u8]) -> Vec<u8> {
     let length = u16::try_from(options.len()).unwrap();
     [

@@ -510,7 +510,7 @@ fn an_oversized_relayed_message_keeps_the_records_that_fit() {
     for (limit, edns, counts, truncated) in [
         (1232, false, [3, 1, 2], false),
         (132, false, [3, 1, 2], false),
-        // Additional data goes without TC.
+        // Additional records are dropped without setting TC.
         (131, false, [3, 1, 0], false),
         (116, false, [3, 1, 0], false),
         (100, false, [3, 1, 0], false),
@@ -639,8 +639,8 @@ fn addresses(hosts: &[u8]) -> Rrset {
     Rrset::encode(&values, 60).unwrap()
 }
 
-/// Labels of `length` octets together, without the root label. A single octet
-/// is no label and gives none.
+/// Builds labels with a total of `length` octets, without the root label. A length of 1 yields no
+/// label.
 fn labels_of(length: usize) -> Vec<u8> {
     let mut octets = Vec::new();
     let mut left = length;
@@ -656,8 +656,8 @@ fn labels_of(length: usize) -> Vec<u8> {
     octets
 }
 
-/// A response of an upstream to `www.example.org A`: an alias, `count`
-/// addresses, a name server, two addresses of it.
+/// Builds an upstream response to `www.example.org A` with a CNAME, `count` addresses, an NS record
+/// and two glue addresses.
 fn upstream_message(count: u8) -> Message {
     let mut octets = b"\xab\xcd\x85\xa0\x00\x01\x00\x00\x00\x01\x00\x02".to_vec();
     octets[7] = count + 1;
@@ -675,7 +675,7 @@ fn upstream_message(count: u8) -> Message {
     Message::parse(octets).unwrap()
 }
 
-/// What hickory makes of a response.
+/// Parses a response with hickory.
 fn decode(octets: &[u8]) -> op::Message {
     op::Message::from_vec(octets).unwrap()
 }

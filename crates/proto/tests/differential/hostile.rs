@@ -1,4 +1,4 @@
-//! Octets that nobody meant.
+//! Tests with random and mutated input.
 
 use std::cell::Cell;
 
@@ -64,7 +64,7 @@ fn a_mutated_query_is_accepted_where_hickory_accepts_it() {
             Ok(())
         })
         .unwrap();
-    // Else the test would say nothing.
+    // Make sure that enough cases were compared.
     assert!(agreed.get() > 200, "{agreed:?} {refused:?}");
 }
 
@@ -83,7 +83,7 @@ fn a_mutated_response_is_accepted_where_hickory_accepts_it() {
                 return Ok(());
             };
             match Message::parse(octets.clone()) {
-                // A truncated message that breaks off for us has no records.
+                // Our parser drops the records of an incomplete message with TC set.
                 Ok(ours) if ours.records().count() > 0 => {
                     relay::assert_same(&ours, &theirs);
                     agreed.set(agreed.get() + 1);
@@ -102,7 +102,7 @@ fn a_mutated_response_is_accepted_where_hickory_accepts_it() {
     assert!(agreed.get() > 100, "{agreed:?}");
 }
 
-/// Runs everything that takes octets over them.
+/// Passes the octets to every parser and processes whatever is accepted.
 fn exercise(octets: Vec<u8>) {
     let query = Query::read(&octets);
     if octets.len() < HEADER_LEN {
@@ -134,7 +134,8 @@ fn exercise(octets: Vec<u8>) {
     assert_eq!(again.records().count(), message.records().count());
 }
 
-/// What hickory reads, if it is a query without records but an OPT.
+/// Parses the octets with hickory. Returns `None` unless they are a query with no records other
+/// than an OPT.
 fn plain(octets: &[u8]) -> Option<op::Message> {
     let message = op::Message::from_vec(octets).ok()?;
     let plain = message.metadata.message_type == op::MessageType::Query
@@ -144,9 +145,8 @@ fn plain(octets: &[u8]) -> Option<op::Message> {
     plain.then_some(message)
 }
 
-/// Whether a query that hickory reads is one of the differences: its name is
-/// compressed, its OPT is not owned by one zero octet, or the lengths of its
-/// options do not add up.
+/// Returns whether a query is a known difference from hickory: its name is compressed, its OPT is
+/// not owned by one zero octet, or the lengths of its options do not add up.
 fn query_differs(octets: &[u8]) -> bool {
     let mut at = HEADER_LEN;
     while octets[at] != 0 {
@@ -171,9 +171,9 @@ fn query_differs(octets: &[u8]) -> bool {
     !options.is_empty()
 }
 
-/// Whether a response that hickory reads may be one of the differences: not
-/// one question, a pointer in the question or into the header, or an OPT that
-/// is not owned by one zero octet.
+/// Returns whether a response may be a known difference from hickory: a question count other than
+/// one, a pointer in the question or into the header, or an OPT that is not owned by one zero
+/// octet.
 fn response_differs(octets: &[u8], theirs: &op::Message) -> bool {
     let one_question = theirs.queries.len() == 1;
     let into_header = octets

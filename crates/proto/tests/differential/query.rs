@@ -19,7 +19,7 @@ proptest! {
     }
 }
 
-/// Compares field by field.
+/// Asserts that our query and hickory's agree in every field.
 pub(crate) fn assert_same(query: &Query<'_>, message: &op::Message) {
     let metadata = &message.metadata;
     let question = &message.queries[0];
@@ -49,7 +49,7 @@ pub(crate) fn assert_same(query: &Query<'_>, message: &op::Message) {
             .options()
             .options
             .iter()
-            // Client subnets are kept parsed: other octets, same meaning.
+            // hickory re-encodes client subnet options, so their octets may differ.
             .filter(|(code, _)| u16::from(*code) != 8)
             .map(|(code, option)| {
                 (

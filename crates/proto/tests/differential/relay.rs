@@ -1,4 +1,4 @@
-//! Responses that hickory writes, and we read and pass on.
+//! Responses that hickory writes and that we parse and relay.
 
 use hickory_proto::{op, rr};
 use portolan_proto::{EdnsReply, Flags, Message, Query, ResponseHeader, ResponseWriter, Section};
@@ -40,7 +40,7 @@ proptest! {
         let mut out = Vec::new();
         ResponseWriter::relay(&mut out, &query, head, &upstream, limit, &EdnsReply::default());
 
-        // Other TTLs are the same, written before or meanwhile.
+        // Changing the TTLs before relaying and while relaying gives the same result.
         let mut cached = upstream.clone();
         let aged = |ttl: u32| ttl.saturating_sub(7);
         cached.map_ttls(aged);
@@ -58,18 +58,18 @@ proptest! {
             (&decoded.authorities, &meant.authorities),
             (&decoded.additionals, &meant.additionals),
         ] {
-            // The first address may come before what leads to it.
+            // The first address may be moved ahead of its CNAME chain.
             let mut moved = all.clone();
             if let Some(address) = all.iter().position(is_address) {
                 moved[..=address].rotate_right(1);
             }
             assert!(all.starts_with(some) || moved.starts_with(some));
         }
-        // Of any length, question and address have room.
+        // 600 octets are enough for any question and one address.
         if limit >= 600 && meant.answers.iter().any(is_address) {
             assert!(decoded.answers.iter().any(is_address));
         }
-        // No part of an additional RRset is there without the rest.
+        // An additional RRset is never partial.
         let last = decoded.additionals.last();
         if let Some((last, next)) = last.zip(meant.additionals.get(decoded.additionals.len())) {
             let of = |record: &rr::Record| (record.name.to_lowercase(), record.record_type());
@@ -96,8 +96,8 @@ proptest! {
     }
 }
 
-/// Compares header, question and records. What stands behind the OPT is not
-/// compared: it goes with it.
+/// Compares the header, question and records. Records after the OPT are not compared, because our
+/// parser drops them.
 pub(crate) fn assert_same(ours: &Message, theirs: &op::Message) {
     let metadata = &theirs.metadata;
     assert_eq!(ours.id(), metadata.id);
@@ -147,7 +147,6 @@ pub(crate) fn assert_same(ours: &Message, theirs: &op::Message) {
     }
 }
 
-/// Whether a record is an address.
 fn is_address(record: &rr::Record) -> bool {
     matches!(
         record.record_type(),
@@ -155,7 +154,7 @@ fn is_address(record: &rr::Record) -> bool {
     )
 }
 
-/// A TTL as RFC 2181 §8 has it.
+/// Treats a TTL with the top bit set as zero (RFC 2181 §8).
 fn clamped(ttl: u32) -> u32 {
     if ttl > 0x7fff_ffff { 0 } else { ttl }
 }

@@ -1,4 +1,4 @@
-//! What the tests draw from.
+//! Proptest strategies for DNS messages.
 
 use hickory_proto::rr::rdata::opt::EdnsOption;
 use hickory_proto::{op, rr};
@@ -6,7 +6,7 @@ use portolan_proto::Name;
 use proptest::collection::vec;
 use proptest::prelude::{Just, Strategy, any, prop_oneof};
 
-/// A name: any octets, up to the longest labels and names, mostly short.
+/// Generates names of arbitrary octets, mostly short but up to the maximum label and name length.
 pub(crate) fn name() -> impl Strategy<Value = rr::Name> {
     let label = prop_oneof![
         4 => "[a-zA-Z0-9_*-]{1,12}".prop_map(String::into_bytes),
@@ -24,12 +24,12 @@ pub(crate) fn name() -> impl Strategy<Value = rr::Name> {
     })
 }
 
-/// The same name as ours.
+/// Converts a hickory name to our `Name`.
 pub(crate) fn to_our_name(name: &rr::Name) -> Name {
     Name::from_wire(&wire(name)).expect("a name of hickory's is a name")
 }
 
-/// A name in wire form, in the spelling it has.
+/// Encodes a name in wire form, preserving its case.
 pub(crate) fn wire(name: &rr::Name) -> Vec<u8> {
     let mut wire = Vec::new();
     for label in name {
@@ -40,7 +40,7 @@ pub(crate) fn wire(name: &rr::Name) -> Vec<u8> {
     wire
 }
 
-/// An OPT of a query.
+/// Generates the OPT record of a query.
 pub(crate) fn edns() -> impl Strategy<Value = op::Edns> {
     let option = (any::<u16>(), vec(any::<u8>(), 0..24));
     (
@@ -61,7 +61,7 @@ pub(crate) fn edns() -> impl Strategy<Value = op::Edns> {
         })
 }
 
-/// A query of hickory's: one question of any name, type and class.
+/// Generates a query with one question of any name, type and class.
 pub(crate) fn query() -> impl Strategy<Value = op::Message> {
     let question = (name(), any::<u16>(), any::<u16>());
     let flags = any::<[bool; 5]>();
@@ -83,13 +83,12 @@ pub(crate) fn query() -> impl Strategy<Value = op::Message> {
     })
 }
 
-/// A record of hickory's.
 pub(crate) fn record() -> impl Strategy<Value = rr::Record> {
     (name(), any::<u32>(), rdata())
         .prop_map(|(name, ttl, rdata)| rr::Record::from_rdata(name, ttl, rdata))
 }
 
-/// Record data of the common types, and of types nobody knows.
+/// Generates RDATA of common and of unknown types.
 fn rdata() -> impl Strategy<Value = rr::RData> {
     use rr::rdata::{A, AAAA, CNAME, MX, NS, NULL, PTR, SOA, TXT};
 
@@ -114,7 +113,7 @@ fn rdata() -> impl Strategy<Value = rr::RData> {
     ]
 }
 
-/// A response of hickory's to a query, with records in every section.
+/// Generates a response with records in every section.
 pub(crate) fn response() -> impl Strategy<Value = op::Message> {
     let sections = (
         vec(record(), 0..6),
@@ -147,23 +146,18 @@ pub(crate) fn response() -> impl Strategy<Value = op::Message> {
     )
 }
 
-/// A change to octets on their way.
+/// A corruption of an encoded message.
 #[derive(Clone, Debug)]
 pub(crate) enum Mutation {
-    /// Another value in one place.
     Set(usize, u8),
-    /// One octet more.
     Insert(usize, u8),
-    /// One octet less.
     Remove(usize),
-    /// The end is missing.
     Truncate(usize),
-    /// More octets at the end.
     Extend(Vec<u8>),
 }
 
 impl Mutation {
-    /// Applies this to a message; places are taken modulo its length.
+    /// Applies the mutation to a message. Offsets are taken modulo its length.
     pub(crate) fn apply(self, octets: &mut Vec<u8>) {
         let length = octets.len().max(1);
         match self {
@@ -184,7 +178,7 @@ impl Mutation {
     }
 }
 
-/// One change; small numbers and pointers are likely.
+/// Generates one mutation, favoring small numbers and compression pointers.
 pub(crate) fn mutation() -> impl Strategy<Value = Mutation> {
     let octet = prop_oneof![
         any::<u8>(),

@@ -11,32 +11,32 @@ use proptest::proptest;
 
 use crate::strategy;
 
-/// What a response is to say.
+/// The contents of a response for the writer to encode.
 #[derive(Clone, Debug)]
 struct ResponseSpec {
     /// Flags and code of the header.
     head: ResponseHeader,
-    /// Names that aliases lead to, one after another.
+    /// The targets of a CNAME chain, in order.
     chain: Vec<rr::Name>,
     /// Values at the end of the chain, all of one type.
     values: Vec<Rdata>,
-    /// Which value comes first.
+    /// The index of the first value to write.
     rotation: usize,
     /// TTL of all records.
     ttl: u32,
-    /// Labels of the query name before the apex of the SOA, if there is one.
+    /// The number of query name labels before the SOA's apex, or `None` for no SOA.
     apex: Option<usize>,
     /// Owner and address of additional records.
     additional: Vec<(rr::Name, [u8; 4])>,
-    /// Most octets.
+    /// The size limit in octets.
     limit: usize,
     /// Text and code of an extended error.
     ede: Option<(u16, String)>,
-    /// Idle time.
+    /// The TCP keepalive timeout, in units of 100 ms.
     keepalive: Option<u16>,
 }
 
-/// A record as both sides print it: owner, type, TTL, data in wire form.
+/// A record in comparable form: owner, type, TTL and RDATA in wire form.
 type RecordTuple = (Name, u16, u32, Vec<u8>);
 
 proptest! {
@@ -59,7 +59,6 @@ proptest! {
     }
 }
 
-/// A plan for a response.
 fn plan() -> impl Strategy<Value = ResponseSpec> {
     let values = prop_oneof![
         vec(any::<[u8; 4]>().prop_map(|a| Rdata::A(a.into())), 0..40),
@@ -105,7 +104,7 @@ fn plan() -> impl Strategy<Value = ResponseSpec> {
     })
 }
 
-/// Writes the response and gives what it would say without a limit.
+/// Writes the response and returns the records that each section would hold without a size limit.
 fn write(out: &mut Vec<u8>, query: &Query<'_>, plan: &ResponseSpec) -> [Vec<RecordTuple>; 3] {
     let edns = EdnsReply {
         udp_payload: 1232,
@@ -170,7 +169,7 @@ fn write_answers(
     lines
 }
 
-/// Offset and name of an apex, some labels into the query name.
+/// Returns the offset and name of the apex that is `labels` labels into the query name.
 fn apex(query: &Query<'_>, labels: usize) -> (u16, Name) {
     let qname = query.qname.to_name();
     let mut apex = qname.clone();
@@ -181,7 +180,7 @@ fn apex(query: &Query<'_>, labels: usize) -> (u16, Name) {
     (u16::try_from(offset).expect("a name is short"), apex)
 }
 
-/// The data that a SOA of ours has, uncompressed.
+/// Returns the expected RDATA of our SOA, uncompressed.
 fn soa_rdata(apex: &Name, soa: NegativeSoa) -> Vec<u8> {
     let mailbox: &[u8] = match apex.as_wire().len() {
         ..=244 => b"\x0ahostmaster",
@@ -194,7 +193,7 @@ fn soa_rdata(apex: &Name, soa: NegativeSoa) -> Vec<u8> {
     rdata
 }
 
-/// A record that hickory read.
+/// Converts a hickory record to comparable form.
 fn to_tuple(record: &rr::Record) -> RecordTuple {
     let data = match &record.data {
         rr::RData::A(address) => address.octets().to_vec(),
@@ -238,15 +237,15 @@ fn assert_head(decoded: &op::Message, asked: &op::Message, plan: &ResponseSpec) 
     assert_eq!(decoded.queries, asked.queries);
 }
 
-/// Checks that the records are the first of those meant, and TC where one of
-/// them is missing that is not additional.
+/// Checks that each section is a prefix of the expected one, and that TC is set if an answer or
+/// authority record is missing.
 fn assert_records(decoded: &op::Message, meant: &[Vec<RecordTuple>; 3], edns: bool) {
     let sections = [&decoded.answers, &decoded.authorities, &decoded.additionals];
     let found = sections.map(|section| section.iter().map(to_tuple).collect::<Vec<_>>());
     let mut missing = [false; 3];
     for (index, (found, meant)) in found.iter().zip(meant).enumerate() {
         assert!(meant.starts_with(found), "{found:?} of {meant:?}");
-        // What follows a record that is left out is left out.
+        // Once a record is omitted, all later ones are too.
         if missing.contains(&true) {
             assert!(found.is_empty());
         }
@@ -256,7 +255,6 @@ fn assert_records(decoded: &op::Message, meant: &[Vec<RecordTuple>; 3], edns: bo
     assert_eq!(decoded.edns.is_some(), edns);
 }
 
-/// Checks the OPT.
 fn assert_opt(decoded: &op::Message, plan: &ResponseSpec) {
     let Some(edns) = &decoded.edns else {
         return;

@@ -1,8 +1,7 @@
-//! The seeds of the fuzz targets, `fuzz/seeds`: messages of every kind that
-//! the readers know, as octets, one a file. Fuzzers start from them, and here
-//! they pass without a fuzzer.
+//! The seed corpus of the fuzz targets in `fuzz/seeds`: one message per file, covering every kind
+//! that the parsers know. These tests run the fuzz checks on the seeds without a fuzzer.
 //!
-//! With `PORTOLAN_WRITE_SEEDS` in the environment the files are written anew.
+//! Set `PORTOLAN_WRITE_SEEDS` to regenerate the files.
 
 #[path = "../../../../fuzz/checks/message.rs"]
 mod message;
@@ -18,7 +17,7 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
-/// Names of files, and what is in them.
+/// Seed files, as pairs of file name and content.
 type SeedFiles = Vec<(&'static str, Vec<u8>)>;
 
 #[test]
@@ -35,7 +34,7 @@ fn messages_are_passed_on() -> io::Result<()> {
     Ok(())
 }
 
-/// What is stored for a target; it has to be what is described here.
+/// Loads the seed files of a fuzz target and asserts that they match `described`.
 fn stored(target: &str, described: SeedFiles) -> io::Result<Vec<Vec<u8>>> {
     let directory = Path::new(DIRECTORY).join(target);
     if env::var_os("PORTOLAN_WRITE_SEEDS").is_some() {
@@ -61,5 +60,4 @@ fn stored(target: &str, described: SeedFiles) -> io::Result<Vec<Vec<u8>>> {
     Ok(stored.into_values().collect())
 }
 
-/// Where the seeds are.
 const DIRECTORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../fuzz/seeds");

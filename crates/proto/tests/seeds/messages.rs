@@ -1,4 +1,4 @@
-//! What upstreams send.
+//! Seeds for responses from upstreams.
 
 use super::SeedFiles;
 use super::wire::QNAME;
@@ -10,12 +10,11 @@ use super::wire::pointer;
 use super::wire::question;
 use super::wire::record;
 
-/// All of them.
 pub(crate) fn all() -> SeedFiles {
     [types(), answers(), unusual()].concat()
 }
 
-/// One of each type.
+/// Returns one response for each record type.
 fn types() -> SeedFiles {
     let host = [&[4], b"mail".as_slice(), &parent()].concat();
     let signature = [
@@ -72,7 +71,7 @@ fn types() -> SeedFiles {
     ]
 }
 
-/// Answers of several records, and those without any.
+/// Returns responses with several records, and negative responses.
 fn answers() -> SeedFiles {
     let alias = record(&qname_pointer(), 5, &name("x.example.net"));
     let chain = [
@@ -127,9 +126,9 @@ fn answers() -> SeedFiles {
     ]
 }
 
-/// What is no response, or was cut or damaged.
+/// Returns truncated and malformed responses, and a query.
 fn unusual() -> SeedFiles {
-    // Sixteen octets behind the question.
+    // The second record starts 16 octets after the question.
     let second = QNAME + 21 + 16;
     vec![
         (
@@ -181,42 +180,40 @@ fn unusual() -> SeedFiles {
     ]
 }
 
-/// The name of the question.
+/// Returns a pointer to the query name.
 fn qname_pointer() -> Vec<u8> {
     pointer(QNAME)
 }
 
-/// The name above it.
+/// Returns a pointer to the parent of the query name.
 fn parent() -> Vec<u8> {
     pointer(QNAME + 4)
 }
 
-/// An address.
 fn address(last: u8) -> Vec<u8> {
     record(&qname_pointer(), 1, &[192, 0, 2, last])
 }
 
-/// A response with answers.
+/// Builds a response with the given answer records.
 fn reply(qtype: u16, answers: &[Vec<u8>]) -> Vec<u8> {
     let count = u16::try_from(answers.len()).expect("seeds are short");
     let head = [header(OK, [1, count, 0, 0]), question(OWNER, qtype)];
     [head.concat(), answers.concat()].concat()
 }
 
-/// A response with an answer.
 fn of_type(rtype: u16, rdata: &[u8]) -> Vec<u8> {
     reply(rtype, &[record(&qname_pointer(), rtype, rdata)])
 }
 
-/// A response with the SOA of its zone and no answer.
+/// Builds a negative response with a SOA.
 fn negative(flags: u16) -> Vec<u8> {
     let data = [name("ns.example.org"), parent(), vec![0; 20]].concat();
     let soa = record(&parent(), 6, &data);
     [header(flags, [1, 0, 1, 0]), question(OWNER, 1), soa].concat()
 }
 
-/// A name of which the parent is at [`QNAME`] and four.
+/// The query name. Its parent is at offset [`QNAME`] + 4.
 const OWNER: &str = "web.example.org";
 
-/// QR, RD and RA, in the flags.
+/// The header flags QR, RD and RA.
 const OK: u16 = 0x8180;

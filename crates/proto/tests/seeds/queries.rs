@@ -1,4 +1,4 @@
-//! What clients send.
+//! Seeds for queries from clients.
 
 use super::SeedFiles;
 use super::wire::QNAME;
@@ -10,7 +10,6 @@ use super::wire::pointer;
 use super::wire::question;
 use super::wire::record;
 
-/// All of them.
 pub(crate) fn all() -> SeedFiles {
     [without_opt(), with_opt(), unusual()].concat()
 }
@@ -60,7 +59,7 @@ fn without_opt() -> SeedFiles {
     ]
 }
 
-/// Queries with an OPT, or with something like it.
+/// Queries with a valid or malformed OPT record.
 fn with_opt() -> SeedFiles {
     let with_opt = |opt: Vec<u8>| [header(RD, [1, 0, 0, 1]), a_question(), opt].concat();
     let cookie = option(10, b"8 octets");
@@ -114,7 +113,7 @@ fn with_opt() -> SeedFiles {
     ]
 }
 
-/// What is no query, or none that servers of this kind answer.
+/// Malformed queries, and messages that are not standard queries.
 fn unusual() -> SeedFiles {
     vec![
         (
@@ -183,24 +182,21 @@ fn unusual() -> SeedFiles {
     ]
 }
 
-/// A question.
 fn a_question() -> Vec<u8> {
     question(OWNER, 1)
 }
 
-/// The header of a message of one question.
+/// Builds the header of a message with one question.
 fn query_header(flags: u16) -> Vec<u8> {
     header(flags, [1, 0, 0, 0])
 }
 
-/// A signature.
 fn tsig() -> Vec<u8> {
     let data = [name("hmac-sha256"), vec![0; 16]].concat();
     record(&name("key.example.org"), 250, &data)
 }
 
-/// A name.
 const OWNER: &str = "web.example.org";
 
-/// RD, in the flags.
+/// The RD bit of the header flags.
 const RD: u16 = 0x0100;

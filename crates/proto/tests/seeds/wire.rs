@@ -1,12 +1,12 @@
-//! Octets of messages, written by hand so that they may be wrong.
+//! Builders for raw message parts, without validation so that seeds can be malformed.
 
-/// A header, and counts of questions, answers, authorities and additionals.
+/// Builds a header with the counts of the question, answer, authority and additional sections.
 pub(crate) fn header(flags: u16, counts: [u16; 4]) -> Vec<u8> {
     let words = [0x1234, flags].into_iter().chain(counts);
     words.flat_map(u16::to_be_bytes).collect()
 }
 
-/// A name; none of it is compressed.
+/// Encodes a name without compression.
 pub(crate) fn name(text: &str) -> Vec<u8> {
     let labels = text.split('.').filter(|label| !label.is_empty());
     let mut octets: Vec<u8> = labels
@@ -19,7 +19,6 @@ pub(crate) fn name(text: &str) -> Vec<u8> {
     octets
 }
 
-/// A question.
 pub(crate) fn question(owner: &str, qtype: u16) -> Vec<u8> {
     [
         name(owner),
@@ -29,7 +28,7 @@ pub(crate) fn question(owner: &str, qtype: u16) -> Vec<u8> {
     .concat()
 }
 
-/// A record of a name in wire form, which may be a pointer.
+/// Builds a record. `owner` is in wire form and may be a pointer.
 pub(crate) fn record(owner: &[u8], rtype: u16, rdata: &[u8]) -> Vec<u8> {
     let length = u16::try_from(rdata.len())
         .expect("seeds are short")
@@ -45,7 +44,7 @@ pub(crate) fn record(owner: &[u8], rtype: u16, rdata: &[u8]) -> Vec<u8> {
     .concat()
 }
 
-/// An OPT with its upper 16 bits of the TTL, its flags and its options.
+/// Builds an OPT record. `above` is the upper half of the TTL field: extended RCODE and version.
 pub(crate) fn opt(payload: u16, above: u16, flags: u16, options: &[u8]) -> Vec<u8> {
     let length = u16::try_from(options.len()).expect("seeds are short");
     let words = [OPT, payload, above, flags, length];
@@ -55,7 +54,6 @@ pub(crate) fn opt(payload: u16, above: u16, flags: u16, options: &[u8]) -> Vec<u
     octets
 }
 
-/// An option of an OPT.
 pub(crate) fn option(code: u16, value: &[u8]) -> Vec<u8> {
     let length = u16::try_from(value.len()).expect("seeds are short");
     [&code.to_be_bytes(), &length.to_be_bytes(), value].concat()
@@ -66,7 +64,7 @@ pub(crate) fn pointer(offset: u16) -> Vec<u8> {
     (0xc000 | offset).to_be_bytes().to_vec()
 }
 
-/// Where the name of the question begins.
+/// The offset of the query name.
 pub(crate) const QNAME: u16 = 12;
 
 /// Class IN.

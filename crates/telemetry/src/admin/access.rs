@@ -1,8 +1,8 @@
-//! Who may read what is not for everybody.
+//! Access control for the console and the API.
 //!
-//! A page of somebody else can turn its own name to the address of this server (DNS
-//! rebinding); the browser of a neighbor then reads in its name. So a request has to call
-//! the server by a name that is its own.
+//! With DNS rebinding, a foreign web page can point its own name at this server and read from it
+//! through a browser on the local network. A request must therefore use a host name that belongs to
+//! this server.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -19,44 +19,43 @@ use subtle::ConstantTimeEq as _;
 use super::connection::ConnectionInfo;
 use super::route::{is_api, problem};
 
-/// Who may read what is not for everybody.
+/// The access policy of the console and the API: client networks, host names and token.
 #[derive(Clone)]
 pub struct AccessPolicy {
-    /// Whether a client may.
+    /// Returns whether a client address is allowed.
     pub networks: Arc<dyn Fn(IpAddr) -> bool + Send + Sync>,
-    /// Whether `acl` denies a client something that others get.
+    /// Returns whether `acl` denies a client something that others may query.
     pub is_restricted: Arc<dyn Fn(IpAddr) -> bool + Send + Sync>,
-    /// Whether a name leads to this server, beside those that always may.
+    /// Returns whether a host name refers to this server, in addition to the local names that are
+    /// always accepted.
     pub names: Arc<dyn Fn(&str) -> bool + Send + Sync>,
-    /// The token of those who may from anywhere, and may change something as well.
+    /// Returns the bearer token, if configured. It grants access from anywhere, including to
+    /// actions.
     pub token: Arc<dyn Fn() -> Option<Arc<[u8]>> + Send + Sync>,
 }
 
-/// Why a request is refused.
+/// The HTTP status and explanation for a denied admin request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct AccessDenied {
-    /// Status of the response.
     status: StatusCode,
-    /// What is wrong, and the remedy.
+    /// The reason for the denial, and the fix.
     detail: String,
 }
 
-// === impl Readers ===
-
 impl AccessPolicy {
-    /// Whether a request has the token; an error if it has another one.
+    /// Returns whether a request carries the correct bearer token. A wrong token is an error.
     pub(super) fn authenticate(&self, fields: &HeaderMap) -> Result<bool, AccessDenied> {
         let Some(token) = (self.token)() else {
             return Ok(false);
         };
         let given = fields.get(AUTHORIZATION).map(HeaderValue::as_bytes);
         let given = given.and_then(|given| given.split_at_checked(BEARER.len()));
-        // Other schemes are for a proxy before this server.
+        // Other schemes are meant for a proxy in front of this server.
         let Some((_, given)) = given.filter(|(scheme, _)| scheme.eq_ignore_ascii_case(BEARER))
         else {
             return Ok(false);
         };
-        // How long it takes tells nothing of the token.
+        // Compare in constant time, so that timing does not leak the token.
         match given.ct_eq(&token).into() {
             true => Ok(true),
             false => {
@@ -66,7 +65,7 @@ impl AccessPolicy {
         }
     }
 
-    /// Checks whether a request may read.
+    /// Checks the client address and the `Host` header of a request without a token.
     pub(super) fn authorize(
         &self,
         info: ConnectionInfo,
@@ -103,7 +102,7 @@ impl AccessPolicy {
         Err(AccessDenied::new(StatusCode::MISDIRECTED_REQUEST, detail))
     }
 
-    /// Whether a host of a URL is this server.
+    /// Returns whether the host of a URL refers to this server.
     fn is_own_host(&self, host: &str, local: Option<IpAddr>) -> bool {
         if let Ok(address) = host.parse::<IpAddr>() {
             let address = address.to_canonical();
@@ -124,10 +123,7 @@ impl fmt::Debug for AccessPolicy {
     }
 }
 
-// === impl Refusal ===
-
 impl AccessDenied {
-    /// A refusal with a reason.
     pub(super) fn new(status: StatusCode, detail: impl Into<String>) -> Self {
         Self {
             status,
@@ -135,7 +131,7 @@ impl AccessDenied {
         }
     }
 
-    /// The response at a path: for programs or for people.
+    /// Builds the response: problem JSON for API paths, otherwise plain text.
     pub(super) fn into_response_for(self, path: &str) -> Response {
         let Self { status, detail } = self;
         let mut response = match is_api(path) {
@@ -150,7 +146,7 @@ impl AccessDenied {
     }
 }
 
-/// A host without its port, and an IPv6 address without its brackets.
+/// Strips the port from a `Host` value, and the brackets from an IPv6 address.
 fn strip_port(host: &str) -> &str {
     if let Some((address, _)) = host.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
         return address;
@@ -161,11 +157,11 @@ fn strip_port(host: &str) -> &str {
 /// The scheme of a token (RFC 6750 §2.1).
 const BEARER: &[u8] = b"Bearer ";
 
-/// Zones that nobody on the Internet has names in.
+/// Zones that cannot be registered on the Internet.
 const LOCAL_ZONES: [&str; 5] = ["local", "lan", "home", "internal", "home.arpa"];
 
-/// What a browser is told beside a response: it runs and loads nothing from elsewhere, and
-/// tells nobody.
+/// Security headers for console responses: the browser loads nothing from other origins and sends
+/// them no referrer.
 pub(super) static SECURITY_HEADERS: LazyLock<HeaderMap> = LazyLock::new(|| {
     HeaderMap::from_iter([
         (

@@ -1,4 +1,4 @@
-//! Where an endpoint listens.
+//! Parsing and binding of the listen addresses of admin endpoints.
 
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _};
@@ -6,35 +6,28 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _};
 use socket2::{Domain, Protocol, Socket, Type};
 use thiserror::Error;
 
-/// An address to listen on; equal ones share a listener.
+/// A resolved listen address. Endpoints with equal addresses share a listener.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum ListenAddress {
-    /// Every address of both families.
+    /// This port on all IPv4 and IPv6 addresses.
     Every(u16),
-    /// This address.
+    /// One specific address.
     One(SocketAddr),
 }
 
-/// The text is no address to listen on.
+/// The error for a listen address that cannot be parsed or resolved.
 #[derive(Debug, Error)]
 #[error("address {addr}: {fault}")]
 pub struct ListenAddressError {
-    /// The text.
     addr: String,
-    /// What is wrong with it.
     fault: String,
 }
 
-// === impl AddressError ===
-
 impl ListenAddressError {
-    /// The text.
     pub(super) fn addr(&self) -> &str {
         &self.addr
     }
 }
-
-// === impl Listen ===
 
 impl ListenAddress {
     /// Parses `host:port`, where host may be absent, an address, or a name.
@@ -47,7 +40,7 @@ impl ListenAddress {
         let port: u16 = port.parse().map_err(|_| error("invalid port"))?;
         let ip = match host {
             "" | "::" => return Ok(Self::Every(port)),
-            // It need not be in /etc/hosts, which a bare image lacks.
+            // Do not rely on /etc/hosts, which a minimal image lacks.
             "localhost" => Ipv4Addr::LOCALHOST.into(),
             host => match host.parse::<IpAddr>() {
                 Ok(ip) => ip,
@@ -57,15 +50,14 @@ impl ListenAddress {
         Ok(Self::One((ip, port).into()))
     }
 
-    /// Whether one cannot listen here without sharing the port of a listener on
-    /// `other`.
+    /// Returns whether binding this address would conflict with a listener on `other`.
     pub(super) fn overlaps(self, other: SocketAddr) -> bool {
         let addr = self.socket_addr();
         let any = addr.ip().is_unspecified() || other.ip().is_unspecified();
         addr.port() == other.port() && (any || addr.ip() == other.ip())
     }
 
-    /// Opens a listening socket, one that may share its port if `share` is set.
+    /// Opens a listening socket, with `SO_REUSEPORT` if `share` is set.
     pub(super) fn open(self, share: bool) -> io::Result<Socket> {
         match self {
             Self::One(addr) => open(addr, share),
@@ -79,7 +71,7 @@ impl ListenAddress {
         }
     }
 
-    /// The address for `bind`.
+    /// Returns the address to pass to `bind`.
     fn socket_addr(self) -> SocketAddr {
         match self {
             Self::Every(port) => (Ipv6Addr::UNSPECIFIED, port).into(),
@@ -92,7 +84,7 @@ impl ListenAddress {
 fn open(addr: SocketAddr, share: bool) -> io::Result<Socket> {
     let socket = Socket::new(Domain::for_address(addr), Type::STREAM, Some(Protocol::TCP))?;
     socket.set_nonblocking(true)?;
-    // Connections of an earlier process that are not forgotten yet do not count.
+    // Ignore an earlier process's connections in `TIME_WAIT`.
     socket.set_reuse_address(true)?;
     socket.set_reuse_port(share)?;
     if addr.is_ipv6() {
@@ -103,7 +95,7 @@ fn open(addr: SocketAddr, share: bool) -> io::Result<Socket> {
     Ok(socket)
 }
 
-/// Whether an error of the dual-stack socket would befall any other too.
+/// Returns whether an error of the dual-stack socket would also occur with an IPv4 socket.
 fn is_final(error: &io::Error) -> bool {
     matches!(
         error.kind(),
@@ -111,7 +103,7 @@ fn is_final(error: &io::Error) -> bool {
     )
 }
 
-/// Splits as Go's `net.SplitHostPort` does, in its words.
+/// Splits host and port like Go's `net.SplitHostPort`, with the same error messages.
 fn split_host_port(text: &str) -> Result<(&str, &str), &'static str> {
     let (host, port) = text.rsplit_once(':').ok_or("missing port in address")?;
     if let Some(inner) = host.strip_prefix('[') {

@@ -1,4 +1,4 @@
-//! A listener and its connections.
+//! The accept loop of an admin listener, and the serving of its connections.
 
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind};
@@ -25,68 +25,56 @@ use tracing::{debug, warn};
 use super::CLOSE_GRACE;
 use super::streams::StreamLimiter;
 
-/// Accepts connections and serves them.
+/// The accept loop of one admin listener.
 ///
-/// At most [`MAX_CONNECTIONS`] are open: a further one takes the place of the
-/// oldest, so that clients that hold connections keep nobody out. Those with a stream
-/// are meant to last, and few: they stay.
+/// At most [`MAX_CONNECTIONS`] are open. A new connection evicts the oldest, so that clients
+/// holding connections cannot lock others out. Connections with an event stream are spared, because
+/// they are long-lived and few.
 pub(super) struct AcceptLoop {
-    /// Where connections come from.
     listener: ListenSocket,
-    /// What is served now.
+    /// The current routes.
     router: watch::Receiver<Router>,
-    /// Ends the listener.
     stop: CancellationToken,
-    /// The connections, to wait for.
+    /// The connection tasks.
     connections: JoinSet<()>,
-    /// The connections, oldest first.
+    /// The open connections, oldest first.
     by_age: VecDeque<(AbortHandle, StreamLimiter)>,
-    /// The streams of all.
+    /// The event stream limiter that all connections share.
     streams: StreamLimiter,
 }
 
-/// Where connections come from.
+/// A listening TCP or Unix socket of the admin server.
 pub(super) enum ListenSocket {
-    /// A port.
     Tcp(TcpListener),
-    /// A socket of this host.
     Unix(UnixListener),
 }
 
-/// A connection.
+/// An accepted TCP or Unix connection.
 enum AcceptedStream {
-    /// To a port.
     Tcp(TcpStream),
-    /// To a socket of this host.
     Unix(UnixStream),
 }
 
-/// The addresses of both ends of a connection, if it has any: one to a socket of this host
-/// has none.
+/// The identity of a connection's peer: both IP addresses for TCP, or the user ID for a Unix
+/// socket.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct ConnectionInfo {
-    /// That of the client.
     pub(super) peer: Option<IpAddr>,
-    /// The one that it speaks to.
     pub(super) local: Option<IpAddr>,
-    /// The user at the other end of a socket of this host.
+    /// The user ID of the peer on a Unix socket.
     pub(super) user: Option<u32>,
 }
 
-/// Where a client is.
+/// The location of an admin client: on this host or remote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ClientLocation {
-    /// On this host.
     Local,
-    /// Anywhere else.
     Remote,
 }
 
-// === impl Client ===
-
 impl ClientLocation {
-    /// Where the other end of a connection to a port is: here if it has a loopback
-    /// address, or the address that it speaks to.
+    /// Classifies the client of a TCP connection. It is local if it uses a loopback address or the
+    /// address that it connected to.
     fn from_connection(info: ConnectionInfo) -> Self {
         match (info.peer, info.local) {
             (Some(peer), Some(local)) => Self::from_addresses(peer, local),
@@ -94,7 +82,6 @@ impl ClientLocation {
         }
     }
 
-    /// Where it is by the addresses of both ends.
     fn from_addresses(peer: IpAddr, local: IpAddr) -> Self {
         let (peer, local) = (peer.to_canonical(), local.to_canonical());
         if peer.is_loopback() || peer == local {
@@ -105,10 +92,8 @@ impl ClientLocation {
     }
 }
 
-// === impl Source ===
-
 impl ListenSocket {
-    /// The next connection. Cancel safe.
+    /// Accepts the next connection. Cancel safe.
     async fn accept(&self) -> io::Result<AcceptedStream> {
         Ok(match self {
             Self::Tcp(listener) => AcceptedStream::Tcp(listener.accept().await?.0),
@@ -117,10 +102,7 @@ impl ListenSocket {
     }
 }
 
-// === impl Ends ===
-
 impl ConnectionInfo {
-    /// Those of a connection to a port.
     fn from_tcp(stream: &TcpStream) -> Self {
         let canonical = |addr: SocketAddr| addr.ip().to_canonical();
         Self {
@@ -130,7 +112,6 @@ impl ConnectionInfo {
         }
     }
 
-    /// Those of a connection to a socket of this host.
     fn from_unix(stream: &UnixStream) -> Self {
         Self {
             user: stream.peer_cred().ok().map(|credentials| credentials.uid()),
@@ -145,10 +126,8 @@ impl ConnectionInfo {
     }
 }
 
-// === impl Listener ===
-
 impl AcceptLoop {
-    /// A listener that serves until `stop`.
+    /// Creates an accept loop that runs until `stop` is cancelled.
     pub(super) fn new(
         listener: ListenSocket,
         router: watch::Receiver<Router>,
@@ -165,7 +144,7 @@ impl AcceptLoop {
         }
     }
 
-    /// Serves until told to stop, then lets requests finish for a while.
+    /// Serves connections until cancelled, then gives running requests `CLOSE_GRACE` to finish.
     pub(super) async fn run(mut self) {
         loop {
             tokio::select! {
@@ -174,11 +153,11 @@ impl AcceptLoop {
                 Some(_) = self.connections.join_next() => self.forget_finished(),
                 accepted = self.listener.accept() => match accepted {
                     Ok(stream) => self.open(stream),
-                    // The client has gone before it was accepted.
+                    // The client disconnected before it was accepted.
                     Err(error) if error.kind() == ErrorKind::ConnectionAborted => {}
                     Err(error) => {
-                        // No descriptors are left, most likely: trying again at
-                        // once would only burn the processor.
+                        // Most likely there are no descriptors left, and retrying at once would
+                        // only burn CPU.
                         warn!(target: "plugin", %error, "cannot accept an admin connection");
                         time::sleep(ACCEPT_BACKOFF).await;
                     }
@@ -192,7 +171,7 @@ impl AcceptLoop {
         } = self;
         drop(listener);
         let finished = async { while connections.join_next().await.is_some() {} };
-        // What has not finished by then is cut off.
+        // Connections that are still open after the timeout are aborted.
         let _ = time::timeout(CLOSE_GRACE, finished).await;
     }
 
@@ -220,7 +199,7 @@ impl AcceptLoop {
                     stop,
                 ))
             }
-            // Who reaches it is in the network of this very host.
+            // A client of the abstract socket is in this host's network namespace.
             AcceptedStream::Unix(stream) => {
                 let known = known(ClientLocation::Local, ConnectionInfo::from_unix(&stream));
                 connections.spawn(serve(stream, known, router, stop))
@@ -236,15 +215,15 @@ impl AcceptLoop {
     }
 }
 
-/// Serves one connection until it ends or `stop` lets it finish its request. Routes see what
-/// is known of it.
+/// Serves one connection until it ends, or until `stop` shuts it down gracefully. The connection's
+/// details are added to each request as extensions.
 async fn serve(
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     (client, info, streams): (ClientLocation, ConnectionInfo, StreamLimiter),
     router: watch::Receiver<Router>,
     stop: CancellationToken,
 ) {
-    // Each request sees the routes of its time, on a connection of any age.
+    // Each request uses the current routes, however old its connection is.
     let service = service_fn(move |mut request: Request<Incoming>| {
         request.extensions_mut().insert(client);
         request.extensions_mut().insert(info);
@@ -271,21 +250,21 @@ async fn serve(
     }
 }
 
-/// Connections of one listener that are open at a time.
+/// Maximum number of open connections per listener.
 pub(super) const MAX_CONNECTIONS: usize = 64;
 
-/// How long a client may take over the head of a request, and how long a
-/// connection may be idle between two.
+/// Timeout for reading the request headers, and the idle timeout between requests.
 pub(super) const HEADER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long a client may leave what it is sent untouched, before it counts as gone.
+/// The time that sent data may stay unacknowledged before the connection is dropped
+/// (`TCP_USER_TIMEOUT`).
 const SEND_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Header fields of a request.
+/// Maximum number of header fields in a request.
 const MAX_HEADERS: usize = 64;
 
-/// Octets of a request that are held at a time; a longer head is refused. The
-/// body of a request is never read by a handler.
+/// The read buffer size in bytes, which also limits the size of the request headers. Handlers never
+/// read a request body.
 const BUFFER_BYTES: usize = 16 << 10;
 
 /// The pause after a connection could not be accepted.

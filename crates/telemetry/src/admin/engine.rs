@@ -1,4 +1,4 @@
-//! The thread that serves the endpoints, and its runtime.
+//! The dedicated thread and runtime of the admin server.
 
 use std::io;
 use std::thread::{self, JoinHandle};
@@ -10,12 +10,11 @@ use tokio_util::task::TaskTracker;
 
 use super::CLOSE_GRACE;
 
-/// The thread that serves, and its runtime.
+/// The dedicated thread and tokio runtime of the admin server.
 #[derive(Debug)]
 pub(super) struct AdminThread {
     /// Spawns tasks on the thread.
     pub(super) runtime: Handle,
-    /// The tasks there are.
     tasks: TaskTracker,
     /// Ends the thread.
     pub(super) stop: CancellationToken,
@@ -23,10 +22,7 @@ pub(super) struct AdminThread {
     thread: Option<JoinHandle<()>>,
 }
 
-// === impl Engine ===
-
 impl AdminThread {
-    /// Starts the thread.
     pub(super) fn start() -> io::Result<Self> {
         let runtime = Builder::new_current_thread()
             .enable_io()
@@ -39,7 +35,7 @@ impl AdminThread {
         let serve = async move {
             stopped.cancelled().await;
             tracked.close();
-            // What has not ended by then ends with the runtime.
+            // Tasks that are still running after the timeout are dropped with the runtime.
             let _ = time::timeout(CLOSE_GRACE * 2, tracked.wait()).await;
         };
         let thread = thread::Builder::new()

@@ -1,7 +1,7 @@
-//! The server's own probe of `/health`.
+//! The server's periodic self-check of `/health`.
 //!
-//! A process that is starved of processor time answers its own probe late; the
-//! histogram shows it, and a warning says so.
+//! A process that is starved of CPU answers its own probe late, which shows in a histogram and a
+//! logged warning.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -22,25 +22,22 @@ use super::routes::HEALTH;
 
 const HEALTH_CHECK_FAILS: ProblemKind = ProblemKind::warning("health_check_fails");
 
-/// What the probe measures.
+/// The Prometheus metrics of the `/health` self-check.
 #[derive(Debug, Clone)]
 pub(super) struct HealthMetrics {
-    /// How long the answers took.
+    /// The response times.
     duration: Histogram,
-    /// Probes without a right answer.
+    /// The number of failed probes.
     failures: IntCounter,
 }
 
-/// Probes `/health` at regular intervals.
+/// The task that probes this server's own `/health` endpoints at regular intervals.
 pub(super) struct HealthSelfCheck {
-    /// What it measures.
     metrics: HealthMetrics,
-    /// Where `/health` is served now.
+    /// The addresses at which `/health` is currently served.
     targets: watch::Receiver<Vec<SocketAddr>>,
     problems: ProblemReporter,
 }
-
-// === impl HealthMetrics ===
 
 impl HealthMetrics {
     /// Creates and registers the families, which exist even when `/health` is
@@ -62,10 +59,7 @@ impl HealthMetrics {
     }
 }
 
-// === impl SelfPoll ===
-
 impl HealthSelfCheck {
-    /// A probe of whatever `targets` holds.
     pub(super) fn new(metrics: HealthMetrics, targets: watch::Receiver<Vec<SocketAddr>>) -> Self {
         Self {
             metrics,
@@ -146,7 +140,7 @@ fn failure(target: SocketAddr, error: &io::Error) -> Problem {
         .with_plugin("health")
 }
 
-/// Asks `target` for its health.
+/// Requests `/health` from `target`, and fails unless the status is 200.
 async fn request(target: SocketAddr) -> io::Result<()> {
     let mut stream = TcpStream::connect(target).await?;
     let request = format!("GET {HEALTH} HTTP/1.1\r\nHost: {target}\r\nConnection: close\r\n\r\n");
@@ -154,7 +148,7 @@ async fn request(target: SocketAddr) -> io::Result<()> {
     let mut head = [0; STATUS_OK.len()];
     stream.read_exact(&mut head).await?;
     if head == *STATUS_OK {
-        // Reading on would tell nothing more.
+        // The status line is all that matters.
         Ok(())
     } else {
         Err(io::Error::other(
@@ -163,10 +157,10 @@ async fn request(target: SocketAddr) -> io::Result<()> {
     }
 }
 
-/// The address at which we reach a listener of our own.
+/// Returns the address for connecting to one of our own listeners.
 fn reachable(local: SocketAddr) -> SocketAddr {
     let ip = match local.ip() {
-        // A listener on all addresses of IPv6 takes IPv4 as well.
+        // A wildcard IPv6 listener accepts IPv4 as well.
         IpAddr::V4(Ipv4Addr::UNSPECIFIED) | IpAddr::V6(Ipv6Addr::UNSPECIFIED) => {
             Ipv4Addr::LOCALHOST.into()
         }
@@ -177,14 +171,13 @@ fn reachable(local: SocketAddr) -> SocketAddr {
     target
 }
 
-/// The beginning of a good answer.
+/// The start of a successful response.
 const STATUS_OK: &[u8; 12] = b"HTTP/1.1 200";
 
 /// The time between two probes.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// When a probe is given up.
 const POLL_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// When a probe is worth a warning.
+/// A probe that takes longer than this is logged as a warning.
 const SLOW_THRESHOLD: Duration = Duration::from_secs(1);

@@ -1,5 +1,5 @@
-//! Routes that are handed in: this crate serves them and does not know what they
-//! are about.
+//! The types with which other crates supply routes to the admin server, which does not know their
+//! content.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -13,126 +13,122 @@ use tokio::sync::mpsc;
 
 use super::EndpointKind;
 
-/// A path, who may ask for it, and what answers there.
+/// A route of the admin server: its path, method, access level and handler.
 #[derive(Clone, Debug)]
 pub struct AdminRoute {
-    /// What an endpoint has to serve for the path to be found there.
+    /// The kind of endpoint that offers this route.
     pub serves: EndpointKind,
-    /// The path. It may have several routes, one for each method.
+    /// The URL path. A path may have several routes, one for each method.
     pub path: &'static str,
-    /// The method that it takes.
+    /// The HTTP method that the route accepts.
     pub method: RouteMethod,
-    /// Who may ask.
+    /// The clients that may use the route.
     pub access: RouteAccess,
-    /// What whoever comes with another method is told beside status 405. At most
-    /// one route of a path has this.
+    /// The body of the 405 response to other methods. At most one route of a path may set this.
     pub method_hint: Option<&'static str>,
-    /// What answers.
+    /// The handler that produces the response.
     pub handler: RouteHandler,
 }
 
-/// How a path is asked for.
+/// The HTTP method of an admin route.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RouteMethod {
-    /// To be told something. HEAD is taken as well: the same without a body.
+    /// GET, for reading. HEAD is accepted as well.
     Get,
-    /// That something be done.
+    /// POST, for actions.
     Post,
 }
 
-/// Who may ask.
+/// The set of clients that may use an admin route.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RouteAccess {
-    /// Whoever reaches the endpoint.
+    /// Any client that can reach the endpoint.
     Anyone,
-    /// Whoever is in a network with this host, and calls it by a name that it has: see
-    /// [`Readers`](super::Readers).
+    /// Clients in an allowed network that use one of this server's host names: see
+    /// [`AccessPolicy`](super::Readers).
     AllowedNetworks,
-    /// Programs on this host. A page in a browser is refused there too: it may ask
-    /// without anybody's wish.
+    /// Programs on this host. Browser requests are refused, because a web page can send them
+    /// without the user's intent.
     Local,
-    /// Root, and the user that the server runs as, over its socket.
+    /// Root and the server's own user, over the Unix socket.
     Owner,
 }
 
-/// Makes the responses of a route.
+/// The shared async function that produces the responses of an admin route.
 #[derive(Clone)]
 pub struct RouteHandler(Arc<HandlerFn>);
 
-/// What a request says.
+/// The parts of an HTTP request that are passed to an admin route's handler.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AdminRequest {
     /// The query of the URL; empty if there is none.
     pub query: String,
-    /// Address of the client; none if it came over a socket of this host.
+    /// The client's address, or `None` for a request over the Unix socket.
     pub client: Option<IpAddr>,
-    /// The id of the event that the client heard last, if it was there before.
+    /// The `Last-Event-ID` header of a client that resumes an event stream.
     pub last_event: Option<String>,
     /// Whether a page of another site may have made the browser send this request.
     pub is_cross_origin: bool,
-    /// Tags of the answers that the client has (RFC 9110 §13.1.2).
+    /// The entity tags in `If-None-Match` (RFC 9110 §13.1.2).
     tags: Option<String>,
 }
 
-/// What a request gets.
+/// The response of an admin route's handler.
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum AdminResponse {
-    /// A JSON text.
+    /// A JSON body.
     Json(String),
-    /// The same with a tag, which is another one once the text is.
+    /// A JSON body with an `ETag`.
     Tagged {
-        /// The tag.
+        /// The entity tag, which changes whenever the body does.
         tag: String,
-        /// The text.
+        /// The JSON body.
         text: String,
     },
-    /// That the client has the text with this tag.
+    /// Status 304: the client already has the body with this entity tag.
     Unchanged(String),
-    /// Events as they come.
+    /// A stream of server-sent events.
     Events(mpsc::Receiver<StreamEvent>),
-    /// A text.
+    /// A plain text body.
     Text(String),
-    /// What is not ready yet, as a text.
+    /// Status 503, with a text that names what is not ready yet.
     Unavailable(String),
-    /// What is wrong with the query of the URL, in a line without its end.
+    /// Status 400, with a one-line message (without a newline) about the invalid query string.
     BadRequest(String),
-    /// What is wrong with a parameter of the query, for programs.
+    /// Status 400 as problem JSON, for an invalid query parameter.
     BadParameter {
-        /// Its name; none if one is missing.
+        /// The parameter's name, or `None` if a parameter is missing.
         name: Option<String>,
-        /// What is wrong.
+        /// The error message.
         detail: String,
     },
-    /// A page.
+    /// An HTML page.
     Page(String),
-    /// A part of a page, and its media type.
+    /// A static asset: its media type, then its content.
     Asset(&'static str, &'static str),
 }
 
-/// Something that has happened.
+/// One server-sent event for a streaming client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StreamEvent {
-    /// What kind of thing.
+    /// The event type.
     pub kind: &'static str,
-    /// Tells the client where to go on if the line breaks.
+    /// The event ID, from which the client can resume after a disconnect.
     pub id: Option<u64>,
-    /// What there is to tell, in JSON.
+    /// The payload as JSON.
     pub data: String,
 }
 
-/// Makes the response to a request.
+/// The type-erased async function inside a route handler.
 type HandlerFn =
     dyn Fn(AdminRequest) -> Pin<Box<dyn Future<Output = AdminResponse> + Send>> + Send + Sync;
 
-// === impl Handler ===
-
 impl RouteHandler {
-    /// A handler that gives the query of the URL to `respond`; the query is empty if
-    /// the URL has none.
+    /// Creates a handler that passes the URL's query string, which may be empty, to `respond`.
     ///
-    /// The response may wait, and holds up only its own connection. It must not
-    /// block: all endpoints share one thread.
+    /// `respond` may await, which delays only its own connection. It must not block, because all
+    /// endpoints share one thread.
     pub fn new<F>(respond: impl Fn(String) -> F + Send + Sync + 'static) -> Self
     where
         F: Future<Output = AdminResponse> + Send + 'static,
@@ -140,7 +136,7 @@ impl RouteHandler {
         Self::for_request(move |request| respond(request.query))
     }
 
-    /// The same for one that wants to know more of the request.
+    /// Creates a handler that passes the whole request to `respond`, which must not block.
     pub fn for_request<F>(respond: impl Fn(AdminRequest) -> F + Send + Sync + 'static) -> Self
     where
         F: Future<Output = AdminResponse> + Send + 'static,
@@ -148,7 +144,6 @@ impl RouteHandler {
         Self(Arc::new(move |request| Box::pin(respond(request))))
     }
 
-    /// The response to a request.
     pub(super) async fn respond(&self, request: AdminRequest) -> AdminResponse {
         (self.0)(request).await
     }
@@ -160,10 +155,7 @@ impl fmt::Debug for RouteHandler {
     }
 }
 
-// === impl Request ===
-
 impl AdminRequest {
-    /// What a client asks for with these fields.
     pub(super) fn new(query: String, client: Option<IpAddr>, fields: &HeaderMap) -> Self {
         let field = |name| {
             let value = fields.get(name)?;
@@ -178,7 +170,7 @@ impl AdminRequest {
         }
     }
 
-    /// Whether the client has the answer with a tag.
+    /// Returns whether the client's `If-None-Match` header matches `tag`.
     pub fn matches_etag(&self, tag: &str) -> bool {
         let mut tags = self.tags.iter().flat_map(|tags| tags.split(','));
         tags.any(|known| {
@@ -188,8 +180,6 @@ impl AdminRequest {
         })
     }
 }
-
-// === impl Response ===
 
 impl IntoResponse for AdminResponse {
     fn into_response(self) -> axum::response::Response {
@@ -209,7 +199,7 @@ impl IntoResponse for AdminResponse {
                 let fields = [(ETAG, format!("\"{tag}\""))];
                 (StatusCode::NOT_MODIFIED, fields).into_response()
             }
-            // Whoever has the connection opens a stream of them.
+            // Event streams are opened by the caller, which has the connection's limiter.
             Self::Events(_) => StatusCode::SERVICE_UNAVAILABLE.into_response(),
             Self::Text(text) => text.into_response(),
             Self::Unavailable(text) => (StatusCode::SERVICE_UNAVAILABLE, text).into_response(),
@@ -227,12 +217,12 @@ impl IntoResponse for AdminResponse {
     }
 }
 
-/// Whether a path is for programs, which are told in JSON what is wrong.
+/// Returns whether a path belongs to the API, which reports errors as JSON.
 pub(super) fn is_api(path: &str) -> bool {
     path.starts_with("/api/")
 }
 
-/// What is wrong with a request, for programs (RFC 9457).
+/// Builds a problem details response (RFC 9457).
 pub(super) fn problem(
     status: StatusCode,
     detail: &str,
@@ -252,7 +242,7 @@ pub(super) fn problem(
     (status, kind, text).into_response()
 }
 
-/// The field of a client that listened before.
+/// The header with which a client resumes an event stream.
 const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
 
 #[cfg(test)]

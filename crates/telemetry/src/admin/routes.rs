@@ -1,7 +1,7 @@
-//! What is found at which path.
+//! Construction of the router of an admin listener.
 //!
-//! Health, readiness and metrics are answered here; all else is a [`Route`] that was
-//! handed in.
+//! Health, readiness and metrics are handled here; everything else is a [`AdminRoute`] that another
+//! crate supplies.
 
 use std::collections::BTreeSet;
 
@@ -23,8 +23,8 @@ use super::route::{AdminRequest, is_api, problem};
 use super::streams::StreamLimiter;
 use super::{AdminResponse, AdminRoute, AdminServices, EndpointKind, RouteAccess, RouteMethod};
 
-/// The routes of a listener that serves all of `serves`; all other paths are
-/// refused with 404, all other methods with 405.
+/// Builds the router for a listener that offers `serves`. Other paths get 404, and other
+/// methods 405.
 pub(super) fn router(serves: &BTreeSet<EndpointKind>, services: &AdminServices) -> Router {
     let own = serves
         .iter()
@@ -41,7 +41,7 @@ pub(super) fn router(serves: &BTreeSet<EndpointKind>, services: &AdminServices) 
         .fallback(not_found)
 }
 
-/// The path of this crate's own that belongs to `serves`, and what answers there.
+/// Returns the built-in path and handler for an endpoint kind, if it has one.
 fn builtin_route(
     serves: EndpointKind,
     services: &AdminServices,
@@ -64,7 +64,7 @@ fn builtin_route(
     }
 }
 
-/// Answers a route that was handed in, for those who may ask.
+/// Wraps a supplied route's handler with access control.
 fn supplied_route(route: &AdminRoute, policy: &AccessPolicy) -> MethodRouter {
     let (path, access) = (route.path, route.access);
     let (handler, policy) = (route.handler.clone(), policy.clone());
@@ -101,7 +101,7 @@ fn supplied_route(route: &AdminRoute, policy: &AccessPolicy) -> MethodRouter {
     }
 }
 
-/// Says that there is nothing at a path.
+/// Responds with 404.
 async fn not_found(uri: Uri) -> Response {
     match is_api(uri.path()) {
         true => problem(StatusCode::NOT_FOUND, "there is no such path", None),
@@ -109,7 +109,8 @@ async fn not_found(uri: Uri) -> Response {
     }
 }
 
-/// Checks whether a client may ask, by where it is and by the fields of its request.
+/// Checks a request against a route's access level, using the client's location and the request
+/// headers.
 fn authorize(
     access: RouteAccess,
     client: ClientLocation,
@@ -120,17 +121,17 @@ fn authorize(
     let forbidden = |detail| Err(AccessDenied::new(StatusCode::FORBIDDEN, detail));
     match access {
         RouteAccess::Anyone => Ok(()),
-        // Who has it need not be near.
+        // The token grants access from any network.
         RouteAccess::AllowedNetworks | RouteAccess::Local if policy.authenticate(fields)? => Ok(()),
         RouteAccess::AllowedNetworks => policy.authorize(info, fields),
         RouteAccess::Local if client == ClientLocation::Remote => {
             forbidden("this request is allowed only from the server's own host")
         }
-        // A browser says which page asks.
+        // Browsers send `Origin` with requests from a page.
         RouteAccess::Local if fields.contains_key(ORIGIN) => {
             forbidden("this request is not allowed from a web page")
         }
-        // One on this host speaks for whoever asks it.
+        // A proxy on this host may be forwarding a remote client.
         RouteAccess::Local
             if PROXY_HEADERS
                 .iter()
@@ -146,7 +147,7 @@ fn authorize(
     }
 }
 
-/// Says whether the server is ready, and what it waits for if not.
+/// Responds with the readiness status, listing the components that are not ready.
 fn ready(readiness: &Readiness) -> Response {
     let unavailable = StatusCode::SERVICE_UNAVAILABLE;
     match readiness.status() {
@@ -156,7 +157,7 @@ fn ready(readiness: &Readiness) -> Response {
     }
 }
 
-/// All metrics as text.
+/// Responds with all metrics in the Prometheus text format.
 fn exposition(metrics: &MetricsRegistry) -> Response {
     match metrics.encode() {
         Ok(text) => ([(CONTENT_TYPE, metrics::CONTENT_TYPE)], text).into_response(),
@@ -167,8 +168,8 @@ fn exposition(metrics: &MetricsRegistry) -> Response {
     }
 }
 
-/// Fields that a proxy adds.
+/// The headers that indicate a proxied request.
 const PROXY_HEADERS: [&str; 3] = ["forwarded", "x-forwarded-for", "via"];
 
-/// The path that tells that the process is alive.
+/// The path of the liveness endpoint.
 pub(super) const HEALTH: &str = "/health";

@@ -1,28 +1,24 @@
-//! Changing the address of a port without closing it first.
+//! Changing the address of a port without closing the port first.
 //!
-//! A configuration that turns `localhost:9153` into `:9153` asks for an address
-//! that the old listener still blocks. The old one must not be closed before all
-//! else is known to work, so for the time of the change both sockets may share
-//! the port. Linux remembers for as long as the port is in use that it was once
-//! shared: until then a process of the same user that asks for sharing could
-//! join. That is why no socket is opened that way without need.
+//! When a reload turns `localhost:9153` into `:9153`, the old listener still blocks the new
+//! address. It must not be closed before everything else is known to work, so both sockets use
+//! `SO_REUSEPORT` during the change. Linux remembers that a port was shared for as long as it is in
+//! use, and until then another process of the same user could join it. Sockets are therefore shared
+//! only when necessary.
 
 use std::io;
 use std::sync::Arc;
 
 use socket2::Socket;
 
-/// Sockets whose port is meant to be shared until this is dropped.
+/// A guard that keeps `SO_REUSEPORT` enabled on some sockets until it is dropped.
 #[derive(Debug, Default)]
 pub(super) struct ReusePortGuard {
-    /// The sockets.
     sockets: Vec<Arc<Socket>>,
 }
 
-// === impl PortSharing ===
-
 impl ReusePortGuard {
-    /// Lets other sockets join the ports of `sockets`.
+    /// Enables `SO_REUSEPORT` on `sockets`, so that new sockets can bind their ports.
     pub(super) fn open(&mut self, sockets: Vec<Arc<Socket>>) -> io::Result<()> {
         for socket in sockets {
             socket.set_reuse_port(true)?;
@@ -31,7 +27,7 @@ impl ReusePortGuard {
         Ok(())
     }
 
-    /// Takes charge of a socket that was opened to share its port.
+    /// Adds a socket that was opened with `SO_REUSEPORT`.
     pub(super) fn add(&mut self, socket: Arc<Socket>) {
         self.sockets.push(socket);
     }
@@ -40,7 +36,7 @@ impl ReusePortGuard {
 impl Drop for ReusePortGuard {
     fn drop(&mut self) {
         for socket in &self.sockets {
-            // A socket that is open takes this option.
+            // This cannot fail on an open socket.
             let _ = socket.set_reuse_port(false);
         }
     }

@@ -1,21 +1,21 @@
-//! The socket of this host at which the server is asked by programs beside it.
+//! The Unix socket on which local programs query the server.
 //!
-//! It has a name and is no file (unix(7), abstract sockets): it works on a read-only root,
-//! as any user, and nothing is left behind. It belongs to the network namespace, so that
-//! whoever reaches it would reach 127.0.0.1 as well.
+//! It is an abstract socket (unix(7)), not a file: it works on a read-only root and as any user,
+//! and leaves nothing behind. It belongs to the network namespace, so any process that can reach it
+//! can also reach 127.0.0.1.
 
 use std::io;
 use std::os::linux::net::SocketAddrExt as _;
 use std::os::unix::net::{SocketAddr, UnixListener};
 
-/// What the name of each begins with.
+/// The prefix of the server's abstract socket names.
 pub const SOCKET_PREFIX: &str = "portolan/";
 
-/// How many servers with one port there may be in one network namespace.
+/// Maximum number of servers with the same port in one network namespace.
 const MAX_NAMES: u32 = 16;
 
-/// Listens on the socket of a server by its port: `portolan/54`, or `portolan/54.2` if that
-/// is taken. Gives its name as well.
+/// Listens on the socket named after `port`: `portolan/54`, or `portolan/54.2` if that is in use.
+/// Returns the listener and its name.
 pub(super) fn listen(port: u16) -> io::Result<(UnixListener, String)> {
     let mut name = format!("{SOCKET_PREFIX}{port}");
     for number in 2..=MAX_NAMES + 1 {

@@ -1,4 +1,4 @@
-//! Events for whoever stays on the line (server-sent events).
+//! Server-sent event streams, with a limit per listener.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -15,31 +15,26 @@ use tokio_util::sync::CancellationToken;
 
 use super::route::{StreamEvent, problem};
 
-/// The streams of a listener, as one of its connections sees them.
+/// One connection's handle to the listener-wide limit on event streams.
 #[derive(Clone, Debug)]
 pub(super) struct StreamLimiter {
-    /// Places for further ones.
+    /// The permits for streams, shared by all connections of the listener.
     permits: Arc<Semaphore>,
-    /// Whether the connection has one just now.
+    /// Whether this connection currently has a stream.
     is_open: Arc<AtomicBool>,
-    /// Ends them.
     stop: CancellationToken,
 }
 
-/// A stream that is open, until it is dropped.
+/// An open server-sent event stream, which holds a permit until it is dropped.
 struct EventStream {
-    /// What there is to tell.
     events: mpsc::Receiver<StreamEvent>,
-    /// Its connection has a stream.
+    /// The connection's limiter, whose `is_open` is cleared on drop.
     streams: StreamLimiter,
-    /// Its place.
     _permit: OwnedSemaphorePermit,
 }
 
-// === impl Streams ===
-
 impl StreamLimiter {
-    /// None yet, for a listener that ends with `stop`.
+    /// Creates the limiter of a listener. Its streams end when `stop` is cancelled.
     pub(super) fn new(stop: CancellationToken) -> Self {
         Self {
             permits: Arc::new(Semaphore::new(MAX_STREAMS)),
@@ -48,7 +43,7 @@ impl StreamLimiter {
         }
     }
 
-    /// The same for another connection.
+    /// Returns a handle for a new connection, which shares the permits.
     pub(super) fn for_connection(&self) -> Self {
         Self {
             is_open: Arc::default(),
@@ -56,12 +51,13 @@ impl StreamLimiter {
         }
     }
 
-    /// Whether the connection has a stream, and so is meant to last.
+    /// Returns whether the connection has a stream, and is therefore long-lived.
     pub(super) fn is_open(&self) -> bool {
         self.is_open.load(Ordering::Relaxed)
     }
 
-    /// Sends events for as long as there are any and the client listens, if there is a place.
+    /// Returns a response that streams `events` until they end or the client disconnects, or 503 if
+    /// no permit is free.
     pub(super) fn open(&self, events: mpsc::Receiver<StreamEvent>) -> Response {
         let Ok(permit) = Arc::clone(&self.permits).try_acquire_owned() else {
             let detail = format!("the limit of {MAX_STREAMS} streaming clients has been reached");
@@ -87,10 +83,8 @@ impl StreamLimiter {
     }
 }
 
-// === impl Line ===
-
 impl EventStream {
-    /// The next event; none at the end.
+    /// Returns the next event, or `None` at the end of the stream or at shutdown.
     async fn next(&mut self) -> Option<sse::Event> {
         let stop = &self.streams.stop;
         let event = stop.run_until_cancelled(self.events.recv()).await??;
@@ -109,13 +103,13 @@ impl Drop for EventStream {
     }
 }
 
-/// Streams of one listener that are open at a time.
+/// Maximum number of open streams per listener.
 pub(super) const MAX_STREAMS: usize = 16;
 
-/// How long nothing is sent at most: less than proxies wait.
+/// The interval of keep-alive comments, shorter than the idle timeout of proxies.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(15);
 
-/// Tells nginx to pass events on at once.
+/// The header that makes nginx forward events without buffering.
 const UNBUFFERED: (HeaderName, HeaderValue) = (
     HeaderName::from_static("x-accel-buffering"),
     HeaderValue::from_static("no"),

@@ -1,4 +1,4 @@
-//! The endpoints as clients see them.
+//! Black-box tests of the admin endpoints over HTTP.
 
 use std::io::{ErrorKind, Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
@@ -86,7 +86,7 @@ fn the_api_requires_an_allowed_host_name() {
 #[test]
 fn local_programs_can_use_the_unix_socket() {
     let admin = admin(&[]);
-    // No port of a listener is this.
+    // No real listener has port 0, so the name is free.
     let names = [1, 2].map(|_| admin.open_socket(0).expect("a socket"));
     let other = format!("{}.2", names[0]);
     assert!(names[1] == other || names[0].contains('.'), "{names:?}");
@@ -563,7 +563,7 @@ fn oversized_headers_are_refused() {
     stream
         .write_all(b"GET /health HTTP/1.1\r\nX: ")
         .expect("sent");
-    // The server may close the connection before it has all.
+    // The server may close the connection before everything is sent.
     let _ = stream.write_all(&[b'x'; 64 << 10]);
     let mut answer = [0; 12];
 
@@ -627,18 +627,16 @@ fn an_invalid_address_is_an_error() {
     assert_eq!(error.to_string(), "address 8080: missing port in address");
 }
 
-/// What a server answered.
+/// A raw HTTP response as received by a test client.
 struct RawHttpResponse {
-    /// The status code.
     status: u16,
-    /// The head, in lower case.
+    /// The status line and headers, in lower case.
     head: String,
     /// The body as sent.
     body: Vec<u8>,
 }
 
 impl RawHttpResponse {
-    /// The value of a header field.
     fn header(&self, name: &str) -> Option<&str> {
         let mut fields = self.head.lines().filter_map(|line| line.split_once(": "));
         fields
@@ -646,7 +644,6 @@ impl RawHttpResponse {
             .map(|(_, value)| value)
     }
 
-    /// The body as text.
     fn text(&self) -> &str {
         str::from_utf8(&self.body).expect("text")
     }
@@ -670,7 +667,7 @@ impl RawHttpResponse {
     }
 }
 
-/// Serves endpoints with services of their own.
+/// Starts an admin server for the given endpoints.
 fn admin(endpoints: &[(&str, EndpointKind)]) -> AdminServer {
     let endpoints: Vec<AdminEndpoint> = endpoints
         .iter()
@@ -679,7 +676,6 @@ fn admin(endpoints: &[(&str, EndpointKind)]) -> AdminServer {
     AdminServer::bind(services(), &endpoints).expect("addresses are free")
 }
 
-/// Services of some build.
 fn services() -> AdminServices {
     let build = BuildInfo {
         version: "0.1.0".to_owned(),
@@ -741,7 +737,6 @@ fn services() -> AdminServices {
     }
 }
 
-/// An endpoint.
 fn endpoint(addr: &str, serves: EndpointKind) -> AdminEndpoint {
     AdminEndpoint {
         addr: addr.to_owned(),
@@ -763,7 +758,6 @@ fn send(admin: &AdminServer, method: &str, path: &str, fields: &str) -> RawHttpR
     request(target, method, path, fields)
 }
 
-/// Sends a plain GET.
 fn get(target: SocketAddr, path: &str) -> RawHttpResponse {
     request(target, "GET", path, "")
 }
@@ -773,7 +767,7 @@ fn request(target: SocketAddr, method: &str, path: &str, fields: &str) -> RawHtt
     request_with_fields(target, method, path, &format!("Host: x\r\n{fields}"))
 }
 
-/// The same with all of its fields.
+/// Sends a request with exactly the given header fields, including `Host`.
 fn request_with_fields(
     target: SocketAddr,
     method: &str,
@@ -818,13 +812,12 @@ fn until(what: &str, mut condition: impl FnMut() -> bool) {
     }
 }
 
-/// The time, to measure with.
 #[expect(clippy::disallowed_methods, reason = "a test measures real time")]
 fn now() -> Instant {
     Instant::now()
 }
 
-/// The addresses served, as the system gave them.
+/// Returns the bound addresses of all listeners.
 fn local_addrs(admin: &AdminServer) -> Vec<SocketAddr> {
     admin.listening.values().map(|it| it.local).collect()
 }

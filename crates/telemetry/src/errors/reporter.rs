@@ -1,4 +1,4 @@
-//! The running `errors` directive.
+//! The runtime driver of the `errors` directive.
 
 use std::future;
 use std::time::Instant;
@@ -10,19 +10,16 @@ use tracing::{debug, error, info, warn};
 
 use super::{ConsolidateRule, ErrorConsolidator, ErrorLogLevel, ErrorLogLine, QueryFailure};
 
-/// Consolidates the errors of many threads and logs them.
+/// A thread-safe logger of failed queries that consolidates similar errors.
 #[derive(Debug, Default)]
 pub struct ErrorReporter {
-    /// Decides what is logged.
     log: ErrorConsolidator,
-    /// A window may have been opened.
+    /// Wakes `run` when the next deadline may have changed.
     opened: Notify,
 }
 
-// === impl ErrorReporter ===
-
 impl ErrorReporter {
-    /// A reporter that consolidates by `rules`.
+    /// Creates a reporter with the given consolidation rules.
     pub fn new(rules: Vec<ConsolidateRule>) -> Self {
         Self {
             log: ErrorConsolidator::new(rules),
@@ -30,7 +27,7 @@ impl ErrorReporter {
         }
     }
 
-    /// Takes one error, from any thread.
+    /// Logs or counts one error. May be called from any thread.
     pub fn report(&self, failure: &QueryFailure<'_>) {
         let before = self.next_end();
         emit(self.log.report(failure, now()));
@@ -39,9 +36,9 @@ impl ErrorReporter {
         }
     }
 
-    /// Closes windows on time until `stop`, and all of them then.
+    /// Closes each window on time until `stop` is cancelled, then closes all of them.
     ///
-    /// Cancel safe: windows stay as they are.
+    /// Cancel safe: open windows are kept.
     pub async fn run(&self, stop: CancellationToken) {
         loop {
             tokio::select! {
@@ -54,17 +51,17 @@ impl ErrorReporter {
         self.flush();
     }
 
-    /// Sums up all windows; later errors are logged at once.
+    /// Logs the summaries of all windows. Later errors are logged immediately.
     pub fn flush(&self) {
         emit(self.log.flush());
     }
 
-    /// The end of the first window, where one is open.
+    /// Returns the earliest end of an open window.
     pub(super) fn next_end(&self) -> Option<Instant> {
         self.log.poll_timeout()
     }
 
-    /// Waits for the end of the first window, for ever when none is open.
+    /// Waits until the earliest window ends, or forever if none is open.
     async fn window_end(&self) {
         match self.next_end() {
             Some(end) => time::sleep_until(end.into()).await,
@@ -73,7 +70,6 @@ impl ErrorReporter {
     }
 }
 
-/// Sends `lines` to the log.
 fn emit(lines: Vec<ErrorLogLine>) {
     for ErrorLogLine { level, text } in lines {
         match level {
@@ -85,7 +81,6 @@ fn emit(lines: Vec<ErrorLogLine>) {
     }
 }
 
-/// The clock that windows are measured by.
 #[expect(clippy::disallowed_methods, reason = "the shell reads the clock")]
 fn now() -> Instant {
     Instant::now()

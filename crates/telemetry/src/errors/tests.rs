@@ -1,4 +1,4 @@
-//! Consolidation over time.
+//! Tests of error consolidation.
 
 use tokio_util::sync::CancellationToken;
 
@@ -208,7 +208,6 @@ async fn the_reporter_closes_windows_on_time() {
     assert_eq!(reporter.next_end(), None, "stopping closes what is open");
 }
 
-/// A rule that collects for some seconds.
 fn rule(pattern: &str, seconds: u64) -> ConsolidateRule {
     ConsolidateRule {
         period: secs(seconds),
@@ -218,7 +217,6 @@ fn rule(pattern: &str, seconds: u64) -> ConsolidateRule {
     }
 }
 
-/// A failed query.
 fn failure(text: &str) -> QueryFailure<'_> {
     QueryFailure {
         rcode: 2,
@@ -228,7 +226,6 @@ fn failure(text: &str) -> QueryFailure<'_> {
     }
 }
 
-/// A line.
 fn line(level: ErrorLogLevel, text: &str) -> ErrorLogLine {
     ErrorLogLine {
         level,
@@ -236,12 +233,10 @@ fn line(level: ErrorLogLevel, text: &str) -> ErrorLogLine {
     }
 }
 
-/// Whole seconds.
 fn secs(seconds: u64) -> Duration {
     Duration::from_secs(seconds)
 }
 
-/// Some moment.
 #[expect(
     clippy::disallowed_methods,
     reason = "there is no other way to get an instant"

@@ -1,7 +1,7 @@
-//! The JSON form of a log line.
+//! The JSON log format.
 //!
-//! `{"time":…,"level":…,"msg":…,…fields}`, the shape that Go's `slog` gives and
-//! that CoreDNS's JSON log has.
+//! Each line is `{"time":…,"level":…,"msg":…,…fields}`, like the output of Go's `slog` and
+//! CoreDNS's JSON log.
 
 use std::fmt;
 use std::io::Write as _;
@@ -13,11 +13,11 @@ use tracing::{Event, Level};
 
 use super::value::{VALUE_BYTES, debug_text, truncate};
 
-/// Appends the fields of one event to a JSON object under construction.
+/// A `tracing` visitor that appends an event's fields to a JSON object.
 struct JsonFieldVisitor<'a> {
     /// The line so far, an object that is not closed yet.
     line: &'a mut Vec<u8>,
-    /// The message was among the fields.
+    /// Whether the event had a message field.
     has_message: bool,
 }
 
@@ -40,8 +40,6 @@ pub(super) fn format(event: &Event<'_>, time: SystemTime) -> Vec<u8> {
     line
 }
 
-// === impl JsonFields ===
-
 impl JsonFieldVisitor<'_> {
     /// Appends the key of `field` with its separators.
     fn key(&mut self, field: &Field) {
@@ -50,7 +48,7 @@ impl JsonFieldVisitor<'_> {
                 self.has_message = true;
                 "msg"
             }
-            // The keys of the line itself appear once.
+            // Rename fields that would duplicate the line's own keys.
             "time" => "time_",
             "level" => "level_",
             "msg" => "msg_",
@@ -73,7 +71,6 @@ impl JsonFieldVisitor<'_> {
         }
     }
 
-    /// Appends a number.
     fn number(&mut self, field: &Field, number: impl fmt::Display) {
         self.key(field);
         let _ = write!(self.line, "{number}");
@@ -124,7 +121,7 @@ impl Visit for JsonFieldVisitor<'_> {
     }
 }
 
-/// The name that `slog` gives a level.
+/// Returns the name that `slog` uses for a level.
 fn level_name(level: Level) -> &'static str {
     match level {
         Level::ERROR => "ERROR",

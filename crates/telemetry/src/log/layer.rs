@@ -11,23 +11,19 @@ use super::{LogFormat, json, text};
 
 static REDACTOR: OnceLock<fn(&str) -> String> = OnceLock::new();
 
-/// Sets the function that removes secrets from warnings and errors. Only the first call counts.
+/// Sets the function that removes secrets from warnings and errors. Only the first call has an
+/// effect.
 pub fn set_redactor(redact: fn(&str) -> String) {
     REDACTOR.get_or_init(|| redact);
 }
 
-/// Formats every event it sees and queues the line.
+/// A `tracing` layer that formats each event as a line and queues it.
 pub(super) struct LogLineLayer {
-    /// The form of a line.
     format: LogFormat,
-    /// Where lines go.
     queue: Arc<LogQueue>,
 }
 
-// === impl LineLayer ===
-
 impl LogLineLayer {
-    /// A layer that writes lines in `format` to `queue`.
     pub(super) fn new(format: LogFormat, queue: Arc<LogQueue>) -> Self {
         Self { format, queue }
     }
@@ -49,7 +45,6 @@ impl<S: Subscriber> Layer<S> for LogLineLayer {
     }
 }
 
-/// The wall clock, for the time stamp.
 #[expect(clippy::disallowed_methods, reason = "the shell reads the clock")]
 fn now() -> SystemTime {
     SystemTime::now()

@@ -1,10 +1,9 @@
-//! The bounded queue between those who log and standard output.
+//! The bounded queue between logging threads and standard output.
 //!
-//! Lines are appended to one buffer under a lock that is held for the copy
-//! alone. A thread of its own takes the buffer, leaves an empty one, and writes.
-//! When standard output stalls the buffer fills, and further lines are dropped
-//! and counted; when it fails (a closed pipe, a full disk) the lines of the
-//! failed write are. Only the writer thread ever waits for standard output.
+//! Lines are appended to one buffer under a lock that is held only for the copy. A dedicated thread
+//! swaps the buffer for an empty one and writes it. If standard output stalls, the buffer fills and
+//! further lines are dropped and counted. If a write fails (a closed pipe, a full disk), its lines
+//! are dropped and counted. Only the writer thread ever blocks on standard output.
 
 use std::fmt;
 use std::io::{self, ErrorKind, Write};
@@ -14,43 +13,37 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::Duration;
 
-/// Log lines waiting to be written.
+/// A bounded queue of log lines, drained by a writer thread.
 pub(super) struct LogQueue {
-    /// What is waiting, and what the writer is doing.
     state: Mutex<LogQueueState>,
-    /// Wakes the writer: there is something to write, or no more will come.
+    /// Wakes the writer when there are lines to write or the queue is closed.
     work: Condvar,
-    /// Wakes whoever flushes: a write has ended.
+    /// Wakes flushing threads when a write has finished.
     written: Condvar,
-    /// Lines that were lost.
     dropped: DroppedLineCounter,
 }
 
-/// The count of log lines that were dropped because standard output was slow
-/// or failed.
+/// A shared counter of log lines that were dropped because standard output was slow or failed.
 #[derive(Debug, Clone, Default)]
 pub struct DroppedLineCounter(Arc<AtomicU64>);
 
-/// The part of [`Queue`] under the lock.
+/// The mutex-protected state of a [`LogQueue`].
 #[derive(Debug, Default)]
 struct LogQueueState {
     /// Whole lines, each with its line end.
     pending: Vec<u8>,
-    /// The writer is writing what it took.
+    /// Whether the writer is currently writing a buffer.
     writing: bool,
-    /// No more lines are taken; the writer ends when `pending` is empty.
+    /// Whether new lines are rejected. The writer exits once `pending` is empty.
     closed: bool,
 }
 
-/// The writer's end of the queue.
+/// The consumer of the log queue, which writes lines to the output.
 struct LogWriter<W> {
-    /// Where lines go.
     sink: W,
-    /// The last write broke off within a line.
+    /// Whether the last write failed in the middle of a line.
     torn: bool,
 }
-
-// === impl Queue ===
 
 impl LogQueue {
     /// Creates a queue and the thread that writes it to `sink`.
@@ -66,7 +59,7 @@ impl LogQueue {
         });
         let writer = LogWriter { sink, torn: false };
         let lines = Arc::clone(&queue);
-        // Nobody joins this thread: it may be stuck in a write for ever.
+        // This thread is never joined, because it may be stuck in a write forever.
         thread::Builder::new()
             .name("log-writer".to_owned())
             .spawn(move || writer.run(&lines))?;
@@ -89,14 +82,13 @@ impl LogQueue {
         }
     }
 
-    /// Takes no more lines, and lets the writer end after the last one.
+    /// Rejects further lines, and lets the writer exit after the last queued one.
     pub(super) fn close(&self) {
         self.lock().closed = true;
         self.work.notify_one();
     }
 
-    /// Waits until all lines are written, at most for `limit`; says whether
-    /// they were.
+    /// Waits up to `limit` for all queued lines to be written. Returns `false` on timeout.
     pub(super) fn flush(&self, limit: Duration) -> bool {
         let busy = |state: &mut LogQueueState| state.writing || !state.pending.is_empty();
         let waited = self.written.wait_timeout_while(self.lock(), limit, busy);
@@ -104,13 +96,12 @@ impl LogQueue {
         !outcome.timed_out()
     }
 
-    /// A handle on the count of lost lines.
     pub(super) fn dropped_lines(&self) -> DroppedLineCounter {
         self.dropped.clone()
     }
 
-    /// Waits for lines and takes them in exchange for `empty`; `None` at the
-    /// end.
+    /// Waits for lines and swaps them for the `empty` buffer. Returns `None` once the queue is
+    /// closed and drained.
     fn take(&self, empty: Vec<u8>) -> Option<Vec<u8>> {
         let idle = |state: &mut LogQueueState| state.pending.is_empty() && !state.closed;
         let waited = self.work.wait_while(self.lock(), idle);
@@ -122,7 +113,7 @@ impl LogQueue {
         Some(mem::replace(&mut state.pending, empty))
     }
 
-    /// Tells those who flush that the writer has ended a write.
+    /// Marks the current write as finished and wakes flushing threads.
     fn finish_write(&self) {
         self.lock().writing = false;
         self.written.notify_all();
@@ -142,21 +133,16 @@ impl fmt::Debug for LogQueue {
     }
 }
 
-// === impl DroppedLines ===
-
 impl DroppedLineCounter {
-    /// Lines dropped since the start.
+    /// Returns the number of lines dropped since startup.
     pub fn get(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }
 
-    /// Counts `lines` more.
     fn add(&self, lines: u64) {
         self.0.fetch_add(lines, Ordering::Relaxed);
     }
 }
-
-// === impl Writer ===
 
 impl<W: Write> LogWriter<W> {
     /// Writes until the queue is closed and empty.
@@ -184,7 +170,7 @@ impl<W: Write> LogWriter<W> {
         count_lines(rest)
     }
 
-    /// Writes as much of `bytes` as can be written and returns how much it was.
+    /// Writes as much of `bytes` as possible and returns the number of bytes written.
     fn write_all(&mut self, bytes: &[u8]) -> usize {
         let mut written = 0;
         while let Some(rest) = bytes.get(written..)
@@ -210,14 +196,13 @@ fn count_lines(lines: &[u8]) -> u64 {
     lines.iter().map(|&byte| u64::from(byte == b'\n')).sum()
 }
 
-/// Most bytes of lines that wait to be written; as many again may be in the
-/// hands of the writer.
+/// Maximum size of the queued lines in bytes. The writer may hold as much again.
 pub(super) const QUEUE_BYTES: usize = 4 << 20;
 
 /// Memory that the writer keeps between writes.
 const SPARE_BYTES: usize = 64 << 10;
 
-/// How long the writer waits for a non-blocking pipe to drain.
+/// The delay before retrying a write to a full non-blocking pipe.
 const RETRY_INTERVAL: Duration = Duration::from_millis(5);
 
 #[cfg(test)]
@@ -262,7 +247,7 @@ mod tests {
         let dropped = queue.dropped_lines().get();
         assert!(dropped > 0);
 
-        // When the reader comes back, every line is either there or counted.
+        // When the reader resumes, every line has either arrived or been counted as dropped.
         queue.close();
         let text = read_all(reader);
         assert!(text.lines().all(|read| read.len() == 1023));
@@ -325,14 +310,11 @@ mod tests {
         assert_eq!(queue.dropped_lines().get(), 1);
     }
 
-    /// Long enough for any machine.
     const LONG: Duration = Duration::from_secs(20);
 
-    /// A sink that takes `room` bytes and then fails.
+    /// A sink that accepts `room` bytes and then fails.
     struct LimitedSink {
-        /// Bytes that still fit.
         room: usize,
-        /// What was written.
         out: Vec<u8>,
     }
 
@@ -358,14 +340,13 @@ mod tests {
         (reader, LogQueue::spawn(writer).expect("the thread starts"))
     }
 
-    /// Everything until the writer has closed the pipe.
+    /// Reads until the writer closes the pipe.
     fn read_all(mut reader: PipeReader) -> String {
         let mut text = String::new();
         reader.read_to_string(&mut text).expect("lines are UTF-8");
         text
     }
 
-    /// The time, to measure with.
     #[expect(clippy::disallowed_methods, reason = "a test measures real time")]
     fn now() -> Instant {
         Instant::now()

@@ -1,4 +1,4 @@
-//! A log that tests can read.
+//! Capturing of log output for tests.
 
 use std::io::{self, Write};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -6,17 +6,15 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use super::queue::LogQueue;
 use super::{LogConfig, LogGuard, subscriber};
 
-/// A sink that can be read afterward.
+/// An in-memory log sink that tests can read.
 #[derive(Clone, Default)]
 pub(super) struct MemorySink(Arc<Mutex<Vec<u8>>>);
 
 impl MemorySink {
-    /// What was written.
     pub(super) fn text(&self) -> String {
         String::from_utf8(self.bytes().clone()).expect("lines are UTF-8")
     }
 
-    /// The bytes so far.
     fn bytes(&self) -> MutexGuard<'_, Vec<u8>> {
         self.0.lock().expect("nobody panics while writing")
     }
@@ -32,7 +30,7 @@ impl Write for MemorySink {
     }
 }
 
-/// Runs `say` with a log that writes to `sink`.
+/// Runs `emit` with a log that writes to `sink`.
 pub(super) fn with_log(
     config: LogConfig,
     sink: impl Write + Send + 'static,
@@ -49,7 +47,7 @@ pub(super) fn with_log(
     guard
 }
 
-/// All that `say` logs.
+/// Returns everything that `emit` logs.
 pub(crate) fn capture(config: LogConfig, emit: impl FnOnce()) -> String {
     let sink = MemorySink::default();
     drop(with_log(config, sink.clone(), |_| emit()));

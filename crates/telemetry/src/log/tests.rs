@@ -1,4 +1,4 @@
-//! Lines as a reader of standard output sees them.
+//! Tests of the log output in both formats.
 
 use std::io;
 use std::time::Instant;
@@ -238,7 +238,7 @@ fn a_stalled_reader_does_not_block_logging() {
     );
 }
 
-/// The defaults, as text.
+/// The default configuration with the text format.
 const TEXT: LogConfig = LogConfig {
     format: LogFormat::Text,
     debug: false,
@@ -246,7 +246,7 @@ const TEXT: LogConfig = LogConfig {
     threshold: None,
 };
 
-/// All that `say` logs, parsed.
+/// Returns everything that `emit` logs, parsed as JSON.
 fn json_lines(config: LogConfig, emit: impl FnOnce()) -> Vec<Value> {
     let text = capture(config, emit);
     text.lines()
@@ -254,7 +254,6 @@ fn json_lines(config: LogConfig, emit: impl FnOnce()) -> Vec<Value> {
         .collect()
 }
 
-/// The time, to measure with.
 #[expect(clippy::disallowed_methods, reason = "a test measures real time")]
 fn now() -> Instant {
     Instant::now()

@@ -1,8 +1,8 @@
-//! The text form of a log line, as CoreDNS writes it.
+//! The text log format of CoreDNS.
 //!
-//! `[INFO] plugin/NAME: text key=value`. The name is the event's field `plugin`;
-//! all other fields follow the text. Control characters are escaped, so that a
-//! name from the network cannot forge a line or speak to a terminal.
+//! Each line is `[INFO] plugin/NAME: text key=value`. The name is the event's `plugin` field; all
+//! other fields follow the text. Control characters are escaped, so that a name from the network
+//! cannot forge a line or send commands to a terminal.
 
 use std::fmt::{self, Write as _};
 
@@ -12,7 +12,7 @@ use tracing::{Event, Level};
 use super::value::{VALUE_BYTES, debug_text, truncate};
 use super::{BANNER_TARGET, QUERY_TARGET};
 
-/// The parts of a line, in the order in which they are printed.
+/// A `tracing` visitor that collects the parts of a text log line.
 #[derive(Default)]
 struct TextFieldVisitor {
     /// The field `plugin`, unescaped.
@@ -21,7 +21,7 @@ struct TextFieldVisitor {
     message: String,
     /// ` key=value` for each other field, escaped.
     rest: String,
-    /// Other fields are not wanted.
+    /// Whether all fields but the message are omitted.
     message_only: bool,
 }
 
@@ -50,10 +50,8 @@ pub(super) fn format(event: &Event<'_>) -> Vec<u8> {
     line.into_bytes()
 }
 
-// === impl TextFields ===
-
 impl TextFieldVisitor {
-    /// Takes a value whose text needs neither quotes nor escapes.
+    /// Records a value that needs neither quoting nor escaping.
     fn plain(&mut self, field: &Field, value: impl fmt::Display) {
         if !self.message_only {
             // Writing to memory does not fail.
@@ -61,7 +59,7 @@ impl TextFieldVisitor {
         }
     }
 
-    /// Takes a value that may hold anything.
+    /// Records arbitrary text, truncated and escaped.
     fn text(&mut self, field: &Field, value: &str) {
         let value = truncate(value, VALUE_BYTES);
         match field.name() {
@@ -112,7 +110,7 @@ impl Visit for TextFieldVisitor {
     }
 }
 
-/// The name of a field as it is printed.
+/// Returns a field's name without the raw identifier prefix.
 fn key(field: &Field) -> &str {
     field.name().trim_start_matches("r#")
 }
@@ -124,8 +122,8 @@ pub fn escape(text: &str, out: &mut String) {
             '\n' => out.push_str("\\n"),
             '\r' => out.push_str("\\r"),
             '\t' => out.push_str("\\t"),
-            // Unicode's own line ends break lines in some viewers, and its marks for the
-            // direction of text show another one than is there.
+            // Unicode line separators break lines in some viewers, and bidirectional marks can
+            // disguise text.
             _ if crate::escape::changes_layout(character) => {
                 out.extend(character.escape_unicode());
             }
@@ -137,7 +135,7 @@ pub fn escape(text: &str, out: &mut String) {
     }
 }
 
-/// Appends `text`, in quotes where it would not read as one value without.
+/// Appends `text`, quoted if it would otherwise not parse as one value.
 fn quote(text: &str, out: &mut String) {
     let plain = |character: char| !character.is_whitespace() && !"\"=".contains(character);
     if !text.is_empty() && text.chars().all(plain) {
@@ -149,7 +147,7 @@ fn quote(text: &str, out: &mut String) {
     out.push('"');
 }
 
-/// The level as CoreDNS prints it, with the space that follows.
+/// Returns the level prefix of CoreDNS, with a trailing space.
 fn level_prefix(level: Level) -> &'static str {
     match level {
         Level::ERROR => "[ERROR] ",

@@ -1,16 +1,13 @@
-//! Field values on their way into a line.
+//! Length limits for the field values of log lines.
 
 use std::fmt::{self, Write as _};
 
-/// Text that takes a bounded number of bytes and drops the rest.
+/// A `fmt::Write` adapter that accepts a limited number of bytes and drops the rest.
 pub(super) struct TruncatingWriter<'a> {
-    /// What was taken so far.
     text: &'a mut String,
     /// Bytes that still fit.
     room: usize,
 }
-
-// === impl Bounded ===
 
 impl fmt::Write for TruncatingWriter<'_> {
     fn write_str(&mut self, text: &str) -> fmt::Result {
@@ -33,12 +30,12 @@ pub(super) fn debug_text(value: &dyn fmt::Debug) -> String {
         text: &mut text,
         room: VALUE_BYTES,
     };
-    // An error means that the bound was met: what fits is kept.
+    // An error means that the limit was reached; the part that fits is kept.
     let _ = write!(bounded, "{value:?}");
     text
 }
 
-/// The beginning of `text` that fits into `room` bytes.
+/// Returns the longest prefix of `text` that fits into `room` bytes.
 pub(super) fn truncate(text: &str, room: usize) -> &str {
     if text.len() <= room {
         return text;
@@ -47,7 +44,7 @@ pub(super) fn truncate(text: &str, room: usize) -> &str {
         .unwrap_or_default()
 }
 
-/// The longest field value of a line; names and errors come from the network.
+/// Maximum length of a field value in bytes, because names and errors come from the network.
 pub(super) const VALUE_BYTES: usize = 4096;
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! A metric whose value is read when it is asked for.
+//! A metric whose value is read from a callback at each scrape.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -6,10 +6,9 @@ use std::fmt;
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::{Counter, Gauge, Metric, MetricFamily, MetricType};
 
-/// A family with one sample that a function supplies at each scrape, for values
-/// that are counted elsewhere.
+/// A Prometheus metric whose single sample comes from a callback at each scrape, for values that
+/// are counted elsewhere.
 pub struct CallbackMetric {
-    /// Name and help text.
     desc: Desc,
     /// Counter or gauge.
     kind: MetricType,
@@ -17,10 +16,8 @@ pub struct CallbackMetric {
     read: Box<dyn Fn() -> f64 + Send + Sync>,
 }
 
-// === impl Reading ===
-
 impl CallbackMetric {
-    /// A counter; what `read` returns must never go down.
+    /// Creates a counter. The value that `read` returns must never decrease.
     pub fn counter(
         name: &str,
         help: &str,
@@ -33,7 +30,7 @@ impl CallbackMetric {
         })
     }
 
-    /// A gauge.
+    /// Creates a gauge that calls `read` at each scrape.
     pub fn gauge(
         name: &str,
         help: &str,
@@ -65,12 +62,12 @@ impl fmt::Debug for CallbackMetric {
     }
 }
 
-/// The description of a family without labels.
+/// Builds the descriptor of a metric without labels.
 pub(super) fn desc(name: &str, help: &str) -> prometheus::Result<Desc> {
     Desc::new(name.to_owned(), help.to_owned(), Vec::new(), HashMap::new())
 }
 
-/// A family of one sample.
+/// Builds a metric family with a single sample.
 pub(super) fn family(desc: &Desc, kind: MetricType, value: f64) -> MetricFamily {
     let mut metric = Metric::default();
     if kind == MetricType::COUNTER {

@@ -4,14 +4,12 @@ use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
 use prometheus::{IntGaugeVec, Opts};
 
-/// Counts the current problems by code at each scrape.
+/// A Prometheus collector that counts the current problems by code at each scrape.
 ///
-/// Subjects are not labels, because names of containers and clients are unbounded.
+/// Subjects are not labels, because the number of container and client names is unbounded.
 pub(super) struct ProblemCollector {
     descriptor: IntGaugeVec,
 }
-
-// === impl Problems ===
 
 impl ProblemCollector {
     pub(super) fn new() -> prometheus::Result<Self> {

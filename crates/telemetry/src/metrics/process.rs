@@ -1,8 +1,8 @@
-//! What metrics tell of the process, as programs in Go have it.
+//! The `process_*` metrics, compatible with those of Go's Prometheus client.
 //!
-//! Traffic is counted where Go's client counts it, at the IP layer of the
-//! network namespace: counting interfaces would count one packet several times
-//! on a host with bridges. Unlike Go's client, IPv6 is included.
+//! Traffic is counted at the IP layer of the network namespace, as Go's client does: summing
+//! interfaces would count a packet several times on a host with bridges. Unlike in Go's client,
+//! IPv6 is included.
 
 use std::fs;
 
@@ -13,54 +13,48 @@ use rustix::param::{clock_ticks_per_second, page_size};
 use super::callback::{desc, family};
 use super::float;
 
-/// Collects the families `process_*`.
+/// A Prometheus collector for the `process_*` metrics.
 pub(super) struct ProcessCollector(Vec<ProcessMetric>);
 
-/// A family of one number.
+/// One `process_*` metric without labels, and the function that reads it.
 struct ProcessMetric {
-    /// Its name and its help.
     desc: Desc,
-    /// Its type.
     kind: MetricType,
-    /// Its value, where the kernel tells.
+    /// Extracts the value, or returns `None` if the kernel does not provide it.
     value: fn(&ProcSnapshot) -> Option<f64>,
 }
 
-/// What the kernel tells of the process.
+/// The process statistics read from `/proc` for one scrape.
 struct ProcSnapshot {
-    /// Times and sizes.
     stat: Option<ProcStat>,
-    /// Bounds, as `/proc/self/limits` has them.
+    /// The contents of `/proc/self/limits`.
     limits: String,
     /// Traffic of the network namespace.
     octets: Option<TrafficBytes>,
 }
 
-/// What is read of `/proc/self/stat` (`proc_pid_stat(5)`).
+/// The fields used from `/proc/self/stat` (`proc_pid_stat(5)`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct ProcStat {
-    /// Processor time, in clock ticks.
+    /// User and system CPU time, in clock ticks.
     cpu: u64,
-    /// Threads.
     threads: u64,
-    /// When the process began, in clock ticks after the host did.
+    /// The start time of the process, in clock ticks since boot.
     start: u64,
-    /// Octets of the address space.
+    /// The virtual memory size in bytes.
     virtual_memory: u64,
-    /// Pages in memory.
+    /// The resident set size in pages.
     resident: u64,
 }
 
-/// Bytes that crossed the IP layer.
+/// The bytes received and sent at the IP layer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct TrafficBytes {
-    /// Received.
     received: u64,
-    /// Sent.
     sent: u64,
 }
 
-/// What is known of a family before its value is read.
+/// The static definition of a process metric: name, help text, type and reader.
 type MetricDefinition = (
     &'static str,
     &'static str,
@@ -68,7 +62,6 @@ type MetricDefinition = (
     fn(&ProcSnapshot) -> Option<f64>,
 );
 
-/// The families.
 const FAMILIES: &[MetricDefinition] = &[
     (
         "process_cpu_seconds_total",
@@ -138,10 +131,7 @@ const FAMILIES: &[MetricDefinition] = &[
     ),
 ];
 
-// === impl Process ===
-
 impl ProcessCollector {
-    /// A collector for the calling process.
     pub(super) fn new() -> prometheus::Result<Self> {
         let families = FAMILIES.iter().map(|(name, help, kind, value)| {
             Ok(ProcessMetric {
@@ -174,15 +164,13 @@ impl Collector for ProcessCollector {
     }
 }
 
-// === impl Stat ===
-
 impl ProcStat {
     /// Reads `/proc/self/stat`.
     fn parse(stat: &str) -> Option<Self> {
-        // The name of the program may hold anything, a parenthesis too.
+        // The program name may contain anything, including a parenthesis.
         let (_, fields) = stat.rsplit_once(')')?;
         let fields: Vec<&str> = fields.split_whitespace().collect();
-        // The first field behind the name is the third of all.
+        // The first field after the name is field 3.
         let field = |number: usize| fields.get(number - 3)?.parse::<u64>().ok();
         Some(Self {
             cpu: field(14)?.saturating_add(field(15)?),
@@ -194,25 +182,25 @@ impl ProcStat {
     }
 }
 
-/// Clock ticks as seconds.
+/// Converts clock ticks to seconds.
 fn seconds(ticks: u64) -> f64 {
     float(ticks) / float(clock_ticks_per_second())
 }
 
-/// How many files the process has open, but for the directory that tells.
+/// Counts the open file descriptors, excluding the one used to list them.
 fn open_files() -> Option<u64> {
     let open = fs::read_dir("/proc/self/fd").ok()?.count();
     u64::try_from(open.saturating_sub(1)).ok()
 }
 
-/// When the host has begun, by `/proc/stat`, in seconds of Unix time.
+/// Parses the boot time from `/proc/stat`, as Unix time in seconds.
 fn boot_time(stat: &str) -> Option<u64> {
     let mut lines = stat.lines();
     let time = lines.find_map(|line| line.strip_prefix("btime "))?;
     time.trim().parse().ok()
 }
 
-/// Bytes over both IP versions, where the kernel tells.
+/// Returns the combined IPv4 and IPv6 traffic, or `None` if the kernel does not provide it.
 fn octets() -> Option<TrafficBytes> {
     let ipv4 = fs::read_to_string("/proc/self/net/netstat").ok();
     let ipv4 = ipv4.as_deref().and_then(ipv4_octets)?;
@@ -264,8 +252,7 @@ fn ipv6_octets(snmp6: &str) -> Option<TrafficBytes> {
     })
 }
 
-/// Reads a soft limit from `/proc/self/limits`; no limit is the highest number, as
-/// Go's client has it.
+/// Parses a soft limit from `/proc/self/limits`. Unlimited is `u64::MAX`, as in Go's client.
 fn limit(limits: &str, name: &str) -> Option<u64> {
     let mut lines = limits.lines();
     let line = lines.find_map(|line| line.strip_prefix(name))?;

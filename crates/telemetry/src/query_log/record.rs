@@ -1,30 +1,31 @@
-//! What is known about an answered query.
+//! The data about a query that the query log can print.
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
-/// One query and what became of it.
+/// The details of one query and its response, for the query log.
 #[derive(Debug, Clone, Copy)]
 pub struct QueryLogEntry<'a> {
-    /// Where the query came from.
+    /// The client's address.
     pub client: SocketAddr,
-    /// The address of ours that it was sent to.
+    /// The local address on which the query was received.
     pub local: SocketAddr,
     /// The message ID.
     pub id: u16,
-    /// The qtype by name, `TYPE65280` where it has none.
+    /// The qtype's mnemonic, or the generic form such as `TYPE65280`.
     pub qtype: &'a str,
-    /// The qclass by name, `CLASS255` where it has none.
+    /// The qclass's mnemonic, or the generic form such as `CLASS77`.
     pub qclass: &'a str,
     /// The qname in presentation form, with the final dot.
     pub name: &'a str,
     /// `udp` or `tcp`.
     pub proto: &'a str,
-    /// Octets of the query.
+    /// The length of the query in octets.
     pub size: usize,
     /// The DO bit of the query.
     pub dnssec_ok: bool,
-    /// What the client can take: the EDNS size, at least 512; 65535 over TCP.
+    /// The largest response that the client accepts: its EDNS size but at least 512, or 65535 over
+    /// TCP.
     pub bufsize: u16,
     /// The opcode as a number.
     pub opcode: u8,
@@ -32,9 +33,9 @@ pub struct QueryLogEntry<'a> {
     pub rcode: Option<&'a str>,
     /// The header flags of the response, such as `qr,aa,rd`.
     pub flags: &'a str,
-    /// Octets of the response before compression and truncation.
+    /// The length of the response in octets, before compression and truncation.
     pub response_size: usize,
-    /// From the arrival of the query to the response.
+    /// The time from the arrival of the query to the response.
     pub duration: Duration,
     /// The kind of response, for `{/log/type}` and `{/log/class}`.
     pub response: ResponseType,
@@ -44,21 +45,21 @@ pub struct QueryLogEntry<'a> {
     pub upstream: Option<&'a str>,
 }
 
-/// The classes that `log { class … }` chooses from.
+/// The class of a response, which `log { class … }` filters on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ResponseClass {
     /// An answer or a delegation.
     Success,
     /// The name does not exist, or has no data of the type.
     Denial,
-    /// All else, dropped queries among it.
+    /// Any other outcome, including a dropped query.
     Error,
 }
 
-/// The kinds of response that CoreDNS tells apart.
+/// The type of a response, as CoreDNS classifies it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ResponseType {
-    /// NOERROR that is neither of the following.
+    /// NOERROR that is neither NODATA nor a delegation.
     NoError,
     /// NXDOMAIN.
     NxDomain,
@@ -76,10 +77,8 @@ pub enum ResponseType {
     OtherError,
 }
 
-// === impl ResponseClass ===
-
 impl ResponseClass {
-    /// The class by its name in the configuration.
+    /// Returns the name of the class in the configuration.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Success => "success",
@@ -89,12 +88,9 @@ impl ResponseClass {
     }
 }
 
-// === impl ResponseType ===
-
 impl ResponseType {
-    /// The kind of the response to an ordinary query: its rcode (`None` for
-    /// none), and whether it has records in the answer section, an SOA or NS in
-    /// authority.
+    /// Classifies the response to a standard query. `rcode` is `None` if there was no response. The
+    /// flags say whether it has answer records, and a SOA or NS in the authority section.
     pub const fn classify(rcode: Option<u16>, answer: bool, soa: bool, ns: bool) -> Self {
         match rcode {
             Some(0) if answer => Self::NoError,
@@ -107,7 +103,7 @@ impl ResponseType {
         }
     }
 
-    /// The class that the kind belongs to.
+    /// Returns the class that this type belongs to.
     pub const fn class(self) -> ResponseClass {
         match self {
             Self::NoError | Self::Delegation => ResponseClass::Success,
@@ -118,7 +114,7 @@ impl ResponseType {
         }
     }
 
-    /// The name that CoreDNS gives the kind.
+    /// Returns the name that CoreDNS uses for this type.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::NoError => "NOERROR",

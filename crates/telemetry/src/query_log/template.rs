@@ -5,23 +5,21 @@ use std::net::IpAddr;
 
 use super::record::QueryLogEntry;
 
-/// A parsed FORMAT.
+/// A parsed format string of the `log` directive.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QueryLogFormat {
-    /// Its parts, in order; no two literals follow one another.
+    /// The segments in order. Adjacent literals are merged.
     parts: Vec<FormatSegment>,
 }
 
-/// A piece of a [`Template`].
+/// One segment of a [`QueryLogFormat`]: literal text or a placeholder.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum FormatSegment {
-    /// Text that stands for itself.
     Literal(String),
-    /// A placeholder.
     Placeholder(LogPlaceholder),
 }
 
-/// What a placeholder stands for.
+/// A placeholder in a query log format, such as `{name}`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum LogPlaceholder {
     /// `{type}`
@@ -66,26 +64,24 @@ enum LogPlaceholder {
     UnknownLabel,
 }
 
-/// What `{common}` stands for, the FORMAT when none is given.
+/// The expansion of `{common}`, which is also the default format.
 pub const COMMON: &str = "{remote}:{port} - {>id} \"{type} {class} {name} {proto} {size} {>do} \
                           {>bufsize}\" {rcode} {>rflags} {rsize} {duration}";
 
-/// What `{combined}` stands for.
+/// The expansion of `{combined}`.
 pub const COMBINED: &str = "{remote}:{port} - {>id} \"{type} {class} {name} {proto} {size} {>do} \
                             {>bufsize}\" {rcode} {>rflags} {rsize} {duration} \"{>opcode}\"";
 
-// === impl Template ===
-
 impl QueryLogFormat {
-    /// Parses a FORMAT. Braces that hold no known placeholder stand for
-    /// themselves, so every text is a FORMAT.
+    /// Parses a format string. Braces without a known placeholder are literal text, so parsing
+    /// never fails.
     pub fn parse(format: &str) -> Self {
         let mut template = Self { parts: Vec::new() };
         template.append(format);
         template
     }
 
-    /// The text of `record`'s line.
+    /// Renders the log line for `record`.
     pub fn render(&self, record: &QueryLogEntry<'_>) -> String {
         let mut line = String::with_capacity(160);
         for part in &self.parts {
@@ -115,7 +111,7 @@ impl QueryLogFormat {
         self.literal(rest);
     }
 
-    /// Appends what `{word}` stands for, if it stands for anything.
+    /// Appends the expansion of `{word}`. Returns `false` if it is not a known placeholder.
     fn placeholder(&mut self, word: &str) -> bool {
         match word {
             "common" => self.append(COMMON),
@@ -128,7 +124,6 @@ impl QueryLogFormat {
         true
     }
 
-    /// Appends text.
     fn literal(&mut self, text: &str) {
         if text.is_empty() {
             return;
@@ -142,16 +137,14 @@ impl QueryLogFormat {
 }
 
 impl Default for QueryLogFormat {
-    /// The common log format.
+    /// Returns the common log format.
     fn default() -> Self {
         Self::parse(COMMON)
     }
 }
 
-// === impl Value ===
-
 impl LogPlaceholder {
-    /// The value of the placeholder with this name.
+    /// Looks up a placeholder by the text between its braces.
     fn from_name(word: &str) -> Option<Self> {
         Some(match word {
             "type" => Self::Qtype,
@@ -215,13 +208,13 @@ fn write_address(address: IpAddr, line: &mut String) -> std::fmt::Result {
     }
 }
 
-/// The text, or what stands for its absence.
+/// Returns `text`, or `-` if it is empty.
 fn or_absent(text: &str) -> &str {
     if text.is_empty() { ABSENT } else { text }
 }
 
-/// Whether `word` names metadata: a slash and words without white space,
-/// quotes or braces, so that text of a format in JSON is none.
+/// Returns whether `word` is a metadata label: a slash followed by text without white space, quotes
+/// or braces. This keeps the braces of a JSON format literal.
 fn is_label(word: &str) -> bool {
     let plain = |c: char| c.is_ascii_alphanumeric() || "/-_.".contains(c);
     word.strip_prefix('/')
@@ -234,5 +227,5 @@ fn split_at_char(text: &str, separator: char) -> Option<(&str, &str)> {
         .and_then(|index| text.split_at_checked(index))
 }
 
-/// What is printed for a value that is not there.
+/// The text printed for a missing value.
 const ABSENT: &str = "-";

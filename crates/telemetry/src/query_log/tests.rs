@@ -1,4 +1,4 @@
-//! Formats and the lines they give.
+//! Tests of query log formats and their output.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -61,7 +61,7 @@ fn placeholders() {
         ("{/forward/upstream}", "192.0.2.53:53"),
         ("{/other/label}", "-"),
         ("{/foo}", "-"),
-        // What is no placeholder is text.
+        // Anything that is not a placeholder is literal text.
         ("", ""),
         ("plain", "plain"),
         ("{}", "{}"),
@@ -326,7 +326,7 @@ fn the_text_form_is_level_and_line() {
     );
 }
 
-/// The example of CoreDNS.
+/// Returns the example query from the CoreDNS documentation.
 fn record() -> QueryLogEntry<'static> {
     QueryLogEntry {
         client: address("127.0.0.1:51004"),
@@ -350,7 +350,7 @@ fn record() -> QueryLogEntry<'static> {
     }
 }
 
-/// The lines that `say` logs in the default format.
+/// Returns the lines that `write_log` logs with the default template.
 fn logged(format: LogFormat, write_log: impl FnOnce(&QueryLogFormat)) -> Vec<String> {
     let config = LogConfig {
         format,
@@ -360,7 +360,6 @@ fn logged(format: LogFormat, write_log: impl FnOnce(&QueryLogFormat)) -> Vec<Str
     text.lines().map(str::to_owned).collect()
 }
 
-/// Parses an address.
 fn address(text: &str) -> SocketAddr {
     text.parse().expect("a socket address")
 }

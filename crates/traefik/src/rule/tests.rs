@@ -194,7 +194,7 @@ proptest! {
     ) {
         let text = words.concat();
         if let Ok(rule) = RouterRule::parse(&text) {
-            // Nothing but what is written within quotes is ever a name.
+            // Every name must come from the rule's text.
             for name in rule.names {
                 prop_assert!(text.contains(name.to_string().trim_end_matches('.')));
             }
@@ -209,7 +209,7 @@ proptest! {
     }
 }
 
-/// A quadratic reader would take minutes for the longest rules.
+/// A quadratic parser would take minutes for the longest rules.
 #[test]
 #[expect(
     clippy::disallowed_methods,
@@ -240,17 +240,17 @@ fn the_longest_rules_are_read_in_linear_time() {
     assert!(start.elapsed() < std::time::Duration::from_secs(5));
 }
 
-/// A rule, and what a reference says of it.
+/// A generated rule with the names that it is expected to yield.
 #[derive(Clone, Debug)]
 struct GeneratedRule {
     text: String,
-    /// Names that stand under an even number of negations.
+    /// The names under an even number of negations.
     names: HashSet<String>,
-    /// Names that stand under an odd number.
+    /// The names under an odd number of negations.
     excluded: HashSet<String>,
 }
 
-/// Any rule, built from the leaves up.
+/// Generates random rules recursively.
 fn expression() -> impl Strategy<Value = GeneratedRule> {
     let host = (0..20u8).prop_map(|n| GeneratedRule {
         text: format!("Host(`n{n}.example`)"),
@@ -286,7 +286,7 @@ fn names(rule: &RouterRule) -> String {
     names.join(" ")
 }
 
-/// Words of rules, and some that are not.
+/// Valid and invalid fragments from which random rules are built.
 const WORDS: &[&str] = &[
     "Host",
     "HostSNI",

@@ -4,21 +4,18 @@ use super::*;
 use crate::RejectedRequest;
 use crate::TsigKeyring;
 
-/// When messages are signed.
 const NOW: u64 = 1_766_000_000;
 
 /// A query for the SOA of the root.
 const QUERY: &[u8] = b"\x12\x34\0\0\0\x01\0\0\0\0\0\0\0\0\x06\0\x01";
 
-/// A response to it.
 const RESPONSE: &[u8] = b"\x12\x34\x80\0\0\x01\0\0\0\0\0\0\0\0\x06\0\x01";
 
-/// A key with a secret.
 fn key(name: &str, algorithm: TsigAlgorithm, secret: &[u8]) -> TsigKey {
     TsigKey::new(name.parse().unwrap(), algorithm, secret)
 }
 
-/// A server that knows the key `k` with the secret `secret`.
+/// Returns a server's keyring, with the key `k` and the secret `secret`.
 fn keys() -> TsigKeyring {
     TsigKeyring::from_iter([key("k", TsigAlgorithm::default(), b"secret")])
 }
@@ -35,7 +32,7 @@ fn both_sides_verify_each_other() {
             let mut response = RESPONSE.to_vec();
             signer.sign(&mut response, NOW);
             assert_eq!(response.len(), RESPONSE.len() + signer.max_overhead() - 6);
-            // A server between has its own ids.
+            // A forwarder in between may change the message ID.
             response[0] = 9;
             exchange.verify(&mut response, NOW).unwrap();
             assert_eq!(response, RESPONSE);
@@ -66,7 +63,7 @@ fn intermediate_messages_may_be_unsigned() {
         exchange.verify(unsigned, NOW),
         Err(TsigVerifyError::Unsigned)
     );
-    // What was not signed is vouched for by the next signature: this one does not know it.
+    // The next signature must cover the unsigned messages, and this one does not.
     let mut last = RESPONSE.to_vec();
     signer.sign(&mut last, NOW);
     assert_eq!(
@@ -116,7 +113,7 @@ fn no_octet_of_a_signed_message_can_be_changed() {
         let mut changed = query.clone();
         changed[at] ^= 1;
         let verified = keys().verify(&changed, NOW);
-        // The id may change on the way.
+        // The message ID may change in transit.
         let is_free = at < 2;
         assert_eq!(matches!(verified, Ok(Some(_))), is_free, "octet {at}");
         assert!(!matches!(keys().verify(&query[..at], NOW), Ok(Some(_))));
@@ -128,7 +125,7 @@ fn truncated_signatures_are_rejected() {
     let key = key("k", TsigAlgorithm::Sha256, b"secret");
     let mut query = QUERY.to_vec();
     TsigExchange::begin(&key, &mut query, NOW);
-    // The signature, its length and that of the record.
+    // The offsets of the MAC and of RDLENGTH.
     let (mac, rdata) = (query.len() - 6 - 32, QUERY.len() + 11);
     query.drain(mac + 16..mac + 32);
     query[mac - 1] = 16;
