@@ -1,4 +1,4 @@
-//! From the results of probes to the state of an address.
+//! The state machine that derives the health of an address from probe results.
 //!
 //! ```text
 //!             a success          `fall` failures, without `rise`
@@ -11,21 +11,19 @@ use std::time::Duration;
 
 use portolan_target::CheckTiming;
 
-/// What the probes of an address have shown.
+/// The health state of one address, derived from its probe results.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ProbeHealth {
-    /// Whether it is up, once that is known.
+    /// Whether the address is up, or `None` if that is not yet known.
     pub is_up: Option<bool>,
-    /// Failures that `rise` successes have not made good.
+    /// The number of failures since the last run of `rise` successes.
     failures: u8,
-    /// Successes in a row.
+    /// The number of consecutive successes.
     successes: u8,
 }
 
-// === impl Health ===
-
 impl ProbeHealth {
-    /// Whether results contradict the state.
+    /// Returns whether recent results contradict the current state.
     pub fn is_transitioning(self) -> bool {
         match self.is_up {
             Some(false) => self.successes > 0,
@@ -33,7 +31,7 @@ impl ProbeHealth {
         }
     }
 
-    /// Takes a result.
+    /// Updates the state with one probe result.
     pub(crate) fn record_result(&mut self, has_passed: bool, timing: &CheckTiming) {
         if has_passed {
             self.successes = self.successes.saturating_add(1).min(timing.rise);
@@ -50,13 +48,14 @@ impl ProbeHealth {
         }
     }
 
-    /// The time from the end of a probe that `took` so long to the next. `chance` is 0 to 1.
+    /// Returns the delay until the next probe, after one that ran for `took`. `random` is in 0 to 1
+    /// and adds jitter.
     pub(crate) fn next_delay(self, timing: &CheckTiming, took: Duration, random: f64) -> Duration {
         let interval = timing.interval;
         if self.is_transitioning() {
             return (interval / 5).max(Duration::from_secs(1)).min(interval);
         }
-        // Always a little early, which pays for the time until a result is in the answers.
+        // Probe slightly early, to make up for the delay until a result affects answers.
         interval.mul_f64(0.97 - 0.07 * random).saturating_sub(took)
     }
 }
@@ -95,7 +94,7 @@ mod tests {
         }
     }
 
-    /// The state after each result; in lower case while it is in doubt.
+    /// Returns the state after each result, in lower case while it is transitioning.
     fn states(results: &str) -> String {
         let mut health = ProbeHealth::default();
         let states = results.chars().map(|result| {

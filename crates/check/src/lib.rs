@@ -1,7 +1,8 @@
-//! Health checks: whether addresses answer.
+//! Health checks of addresses over TCP, HTTP and DNS.
 //!
-//! One task sends all probes of the process. Whoever wants to know about an address gets a
-//! [`Probe`] from the [`Prober`]; equal ones are shared, and each ends with its last holder.
+//! One task sends all probes of the process. To monitor an address, get a [`HealthProbe`] from the
+//! [`HealthProber`]. Identical probes are shared, and a probe stops when its last handle is
+//! dropped.
 //!
 //! The crate does not know which names depend on the results.
 

@@ -1,10 +1,10 @@
-//! What probes count.
+//! Prometheus metrics of health checks.
 
 use std::time::{Duration, UNIX_EPOCH};
 
 use prometheus::{Gauge, Histogram, HistogramOpts, IntCounter, IntCounterVec, Opts, Registry};
 
-/// What probes count.
+/// The Prometheus metrics of health check probes.
 pub(crate) struct ProbeMetrics {
     /// `portolan_checks_total`
     results: IntCounterVec,
@@ -16,10 +16,7 @@ pub(crate) struct ProbeMetrics {
     last: Gauge,
 }
 
-// === impl Families ===
-
 impl ProbeMetrics {
-    /// Registers the families.
     pub(crate) fn register(registry: &Registry) -> prometheus::Result<Self> {
         let families = Self {
             results: IntCounterVec::new(

@@ -1,4 +1,4 @@
-//! One check of one address.
+//! The shared handle to a recurring health check of one address.
 
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -7,30 +7,23 @@ use portolan_target::{CheckTiming, HealthCheck};
 
 use crate::health::ProbeHealth;
 
-/// One check of one address, repeated for as long as somebody holds it.
+/// A recurring health check of one address, which runs for as long as a handle to it exists.
 #[derive(Debug)]
 pub struct HealthProbe {
-    /// What is probed.
     pub(crate) key: ProbeKey,
-    /// What it has shown, and why it failed last.
+    /// The health state and the cause of the last failure.
     results: Mutex<(ProbeHealth, Option<String>)>,
 }
 
-/// What makes two probes the same.
+/// The identity of a probe. Probes with equal keys are shared.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ProbeKey {
-    /// The address.
     pub(crate) address: IpAddr,
-    /// The check.
     pub(crate) check: Arc<HealthCheck>,
-    /// How often.
     pub(crate) timing: CheckTiming,
 }
 
-// === impl Probe ===
-
 impl HealthProbe {
-    /// One that has not been sent.
     pub(crate) fn new(key: ProbeKey) -> Self {
         Self {
             key,
@@ -38,22 +31,24 @@ impl HealthProbe {
         }
     }
 
-    /// The check.
+    /// Returns the check that this probe runs.
     pub fn check(&self) -> &HealthCheck {
         &self.key.check
     }
 
-    /// What it has shown.
+    /// Returns the current health state.
     pub fn health(&self) -> ProbeHealth {
         self.lock().0
     }
 
-    /// Why it failed last, unless it has been up beyond doubt since.
+    /// Returns the cause of the last failure, or `None` if the address has fully recovered or never
+    /// failed.
     pub fn cause(&self) -> Option<String> {
         self.lock().1.clone()
     }
 
-    /// Takes a result. Says whether that changes the state, or the doubt about it.
+    /// Records a result, where `None` is a success. Returns whether the state changed or started or
+    /// stopped transitioning.
     pub(crate) fn record_result(&self, failure: Option<String>) -> bool {
         let (health, cause) = &mut *self.lock();
         let before = (health.is_up, health.is_transitioning());
@@ -64,7 +59,6 @@ impl HealthProbe {
         before != (health.is_up, health.is_transitioning())
     }
 
-    /// The results, locked.
     fn lock(&self) -> MutexGuard<'_, (ProbeHealth, Option<String>)> {
         self.results.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -18,51 +18,47 @@ use crate::probe::{HealthProbe, ProbeKey};
 use crate::schedule::ProbeSchedule;
 use crate::send::{ProbeError, send};
 
-/// Sends the probes of the process. Its task and its metrics begin with the first one. Clones
-/// are the same.
+/// A handle to the task that sends all health probes of the process. The task and its metrics start
+/// with the first probe. Clones share the task.
 #[derive(Clone, Debug)]
 pub struct HealthProber(Arc<ProberState>);
 
-/// What the clones share.
+/// The state shared by all handles of a prober and its task.
 #[derive(Debug)]
 struct ProberState {
-    /// The probes.
     schedule: Mutex<ProbeSchedule>,
-    /// Tells the task of new ones.
+    /// Wakes the task when a probe is added.
     added: Notify,
-    /// Tells holders that the health of some has changed.
+    /// Notifies subscribers that the health of some probe has changed.
     changed: watch::Sender<()>,
-    /// How many may be under way.
+    /// The maximum number of concurrent probes.
     sockets: usize,
-    /// Starts the task.
+    /// Ensures that the task is spawned only once.
     start: Once,
-    /// Takes the metrics.
     registry: Registry,
-    /// Takes the task.
     tasks: TaskTracker,
-    /// Ends it.
     stop: CancellationToken,
 }
 
-/// Most probes under way.
+/// Maximum number of concurrent probes.
 const MAX_SOCKETS: usize = 1_024;
 
-/// Probes that are due within this time are sent together: to wake up costs as much as a probe.
+/// Probes that are due within this interval are sent together, because a wakeup costs as much as a
+/// probe.
 const ROUND_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Changes within this time are told together.
+/// Health changes within this interval are coalesced into one notification.
 const NOTIFY_INTERVAL: Duration = Duration::from_millis(100);
 
-/// A probe that waits for longer counts as late.
+/// A probe that starts more than this after its due time is counted as late.
 const LATE_THRESHOLD: Duration = Duration::from_secs(1);
 
-/// A probe that takes longer waits with the silent ones.
+/// A probe that takes longer than this moves to the low-priority queue.
 const SLOW_THRESHOLD: Duration = Duration::from_secs(1);
 
-// === impl Prober ===
-
 impl HealthProber {
-    /// The prober of a process that may have so many `descriptors`.
+    /// Creates a prober that uses at most a quarter of the process's file descriptor limit,
+    /// `descriptors`.
     pub fn new(
         descriptors: u64,
         registry: &Registry,
@@ -83,7 +79,7 @@ impl HealthProber {
         }))
     }
 
-    /// Probes an address for as long as the result is held.
+    /// Starts or joins a probe of an address. It runs until the last handle is dropped.
     pub fn probe(
         &self,
         address: IpAddr,
@@ -103,12 +99,13 @@ impl HealthProber {
         probe
     }
 
-    /// Changes when the health of any probe has, ten times a second at most.
+    /// Returns a channel that signals when the health of any probe changes, at most ten times a
+    /// second.
     pub fn changes(&self) -> watch::Receiver<()> {
         self.0.changed.subscribe()
     }
 
-    /// Sends probes until told to stop.
+    /// Sends probes until `stop` is cancelled.
     async fn run(self) {
         let families = ProbeMetrics::register(&self.0.registry).expect("a process has one prober");
         let mut busy = FuturesUnordered::new();
@@ -137,7 +134,7 @@ impl HealthProber {
         }
     }
 
-    /// Sends a probe, and schedules the next. Says whether its holders have to be told.
+    /// Sends a probe and schedules the next one. Returns whether subscribers must be notified.
     async fn send(&self, probe: Arc<HealthProbe>, families: &ProbeMetrics) -> bool {
         let began = Instant::now();
         let outcome = send(&probe.key).await;
@@ -160,7 +157,6 @@ impl HealthProber {
         is_changed
     }
 
-    /// The schedule, locked.
     fn schedule(&self) -> MutexGuard<'_, ProbeSchedule> {
         self.0
             .schedule
@@ -169,7 +165,8 @@ impl HealthProber {
     }
 }
 
-/// Whether a probe waits behind the others: a slow answer holds a socket as silence does.
+/// Returns whether a probe belongs in the low-priority queue. A slow response occupies a socket
+/// just as a timeout does.
 fn is_slow(outcome: &Result<(), ProbeError>, took: Duration) -> bool {
     took > SLOW_THRESHOLD || matches!(outcome, Err(ProbeError::Timeout))
 }

@@ -1,7 +1,8 @@
-//! Which probe is sent when.
+//! Scheduling of health probes.
 //!
-//! Probes of silent addresses hold their sockets for the whole timeout. They wait behind all
-//! others and never get the last quarter of the sockets, so that they do not make those late.
+//! Probes of unresponsive addresses hold their sockets for the whole timeout. They have lower
+//! priority and never get the last quarter of the sockets, so that they do not delay the other
+//! probes.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -11,31 +12,30 @@ use tokio::time::Instant;
 
 use crate::probe::{HealthProbe, ProbeKey};
 
-/// All probes, and when each is due.
+/// All active probes, queued by due time.
 #[derive(Debug, Default)]
 pub(crate) struct ProbeSchedule {
-    /// The probes. Each is also in one queue, or under way.
+    /// All probes by key. Each is also in one queue, or in flight.
     probes: BTreeMap<ProbeKey, Arc<HealthProbe>>,
-    /// Those that have never been due.
+    /// New probes that have no due time yet.
     fresh: VecDeque<Arc<HealthProbe>>,
-    /// When the first of these is.
+    /// The time at which the next new probe becomes due.
     next_fresh: Option<Instant>,
-    /// The others by time and number: those that were answered, and those that were not.
+    /// The scheduled probes by due time and sequence number: first the responsive ones, then the
+    /// slow ones.
     queues: [BTreeMap<(Instant, u64), Arc<HealthProbe>>; 2],
-    /// Tells apart those that are due together.
+    /// A sequence number that distinguishes probes with the same due time.
     sequence: u64,
 }
 
-/// Longest time between the first probes of two addresses.
+/// Maximum gap between the first probes of two addresses.
 const MAX_FIRST_GAP: Duration = Duration::from_millis(2);
 
-/// How often the schedule itself holds a probe.
+/// The number of references that the schedule itself holds to a probe.
 const OWN_REFS: usize = 2;
 
-// === impl Schedule ===
-
 impl ProbeSchedule {
-    /// The probe with a key: the one that there is, or a new one.
+    /// Returns the probe for a key, creating it if needed.
     pub(crate) fn add(&mut self, key: ProbeKey, now: Instant) -> Arc<HealthProbe> {
         Arc::clone(self.probes.entry(key).or_insert_with_key(|key| {
             let probe = Arc::new(HealthProbe::new(key.clone()));
@@ -45,13 +45,14 @@ impl ProbeSchedule {
         }))
     }
 
-    /// Takes a probe back that was under way.
+    /// Queues a probe for the time `due`.
     pub(crate) fn enqueue(&mut self, probe: Arc<HealthProbe>, due: Instant, was_slow: bool) {
         self.sequence += 1;
         self.queues[usize::from(was_slow)].insert((due, self.sequence), probe);
     }
 
-    /// The next probe to send while `busy` of `most` sockets are taken, and when it was due.
+    /// Removes and returns the next due probe and its due time, given that `busy` of `max_sockets`
+    /// sockets are in use. Probes without handles are discarded.
     pub(crate) fn pop_due(
         &mut self,
         now: Instant,
@@ -77,7 +78,7 @@ impl ProbeSchedule {
         None
     }
 
-    /// When the next probe is due.
+    /// Returns the earliest due time of any probe.
     pub(crate) fn due(&self) -> Option<Instant> {
         let firsts = self.queues.iter().filter_map(BTreeMap::first_key_value);
         firsts
@@ -86,7 +87,7 @@ impl ProbeSchedule {
             .min()
     }
 
-    /// Makes new probes due, evenly and all within their interval.
+    /// Queues new probes, spread evenly so that all start within their interval.
     fn admit(&mut self, now: Instant) {
         let count = u32::try_from(self.probes.len()).unwrap_or(u32::MAX).max(1);
         while let Some(due) = self.next_fresh.take_if(|due| *due <= now)
@@ -156,7 +157,6 @@ mod tests {
         assert!(schedule.probes.is_empty() && schedule.due().is_none());
     }
 
-    /// A probe that is never sent.
     fn key(number: u16) -> ProbeKey {
         ProbeKey {
             address: Ipv4Addr::from_bits(number.into()).into(),

@@ -1,4 +1,4 @@
-//! One probe on the network.
+//! The network I/O of a single TCP, HTTP or DNS probe.
 
 use std::io;
 use std::net::SocketAddr;
@@ -16,28 +16,26 @@ use tokio::time::timeout;
 
 use crate::probe::ProbeKey;
 
-/// Why a probe has not passed.
+/// The reason that a health probe failed.
 #[derive(Debug)]
 pub(crate) enum ProbeError {
-    /// There was no answer in time.
+    /// There was no response in time.
     Timeout,
-    /// The answer was wrong, or a refusal.
+    /// The connection failed or the response was not the expected one.
     Failed(String),
-    /// This host has no socket to spare, which says nothing of the target.
+    /// This host ran out of sockets or memory, which says nothing about the target.
     NoResources,
 }
 
-/// How long a connection has to last. Docker's userland proxy accepts for a port on which
-/// nobody listens, and then closes.
+/// The time that a TCP connection must stay open. Docker's userland proxy accepts connections even
+/// if the container is not listening, and then closes them.
 const HOLD_TIME: Duration = Duration::from_millis(100);
 
-/// How much is read of what a target says, in octets.
+/// Maximum number of bytes read from a target.
 const MAX_BODY: usize = 16 << 10;
 
-/// How often a question is sent within the timeout.
+/// The number of times that a DNS query is sent within the timeout.
 const DNS_ATTEMPTS: u32 = 3;
-
-// === impl Failure ===
 
 impl From<io::Error> for ProbeError {
     fn from(error: io::Error) -> Self {
@@ -57,7 +55,6 @@ impl From<Elapsed> for ProbeError {
     }
 }
 
-/// Sends a probe.
 pub(crate) async fn send(key: &ProbeKey) -> Result<(), ProbeError> {
     let (server, time_limit) = (
         SocketAddr::new(key.address, key.check.port()),
@@ -75,7 +72,7 @@ pub(crate) async fn send(key: &ProbeKey) -> Result<(), ProbeError> {
     }
 }
 
-/// Fails when the other side ends a connection.
+/// Reads from a connection, and fails if the peer closes it.
 async fn hold(mut stream: TcpStream) -> Result<(), ProbeError> {
     // A reset leaves no socket in TIME_WAIT.
     SockRef::from(&stream).set_linger(Some(Duration::ZERO))?;
@@ -90,7 +87,7 @@ async fn hold(mut stream: TcpStream) -> Result<(), ProbeError> {
     Ok(())
 }
 
-/// Sends a request, and judges the response.
+/// Sends an HTTP request and checks the status and body.
 async fn http(server: SocketAddr, http: &HttpCheck) -> Result<(), ProbeError> {
     let trust = if http.is_insecure {
         TlsVerification::Insecure
@@ -118,7 +115,7 @@ async fn http(server: SocketAddr, http: &HttpCheck) -> Result<(), ProbeError> {
     Ok(())
 }
 
-/// Asks a question over UDP, and judges the response.
+/// Sends a DNS query over UDP and checks the response code.
 async fn dns(
     server: SocketAddr,
     wanted: Option<&(Name, Rtype)>,

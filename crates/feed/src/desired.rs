@@ -1,4 +1,4 @@
-//! What sources want other DNS servers to be told.
+//! The desired state for `publish`: the records that each source wants in external zones.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,23 +8,24 @@ use portolan_proto::Rdata;
 use portolan_table::RecordSource;
 use tokio::sync::watch;
 
-/// A name that other servers are to have, as one source wants it.
+/// A name and its data, as one source wants them published on external DNS servers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DesiredRecord {
-    /// The name.
+    /// The owner name to publish.
     pub name: Name,
-    /// Its addresses, or the name that it is an alias of. Beside an address, the unspecified
-    /// one of the other family says that this family is not known.
+    /// The addresses or the CNAME target. An unspecified address next to an address of the other
+    /// family means that the addresses of its own family are unknown.
     pub data: Vec<Rdata>,
-    /// TTL in seconds, if the source has one.
+    /// The TTL in seconds, if the source sets one.
     pub ttl: Option<u32>,
-    /// Whether Cloudflare is to proxy it, if the source says so.
+    /// Whether Cloudflare should proxy the name, or `None` if the source does not specify it.
     pub proxied: Option<bool>,
     /// Properties that only a webhook understands, if the source gives any.
     pub provider_specific: Option<Arc<ProviderSpecific>>,
-    /// The publishers that it is for, by name; none for all.
+    /// The names of the publishers that should publish this record. An empty list means all
+    /// publishers.
     pub publishers: Vec<Arc<str>>,
-    /// Why it is wanted.
+    /// The reason for publishing the name, which decides between competing records.
     pub precedence: Precedence,
 }
 
@@ -34,35 +35,34 @@ pub type ProviderSpecific = BTreeMap<String, String>;
 /// The maximum number of [`ProviderSpecific`] properties of a name.
 pub const MAX_PROPERTIES: usize = 16;
 
-/// The maximum length of the name or the value of such a property, in bytes.
+/// The maximum length of the name or the value of a provider-specific property, in bytes.
 pub const MAX_PROPERTY_LENGTH: usize = 1_024;
 
-/// Why a name is wanted. Of several wishes for a name, those with the first ground count.
+/// The reason for publishing a name. Among several desired records for one name, those with the
+/// earliest variant win.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Precedence {
-    /// A label asks for it.
+    /// A label requests publishing explicitly.
     Labelled,
-    /// All names are published, and somebody wrote this one out.
+    /// All names are published, and this name is spelled out in the source.
     Explicit,
-    /// All names are published, and a pattern made this one.
+    /// All names are published, and this name was generated from a pattern.
     Derived,
 }
 
-/// What the sources of one server block want other servers to be told. Clones are the same.
+/// The records that the sources of one server block want published. Clones share the same state.
 ///
-/// A source hands this over beside its rows: what others are told is not what is answered
-/// here.
+/// A source reports these separately from its rows, because published records can differ from those
+/// that are served locally.
 #[derive(Clone, Debug, Default)]
 pub struct DesiredState(Arc<watch::Sender<DesiredBySource>>);
 
-/// The sources that want something, and what.
+/// The desired records of each source that has any.
 pub type DesiredBySource = BTreeMap<RecordSource, Arc<[DesiredRecord]>>;
 
-// === impl Wish ===
-
 impl DesiredRecord {
-    /// If it has addresses of one family only, says that those of the other are not known:
-    /// publishers then leave them as they are.
+    /// Marks the other address family as unknown if the record has addresses of only one family.
+    /// Publishers then leave existing records of that family unchanged.
     pub fn mark_other_family_unknown(&mut self) {
         let has_v4 = self.data.iter().any(|it| matches!(it, Rdata::A(_)));
         let has_v6 = self.data.iter().any(|it| matches!(it, Rdata::Aaaa(_)));
@@ -73,16 +73,14 @@ impl DesiredRecord {
         }
     }
 
-    /// Whether it is for a publisher.
+    /// Returns whether the named publisher should publish this record.
     pub fn is_for(&self, publisher: &str) -> bool {
         self.publishers.is_empty() || self.publishers.iter().any(|it| **it == *publisher)
     }
 }
 
-// === impl Wishes ===
-
 impl DesiredState {
-    /// Notes what a source wants from now on; nothing withdraws it.
+    /// Replaces the desired records of `source`. An empty list withdraws the source.
     pub fn set(&self, source: &RecordSource, records: Vec<DesiredRecord>) {
         self.0.send_if_modified(|wanted| {
             if records.is_empty() {
@@ -96,13 +94,13 @@ impl DesiredState {
         });
     }
 
-    /// Notes what all sources want from now on.
+    /// Replaces the desired records of all sources.
     pub fn replace(&self, wanted: DesiredBySource) {
         self.0
             .send_if_modified(|known| std::mem::replace(known, wanted) != *known);
     }
 
-    /// Follows what is wanted.
+    /// Returns a receiver that observes the desired records of all sources.
     pub fn subscribe(&self) -> watch::Receiver<DesiredBySource> {
         self.0.subscribe()
     }
@@ -134,7 +132,7 @@ mod tests {
         desired.set(&source("a"), vec![record("a.example")]);
         desired.set(&source("b"), vec![record("b.example"), record("c.example")]);
         assert!(has_changed(&mut listener));
-        // The same again is nothing new.
+        // Setting the same records again is not a change.
         desired.set(&source("a"), vec![record("a.example")]);
         desired.set(&source("c"), Vec::new());
         assert!(!has_changed(&mut listener));

@@ -1,4 +1,5 @@
-//! What the publishers of this server and its member of a cluster tell each other.
+//! The channels between this server's publishers and the cluster, for electing the member that runs
+//! each publishing job.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,37 +9,40 @@ use tokio::sync::watch;
 
 use crate::desired::DesiredBySource;
 
-/// Connects publishers with a member of a cluster. Clones are the same.
+/// The channels through which publishers and the cluster elect a leader for each publishing job.
+/// Clones share the channels.
 #[derive(Clone, Debug, Default)]
 pub struct PublisherElection {
-    /// Written by publishers.
+    /// The jobs that this server can run, written by its publishers.
     pub offers: watch::Sender<JobOffers>,
-    /// Written by the member.
+    /// The state of the other members, written by the cluster.
     pub others: watch::Sender<PeerPublishState>,
 }
 
-/// The jobs that a member's publishers could do, and whether each reaches its provider. A job
-/// is a digest of name, provider, address, zones and owner.
+/// The jobs that a member's publishers can run, and whether each can reach its provider. The key is
+/// a digest of the job's name, provider, address, zones and owner.
 pub type JobOffers = BTreeMap<u64, bool>;
 
-/// What publishers have to know of the other members.
+/// The cluster state that publishers need: the other members' desired records and the leader of
+/// each job.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PeerPublishState {
-    /// What each of them wants.
+    /// The desired records of each other member.
     pub wanted: Vec<Arc<DesiredBySource>>,
-    /// The zones in which their wishes are heard; all if there are none.
+    /// The zones in which other members' desired records are accepted; empty means all.
     pub zones: Vec<Name>,
-    /// Who does each job that is offered here, once that is known.
+    /// The leader of each job that this server offers, once it is known.
     pub leaders: BTreeMap<u64, JobLeader>,
-    /// Why more may be wanted than is known, so that no name may be deleted.
+    /// The reason that the desired records may be incomplete. While it is set, no name may be
+    /// deleted.
     pub incomplete_reason: Option<String>,
 }
 
-/// Who does a job.
+/// The cluster member that is elected to run a publishing job.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum JobLeader {
     /// This member.
     ThisMember,
-    /// The member of this name.
+    /// The member with this name.
     OtherMember(String),
 }

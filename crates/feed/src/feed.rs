@@ -1,4 +1,4 @@
-//! Noting what sources say, and telling listeners what changed.
+//! The current rows of local sources, with change notification for subscribers.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,47 +11,45 @@ use portolan_table::RecordSource;
 use portolan_table::SourceChange;
 use tokio::sync::Notify;
 
-/// What the sources of one layer say now. Clones are the same feed.
+/// The current rows of one layer's local sources, with change subscriptions. Clones share the
+/// state.
 ///
-/// What other members of a cluster say is not noted: it comes from one who listens, and
-/// does not go back.
+/// Rows from other cluster members are ignored, because they came from a subscriber and must not be
+/// sent back.
 #[derive(Clone, Debug, Default)]
 pub struct SourceFeed(Arc<Mutex<FeedState>>);
 
-/// Gives what changed in a feed since it was asked last. Dropping it ends that.
+/// A subscription to the changes of a feed. Dropping it unsubscribes.
 #[derive(Debug)]
 pub struct FeedSubscription {
-    /// The feed.
     feed: SourceFeed,
-    /// Its number there.
+    /// The subscription's ID in the feed.
     number: u64,
 }
 
-/// What a feed has noted.
+/// The shared state of a feed: the current rows and each subscriber's pending changes.
 #[derive(Debug, Default)]
 struct FeedState {
-    /// The sources that assert something, and their rows.
+    /// The rows of each source that has any.
     rows: BTreeMap<RecordSource, Arc<[RecordRow]>>,
-    /// What each listener has not been told, by its number.
+    /// The pending changes of each subscription, by its ID.
     pending: BTreeMap<u64, PendingChanges>,
-    /// The number of the next listener.
+    /// The ID of the next subscription.
     next: u64,
 }
 
-/// What a listener has not been told.
+/// The changes that one subscriber has not yet taken.
 #[derive(Debug)]
 struct PendingChanges {
-    /// The sources that changed, and whether the listener knows rows of them. One that it
-    /// does not know is of no interest once it is withdrawn.
+    /// The changed sources, and whether the subscriber already has rows of each. A source that it
+    /// has never seen is dropped when it is withdrawn.
     sources: BTreeMap<RecordSource, bool>,
-    /// Tells the listener that there is something.
+    /// Wakes the subscriber when there are changes.
     changed: Arc<Notify>,
 }
 
-// === impl Feed ===
-
 impl SourceFeed {
-    /// Notes changes. Listeners see all of them or none.
+    /// Applies changes atomically and notifies the subscribers.
     pub fn apply(&self, changes: &[SourceChange]) {
         let is_own = |change: &&SourceChange| !matches!(change.source, RecordSource::Remote { .. });
         let mut own = changes.iter().filter(is_own).peekable();
@@ -67,8 +65,8 @@ impl SourceFeed {
         }
     }
 
-    /// A new listener, which has not been told anything yet. From now on `changed` is
-    /// notified of each change.
+    /// Adds a subscription, for which all current sources are pending. `changed` is notified of
+    /// each later change.
     pub fn subscribe(&self, changed: Arc<Notify>) -> FeedSubscription {
         let mut state = self.lock();
         let sources = state.rows.keys().map(|source| (source.clone(), false));
@@ -84,17 +82,14 @@ impl SourceFeed {
         }
     }
 
-    /// What is noted, locked.
     fn lock(&self) -> MutexGuard<'_, FeedState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-// === impl Listener ===
-
 impl FeedSubscription {
-    /// The sources that changed since the last time, and all rows of each: none if it was
-    /// withdrawn. The first time, these are all sources that there are.
+    /// Returns the sources that changed since the last call, each with all its rows; empty rows
+    /// mean that it was withdrawn. The first call returns all sources.
     pub fn take(&self) -> Vec<(RecordSource, Arc<[RecordRow]>)> {
         let mut state = self.feed.lock();
         let FeedState { rows, pending, .. } = &mut *state;
@@ -115,10 +110,8 @@ impl Drop for FeedSubscription {
     }
 }
 
-// === impl Notes ===
-
 impl FeedState {
-    /// Notes what one source says from now on.
+    /// Replaces the rows of one source and marks it as pending for all subscribers.
     fn change(&mut self, change: &SourceChange) {
         let source = &change.source;
         let is_withdrawn = change.rows.is_empty();
@@ -129,7 +122,7 @@ impl FeedState {
             self.rows.insert(source.clone(), rows).is_some()
         };
         for PendingChanges { sources, .. } in self.pending.values_mut() {
-            // What had not changed, it has been told.
+            // If the source was not pending, the subscriber has seen its previous state.
             let is_known = *sources.entry(source.clone()).or_insert(had_rows);
             if is_withdrawn && !is_known {
                 sources.remove(source);

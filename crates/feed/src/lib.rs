@@ -1,17 +1,18 @@
-//! What sources say now, for whoever listens.
+//! Distributes the current records of sources to listeners.
 //!
-//! A [`Feed`] notes what the sources of one layer of the table assert. Whoever needs to
-//! know that, such as the cluster, has a [`Listener`]: it gives the sources that changed
-//! since it was asked last, each with all its rows.
+//! A [`SourceFeed`] records the rows of the sources in one layer of the table. A consumer, such as
+//! the cluster, holds a [`FeedSubscription`], which returns the sources that changed since its last
+//! read, each with all of its rows.
 //!
-//! **Noting never waits for a listener.** One that is slow misses what a source said in
-//! between, never what the source says now. What is kept for it is bounded by the sources
-//! that it was told of and those that there are.
+//! **Recording a change never waits for a listener.** A slow listener misses intermediate states of
+//! a source, but never its current state. The memory kept for a listener is bounded by the sources
+//! that it has received plus those that exist.
 //!
-//! [`Wishes`] are what sources want other DNS servers to be told, beside what is answered
-//! here. A [`Board`] has those of other members, and says which member publishes them.
+//! [`DesiredState`] holds the records that sources want published on other DNS servers, separately
+//! from those that are served here. A [`PublisherElection`] holds the desired records of other
+//! members and decides which member publishes them.
 //!
-//! The crate knows no clock, no task and nobody who listens.
+//! The crate has no clock and no tasks, and does not depend on its consumers.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! The answer to a question, or why there is none.
+//! The result of forwarding a query: an answer or an error.
 
 use std::sync::Arc;
 
@@ -6,35 +6,32 @@ use portolan_proto::Ede;
 use portolan_proto::Message;
 use portolan_proto::Rcode;
 
-/// A response to pass on.
+/// A response from an upstream or the cache, ready to be sent to the client.
 #[derive(Clone, Debug)]
 pub struct ForwardAnswer {
-    /// The upstream's message, its TTLs as they are to be sent.
+    /// The upstream's message, with the TTLs that the client should get.
     pub message: Message,
-    /// Extended error to add: ours if the answer is stale or a cached
-    /// failure, else the upstream's.
+    /// The extended DNS error to add: our own for a stale answer or a cached failure, otherwise the
+    /// upstream's.
     pub ede: Option<Ede>,
-    /// The upstream that gave it, as `address:port`; `None` for an answer from the
-    /// cache, or about a special-use name.
+    /// The upstream that answered, as `address:port`; `None` for a cached answer or a special-use
+    /// name.
     pub upstream: Option<Arc<str>>,
 }
 
-/// Why there is no response to pass on.
+/// The reason why a query could not be forwarded, and the response code for the client.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct ForwardError {
-    /// What the client is told: SERVFAIL or REFUSED.
+    /// The response code for the client: SERVFAIL or REFUSED.
     pub rcode: Rcode,
-    /// Why, for a client that speaks EDNS.
+    /// The extended DNS error for clients that support EDNS.
     pub ede: Option<Ede>,
-    /// Why, for the log.
+    /// A description of the error for the log.
     pub message: String,
 }
 
-// === impl Answer ===
-
 impl ForwardAnswer {
-    /// The answer that an upstream gave.
     pub(crate) fn from_upstream(message: Message, upstream: Arc<str>) -> Self {
         Self {
             ede: message.ede(),
@@ -44,10 +41,8 @@ impl ForwardAnswer {
     }
 }
 
-// === impl Failure ===
-
 impl ForwardError {
-    /// No upstream gave an answer.
+    /// Creates the error for a query that no upstream answered.
     pub(crate) fn unreachable(message: String) -> Self {
         Self {
             rcode: Rcode::SERVFAIL,
@@ -56,7 +51,7 @@ impl ForwardError {
         }
     }
 
-    /// Upstreams can be reached, and what they say is of no use (RFC 8914
+    /// Creates the error for upstreams that are reachable but send unusable responses (RFC 8914
     /// §4.24).
     pub(crate) fn network(message: String) -> Self {
         Self {
@@ -65,12 +60,12 @@ impl ForwardError {
         }
     }
 
-    /// The question is in a forwarding loop.
+    /// Creates the error for a query that is caught in a forwarding loop.
     pub(crate) fn looped() -> Self {
         Self::network("forwarding loop: the upstreams send queries back to this server".into())
     }
 
-    /// Whether the fault is that of upstreams.
+    /// Returns whether the upstreams caused the error.
     pub(crate) fn is_upstream_error(&self) -> bool {
         matches!(
             self.ede,
@@ -78,7 +73,7 @@ impl ForwardError {
         )
     }
 
-    /// Too much is asked at once.
+    /// Creates the error for exceeding the limit on concurrent queries.
     pub(crate) fn overload(maximum: usize) -> Self {
         Self {
             rcode: Rcode::REFUSED,
@@ -87,7 +82,7 @@ impl ForwardError {
         }
     }
 
-    /// A zone transfer is asked for.
+    /// Creates the error for a zone transfer request, which is never forwarded.
     pub(crate) fn transfer() -> Self {
         Self {
             rcode: Rcode::REFUSED,
@@ -96,7 +91,7 @@ impl ForwardError {
         }
     }
 
-    /// No stanza is there for the name.
+    /// Creates the error for a name that no stanza matches.
     pub(crate) fn no_stanza() -> Self {
         Self {
             rcode: Rcode::SERVFAIL,

@@ -1,12 +1,11 @@
-//! The cache: answers of upstreams, kept until their TTL is over.
+//! The response cache, which stores upstream answers until their TTL expires.
 //!
-//! There is one cache for a server block, in two halves: positive answers
-//! (`success`), and negative answers and failures (`denial`). A message is kept
-//! as a whole, under the question it answers; nothing in it is taken for an
-//! answer to another question.
+//! Each server block has one cache with two stores: positive answers (`success`), and negative
+//! answers and failures (`denial`). A message is cached as a whole under the question that it
+//! answers; none of its records is used to answer another question.
 //!
-//! Everything here is decided by arguments: the question, the response and the
-//! time. The [`crate::Resolver`] refreshes entries.
+//! The cache does no I/O and reads no clock: the question, the response and the time are arguments.
+//! The [`crate::Resolver`] refreshes entries.
 
 mod config;
 mod entry;
@@ -48,78 +47,72 @@ pub use names::FlushSelector;
 pub use peek::PeekedAnswer;
 use store::CacheStore;
 
-/// How long a failure of our own is kept: the least that RFC 9520 §3.2
-/// allows, for upstreams come back sooner than zones are repaired.
+/// The time for which our own failures are cached. It is the minimum that RFC 9520 §3.2 allows,
+/// because upstreams recover sooner than zones are repaired.
 const FAILURE_TTL: Duration = Duration::from_secs(1);
 
-/// Answers of upstreams, kept until their TTL is over.
+/// A server block's cache of upstream responses, with support for prefetching and serving stale
+/// answers.
 #[derive(Debug)]
 pub struct ResponseCache {
-    /// Settings.
     config: CacheConfig,
     /// Positive answers.
     success: CacheStore,
     /// Negative answers and failures.
     denial: CacheStore,
-    /// How often names were to be forgotten.
+    /// The number of flushes so far.
     generation: AtomicU64,
-    /// Metrics.
     metrics: CacheMetrics,
 }
 
-/// The result of a look-up.
+/// The result of a cache lookup.
 #[derive(Debug)]
 pub(crate) enum CacheLookup {
-    /// Nothing of use.
+    /// There is no usable entry.
     Miss,
-    /// An answer.
+    /// There is an answer to serve.
     Hit {
-        /// The answer.
         hit: CacheHit,
-        /// An entry to be refreshed meanwhile.
+        /// The entry to refresh in the background, if a refresh is due.
         refresh: Option<Arc<CacheEntry>>,
     },
-    /// An expired entry, of use if upstreams have nothing better
-    /// ([`Cache::stale`]).
+    /// There is an expired entry, to be served only if the upstreams fail
+    /// ([`ResponseCache::stale`]).
     Verify,
 }
 
-/// An answer that is still in the cache: what it takes to send it without a copy.
+/// A reference to a cached response, with the TTLs and extended error needed to send it without
+/// copying.
 #[derive(Debug)]
 pub struct CacheHit {
-    /// The entry.
     entry: Arc<CacheEntry>,
-    /// The TTLs.
     ttls: TtlAdjustment,
-    /// Extended error to add.
+    /// The extended DNS error to add.
     ede: Option<Ede>,
 }
 
-/// The TTLs of records that were kept, in seconds.
+/// The rule for deriving the TTLs to send from those of a cached response.
 #[derive(Clone, Copy, Debug)]
 enum TtlAdjustment {
-    /// Those of the response, less so many seconds.
+    /// The original TTLs minus this many seconds.
     Aged(u32),
-    /// One TTL for all records.
+    /// One TTL for all records, in seconds.
     Fixed(u32),
 }
 
-/// An entry that may be of use, and whether it has expired.
+/// A cache entry that is fresh or may be served stale, with its remaining lifetime.
 struct UsableEntry {
-    /// The entry.
     entry: Arc<CacheEntry>,
-    /// Seconds left; `None` if expired.
+    /// The remaining lifetime in seconds, or `None` if the entry has expired.
     remaining: Option<u32>,
-    /// Whether a newer answer to the question is known that has not expired:
-    /// there is no need to ask upstreams.
+    /// Whether a newer, unexpired answer to the question is cached, so that the upstreams need not
+    /// be queried.
     is_outdated: bool,
 }
 
-// === impl Cache ===
-
 /// # Creation
 impl ResponseCache {
-    /// An empty cache.
+    /// Creates an empty cache.
     pub fn new(config: CacheConfig, labels: &CacheLabels, context: &ForwardContext) -> Arc<Self> {
         let metrics = context
             .families
@@ -134,24 +127,23 @@ impl ResponseCache {
         })
     }
 
-    /// The settings of the cache.
     pub(crate) fn config(&self) -> &CacheConfig {
         &self.config
     }
 
-    /// Drops the entries of some names. Says how many those were.
+    /// Removes the entries that match `names`, and returns their number.
     pub fn flush(&self, names: &FlushSelector) -> usize {
         self.generation.fetch_add(1, Ordering::SeqCst);
         self.success.flush(names) + self.denial.flush(names)
     }
 
-    /// A number that changes before names are forgotten. The answer to a
-    /// question that was asked in one generation is not to be kept in the next.
+    /// Returns a counter that is incremented before each flush. The answer to a query that was sent
+    /// in one generation must not be cached in the next.
     pub(crate) fn generation(&self) -> u64 {
         self.generation.load(Ordering::SeqCst)
     }
 
-    /// Drops the entries of one question.
+    /// Removes the entries for one question.
     pub(crate) fn remove(&self, question: &Question) {
         let key = CacheKey::new(question);
         self.success.remove(&key);
@@ -159,7 +151,7 @@ impl ResponseCache {
     }
 }
 
-/// # Looking up
+/// # Lookup
 impl ResponseCache {
     /// Looks up the answer to a question.
     pub(crate) fn lookup(&self, question: &Question, now: Instant) -> CacheLookup {
@@ -176,9 +168,8 @@ impl ResponseCache {
         }
     }
 
-    /// Counts a question that goes to upstreams. Questions with an answer are
-    /// counted as they get it, so that it does not matter how often one is
-    /// looked up.
+    /// Counts a cache miss for a query that goes upstream. Hits are counted when they are served,
+    /// so repeated lookups of one query do not inflate the metrics.
     pub(crate) fn count_miss(&self, question: &Question) {
         if self.covers(&question.qname) {
             self.metrics.requests.inc();
@@ -186,8 +177,7 @@ impl ResponseCache {
         }
     }
 
-    /// The expired entry that a question may be answered from should
-    /// upstreams fail.
+    /// Returns the expired entry that can answer `question` if the upstreams fail.
     pub(crate) fn stale(&self, question: &Question, now: Instant) -> Option<Arc<CacheEntry>> {
         if !self.covers(&question.qname) {
             return None;
@@ -197,7 +187,7 @@ impl ResponseCache {
             .map(|found| found.entry)
     }
 
-    /// Whether a response to a question takes the place of an entry.
+    /// Returns whether a response to `question` replaces `entry`.
     pub(crate) fn refreshes(
         &self,
         entry: &CacheEntry,
@@ -205,30 +195,30 @@ impl ResponseCache {
         message: &Message,
     ) -> bool {
         let keeps_positive = || self.prefers_positive() && entry.kind() == ResponseKind::Success;
-        // A truncated answer is asked for again, over TCP, and judged then.
+        // A truncated response is retried over TCP, and that result decides.
         let is_truncated = message.flags().has(Flags::TRUNCATED);
         lifetime::is_refresh(message)
             && (is_truncated || !keeps_positive() || lifetime::answers(message, question))
     }
 
-    /// The answer that an expired entry gives.
+    /// Builds the answer from an expired entry, and counts it as served stale.
     pub(crate) fn stale_answer(&self, entry: &Arc<CacheEntry>) -> ForwardAnswer {
         self.stale_hit(entry).to_answer()
     }
 
-    /// The answer that an expired entry gives, not copied.
+    /// Returns a hit for an expired entry without copying it, and counts it as served stale.
     fn stale_hit(&self, entry: &Arc<CacheEntry>) -> CacheHit {
         self.metrics.stale.inc();
         self.store_for(entry.kind()).metrics().hits.inc();
         self.expired_hit(entry)
     }
 
-    /// The same, not counted.
+    /// Returns a hit for an expired entry without updating the metrics.
     fn expired_hit(&self, entry: &Arc<CacheEntry>) -> CacheHit {
         let stale = self.config.serve_stale.as_ref();
         let ttl = stale.and_then(|stale| stale.reply_ttl);
         let ttls = TtlAdjustment::Fixed(ttl.unwrap_or_else(|| entry.stale_ttl()));
-        // RFC 8914 §4.4, §4.20: stale, and stale that it does not exist.
+        // RFC 8914 §4.4, §4.20: Stale Answer and Stale NXDOMAIN Answer.
         let ede = if entry.message().rcode() == Rcode::NXDOMAIN {
             STALE_NXDOMAIN
         } else {
@@ -241,19 +231,19 @@ impl ResponseCache {
         }
     }
 
-    /// Whether an entry for the name may be here.
+    /// Returns whether `qname` is within the zones that are cached.
     fn covers(&self, qname: &Qname) -> bool {
         self.config.zones.iter().any(|zone| qname.is_within(zone))
     }
 
-    /// The better of the two entries that there may be. What does not exist
-    /// comes first, for it is newer than what did exist, unless the settings
-    /// prefer that; a failure comes last, for it says nothing about the name.
+    /// Returns the better of the positive and the negative entry for a question. A denial wins,
+    /// because it is newer than the positive entry, unless `prefer_positive` is set. A failure
+    /// comes last, because it says nothing about the name.
     fn find(&self, question: &Question, now: Instant) -> Option<UsableEntry> {
         self.find_by(CacheStore::get, question, now)
     }
 
-    /// The same, the entries being found by `get`.
+    /// Like `find`, but reads each store with `get`.
     fn find_by(
         &self,
         get: impl Fn(&CacheStore, &CacheKey) -> Option<Arc<CacheEntry>>,
@@ -272,7 +262,7 @@ impl ResponseCache {
             })
         };
         let success = usable(&self.success);
-        // For most questions, one look-up is enough.
+        // For most queries, one lookup is enough.
         if success.as_ref().is_some_and(|it| it.remaining.is_some()) {
             return success;
         }
@@ -290,16 +280,16 @@ impl ResponseCache {
         }
     }
 
-    /// Whether an entry is expired, but not for too long. A failure is not
-    /// served a second longer than it has to be.
+    /// Returns whether an expired entry is still within the stale window. Failures are never served
+    /// stale.
     fn may_serve_stale(&self, entry: &CacheEntry, now: Instant) -> bool {
         self.config.serve_stale.as_ref().is_some_and(|stale| {
             entry.kind() != ResponseKind::Failure && entry.time_since_expiry(now) < stale.duration
         })
     }
 
-    /// Whether a positive entry goes before a negative one as long as it may be
-    /// served.
+    /// Returns whether a positive entry takes precedence over a negative one for as long as it may
+    /// be served.
     fn prefers_positive(&self) -> bool {
         self.config
             .serve_stale
@@ -307,8 +297,8 @@ impl ResponseCache {
             .is_some_and(|stale| stale.prefer_positive)
     }
 
-    /// Answers from an entry that has not expired, and has it refreshed if it is
-    /// popular and about to.
+    /// Answers from an unexpired entry, and starts a prefetch if the entry is popular and about to
+    /// expire.
     fn fresh(&self, entry: Arc<CacheEntry>, remaining: u32, now: Instant) -> CacheLookup {
         self.metrics.requests.inc();
         self.store_for(entry.kind()).metrics().hits.inc();
@@ -324,15 +314,14 @@ impl ResponseCache {
         }
     }
 
-    /// The answer that an entry gives which has not expired.
+    /// Returns a hit for an unexpired entry.
     fn fresh_hit(&self, entry: Arc<CacheEntry>, remaining: u32) -> CacheHit {
         let ttls = if self.config.keepttl {
             TtlAdjustment::Aged(0)
         } else {
             TtlAdjustment::Aged(entry.ttl().saturating_sub(remaining))
         };
-        // The reason that the upstream gave says more than that the failure is
-        // cached.
+        // The upstream's extended error is more informative than Cached Error.
         let ede = entry
             .message()
             .ede()
@@ -340,7 +329,8 @@ impl ResponseCache {
         CacheHit { entry, ttls, ede }
     }
 
-    /// Answers from an expired entry, or leaves it to be verified.
+    /// Answers from an expired entry, or returns `Verify` if the upstreams have to be queried
+    /// first.
     fn expired(&self, found: UsableEntry, stale: &ServeStaleConfig, now: Instant) -> CacheLookup {
         if found.must_verify_now(stale, now) {
             return CacheLookup::Verify;
@@ -357,7 +347,7 @@ impl ResponseCache {
         }
     }
 
-    /// The half that a kind of entry is kept in.
+    /// Returns the store that holds entries of this kind.
     fn store_for(&self, kind: ResponseKind) -> &CacheStore {
         match kind {
             ResponseKind::Success => &self.success,
@@ -366,11 +356,11 @@ impl ResponseCache {
     }
 }
 
-/// # Keeping
+/// # Insertion
 impl ResponseCache {
-    /// Keeps a response, if it may be kept, and gives it the TTL that it will
-    /// have from the cache. One that may not be kept ends what was known before.
-    /// `epoch` is the time in seconds since 1970. Says what was kept.
+    /// Caches a response if it is cacheable, and sets its TTLs to those that the cache will serve.
+    /// An uncacheable response removes the older entries. `epoch` is the time in seconds
+    /// since 1970. Returns the kind of the new entry, if any.
     pub(crate) fn store_response(
         &self,
         question: &Question,
@@ -378,7 +368,7 @@ impl ResponseCache {
         now: Instant,
         epoch: u32,
     ) -> Option<ResponseKind> {
-        // An answer to RD=0 is what the upstream happens to know.
+        // A response to RD=0 contains only what the upstream happens to have cached.
         if !self.covers(&question.qname) || !question.recursion_desired {
             return None;
         }
@@ -402,10 +392,10 @@ impl ResponseCache {
         Some(kind)
     }
 
-    /// Drops the entries that are older than a response which is not kept: they
-    /// were served for want of a newer answer (RFC 8767 §4).
+    /// Removes the entries that an uncacheable response makes obsolete. They were only served for
+    /// lack of a newer answer (RFC 8767 §4).
     fn supersede(&self, question: &Question, message: &Message) {
-        // A truncated answer is asked for again, over TCP, and judged then.
+        // A truncated response is retried over TCP, and that result decides.
         if !lifetime::is_refresh(message) || message.flags().has(Flags::TRUNCATED) {
             return;
         }
@@ -416,8 +406,8 @@ impl ResponseCache {
         }
     }
 
-    /// Keeps that no upstream answered, so that the question is not asked
-    /// over and over (RFC 9520 §3.2).
+    /// Caches the fact that no upstream answered, so that the query is not repeated immediately
+    /// (RFC 9520 §3.2).
     pub(crate) fn store_failure(&self, question: &Question, now: Instant) {
         let ttl = FAILURE_TTL.min(self.config.servfail);
         let qname = &question.qname;
@@ -433,7 +423,7 @@ impl ResponseCache {
         }
     }
 
-    /// Adds an entry to its half, in place of older ones.
+    /// Inserts an entry into its store, replacing older ones.
     fn insert(&self, question: &Question, entry: CacheEntry, now: Instant) {
         let key = CacheKey::new(question);
         match entry.kind() {
@@ -446,8 +436,7 @@ impl ResponseCache {
         self.store_for(entry.kind()).insert(&key, entry);
     }
 
-    /// Whether there is a denial that is still good, or that may be served
-    /// stale.
+    /// Returns whether there is a denial that is fresh or may be served stale.
     fn is_denied(&self, key: &CacheKey, now: Instant) -> bool {
         self.denial.get(key).is_some_and(|known| {
             known.kind() == ResponseKind::Denial
@@ -455,7 +444,7 @@ impl ResponseCache {
         })
     }
 
-    /// Whether a kind of entry is not kept for a name.
+    /// Returns whether caching of this kind of entry is disabled for `qname`.
     fn is_disabled(&self, kind: ResponseKind, qname: &Qname) -> bool {
         let zones: &[Name] = match kind {
             ResponseKind::Success => &self.config.disable_success,
@@ -464,8 +453,9 @@ impl ResponseCache {
         zones.iter().any(|zone| qname.is_within(zone))
     }
 
-    /// The kind of a response, and for how long it is kept; zero is for an outage
-    /// only, `None` not at all. `epoch` is the time in seconds since 1970.
+    /// Returns a response's kind and cache lifetime, or `None` if it is not cacheable. A lifetime
+    /// of zero means that it is only served stale, during an outage. `epoch` is the time in seconds
+    /// since 1970.
     fn cache_lifetime(
         &self,
         question: &Question,
@@ -485,9 +475,9 @@ impl ResponseCache {
         if ttl == 0 {
             return None;
         }
-        // RFC 6840 §5.9: who sets CD may be answered before the upstream has
-        // verified what it says, and without the proofs. The next one is to
-        // hear what it says then, unless it says nothing any more.
+        // RFC 6840 §5.9: a query with CD may be answered before the upstream has validated the
+        // data, and without the proofs. The next client should get a new answer, unless the
+        // upstream has stopped responding.
         if is_unverified(question, message) {
             let is_of_use = self.config.serve_stale.is_some();
             return is_of_use.then_some((kind, Duration::ZERO));
@@ -495,12 +485,12 @@ impl ResponseCache {
         Some((kind, Duration::from_secs(limits.bound(ttl).into())))
     }
 
-    /// Puts the TTLs of a response that is kept within bounds.
+    /// Clamps the TTLs of a cached response to the configured limits.
     fn bound_ttls(&self, kind: ResponseKind, message: &mut Message) {
         let Some(limits) = self.limits(kind) else {
             return;
         };
-        // RFC 2308 §5: a denial does not outlive the last field of its SOA.
+        // RFC 2308 §5: a denial does not outlive the MINIMUM field of its SOA.
         if kind == ResponseKind::Denial
             && let Some(minimum) = lifetime::negative_ttl(message)
         {
@@ -509,7 +499,7 @@ impl ResponseCache {
         message.map_ttls(|ttl| limits.bound(ttl));
     }
 
-    /// What bounds the TTLs of a kind of response; failures have none.
+    /// Returns the TTL limits for a kind of response, or `None` for failures.
     fn limits(&self, kind: ResponseKind) -> Option<&CacheStoreConfig> {
         match kind {
             ResponseKind::Success => Some(&self.config.success),
@@ -519,41 +509,38 @@ impl ResponseCache {
     }
 }
 
-// === impl Found ===
-
 impl UsableEntry {
-    /// Whether upstreams are asked as long as somebody waits for an expired answer.
+    /// Returns whether this expired entry is refreshed while a client waits, rather than in the
+    /// background.
     fn needs_verification(&self, stale: &ServeStaleConfig) -> bool {
-        // An entry without a lifetime is for an outage only.
+        // An entry with zero lifetime is only served during an outage.
         matches!(stale.mode, StaleMode::Verify { .. }) || self.entry.lifetime().is_zero()
     }
 
-    /// Whether upstreams are asked before an expired answer is given.
+    /// Returns whether the upstreams have to be queried before this expired entry is served.
     fn must_verify_now(&self, stale: &ServeStaleConfig, now: Instant) -> bool {
         // RFC 8767 §5: after a failure, no other attempt for a while.
         self.needs_verification(stale) && !self.is_outdated && self.entry.may_refresh(now)
     }
 }
 
-// === impl Kept ===
-
 impl CacheHit {
-    /// The response of the upstream. Its TTLs are not those to be sent.
+    /// Returns the upstream's response. Its TTLs must be adjusted with `ttl` before it is sent.
     pub fn message(&self) -> &Message {
         self.entry.message()
     }
 
-    /// The TTL to be sent with a record that has `ttl`, in seconds.
+    /// Returns the TTL to send for a record that was cached with `ttl`, in seconds.
     pub fn ttl(&self, ttl: u32) -> u32 {
         self.ttls.apply(ttl)
     }
 
-    /// Extended error to add.
+    /// Returns the extended DNS error to add, if any.
     pub fn ede(&self) -> Option<Ede> {
         self.ede
     }
 
-    /// The answer, copied.
+    /// Copies the response into an answer with adjusted TTLs.
     pub fn to_answer(&self) -> ForwardAnswer {
         let mut message = self.message().clone();
         message.map_ttls(|ttl| self.ttl(ttl));
@@ -565,10 +552,7 @@ impl CacheHit {
     }
 }
 
-// === impl Ttls ===
-
 impl TtlAdjustment {
-    /// The TTL to be sent with a record that has `ttl`.
     fn apply(self, ttl: u32) -> u32 {
         match self {
             Self::Aged(seconds) => ttl.saturating_sub(seconds),
@@ -577,12 +561,12 @@ impl TtlAdjustment {
     }
 }
 
-/// Whether the upstream may have more to say of an answer in a moment.
+/// Returns whether the upstream may have answered before finishing DNSSEC validation.
 fn is_unverified(question: &Question, message: &Message) -> bool {
     question.checking_disabled && !message.flags().has(Flags::AUTHENTIC_DATA)
 }
 
-/// A SERVFAIL without records.
+/// Builds a SERVFAIL response without records.
 fn failure_message(question: &Question) -> Option<Message> {
     let flags = Flags::RESPONSE | Flags::RECURSION_AVAILABLE | Rcode::SERVFAIL.0;
     let mut wire = vec![0, 0];
@@ -592,7 +576,7 @@ fn failure_message(question: &Question) -> Option<Message> {
     Message::parse(wire).ok()
 }
 
-/// The name did not exist when it was last asked about (RFC 8914 §4.20).
+/// The extended DNS error Stale NXDOMAIN Answer (RFC 8914 §4.20).
 const STALE_NXDOMAIN: Ede = Ede(19);
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Who may use a stanza.
+//! Access control: the clients that may use a `forward` stanza.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -8,37 +8,33 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use ipnet::IpNet;
 
-/// Address ranges of clients.
+/// The client address ranges that may use a forwarder.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AllowedClients {
-    /// The ranges.
     ranges: Vec<IpNet>,
-    /// The networks of this host, whose hosts are clients too; `None` if these
-    /// are not followed.
+    /// This host's local networks, whose hosts are allowed too; `None` if they are not included.
     neighbors: Option<NeighborNetworks>,
 }
 
-/// The networks that this host shares with others it trusts, as they change.
-/// Clones are the same.
+/// The trusted networks that this host is attached to, updated as its addresses change. Clones
+/// share their state.
 #[derive(Clone, Debug, Default)]
 pub struct NeighborNetworks(Arc<ArcSwap<Vec<IpNet>>>);
 
-/// An address of this host.
+/// An IP address of one of this host's network interfaces.
 #[derive(Clone, Debug)]
 pub struct HostInterfaceAddress {
-    /// Name of its interface.
+    /// The name of the interface.
     pub interface: String,
-    /// The address.
+    /// The IP address.
     pub address: IpAddr,
-    /// How many bits of it are the network's.
+    /// The prefix length of the attached network.
     pub prefix: u8,
 }
 
-// === impl Clients ===
-
 impl AllowedClients {
-    /// Whether a client is one of them. An IPv4-mapped IPv6 address counts as
-    /// the IPv4 address.
+    /// Returns whether `client` is allowed. An IPv4-mapped IPv6 address is treated as the IPv4
+    /// address.
     pub fn contains(&self, client: IpAddr) -> bool {
         let client = client.to_canonical();
         let mut ranges = self.ranges.iter();
@@ -49,7 +45,7 @@ impl AllowedClients {
                 .is_some_and(|neighbors| neighbors.contains(client))
     }
 
-    /// The default clients, with whoever is in a network of this host.
+    /// Allows the default ranges and every host in this host's local networks.
     pub fn local(neighbors: NeighborNetworks) -> Self {
         Self {
             neighbors: Some(neighbors),
@@ -57,11 +53,11 @@ impl AllowedClients {
         }
     }
 
-    /// The property of `forward` that makes one of them of a client that is none,
-    /// and lets the others stay.
+    /// Returns the `allow_from` line that would admit `client`. It keeps `local` if that is in
+    /// effect.
     pub fn remedy(&self, client: IpAddr) -> String {
         let client = client.to_canonical();
-        // The other half of an IPv6 address changes every day (RFC 8981).
+        // The lower 64 bits of an IPv6 address change every day (RFC 8981).
         let prefix = if client.is_ipv4() { 32 } else { 64 };
         let network = IpNet::new(client, prefix).unwrap_or_else(|_| client.into());
         let local = self.neighbors.as_ref().map_or("", |_| "local ");
@@ -70,9 +66,8 @@ impl AllowedClients {
 }
 
 impl Default for AllowedClients {
-    /// The clients a forwarder serves unless told otherwise: those of this
-    /// host and of private networks. Port 54 is open on every address, and an
-    /// open resolver is a weapon (RFC 5358).
+    /// Allows this host and private networks. Port 54 is open on every address, and an open
+    /// resolver can be abused for amplification attacks (RFC 5358).
     fn default() -> Self {
         [
             // Loopback (RFC 1122 §3.2.1.3, RFC 4291 §2.5.3).
@@ -111,10 +106,8 @@ impl Extend<IpNet> for AllowedClients {
     }
 }
 
-// === impl Neighbors ===
-
 impl NeighborNetworks {
-    /// The addresses of this host are these from now on.
+    /// Recomputes the networks from this host's current addresses.
     pub fn set(&self, addresses: &[HostInterfaceAddress]) {
         let networks = trusted_networks(addresses);
         if **self.0.load() != networks {
@@ -122,7 +115,6 @@ impl NeighborNetworks {
         }
     }
 
-    /// Whether an address is in one of them.
     fn contains(&self, address: IpAddr) -> bool {
         let networks = self.0.load();
         networks.iter().any(|network| network.contains(&address))
@@ -137,11 +129,11 @@ impl PartialEq for NeighborNetworks {
 
 impl Eq for NeighborNetworks {}
 
-/// The networks of this host in which there are neighbors, and no strangers.
+/// Returns those of this host's networks that can be trusted.
 ///
-/// At home and in an office, an interface has private IPv4 addresses beside the
-/// global IPv6 ones. Where it has a public or shared one, or none, its network
-/// may be a provider's: whoever rents the next server is in it as well.
+/// At home and in an office, an interface has private IPv4 addresses in addition to its global IPv6
+/// ones. If it has a public or shared IPv4 address, or none, the network may be a hosting
+/// provider's, which other customers share.
 fn trusted_networks(addresses: &[HostInterfaceAddress]) -> Vec<IpNet> {
     // Whether all IPv4 addresses of an interface that has any are private.
     let mut is_private: BTreeMap<&str, bool> = BTreeMap::new();
@@ -225,7 +217,7 @@ mod tests {
         }
     }
 
-    /// Addresses of one interface.
+    /// Builds the addresses of one interface.
     fn own(addresses: &[&str]) -> Vec<HostInterfaceAddress> {
         let own = |text: &&str| {
             let network: IpNet = text.parse().unwrap();

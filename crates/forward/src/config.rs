@@ -1,4 +1,4 @@
-//! Settings of one `forward` stanza.
+//! The configuration of one `forward` stanza.
 
 use std::net::IpAddr;
 use std::net::SocketAddr;
@@ -10,125 +10,119 @@ use portolan_proto::Rcode;
 
 use crate::AllowedClients;
 
-/// Most upstreams of one stanza.
+/// Maximum number of upstreams in one stanza.
 pub const MAX_UPSTREAMS: usize = 15;
 
-/// Order in which upstreams are asked.
+/// The order in which a stanza tries its upstreams.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum SelectionPolicy {
-    /// Drawn anew for each query.
+    /// A new random order for each query.
     #[default]
     Random,
-    /// Each query begins with the upstream after the one the query before
-    /// began with.
+    /// Each query starts one upstream further than the previous query.
     RoundRobin,
-    /// As configured.
+    /// The configured order.
     Sequential,
-    /// The one that answers fastest first; one query in
-    /// [`crate::stanza::policy::EXPLORE`] draws the order, so that the others
-    /// are measured too.
+    /// The fastest upstream first. One query in [`crate::stanza::policy::EXPLORE_EVERY`] uses a
+    /// random order, so that the others are measured too.
     Fastest,
 }
 
-/// Settings of one stanza.
+/// The configuration of one `forward` stanza.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ForwardConfig {
-    /// Names at or below these are forwarded. Default: the root.
+    /// The zones whose names are forwarded. Default: the root.
     pub from: Vec<Name>,
-    /// Names at or below these are not, unless the name is in `from` itself.
+    /// The zones whose names are not forwarded, unless the name itself is listed in `from`.
     pub except: Vec<Name>,
-    /// Whom to ask; 1 to [`MAX_UPSTREAMS`] addresses in the end.
+    /// The upstreams, which must expand to between 1 and [`MAX_UPSTREAMS`] addresses.
     pub upstreams: Vec<UpstreamConfig>,
-    /// In which order. Default: random.
+    /// The order in which upstreams are tried. Default: random.
     pub policy: SelectionPolicy,
-    /// An upstream with more failed probes than this in a row is down; 0
-    /// means never, and no probes. Default: 2.
+    /// The number of consecutive failed probes above which an upstream is down; 0 disables probes.
+    /// Default: 2.
     pub max_fails: u32,
-    /// How long an idle connection is kept. Default: 10 s.
+    /// The idle timeout of connections. Default: 10 s.
     pub expire: Duration,
-    /// How long any connection is reused; not less than `expire`. Default: no
-    /// limit.
+    /// The maximum age at which a connection is reused; at least `expire`. Default: no limit.
     pub max_age: Option<Duration>,
-    /// Most idle connections to one upstream; 0 means
-    /// no bound of its own. Default: 0.
+    /// Maximum number of idle connections per upstream; 0 means no extra limit. Default: 0.
     pub max_idle_conns: usize,
-    /// How long to wait for one answer of one upstream, within
-    /// [`crate::TOTAL_BUDGET`]. Default: 2 s.
+    /// The timeout for one response from one upstream, within [`crate::TOTAL_BUDGET`]. Default: 2
+    /// s.
     pub read_timeout: Duration,
-    /// Most attempts that may fail, or be slow, in one query; `Some(0)` leaves
-    /// only the bound of three per upstream. Default: twice the number of
-    /// upstreams may fail.
+    /// Maximum number of failed or slow attempts per query; `Some(0)` leaves only the limit of
+    /// three per upstream. Default: twice as many failures as there are upstreams.
     pub max_connect_attempts: Option<usize>,
-    /// TCP upstream whatever the client uses. Default: no.
+    /// Whether to query upstreams over TCP regardless of the client's transport. Default: false.
     pub force_tcp: bool,
-    /// UDP upstream whatever the client uses; TCP after a truncated answer.
-    /// Default: no.
+    /// Whether to query upstreams over UDP regardless of the client's transport, retrying over TCP
+    /// after truncation. Default: false.
     pub prefer_udp: bool,
-    /// Letters of names in upper or lower case by chance over UDP, and to
-    /// come back so. Default: no.
+    /// Whether to randomize the letter case of names over UDP and require responses to echo it
+    /// (0x20 encoding). Default: false.
     pub case_randomization: bool,
-    /// Certificates and name of encrypted upstreams.
+    /// The TLS settings for encrypted upstreams.
     pub tls: UpstreamTlsConfig,
-    /// How DNS over HTTPS asks. Default: POST.
+    /// The HTTP method for DNS over HTTPS. Default: POST.
     pub doh_method: DohMethod,
-    /// How a failed upstream is probed.
+    /// The settings for probing a failed upstream.
     pub health_check: HealthCheckConfig,
-    /// Most queries of this stanza at once; 0 means no bound but that of the
-    /// process. Default: 0.
+    /// Maximum number of concurrent queries in this stanza; 0 leaves only the process-wide limit.
+    /// Default: 0.
     pub max_concurrent: usize,
-    /// Whether special-use names are forwarded like others. Default: no.
+    /// Whether special-use names are forwarded like other names. Default: false.
     pub forward_special_names: bool,
-    /// Answers with these codes are left to the stanza that follows.
+    /// The response codes that make a query fall through to the next stanza.
     pub next: Vec<Rcode>,
-    /// So is NOERROR without an answer. Default: no.
+    /// Whether a NODATA response also makes a query fall through to the next stanza. Default:
+    /// false.
     pub next_on_nodata: bool,
-    /// SERVFAIL at once when all upstreams are down. Default: no, try them.
+    /// Whether to return SERVFAIL immediately when all upstreams are down, instead of trying them.
+    /// Default: false.
     pub failfast_all_unhealthy_upstreams: bool,
-    /// Answers with these codes are kept back while another upstream has not
-    /// been asked, as those are that say nothing about the name (SERVFAIL,
-    /// REFUSED and the like). Default: none.
+    /// Extra response codes that make the stanza try another upstream first, as it does for
+    /// SERVFAIL, REFUSED and the like. Default: none.
     pub failover: Vec<Rcode>,
-    /// Address to send from. Default: the system's choice.
+    /// The local address to send from. Default: chosen by the system.
     pub source_address: Option<IpAddr>,
-    /// Servers that resolve upstreams given by name. Default: the system's.
+    /// The servers that resolve the host names of upstreams. Default: those of the system.
     pub resolver: Vec<SocketAddr>,
-    /// Clients that may use the stanza. Default: [`Clients::default`].
+    /// The clients that may use the stanza. Default: [`AllowedClients::default`].
     pub allow_from: AllowedClients,
 }
 
-/// One upstream as it is configured.
+/// The configuration of one upstream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum UpstreamConfig {
-    /// An address and a port.
+    /// An IP address and port.
     Addr(SocketAddr),
-    /// The `nameserver` lines of a file in the form of resolv.conf(5). The
-    /// file is followed: a change takes effect within
-    /// [`crate::stanza::resolv_conf::CHECK_EVERY`].
+    /// The `nameserver` lines of a file in the format of resolv.conf(5). The file is watched: a
+    /// change takes effect within [`crate::stanza::resolv_conf::CHECK_INTERVAL`].
     File(PathBuf),
     /// A host name, resolved at construction and every minute.
     Hostname {
-        /// The name.
+        /// The host name.
         host: String,
-        /// Port on each of its addresses.
+        /// The port to use on each of the host's addresses.
         port: u16,
     },
-    /// A server that is asked over an encrypted transport, and never over
-    /// another.
+    /// A server that is only ever queried over an encrypted transport.
     Encrypted {
-        /// The transport.
+        /// The protocol to use.
         transport: EncryptedTransport,
-        /// Address, or host name, resolved at construction and every minute.
+        /// An IP address, or a host name that is resolved at construction and every minute.
         host: String,
-        /// Port on each of its addresses.
+        /// The port to use on each of the host's addresses.
         port: u16,
-        /// Name that the server has to prove. Default: that of
-        /// [`TlsConfig::server_name`], else `host`.
+        /// The name that the server's certificate must be valid for. Default:
+        /// [`UpstreamTlsConfig::server_name`], or else `host`.
         server_name: Option<String>,
     },
 }
 
-/// An encrypted transport. DNS over QUIC is left out: its library would be the largest
-/// dependency of the server.
+/// An encrypted transport to an upstream. DNS over QUIC is not supported, because its library would
+/// be the server's largest dependency.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EncryptedTransport {
     /// DNS over TLS (RFC 7858).
@@ -137,43 +131,39 @@ pub enum EncryptedTransport {
     Https,
 }
 
-/// Certificates and name of encrypted upstreams.
+/// The TLS settings for connections to encrypted upstreams.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct UpstreamTlsConfig {
-    /// Certificate and key that are shown to upstreams. Default: none.
+    /// The client certificate and key files to present to upstreams. Default: none.
     pub identity: Option<(PathBuf, PathBuf)>,
-    /// Certificates of the authorities that vouch for upstreams. Default:
-    /// those of the system.
+    /// The file with the trusted CA certificates. Default: those of the system.
     pub authority: Option<PathBuf>,
-    /// Name that upstreams have to prove. Default: their own.
+    /// The name that upstream certificates must be valid for. Default: each upstream's own name.
     pub server_name: Option<String>,
 }
 
-/// How DNS over HTTPS asks (RFC 8484 §4.1).
+/// The HTTP method for DNS over HTTPS queries (RFC 8484 §4.1).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum DohMethod {
-    /// The query is the body.
+    /// The query is sent as the request body.
     #[default]
     Post,
-    /// The query is in the path, where caches can see it.
+    /// The query is sent in the URL, so that HTTP caches can use it.
     Get,
 }
 
-/// How an upstream is probed after a failure.
+/// The settings for probing an upstream after a failure.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HealthCheckConfig {
-    /// Time between two probes. Default: 500 ms; less than 50 ms counts as
-    /// 50 ms.
+    /// The time between two probes, raised to at least 50 ms. Default: 500 ms.
     pub interval: Duration,
-    /// Probe with RD cleared. Default: no.
+    /// Whether probes are sent with RD cleared. Default: false.
     pub no_rec: bool,
-    /// Name whose NS records are asked for. Default: the root.
+    /// The name whose NS records are queried. Default: the root.
     pub domain: Name,
-    /// Whether SERVFAIL is no sign of life. Default: no.
+    /// Whether a SERVFAIL response counts as a failed probe. Default: false.
     pub strict: bool,
 }
-
-// === impl Config ===
 
 impl Default for ForwardConfig {
     fn default() -> Self {
@@ -206,8 +196,6 @@ impl Default for ForwardConfig {
         }
     }
 }
-
-// === impl HealthCheck ===
 
 impl Default for HealthCheckConfig {
     fn default() -> Self {

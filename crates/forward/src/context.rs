@@ -1,4 +1,4 @@
-//! What all stanzas and caches of the process share.
+//! The process-wide state that all stanzas and caches share.
 
 use std::sync::Arc;
 
@@ -11,41 +11,39 @@ use crate::ForwardFamilies;
 use crate::SocketBudget;
 use crate::sockets::SocketRegistry;
 
-/// Most queries that may wait for upstreams at once, at some 10 kB each, where
-/// [`Context::with_max_in_flight`] says nothing else.
+/// The default limit on queries waiting for upstreams, each of which uses about 10 kB. See
+/// [`ForwardContext::with_max_in_flight`].
 pub const MAX_IN_FLIGHT: usize = 10_000;
 
-/// Most questions at once that are checked for a forwarding loop.
+/// Maximum number of concurrent checks for forwarding loops.
 const MAX_LOOP_CHECKS: usize = 16;
 
-/// What resolvers run in: tasks, metrics and bounds of the process.
+/// The task tracker, metrics and limits that all resolvers of the process share.
 ///
-/// Cloning is cheap; the clones share everything.
+/// Cloning is cheap, and clones share their state.
 #[derive(Clone, Debug)]
 pub struct ForwardContext {
-    /// Waits for background work at shutdown.
+    /// Tracks background tasks, so that shutdown can wait for them.
     pub tracker: TaskTracker,
-    /// Ends background work.
+    /// Cancels the background tasks.
     pub token: CancellationToken,
-    /// Metrics.
+    /// The metric families of forwarding and caching.
     pub families: ForwardFamilies,
-    /// Where background work runs, whoever asks for it.
+    /// The runtime for background tasks, regardless of which thread starts them.
     runtime: Option<Handle>,
     /// One permit for each query that waits for upstreams.
     pub(crate) in_flight: Arc<Semaphore>,
-    /// How many permits there are.
+    /// The total number of permits in `in_flight`.
     pub(crate) max_in_flight: usize,
-    /// One permit for each question that is checked for a forwarding loop.
+    /// One permit for each running check for a forwarding loop.
     pub(crate) loop_checks: Arc<Semaphore>,
     /// The UDP sockets that are open to upstreams.
     pub(crate) sockets: SocketRegistry,
 }
 
-// === impl Context ===
-
 impl ForwardContext {
-    /// Surroundings with room for [`MAX_IN_FLIGHT`] queries. Background work
-    /// runs on the tokio runtime that this is called in.
+    /// Creates a context that allows [`MAX_IN_FLIGHT`] queries. Background tasks run on the tokio
+    /// runtime in which this is called.
     pub fn new(tracker: TaskTracker, token: CancellationToken, families: ForwardFamilies) -> Self {
         Self {
             tracker,
@@ -59,22 +57,21 @@ impl ForwardContext {
         }
     }
 
-    /// The same, with room for `maximum` queries.
+    /// Sets the limit on queries that wait for upstreams.
     pub fn with_max_in_flight(mut self, maximum: usize) -> Self {
         self.in_flight = Arc::new(Semaphore::new(maximum.min(Semaphore::MAX_PERMITS)));
         self.max_in_flight = maximum;
         self
     }
 
-    /// The same, with idle sockets kept for further queries while there is
-    /// room.
+    /// Keeps idle sockets for reuse, within `budget`.
     pub fn with_socket_budget(mut self, budget: SocketBudget) -> Self {
         self.sockets = SocketRegistry::new(budget);
         self
     }
 
-    /// Runs something in the background until it or the process ends. A
-    /// caller need not be on a runtime; without any, nothing runs.
+    /// Spawns a background task that is cancelled at shutdown. The caller need not be on a runtime;
+    /// if no runtime is known, the task is dropped.
     pub(crate) fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) {
         let Some(runtime) = self.runtime.clone().or_else(|| Handle::try_current().ok()) else {
             return;

@@ -1,18 +1,15 @@
-//! Asks upstreams over UDP from a single thread.
+//! Forwards queries over UDP on the thread that received them.
 //!
-//! A [`Lane`] asks for a thread that reads datagrams in batches itself, without
-//! a task for each question and without another thread. It asks only what is
-//! asked in the ordinary way, and takes only answers that end the question. It
-//! decides nothing of its own: whom to ask, what an answer is and what is kept
-//! of it is decided by the code that the query runtime uses too. A question that
-//! is not ordinary is not begun here; one whose answer is late, or not a final
-//! one, goes on in the query runtime as [`Unfinished`], with its socket, as if it
-//! had begun there.
+//! An [`InlineForwarder`] serves a thread that reads datagrams in batches, without a task per query
+//! and without another thread. It sends only simple queries and accepts only final answers. It
+//! makes no decisions of its own: the choice of upstream, the validation of responses and caching
+//! use the same code as the query runtime. Other queries are not started here. A query whose
+//! response is late or not final continues in the query runtime as [`Unfinished`], with its socket,
+//! as if it had started there.
 //!
-//! The sockets of a lane are its own and used again as
-//! [`crate::upstream::udp::idle`] tells. A socket that something has reached
-//! while it was idle is closed when its turn comes, or its time is up; until then
-//! the kernel keeps what reached it.
+//! Each forwarder has its own sockets, which it reuses by the rules of
+//! [`crate::upstream::udp::idle`]. A socket that received anything while idle is closed when it is
+//! next chosen or expires; until then the kernel holds the data.
 
 mod readiness;
 mod socket;
@@ -52,77 +49,73 @@ use socket::close;
 use upstream::InlineUpstream;
 use upstream::SentQueryRef;
 
-/// Asks upstreams over UDP for one thread. `T` is what belongs to a question.
+/// Forwards queries over UDP for one worker thread, without tasks. `T` is the caller's state for
+/// each query.
 #[derive(Debug)]
 pub struct InlineForwarder<T> {
-    /// Watches some of the sockets. `None` where the system has no more epolls,
-    /// and the query runtime asks everything.
+    /// Watches some of the sockets. `None` if no epoll instance could be created, in which case the
+    /// query runtime forwards everything.
     epoll: Option<Epoll>,
-    /// All sockets of the lane. Their index is what the epoll tells them by.
+    /// All open sockets. A socket's key is also its epoll token.
     sockets: Slab<InlineSocket>,
-    /// Questions without an answer.
+    /// The queries that await a response.
     pending: Slab<PendingQuery<T>>,
-    /// What the lane has for each upstream.
+    /// The sockets and queries of each upstream.
     upstreams: Vec<InlineUpstream>,
-    /// Number of the latest socket.
+    /// The serial number of the most recently opened socket.
     number: u64,
-    /// Calls of [`Self::poll`] since the last one that waited.
+    /// The number of calls to [`Self::poll`] since the last one that blocked.
     busy: u32,
-    /// Buffer for the query that is sent.
     send_buffer: Vec<u8>,
-    /// Buffer for the datagram that is read.
     receive_buffer: Box<[u8; RECEIVE_BUFFER_SIZE]>,
-    /// Buffer for the events of the epoll.
     events: Box<[EpollEvent; MAX_EVENTS]>,
 }
 
-/// The item that belongs to a question, and knows it.
+/// The caller's state for a query in an `InlineForwarder`, which gives access to its question and
+/// resolver.
 pub trait InlineRequest {
-    /// The resolver that is to answer the question.
+    /// Returns the resolver that should answer the query, if there is one.
     fn resolver(&self) -> Option<&Resolver>;
 
-    /// Name, type and class of the question in wire form, spelled as the client
-    /// did.
+    /// Returns the question section in wire form, with the client's letter case.
     fn octets(&self) -> &[u8];
 
-    /// The whole question, made anew: few answers need it. If there is none, the
-    /// item is dropped.
+    /// Rebuilds the full `Question`, which only a few responses need. If this returns `None`, the
+    /// request is dropped.
     fn question(&self) -> Option<Question>;
 }
 
-/// How a question ends in a lane.
+/// The result with which an `InlineForwarder` returns a query to its caller.
 #[derive(Debug)]
 pub enum InlineOutcome {
-    /// With an answer.
+    /// The upstream sent a final answer.
     Answer {
-        /// The answer.
+        /// The answer to send to the client.
         answer: ForwardAnswer,
-        /// When it was there to be read.
+        /// The time at which the answer was read.
         at: std::time::Instant,
     },
-    /// Not yet.
+    /// The query has to continue in the query runtime.
     Unfinished(Box<UnfinishedQuery>),
 }
 
-/// A question that was sent and has no answer yet.
+/// A query that was sent upstream and awaits its response.
 #[derive(Debug)]
 struct PendingQuery<T> {
-    /// What belongs to the question.
+    /// The caller's state for the query.
     item: T,
-    /// How the question is asked, and who keeps the answer.
+    /// The chosen upstream, and the state needed to cache the answer.
     inline_query: InlineQuery,
-    /// The id of the query.
+    /// The DNS message id.
     id: u16,
-    /// When the query was sent.
+    /// The time at which the query was sent.
     started: Instant,
-    /// How often the upstream had refused a query before.
+    /// The upstream's count of refused queries when this one was sent.
     refusals: u64,
 }
 
-// === impl Lane ===
-
 impl<T: InlineRequest> InlineForwarder<T> {
-    /// A lane without sockets.
+    /// Creates a forwarder with no sockets.
     pub fn new() -> Self {
         let epoll = Epoll::new(EpollCreateFlags::EPOLL_CLOEXEC).ok();
         if epoll.is_none() {
@@ -144,22 +137,21 @@ impl<T: InlineRequest> InlineForwarder<T> {
         }
     }
 
-    /// Whether no question waits for an answer.
+    /// Returns whether no query is waiting for a response.
     pub fn is_idle(&self) -> bool {
         self.pending.is_empty()
     }
 
-    /// Questions without an answer.
+    /// Returns the number of queries that are waiting for a response.
     pub fn waiting(&self) -> usize {
         self.pending.len()
     }
 
-    /// Asks the question of an item, if the cache has no answer to it. Gives back
-    /// the item if it is one for [`Resolver::resolve`].
+    /// Sends a query upstream after a cache miss.
     ///
     /// # Errors
     ///
-    /// The item, whose question was not asked.
+    /// Returns `item` if the query was not sent and has to go through [`Resolver::resolve`].
     pub fn forward(&mut self, question: &Question, item: T) -> Result<(), T> {
         if self.waiting() >= MAX_PENDING {
             return Err(item);
@@ -205,20 +197,19 @@ impl<T: InlineRequest> InlineForwarder<T> {
             started: now,
             refusals,
         }));
-        // Fetches the next socket into the cache of the processor.
+        // Prefetches the next socket into the CPU cache.
         let next = state.idle.next();
         let next = next.and_then(|idle| self.sockets.get(idle.key));
         black_box(next.map(|socket| socket.number));
         Ok(())
     }
 
-    /// Hands the answers that have come, and questions whose answer is late, to
-    /// `each`. With `wait_for`, a socket of the thread's own, the lane waits
-    /// before: until there is something to hand over, or to read from that
-    /// socket, at most for a tenth of a second.
+    /// Passes the answers that have arrived, and the queries whose answer is late, to `each`. If
+    /// `wait_for` is given, first blocks until there is something to pass on or that socket is
+    /// readable, for at most 100 ms.
     ///
-    /// The thread sends all responses from that socket. It is in no epoll, which
-    /// would wake for each: poll(2) watches it, only while the lane waits.
+    /// `wait_for` is the socket from which the thread sends all its responses. It is not in the
+    /// epoll set, which would be woken by every send; poll(2) watches it only during the wait.
     pub fn poll(
         &mut self,
         wait_for: Option<BorrowedFd<'_>>,
@@ -234,7 +225,7 @@ impl<T: InlineRequest> InlineForwarder<T> {
         self.flush_metrics();
     }
 
-    /// Hands all questions over to the query runtime.
+    /// Hands all pending queries over to the query runtime.
     pub fn hand_over_all(&mut self, mut each: impl FnMut(T, InlineOutcome)) {
         for index in 0..self.upstreams.len() {
             self.hand_over_sent(index, &mut each);
@@ -242,8 +233,8 @@ impl<T: InlineRequest> InlineForwarder<T> {
         self.flush_metrics();
     }
 
-    /// Closes some of the idle sockets that are not to be used again, and forgets
-    /// upstreams without a socket. Other calls close the rest.
+    /// Closes a batch of idle sockets that must not be reused, and drops the state of upstreams
+    /// without sockets. Later calls close the rest.
     pub fn sweep_idle(&mut self) {
         let now = Instant::now();
         for state in &mut self.upstreams {
@@ -259,14 +250,14 @@ impl<T: InlineRequest> InlineForwarder<T> {
             .retain(|state| !state.idle.is_empty() || !state.sent.is_empty());
     }
 
-    /// Adds what the lane has counted to the metrics.
+    /// Adds the thread-local counts to the metrics.
     fn flush_metrics(&self) {
         for state in &self.upstreams {
             state.tally.flush();
         }
     }
 
-    /// The index of what the lane has for an upstream.
+    /// Returns the index of the state for `upstream`, creating the state if necessary.
     fn index_of(&mut self, upstream: &Arc<Upstream>) -> usize {
         let is_it = |state: &InlineUpstream| Arc::ptr_eq(&state.upstream, upstream);
         self.upstreams.iter().position(is_it).unwrap_or_else(|| {
@@ -301,8 +292,8 @@ impl<T: InlineRequest> InlineForwarder<T> {
         };
         let key = match reused {
             Some(key) => key,
-            // A new socket could not be kept: the query runtime has those that are
-            // used once.
+            // A new socket would exceed the budget; the query runtime uses single-use sockets
+            // instead.
             None if !upstream.transports.has_room() => return None,
             None => self.open(upstream)?,
         };
@@ -318,8 +309,8 @@ impl<T: InlineRequest> InlineForwarder<T> {
         Some(key)
     }
 
-    /// The key of an idle socket, unless something has reached it: whoever sent
-    /// that may have laid in a guess. Then the socket is closed.
+    /// Returns the key of an idle socket, unless it received data while idle. That data may be a
+    /// spoofed response planted in advance, so the socket is closed.
     fn check_idle_socket(&mut self, idle: IdleSocketRef) -> Option<usize> {
         let socket = self.sockets.get(idle.key);
         let socket = socket.filter(|_| idle.is_open(&self.sockets))?;
@@ -332,7 +323,7 @@ impl<T: InlineRequest> InlineForwarder<T> {
         None
     }
 
-    /// Opens a socket. Returns its key.
+    /// Opens a socket to `upstream` and returns its key.
     fn open(&mut self, upstream: &Upstream) -> Option<usize> {
         // Without an epoll, the socket could not be watched.
         self.epoll.as_ref()?;
@@ -346,14 +337,14 @@ impl<T: InlineRequest> InlineForwarder<T> {
         }))
     }
 
-    /// Reads a socket. Says whether no question waits on it any more.
+    /// Reads one datagram from a socket. Returns `true` if no query waits on the socket any more.
     fn read(&mut self, key: usize, now: Instant, each: &mut impl FnMut(T, InlineOutcome)) -> bool {
         let Some(socket) = self.sockets.get_mut(key) else {
             return true;
         };
         let pending = socket.pending.and_then(|index| self.pending.get(index));
         let Some(pending) = pending else {
-            // Nothing was asked: whoever sent this may have laid in more guesses.
+            // No query is pending, so this may be a spoofing attempt with more guesses to come.
             self.sockets.remove(key);
             return true;
         };
@@ -388,7 +379,7 @@ impl<T: InlineRequest> InlineForwarder<T> {
         true
     }
 
-    /// Ends a question with its answer.
+    /// Completes a query with its answer and returns the socket to the idle pool.
     fn complete(
         &mut self,
         key: usize,
@@ -429,7 +420,7 @@ impl<T: InlineRequest> InlineForwarder<T> {
         each(pending.item, InlineOutcome::Answer { answer, at });
     }
 
-    /// Hands questions over whose answer is late.
+    /// Hands over the queries whose response is late.
     fn hand_over_late(&mut self, now: Instant, each: &mut impl FnMut(T, InlineOutcome)) {
         for index in 0..self.upstreams.len() {
             while let Some(state) = self.upstreams.get_mut(index)
@@ -440,7 +431,7 @@ impl<T: InlineRequest> InlineForwarder<T> {
         }
     }
 
-    /// Hands all questions over that were sent to an upstream.
+    /// Hands over all pending queries to one upstream.
     fn hand_over_sent(&mut self, index: usize, each: &mut impl FnMut(T, InlineOutcome)) {
         while let Some(state) = self.upstreams.get_mut(index)
             && let Some(sent) = state.pop_waiting(&self.sockets)
@@ -449,8 +440,7 @@ impl<T: InlineRequest> InlineForwarder<T> {
         }
     }
 
-    /// Hands a question over to the query runtime, with its socket and what has
-    /// arrived there.
+    /// Hands a query over to the query runtime, with its socket and anything already read from it.
     fn hand_over(
         &mut self,
         key: usize,
@@ -497,18 +487,16 @@ impl<T: InlineRequest> Default for InlineForwarder<T> {
     }
 }
 
-/// Most questions that wait in a lane. The query runtime, which has bounds for
-/// each client, asks what is more.
+/// Maximum number of pending queries per forwarder. Further queries go to the query runtime, which
+/// has per-client limits.
 const MAX_PENDING: usize = 256;
 
-/// Octets of a datagram that are read.
 const RECEIVE_BUFFER_SIZE: usize = 4096;
 
-/// Most sockets to one upstream that are closed together.
+/// Maximum number of sockets per upstream that one sweep closes.
 const MAX_CLOSED_PER_SWEEP: usize = 32;
 
-/// Octets that most queries fit.
+/// The initial capacity of the send buffer, which is enough for most queries.
 const SEND_BUFFER_SIZE: usize = 512;
 
-/// Most events that are read at a time.
 const MAX_EVENTS: usize = 128;

@@ -1,26 +1,25 @@
-//! Upstreams, health, retry and cache.
+//! Forwarding: upstreams, health checks, retries and the cache.
 //!
 //! ```text
-//! Lane ── Resolver ── Cache       what is known already (sync, no wait)
-//!             └────── Forward     one stanza each, in order
-//!                        └── Upstream       health, and one transport or two
-//!                              udp          a socket for each query
-//!                              stream::tcp  TCP or TLS, many queries on each
-//!                              stream::https  HTTP/2, many queries on one
+//! InlineForwarder
+//!   └── Resolver ── ResponseCache   cached answers (synchronous)
+//!          └─────── ForwardStanza   one per `forward` directive, in order
+//!                     └── Upstream        health, and one or two transports
+//!                           udp           a socket for each query
+//!                           stream::tcp   TCP or TLS, many queries on each
+//!                           stream::https HTTP/2, many queries on one
 //! ```
 //!
-//! The server sees a [`Resolver`]: [`Resolver::cached`] answers at once or not
-//! at all, [`Resolver::resolve`] asks upstreams within [`TOTAL_BUDGET`]. A
-//! response passes through as the octets the upstream sent; only its id, TTLs
-//! and OPT are ours.
+//! The server uses a [`Resolver`]: [`Resolver::cached`] answers immediately or not at all, and
+//! [`Resolver::resolve`] queries upstreams within [`TOTAL_BUDGET`]. A response passes through as
+//! the octets that the upstream sent; only its id, TTLs and OPT record are changed.
 //!
-//! Decisions are pure and take the time as an argument: which upstream to ask
-//! next ([`stanza::policy`]), when an upstream is probed
-//! ([`upstream::health`]), what is cached and for how long ([`cache`]). The
-//! shells around them do I/O only.
+//! Decisions are pure functions that take the time as an argument: the next upstream to try
+//! ([`stanza::policy`]), when to probe an upstream ([`upstream::health`]), and what to cache for
+//! how long ([`cache`]). The code around them only does I/O.
 //!
-//! The crate does not listen, does not know local names, and does not look at
-//! who asks beyond the address ranges a stanza serves.
+//! The crate does not listen for clients and does not know local names. It looks at a client only
+//! to check the address ranges that a stanza serves.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! Metrics of forwarding and caching, under the names dashboards know.
+//! Metrics of forwarding and caching, under the names that CoreDNS dashboards use.
 
 mod cache;
 mod tally;
@@ -25,104 +25,98 @@ pub(crate) use cache::CacheMetrics;
 pub(crate) use cache::StoreMetrics;
 pub(crate) use tally::LocalUpstreamMetrics;
 
-/// All metrics of this crate. Cloning shares them.
+/// The Prometheus metric families of forwarding and caching. Clones share them.
 #[derive(Clone)]
 pub struct ForwardFamilies {
-    /// The families.
     inner: Arc<ForwardCollectors>,
 }
 
-/// The families.
+/// The collectors behind a `ForwardFamilies` handle.
 struct ForwardCollectors {
     /// Queries that found every upstream down.
     broken: IntCounter,
-    /// Queries refused for too many at once.
+    /// Queries refused because of the concurrency limit.
     rejects: IntCounter,
-    /// Time to an answer.
+    /// Upstream response times.
     duration: HistogramVec,
     /// Failed probes.
     health_failures: IntCounterVec,
-    /// Exchanges on a connection that was there.
+    /// Exchanges on a reused connection or socket.
     connection_hits: IntCounterVec,
     /// Exchanges on a new connection or socket.
     connection_misses: IntCounterVec,
     /// TLS handshakes made.
     handshakes: IntCounterVec,
-    /// Queries sent to another upstream too.
+    /// Queries that were also sent to another upstream.
     hedges: IntCounterVec,
-    /// Questions in a forwarding loop.
+    /// Queries caught in a forwarding loop.
     loops: IntCounterVec,
-    /// The same under the names of older dashboards.
+    /// Copies under the names that older dashboards use.
     legacy: LegacyFamilies,
-    /// Families of the cache.
     cache: CacheFamilies,
 }
 
-/// The families under the names that CoreDNS had before 1.11.
+/// The metric families under the names that CoreDNS used before 1.11.
 struct LegacyFamilies {
     /// Queries sent.
     requests: IntCounterVec,
-    /// Answers.
     responses: IntCounterVec,
-    /// Time to an answer.
+    /// Upstream response times.
     duration: HistogramVec,
     /// Failed probes.
     health_failures: IntCounterVec,
 }
 
-/// Handles of one upstream.
+/// The metric handles of one upstream.
 #[derive(Debug)]
 pub(crate) struct UpstreamMetrics {
-    /// The families, for the codes met for the first time.
+    /// The families, for creating the series of a response code on first use.
     families: ForwardFamilies,
     /// The upstream as `address:port`.
     to: Arc<str>,
     /// Queries sent.
     requests: IntCounter,
-    /// Failed probes, under both names.
+    /// Failed probes, under the current and the legacy name.
     health_failures: [IntCounter; 2],
-    /// Exchanges on a connection that was there.
+    /// Exchanges on a reused connection.
     connection_hits: IntCounter,
     /// Exchanges on a new connection.
     connection_misses: IntCounter,
-    /// Exchanges over UDP, on a socket that was used before and on a new one.
+    /// Exchanges over UDP, on a reused socket and on a new one.
     datagrams: [IntCounter; 2],
     /// TLS handshakes.
     handshakes: HandshakeMetrics,
-    /// Queries sent to another upstream too.
+    /// Queries that were also sent to another upstream.
     hedges: IntCounter,
-    /// Questions in a forwarding loop.
+    /// Queries caught in a forwarding loop.
     loops: IntCounter,
-    /// By response code.
+    /// The response metrics, indexed by response code.
     answers: [OnceLock<AnswerMetrics>; 16],
 }
 
-/// Handles of the TLS handshakes with one upstream.
+/// The counters of TLS handshakes with one upstream.
 #[derive(Clone, Debug)]
 pub(crate) struct HandshakeMetrics {
-    /// With certificates.
+    /// Full handshakes.
     full: IntCounter,
-    /// Of a session that was resumed.
+    /// Handshakes that resumed a session.
     resumed: IntCounter,
 }
 
-/// Handles of one upstream and response code.
+/// The metric handles for one upstream and response code.
 #[derive(Debug)]
 struct AnswerMetrics {
-    /// Answers.
     responses: IntCounter,
-    /// Time to an answer, under both names.
+    /// Response times, under the current and the legacy name.
     durations: [Histogram; 2],
 }
 
-// === impl Families ===
-
 impl ForwardFamilies {
-    /// Registers the families, once per registry.
+    /// Registers the metric families with `registry`.
     ///
     /// # Errors
     ///
-    /// If a family of the same name is registered already.
+    /// Fails if a family of the same name is already registered.
     pub fn register(registry: &Registry) -> prometheus::Result<Self> {
         let inner = ForwardCollectors {
             broken: register_family(
@@ -194,13 +188,13 @@ impl ForwardFamilies {
         self.inner.broken.inc();
     }
 
-    /// Counts a query that was refused for too many at once.
+    /// Counts a query that was refused because of the concurrency limit.
     pub(crate) fn rejected(&self) {
         self.inner.rejects.inc();
     }
 
-    /// Handles of the upstream at an address, whose connections are of the kind
-    /// `proto`, encrypted or not.
+    /// Creates the metric handles for the upstream at `addr`. `proto` is the label value for its
+    /// connections.
     pub(crate) fn upstream(
         &self,
         addr: SocketAddr,
@@ -211,7 +205,7 @@ impl ForwardFamilies {
         let inner = &self.inner;
         let connections =
             |family: &IntCounterVec, proto| family.with_label_values(&[PROXY, &to, proto]);
-        // No series for what there is none of.
+        // Do not create series that can never be used.
         let handshakes = |kind| {
             if is_encrypted {
                 inner.handshakes.with_label_values(&[to.as_str(), kind])
@@ -245,12 +239,13 @@ impl ForwardFamilies {
         }
     }
 
-    /// Handles of one cache.
+    /// Creates the metric handles for one cache.
     pub(crate) fn cache(&self, server: &str, zones: &str, view: &str) -> CacheMetrics {
         self.inner.cache.handles(server, zones, view)
     }
 
-    /// The upstreams that have sent questions back, and how many each.
+    /// Returns the upstreams that have sent queries back to this server, each with the number of
+    /// queries.
     pub fn loops(&self) -> Vec<(String, f64)> {
         let families = self.inner.loops.collect();
         let series = families.iter().flat_map(|family| family.get_metric());
@@ -271,10 +266,7 @@ impl fmt::Debug for ForwardFamilies {
     }
 }
 
-// === impl OldFamilies ===
-
 impl LegacyFamilies {
-    /// Registers the families.
     fn register(registry: &Registry) -> prometheus::Result<Self> {
         let counters = |name, help, labels: &[&str]| counters(registry, name, help, labels);
         Ok(Self {
@@ -303,10 +295,8 @@ impl LegacyFamilies {
     }
 }
 
-// === impl UpstreamMetrics ===
-
 impl UpstreamMetrics {
-    /// Counts a query on its way.
+    /// Counts a query that was sent.
     pub(crate) fn sent(&self) {
         self.requests.inc();
     }
@@ -348,28 +338,27 @@ impl UpstreamMetrics {
         }
     }
 
-    /// Counts a query sent to another upstream too.
+    /// Counts a query that was also sent to another upstream.
     pub(crate) fn hedged(&self) {
         self.hedges.inc();
     }
 
-    /// Counts a question in a forwarding loop.
+    /// Counts a query caught in a forwarding loop.
     pub(crate) fn looped(&self) {
         self.loops.inc();
     }
 
-    /// Handles of the TLS handshakes.
     pub(crate) fn handshakes(&self) -> &HandshakeMetrics {
         &self.handshakes
     }
 
-    /// Handles of a code.
+    /// Returns the handles for a response code, or `None` for an extended code.
     fn answers_with(&self, rcode: Rcode) -> Option<&AnswerMetrics> {
         let slot = self.answers.get(usize::from(rcode.0))?;
         Some(slot.get_or_init(|| self.answer(rcode)))
     }
 
-    /// Handles of a code met for the first time.
+    /// Creates the handles for a response code.
     fn answer(&self, rcode: Rcode) -> AnswerMetrics {
         let inner = &self.families.inner;
         let rcode = rcode
@@ -393,8 +382,6 @@ impl UpstreamMetrics {
     }
 }
 
-// === impl HandshakeMetrics ===
-
 impl HandshakeMetrics {
     /// Counts a handshake.
     pub(crate) fn count(&self, resumed: bool) {
@@ -406,12 +393,11 @@ impl HandshakeMetrics {
     }
 }
 
-/// A counter that nobody sees.
+/// Creates a counter that is not registered, and therefore not exported.
 fn unregistered_counter() -> IntCounter {
     IntCounter::new("nothing", "Nothing.").expect("a constant name is valid")
 }
 
-/// Registers a family.
 fn register_family<C: Collector + Clone + 'static>(
     registry: &Registry,
     family: C,
@@ -430,7 +416,7 @@ fn counters(
     register_family(registry, IntCounterVec::new(Opts::new(name, help), labels)?)
 }
 
-/// Registers a family of histograms: 250 us, doubled up to 8.192 s.
+/// Registers a family of histograms with buckets that double from 250 µs to 8.192 s.
 fn histogram(
     registry: &Registry,
     name: &str,

@@ -21,22 +21,20 @@ pub(crate) const NO_SOCKETS: ProblemKind = ProblemKind::warning("no_sockets");
 pub(crate) const ALL_CLIENTS_REFUSED: ProblemKind = ProblemKind::warning("all_clients_refused");
 pub(crate) const CLIENT_REFUSED: ProblemKind = ProblemKind::info("client_refused");
 
-/// An upstream that cannot be used, and why.
+/// The description of an unusable upstream for a problem report: symptom, cause and remedy.
 #[derive(Clone, Debug)]
 pub(crate) struct UpstreamOutage {
-    /// Its address, host name or file.
+    /// The upstream's address, host name or file.
     pub(crate) upstream: String,
-    /// Its transport.
+    /// The name of the transport.
     pub(crate) via: &'static str,
-    /// What it does instead of answering, as a predicate: `times out`.
+    /// The symptom as a verb phrase, such as `times out`.
     pub(crate) symptom: &'static str,
-    /// The error.
+    /// The text of the error.
     pub(crate) cause: String,
-    /// How to fix it.
+    /// Advice on how to fix the outage.
     pub(crate) remedy: String,
 }
-
-// === impl Outage ===
 
 impl UpstreamOutage {
     /// Describes an upstream whose queries fail.
@@ -73,7 +71,8 @@ impl UpstreamOutage {
         }
     }
 
-    /// Describes a file without a usable `nameserver` line. `error` is why it cannot be read.
+    /// Describes a file without a usable `nameserver` line. `error` is set if the file cannot be
+    /// read.
     pub(crate) fn for_file(path: &Path, error: Option<&io::Error>) -> Self {
         let file = path.display();
         let remedy = match error.map(io::Error::kind) {
@@ -103,7 +102,7 @@ impl UpstreamOutage {
     }
 }
 
-/// All upstreams of a zone fail.
+/// Builds the problem that all upstreams of a zone fail.
 pub(crate) fn no_upstream(zone: &Name, outages: &[UpstreamOutage]) -> Problem {
     let (title, consequence) = match zone.is_root() {
         true => (
@@ -127,7 +126,7 @@ pub(crate) fn no_upstream(zone: &Name, outages: &[UpstreamOutage]) -> Problem {
     within(problem, std::slice::from_ref(zone))
 }
 
-/// One of several upstreams fails.
+/// Builds the problem that one of several upstreams fails.
 pub(crate) fn upstream_fails(outage: &UpstreamOutage) -> Problem {
     let title = format!("{} does not answer.", short(&outage.upstream));
     new(UPSTREAM_FAILS, &outage.upstream, title)
@@ -138,7 +137,7 @@ pub(crate) fn upstream_fails(outage: &UpstreamOutage) -> Problem {
         .with_remedy(&outage.remedy)
 }
 
-/// An upstream responds over UDP, but TCP connections to it fail.
+/// Builds the problem that an upstream responds over UDP, but TCP connections to it fail.
 pub(crate) fn upstream_tcp_fails(address: &str, cause: &ExchangeErrorKind) -> Problem {
     let title = format!("Cannot connect to {} over TCP.", short(address));
     new(UPSTREAM_TCP_FAILS, address, title)
@@ -152,7 +151,7 @@ pub(crate) fn upstream_tcp_fails(address: &str, cause: &ExchangeErrorKind) -> Pr
         ))
 }
 
-/// The host name of an upstream has no address yet.
+/// Builds the problem that the host name of an upstream has no address yet.
 pub(crate) fn upstream_unresolved(outage: &UpstreamOutage) -> Problem {
     let title = format!("The upstream {} does not resolve.", short(&outage.upstream));
     new(UPSTREAM_UNRESOLVED, &outage.upstream, title)
@@ -163,7 +162,7 @@ pub(crate) fn upstream_unresolved(outage: &UpstreamOutage) -> Problem {
         .with_remedy(&outage.remedy)
 }
 
-/// A file of upstreams is missing, unreadable or empty.
+/// Builds the problem that a file of upstreams is missing, unreadable or empty.
 pub(crate) fn bad_upstream_file(outage: &UpstreamOutage, has_upstreams: bool) -> Problem {
     let title = format!("{} {}.", outage.upstream, outage.symptom);
     let consequence = match has_upstreams {
@@ -175,7 +174,7 @@ pub(crate) fn bad_upstream_file(outage: &UpstreamOutage, has_upstreams: bool) ->
         .with_remedy(&outage.remedy)
 }
 
-/// A `nameserver` line cannot be used.
+/// Builds the problem that a `nameserver` line cannot be used.
 pub(crate) fn bad_upstream_line(path: &Path, line: usize, server: &str) -> Problem {
     let location = format!("{}:{line}", path.display());
     new(
@@ -189,7 +188,7 @@ pub(crate) fn bad_upstream_line(path: &Path, line: usize, server: &str) -> Probl
     .with_remedy("Write an IP address without a port, or remove the line.")
 }
 
-/// An upstream forwards queries back to this server.
+/// Builds the problem that an upstream forwards queries back to this server.
 pub(crate) fn forwarding_loop(address: &str) -> Problem {
     new(
         LOOP,
@@ -200,7 +199,7 @@ pub(crate) fn forwarding_loop(address: &str) -> Problem {
     .with_remedy(loop_remedy(address))
 }
 
-/// This host cannot open a socket to an upstream.
+/// Builds the problem that this host cannot open a socket to an upstream.
 pub(crate) fn no_sockets(address: &str, cause: &ExchangeErrorKind) -> Problem {
     let remedy = match cause {
         ExchangeErrorKind::Io(error) if error.kind() == io::ErrorKind::AddrNotAvailable => {
@@ -221,7 +220,8 @@ pub(crate) fn no_sockets(address: &str, cause: &ExchangeErrorKind) -> Problem {
     .with_remedy(remedy)
 }
 
-/// Clients outside `allow_from` were refused. `line` would admit `client`, the last of them.
+/// Builds the problem that clients outside `allow_from` were refused. `line` would admit `client`,
+/// the most recent of them.
 pub(crate) fn clients_refused(
     zones: &[Name],
     are_all: bool,

@@ -1,4 +1,4 @@
-//! The question of a client, and the query for it that goes to an upstream.
+//! A client's question, and the encoding and matching of the upstream query for it.
 
 use std::sync::Arc;
 
@@ -18,84 +18,78 @@ use portolan_proto::Rtype;
 use portolan_proto::append_options;
 use portolan_proto::write_option;
 
-/// A question of a client, with all that shapes the query to an upstream.
+/// A client's question, with the flags and options that shape the query to an upstream.
 ///
-/// The name stands here twice, in lower case and as the client spelled it:
-/// [`Self::with_name`] changes both.
+/// The name is stored twice, in lower case and with the client's letter case; [`Self::with_name`]
+/// changes both.
 #[derive(Clone, Debug)]
 pub struct Question {
-    /// Name asked for, in lower case.
+    /// The query name, in lower case.
     pub qname: Qname,
-    /// Type asked for.
+    /// The query type.
     pub qtype: Rtype,
-    /// Class asked for.
+    /// The query class.
     pub qclass: Class,
-    /// RD of the client, copied upstream.
+    /// The client's RD bit, which is copied upstream.
     pub recursion_desired: bool,
-    /// DO of the client, copied upstream; part of the cache key.
+    /// The client's DO bit, which is copied upstream and is part of the cache key.
     pub dnssec_ok: bool,
-    /// CD of the client, copied upstream; part of the cache key.
+    /// The client's CD bit, which is copied upstream and is part of the cache key.
     pub checking_disabled: bool,
-    /// How the client asked.
+    /// The transport that the client used.
     pub transport: Transport,
-    /// EDNS options for the upstream in wire form, beyond those for one hop; part of
-    /// the cache key.
+    /// The EDNS options to pass upstream, in wire form, without the hop-by-hop ones. They are part
+    /// of the cache key.
     pub(crate) options: Option<Arc<[u8]>>,
-    /// Name, type and class in wire form, spelled as the client did.
+    /// The question section in wire form, with the client's letter case.
     octets: [u8; MAX_NAME + 4],
-    /// How much of `octets` is the question.
+    /// The number of valid octets in `octets`.
     length: usize,
 }
 
-/// How a query travels.
+/// The transport of a query: UDP or TCP.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Transport {
     /// One datagram each way.
     Udp,
-    /// A connection with a length before each message (RFC 1035 §4.2.2).
+    /// A connection with a length prefix before each message (RFC 1035 §4.2.2).
     Tcp,
 }
 
-/// How a query goes to an upstream: what its OPT has for this hop alone.
+/// The transport to an upstream, which determines the hop-by-hop EDNS options of a query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum UpstreamHop {
-    /// In a datagram.
     Udp,
-    /// On a connection.
     Tcp,
-    /// On an encrypted connection.
     Tls,
-    /// In an HTTP request.
     Https,
 }
 
-/// Octets that padded queries are a multiple of (RFC 8467 §4.1).
+/// The block size to which queries are padded (RFC 8467 §4.1).
 const PADDING_BLOCK: usize = 128;
 
-/// The option that pads (RFC 7830 §3).
+/// The code of the EDNS padding option (RFC 7830 §3).
 const OPTION_PADDING: u16 = 12;
 
-/// What a datagram is to a question.
+/// The classification of a received datagram with respect to a pending query.
 pub(crate) enum DatagramMatch {
-    /// A response to it.
+    /// A response to the query.
     Answer(Message),
-    /// A header that refuses to read the query.
+    /// A bare header with an error code, from a server that could not parse the query.
     HeaderError,
-    /// Nothing: it is not to this question, or not a message.
+    /// A datagram that does not match the query or cannot be parsed.
     Stray,
 }
 
-// === impl Question ===
-
 impl Question {
-    /// Takes the question of a client.
+    /// Extracts the question and flags from a client's query.
     pub fn from_query(query: &Query<'_>, transport: Transport) -> Self {
         let mut question = Self::default();
         question.refill(query, transport);
         question
     }
 
-    /// Takes the question of a client, in place of this one.
+    /// Overwrites this question with that of a client's query, reusing the storage.
     pub fn refill(&mut self, query: &Query<'_>, transport: Transport) {
         self.qname.copy_from(&query.qname);
         self.qtype = query.qtype;
@@ -108,8 +102,8 @@ impl Question {
         self.set_wire(query.question);
     }
 
-    /// The options of a client's query that go on to the upstream: those with these
-    /// codes. No other one does.
+    /// Copies the client's EDNS options with these `codes`, to be passed upstream. All other
+    /// options are dropped.
     pub fn pass_options(&mut self, query: &Query<'_>, codes: &[u16]) {
         let options = query.edns.iter().flat_map(|edns| edns.options.iter());
         let mut passed = Vec::new();
@@ -119,7 +113,7 @@ impl Question {
         self.options = (!passed.is_empty()).then(|| passed.into());
     }
 
-    /// A question of our own: recursion desired, over UDP, no other flag.
+    /// Creates a question of our own, over UDP, with RD set and no other flag.
     pub fn new(name: &Name, qtype: Rtype, qclass: Class) -> Self {
         let mut question = Self {
             qname: Qname::from(name),
@@ -132,7 +126,7 @@ impl Question {
         question
     }
 
-    /// The same question about another name, such as the target of an alias.
+    /// Returns a copy of this question for another name, such as the target of an alias.
     pub fn with_name(&self, name: &Name) -> Self {
         let mut question = self.clone();
         question.qname = Qname::from(name);
@@ -140,13 +134,13 @@ impl Question {
         question
     }
 
-    /// Name, type and class in wire form, spelled as the client did.
+    /// Returns the question section in wire form, with the client's letter case.
     pub fn octets(&self) -> &[u8] {
         self.octets.get(..self.length).unwrap_or_default()
     }
 
-    /// Writes the query to an upstream; `edns` is the UDP payload to offer.
-    /// Only a query with EDNS has options for the hop.
+    /// Writes the query for an upstream. `edns` is the UDP payload size to advertise; without it,
+    /// the query has no options.
     pub(crate) fn write_query(
         &self,
         out: &mut Vec<u8>,
@@ -154,8 +148,8 @@ impl Question {
         edns: Option<u16>,
         hop: UpstreamHop,
     ) {
-        // RFC 6840 §5.7: AD asks for AD, which the cache keeps for those who
-        // want it.
+        // RFC 6840 §5.7: setting AD requests AD in the response, which the cache keeps for clients
+        // that want it.
         let mut bits = Flags::AUTHENTIC_DATA;
         if self.recursion_desired {
             bits |= Flags::RECURSION_DESIRED;
@@ -171,7 +165,7 @@ impl Question {
         }
     }
 
-    /// Writes the options of a query that is `out` so far.
+    /// Appends the EDNS options to the query in `out`.
     fn write_options(&self, out: &mut Vec<u8>, hop: UpstreamHop) {
         if let Some(options) = &self.options {
             out.extend_from_slice(options);
@@ -186,19 +180,18 @@ impl Question {
         }
     }
 
-    /// Whether a message is a response to this question under `id`; see
+    /// Returns whether `message` is a response to this question with the message id `id`; see
     /// [`is_answered_by`].
     pub(crate) fn is_answered_by(&self, message: &[u8], id: u16) -> bool {
         is_answered_by(self.octets(), message, id)
     }
 
-    /// What a datagram is to the query under `id`.
+    /// Classifies a datagram with respect to the query with the message id `id`.
     pub(crate) fn read(&self, datagram: &[u8], id: u16) -> DatagramMatch {
         read(self.octets(), datagram, id)
     }
 
-    /// The same question, each letter of its name in upper or lower case by
-    /// chance (draft-vixie-dnsext-dns0x20).
+    /// Returns a copy with the letter case of the name randomized (draft-vixie-dnsext-dns0x20).
     pub(crate) fn in_random_case(&self) -> Self {
         let mut question = self.clone();
         let mut random_bits = [0_u8; MAX_NAME.div_ceil(8)];
@@ -206,7 +199,7 @@ impl Question {
         let name = question.length.saturating_sub(4);
         for (index, octet) in question.octets.iter_mut().take(name).enumerate() {
             let upper = random_bits.get(index / 8).copied().unwrap_or_default() >> (index % 8) & 1;
-            // No length of a label is a letter: those are 63 at most.
+            // Label lengths are at most 63, so none is mistaken for a letter.
             if octet.is_ascii_alphabetic() {
                 *octet = octet.to_ascii_lowercase() ^ upper << 5;
             }
@@ -214,12 +207,12 @@ impl Question {
         question
     }
 
-    /// Whether a message that answers this question spells it alike.
+    /// Returns whether a response echoes the question with exactly the same letter case.
     pub(crate) fn is_echoed_exactly(&self, message: &[u8]) -> bool {
         message.get(HEADER_LEN..HEADER_LEN + self.length) == Some(self.octets())
     }
 
-    /// Takes over the spelling of a question.
+    /// Stores the question section in wire form.
     fn set_wire(&mut self, question: &[u8]) {
         if let Some(target) = self.octets.get_mut(..question.len()) {
             target.copy_from_slice(question);
@@ -227,7 +220,7 @@ impl Question {
         }
     }
 
-    /// Spells the question about a name.
+    /// Encodes and stores the question section for `name`.
     fn set_wire_name(&mut self, name: &Name) {
         let mut octets = name.as_wire().to_vec();
         octets.extend_from_slice(&self.qtype.0.to_be_bytes());
@@ -236,7 +229,7 @@ impl Question {
     }
 }
 
-/// About the root, of no type, in room for any question.
+/// An empty question, as storage for `refill`.
 impl Default for Question {
     fn default() -> Self {
         Self {
@@ -254,24 +247,20 @@ impl Default for Question {
     }
 }
 
-// === impl Hop ===
-
 impl UpstreamHop {
-    /// Whether the upstream is asked how long the connection may be idle (RFC
-    /// 7828 §3.2.1: never in a datagram; HTTP has means of its own).
+    /// Returns whether the query carries the TCP keepalive option. RFC 7828 §3.2.1 forbids it over
+    /// UDP, and HTTP has its own mechanism.
     fn requests_keepalive(self) -> bool {
         matches!(self, Self::Tcp | Self::Tls)
     }
 
-    /// Whether the query is made longer, so that its length says nothing: to
-    /// the next multiple of [`BLOCK`].
+    /// Returns whether the query is padded to a multiple of [`PADDING_BLOCK`] to hide its length.
     fn pads(self) -> bool {
         matches!(self, Self::Tls | Self::Https)
     }
 }
 
-/// What a datagram is to the query under `id` with a question: name, type and
-/// class in wire form.
+/// Classifies a datagram with respect to the query with this `question` section and message `id`.
 pub(crate) fn read(question: &[u8], datagram: &[u8], id: u16) -> DatagramMatch {
     if is_answered_by(question, datagram, id) {
         Message::parse(datagram.to_vec()).map_or(DatagramMatch::Stray, DatagramMatch::Answer)
@@ -282,9 +271,8 @@ pub(crate) fn read(question: &[u8], datagram: &[u8], id: u16) -> DatagramMatch {
     }
 }
 
-/// Whether a message is a response to a question under `id`: QR, the same id,
-/// name, type and class (RFC 5452 §9.1). The name may come back in another
-/// spelling.
+/// Returns whether `message` is a response to `question`: QR is set, and the id, name, type and
+/// class match (RFC 5452 §9.1). The name's letter case is ignored.
 fn is_answered_by(question: &[u8], message: &[u8], id: u16) -> bool {
     let Some(body) = response_body(message, id) else {
         return false;
@@ -297,8 +285,8 @@ fn is_answered_by(question: &[u8], message: &[u8], id: u16) -> bool {
     has_question(message) && sent.0.eq_ignore_ascii_case(received.0) && sent.1 == received.1
 }
 
-/// Whether a message refuses to read the query under `id`: a header alone with
-/// FORMERR, SERVFAIL or NOTIMP, as a server without EDNS may send it.
+/// Returns whether `message` is a bare header with this `id` and FORMERR, SERVFAIL or NOTIMP, as a
+/// server without EDNS may send.
 pub(crate) fn is_header_error(message: &[u8], id: u16) -> bool {
     response_body(message, id).is_some_and(<[u8]>::is_empty)
         && message
@@ -306,7 +294,7 @@ pub(crate) fn is_header_error(message: &[u8], id: u16) -> bool {
             .is_some_and(|octet| matches!(octet & 0x0f, 1 | 2 | 4))
 }
 
-/// The octets after the header of a response with an id.
+/// Returns the octets after the header, if `message` is a response with this `id`.
 pub(crate) fn response_body(message: &[u8], id: u16) -> Option<&[u8]> {
     let (header, body) = message.split_first_chunk::<HEADER_LEN>()?;
     let [i0, i1, f0, f1, ..] = *header;
@@ -316,14 +304,14 @@ pub(crate) fn response_body(message: &[u8], id: u16) -> Option<&[u8]> {
     (response && u16::from_be_bytes([i0, i1]) == id).then_some(body)
 }
 
-/// The code of a response with an id, if it is one.
+/// Returns the response code, if `message` is a response with this `id`.
 pub(crate) fn response_rcode(message: &[u8], id: u16) -> Option<Rcode> {
     response_body(message, id)?;
     let code = message.get(3)? & 0x0f;
     Some(Rcode(u16::from(code)))
 }
 
-/// Whether a message has exactly one question.
+/// Returns whether a message has exactly one question.
 fn has_question(message: &[u8]) -> bool {
     message.get(4..6) == Some(&[0, 1])
 }
@@ -368,7 +356,7 @@ mod tests {
         let mut query = response(7, b"\x03www\x07example\x03org\0\0\x41\0\x01");
         query[2] = 0;
         assert!(!question.is_answered_by(&query, 7), "QR is not set");
-        // An update is answered, not a query.
+        // A response to an update, not to a query.
         query[2] = 0xa8;
         assert!(!question.is_answered_by(&query, 7), "opcode");
     }
@@ -436,7 +424,7 @@ mod tests {
             let mut out = Vec::new();
             question.write_query(&mut out, 7, Some(1232), hop);
             let options = Query::read(&out).unwrap().edns.unwrap().options;
-            // RFC 7828 §3.2.1: a query says no time.
+            // RFC 7828 §3.2.1: the option has no timeout in a query.
             let expected = asks.then_some(&[][..]);
             assert_eq!(options.find(OPTION_TCP_KEEPALIVE), expected, "{hop:?}");
         }
@@ -470,12 +458,11 @@ mod tests {
         assert!(other.checking_disabled);
     }
 
-    /// A question of our own.
     fn question(name: &str, qtype: Rtype) -> Question {
         Question::new(&name.parse().unwrap(), qtype, Class::IN)
     }
 
-    /// A response with an id and one question, or none if it is empty.
+    /// Builds a response with one question, or with none if `question` is empty.
     fn response(id: u16, question: &[u8]) -> Vec<u8> {
         let mut message = id.to_be_bytes().to_vec();
         message.extend_from_slice(&[0x80, 0, 0, u8::from(!question.is_empty())]);

@@ -1,4 +1,4 @@
-//! Answers the questions of a server block: a cache in front of stanzas.
+//! The resolver of a server block: a cache in front of its `forward` stanzas.
 
 mod fetcher;
 pub(crate) mod in_flight;
@@ -33,40 +33,36 @@ pub(crate) use inline_query::InlineVerdict;
 pub use inline_query::UnfinishedQuery;
 pub use preview::ForwardPreview;
 
-/// Answers questions from the cache and from upstreams.
+/// Answers queries from the cache and from upstreams.
 ///
-/// Ask [`Self::cached`] first, and [`Self::resolve`] if there is nothing.
-/// Cloning is cheap.
+/// Call [`Self::cached`] first, and [`Self::resolve`] on a miss. Cloning is cheap.
 #[derive(Clone, Debug)]
 pub struct Resolver {
-    /// Cache and stanzas, shared by clones and by refreshes at work.
+    /// The cache and the stanzas, shared with clones and with running refreshes.
     fetcher: Arc<UpstreamFetcher>,
 }
 
-/// An answer that needs no upstream.
+/// An answer that is available without querying an upstream.
 #[derive(Debug)]
 pub enum ImmediateAnswer {
-    /// An answer of the cache.
+    /// An answer from the cache.
     Cached(CacheHit),
-    /// An answer about a special-use name.
+    /// An answer synthesized for a special-use name.
     Synthesized(ForwardAnswer),
 }
 
-/// A refresh at work. When a refresh is broken off, by a reload for example, the
-/// next one may begin.
+/// A guard that ends the refresh of a cache entry when dropped. If the refresh is cancelled, for
+/// example by a reload, the next one may start immediately.
 struct RefreshGuard {
-    /// The entry.
     entry: Arc<CacheEntry>,
-    /// How long after a failure the next one may begin.
+    /// The delay before the next refresh after a failure.
     recheck: Duration,
-    /// Whether the refresh has succeeded, or was broken off.
+    /// Whether the refresh succeeded or was cancelled.
     success: bool,
 }
 
-// === impl Known ===
-
 impl ImmediateAnswer {
-    /// The answer.
+    /// Converts this into an owned answer, copying a cached response.
     pub fn into_answer(self) -> ForwardAnswer {
         match self {
             Self::Cached(hit) => hit.to_answer(),
@@ -75,11 +71,9 @@ impl ImmediateAnswer {
     }
 }
 
-// === impl Resolver ===
-
 impl Resolver {
-    /// A resolver for one server block. The cache may be one that another
-    /// resolver had before a reload.
+    /// Creates the resolver of one server block. The cache may be carried over from before a
+    /// reload.
     pub fn new(
         cache: Option<Arc<ResponseCache>>,
         stanzas: Vec<Arc<ForwardStanza>>,
@@ -96,31 +90,31 @@ impl Resolver {
         }
     }
 
-    /// The stanzas, in order.
+    /// Returns the stanzas, in order.
     pub fn stanzas(&self) -> &[Arc<ForwardStanza>] {
         &self.fetcher.stanzas
     }
 
-    /// Whether a stanza is there for a name.
+    /// Returns whether a stanza matches `qname`.
     pub fn claims(&self, qname: &Qname) -> bool {
         self.fetcher.matching_stanza(qname, 0).is_some()
     }
 
-    /// Whether a client may have a name resolved. A client that may not is to
-    /// be refused (EDE 18) before the cache is asked.
+    /// Returns whether `client` may have `qname` resolved. If not, the query must be refused
+    /// (EDE 18) before the cache is consulted.
     pub fn allows(&self, qname: &Qname, client: IpAddr) -> bool {
         self.fetcher
             .matching_stanza(qname, 0)
             .is_some_and(|(_, stanza)| stanza.allows(client))
     }
 
-    /// Answers at once, from the cache or about a special-use name. An entry that
-    /// has to be refreshed is refreshed meanwhile. Any thread may call this.
+    /// Answers immediately from the cache or for a special-use name, or returns `None`. Starts a
+    /// background refresh if one is due. Any thread may call this.
     pub fn cached(&self, question: &Question, now: Instant) -> Option<ForwardAnswer> {
         Some(self.immediate_answer(question, now)?.into_answer())
     }
 
-    /// The answer of [`Self::cached`], not copied where the cache has it.
+    /// Like [`Self::cached`], but does not copy a cached response.
     pub fn immediate_answer(&self, question: &Question, now: Instant) -> Option<ImmediateAnswer> {
         if let Some(answer) = self.fetcher.special_use_answer(question) {
             return Some(ImmediateAnswer::Synthesized(answer));
@@ -137,19 +131,17 @@ impl Resolver {
         }
     }
 
-    /// Asks upstreams, and keeps what they say. For a question that
-    /// [`Self::cached`] has no answer to.
+    /// Queries the upstreams and caches their answer. Call this after a miss in [`Self::cached`].
     ///
     /// # Errors
     ///
-    /// [`Failure`] if nobody gave an answer, or too many queries are waiting
-    /// for one.
+    /// Returns a [`ForwardError`] if no upstream answered, or if too many queries are waiting.
     pub async fn resolve(
         &self,
         question: &Arc<Question>,
         origin: QueryOrigin,
     ) -> Result<ForwardAnswer, ForwardError> {
-        // A zone is not one message (RFC 5936 §2.2), and not for passing on.
+        // A zone transfer is not a single message (RFC 5936 §2.2), and is not forwarded.
         if matches!(question.qtype, Rtype::AXFR | Rtype::IXFR) {
             return Err(ForwardError::transfer());
         }
@@ -166,8 +158,8 @@ impl Resolver {
         let Some(entry) = cache.stale(question, clock()) else {
             return self.fetcher.fetch(question, Some(origin)).await;
         };
-        // The attempt goes on when the wait is over: its answer is for the
-        // next client.
+        // The attempt continues after the timeout, so that its answer is cached for the next
+        // client.
         let fetcher = Arc::clone(&self.fetcher);
         let shared_question = Arc::clone(question);
         let stale_entry = Arc::clone(&entry);
@@ -185,9 +177,9 @@ impl Resolver {
         Ok(cache.stale_answer(&entry))
     }
 
-    /// Begins a question in a lane that [`Self::known`] has no answer to, if it
-    /// is an ordinary one: nobody asks the same, there is no expired answer to
-    /// fall back on, the upstream is well. All others are for [`Self::resolve`].
+    /// Prepares a query for an inline forwarder after a miss in [`Self::immediate_answer`]. Returns
+    /// `None`, leaving it to [`Self::resolve`], unless the case is simple: no identical query is in
+    /// flight, there is no stale answer to fall back on, and the upstream is healthy.
     pub(crate) fn begin_inline(
         &self,
         question: &Question,
@@ -220,15 +212,12 @@ impl Resolver {
             success: true,
         };
         self.fetcher.context.spawn(async move {
-            // Moved as a whole: a closure that names one field captures that
-            // alone.
+            // Move the whole guard: a closure that names only one field captures only that field.
             let mut guard = guard;
             guard.success = fetcher.refresh(question, &guard.entry).await;
         });
     }
 }
-
-// === impl Refreshing ===
 
 impl Drop for RefreshGuard {
     fn drop(&mut self) {

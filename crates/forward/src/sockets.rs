@@ -1,8 +1,8 @@
-//! The UDP sockets that are open to upstreams.
+//! The registry of the UDP sockets that are open to upstreams.
 //!
-//! A question that comes from one of them is this server's own, and has gone
-//! through a forwarding loop. Questions over connections are not told apart in
-//! this way; for them there is [`crate::resolver::loops`] alone.
+//! A query that comes from one of them is this server's own and has gone through a forwarding loop.
+//! Queries over connections cannot be recognized this way; only [`crate::resolver::loops`] detects
+//! those.
 
 use std::collections::HashSet;
 use std::net::IpAddr;
@@ -14,40 +14,35 @@ use std::sync::PoisonError;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering;
 
-/// The open sockets of one context. Cloning shares them.
+/// The registry of one context's open upstream UDP sockets. Clones share it.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SocketRegistry {
-    /// Their addresses and ports.
+    /// The local address and port of each socket.
     open: Arc<Mutex<HashSet<(IpAddr, u16)>>>,
-    /// Whether there is room for idle ones.
     budget: SocketBudget,
 }
 
-/// How many UDP sockets may be open to upstreams for idle ones to be kept, in
-/// the whole process. Cloning shares the count. By default none is kept.
+/// The process-wide limit on open upstream UDP sockets up to which idle ones are kept for reuse.
+/// Clones share the count. By default none is kept.
 #[derive(Clone, Debug, Default)]
 pub struct SocketBudget {
-    /// Most open sockets with which idle ones are kept.
+    /// The number of open sockets up to which idle ones are kept.
     max_open: usize,
-    /// The number of open sockets from which descriptors are scarce.
+    /// The number of open sockets at which file descriptors count as scarce.
     scarce_from: Option<usize>,
-    /// How many sockets are open.
+    /// The number of open sockets.
     open: Arc<AtomicUsize>,
 }
 
-/// Registers an open socket. Dropped when that is closed.
+/// A guard that keeps an open socket in the registry. It is dropped when the socket is closed.
 #[derive(Debug)]
 pub(crate) struct SocketRegistration {
-    /// The sockets that are open.
     sockets: SocketRegistry,
     /// Local address of the socket.
     local: SocketAddr,
 }
 
-// === impl Sockets ===
-
 impl SocketRegistry {
-    /// No sockets yet, and idle ones only while there is room.
     pub(crate) fn new(budget: SocketBudget) -> Self {
         Self {
             open: Arc::default(),
@@ -55,7 +50,7 @@ impl SocketRegistry {
         }
     }
 
-    /// Registers a socket that is connected.
+    /// Registers a connected socket by its local address.
     pub(crate) fn register(&self, local: SocketAddr) -> SocketRegistration {
         self.lock().insert(registry_key(local));
         self.budget.open.fetch_add(1, Ordering::Relaxed);
@@ -65,12 +60,12 @@ impl SocketRegistry {
         }
     }
 
-    /// Whether a question came from one of the sockets.
+    /// Returns whether `client` is the address of one of our own sockets.
     pub(crate) fn contains(&self, client: SocketAddr) -> bool {
         self.lock().contains(&registry_key(client))
     }
 
-    /// Whether another idle socket may be kept.
+    /// Returns whether another idle socket may be kept.
     pub(crate) fn has_room(&self) -> bool {
         self.budget.open.load(Ordering::Relaxed) <= self.budget.max_open
     }
@@ -81,26 +76,22 @@ impl SocketRegistry {
         self.budget.scarce_from.is_some_and(|from| open >= from)
     }
 
-    /// The sockets.
     fn lock(&self) -> MutexGuard<'_, HashSet<(IpAddr, u16)>> {
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-// === impl SocketRoom ===
-
 impl SocketBudget {
-    /// Room for enough sockets for each of so many threads that ask, within a
-    /// quarter of the files and of the memory, in octets, that the process may
-    /// have. None where that is too few to choose from
-    /// ([`crate::upstream::udp::idle`]): each query has a socket of its own
-    /// then. Descriptors are scarce once another eighth of them is in use.
+    /// Computes a budget with enough sockets for `threads` forwarding threads, using at most a
+    /// quarter of the process's file `descriptors` and `memory` (in octets). If that leaves too few
+    /// sockets to choose from ([`crate::upstream::udp::idle`]), none is kept and each query gets a
+    /// new socket. Descriptors count as scarce once another eighth of them is in use.
     pub fn from_limits(descriptors: u64, memory: u64, threads: usize) -> Self {
         let affordable = (descriptors / 4).min(memory / 4 / KERNEL_OCTETS_PER_SOCKET);
         let affordable = usize::try_from(affordable).unwrap_or(usize::MAX);
         let threads = threads.max(1);
-        // Fewer are not worth keeping: those of one upstream that each thread
-        // chooses from, and as many as one does that wait for answers.
+        // Fewer are not worth keeping: each thread needs one upstream's pool to choose from, plus
+        // one more pool's worth for pending queries.
         let least = threads.saturating_add(1).saturating_mul(MIN_IDLE);
         let max_open = match affordable.min(threads.saturating_mul(SOCKETS_PER_THREAD)) {
             few if few < least => 0,
@@ -115,10 +106,7 @@ impl SocketBudget {
     }
 }
 
-// === impl SocketRegistration ===
-
 impl SocketRegistration {
-    /// Local address of the socket.
     pub(crate) fn local(&self) -> SocketAddr {
         self.local
     }
@@ -131,20 +119,19 @@ impl Drop for SocketRegistration {
     }
 }
 
-/// What identifies a socket: an IPv4-mapped IPv6 address is IPv4.
+/// Returns the registry key of a socket address, treating an IPv4-mapped IPv6 address as IPv4.
 fn registry_key(addr: SocketAddr) -> (IpAddr, u16) {
     (addr.ip().to_canonical(), addr.port())
 }
 
-/// Fewest idle sockets to an upstream that one is chosen from
-/// ([`crate::upstream::udp::idle`]). Each that is in use has to be
-/// fetched into the processor's caches, and so do the kernel's parts of it.
+/// Minimum number of idle sockets per upstream to choose from ([`crate::upstream::udp::idle`]).
+/// More would cost CPU cache misses, both for our data and for the kernel's.
 pub(crate) const MIN_IDLE: usize = 576;
 
-/// Open sockets for one thread: for three upstreams, and for what waits.
+/// The socket budget of one thread: enough for three upstreams and the pending queries.
 const SOCKETS_PER_THREAD: usize = 4096;
 
-/// Octets that the kernel has for a socket, roughly.
+/// The approximate kernel memory per socket, in octets.
 const KERNEL_OCTETS_PER_SOCKET: u64 = 3000;
 
 #[cfg(test)]

@@ -1,13 +1,12 @@
-//! Special-use names, and the reverse zones of addresses that are nobody's.
+//! Local answers for special-use names and for the reverse zones of non-public addresses.
 //!
-//! Upstreams have no use for a question about such a name, and learn from it what
-//! goes on in this network. Names that no server ever has are always answered here
-//! (RFC 6761, RFC 7686, RFC 9462). Names that a private network may have are
-//! answered here unless there is an upstream that may know them: that of a stanza
-//! or a server block for a zone that has them, or one at a private address, such
-//! as a router (RFC 6303 §3, RFC 8375, RFC 6762 §22.1).
+//! Upstreams cannot answer queries for such names, and would learn from them what happens in this
+//! network. Names that no server can have are always answered here (RFC 6761, RFC 7686, RFC 9462).
+//! Names that a private network may have are answered here unless an upstream may know them: one of
+//! a stanza or server block for a zone that contains them, or one at a private address, such as a
+//! router (RFC 6303 §3, RFC 8375, RFC 6762 §22.1).
 //!
-//! Names that local sources know have been answered before.
+//! Names from local sources are answered before a query gets here.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -25,34 +24,33 @@ use portolan_proto::Rtype;
 use crate::ForwardAnswer;
 use crate::Question;
 
-/// What a special-use zone is for.
+/// The purpose of a special-use zone, which determines how its names are answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SpecialUseKind {
     /// This host (RFC 6761 §6.3).
     Localhost,
     /// The reverse zone of this host's own addresses (RFC 6303 §4.2).
     Loopback,
-    /// Nobody has names there.
+    /// No names exist in the zone.
     Never,
     /// The zone exists and has no records (RFC 9462 §6.4).
     Resolver,
-    /// A private network may have names there.
+    /// A private network may have names in the zone.
     Private,
 }
 
-/// The special-use zone that a name is in.
+/// The special-use zone that contains a query name.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SpecialUseZone<'q> {
-    /// Its apex, in wire form.
+    /// The zone's apex, in wire form.
     apex: &'q [u8],
-    /// What the zone is for.
     pub(crate) kind: SpecialUseKind,
 }
 
-/// The special-use zone that a name is in, if there is one.
+/// Returns the special-use zone that contains `qname`, if any.
 pub(crate) fn zone(qname: &Qname) -> Option<SpecialUseZone<'_>> {
     let mut rest = qname.as_wire();
-    // For nearly all names, the last label shows that there is none.
+    // The last label rules out nearly all names.
     if !TOP_LEVEL_LABELS.contains(last_label(rest)) {
         return None;
     }
@@ -68,7 +66,7 @@ pub(crate) fn zone(qname: &Qname) -> Option<SpecialUseZone<'_>> {
     None
 }
 
-/// The last label of a name in wire form, with its length and the root label.
+/// Returns the last label of a wire-form name, including its length and the root label.
 fn last_label(name: &[u8]) -> &[u8] {
     let (mut last, mut rest) = (name, name);
     while let Some((&length, tail)) = rest.split_first()
@@ -80,14 +78,13 @@ fn last_label(name: &[u8]) -> &[u8] {
     last
 }
 
-/// Whether an upstream at this address may know the names of private
-/// networks.
+/// Returns whether an upstream at this address may know the names of private networks.
 pub(crate) fn is_private(address: IpAddr) -> bool {
     portolan_proto::is_private(address)
 }
 
-/// The answer to a question about a name in a special-use zone; `None` for a class
-/// that has no such zones.
+/// Synthesizes the answer for a name in a special-use zone. Returns `None` for classes other than
+/// IN.
 pub(crate) fn answer(question: &Question, zone: SpecialUseZone<'_>) -> Option<ForwardAnswer> {
     if question.qclass != Class::IN {
         return None;
@@ -132,7 +129,6 @@ pub(crate) fn answer(question: &Question, zone: SpecialUseZone<'_>) -> Option<Fo
     })
 }
 
-/// Appends a record.
 fn record(wire: &mut Vec<u8>, owner: &[u8], rtype: Rtype, data: &[u8]) {
     wire.extend_from_slice(owner);
     wire.extend_from_slice(&rtype.0.to_be_bytes());
@@ -143,7 +139,7 @@ fn record(wire: &mut Vec<u8>, owner: &[u8], rtype: Rtype, data: &[u8]) {
     wire.extend_from_slice(data);
 }
 
-/// The SOA of an empty zone (RFC 6303 §3).
+/// Builds the SOA data of an empty zone (RFC 6303 §3).
 fn soa(apex: &[u8]) -> Vec<u8> {
     let mut data = apex.to_vec();
     data.extend_from_slice(b"\x06nobody\x07invalid\0");
@@ -153,14 +149,14 @@ fn soa(apex: &[u8]) -> Vec<u8> {
     data
 }
 
-/// Whether a reverse name is that of 127.0.0.1 or `::1`.
+/// Returns whether `qname` is the reverse name of 127.0.0.1 or `::1`.
 fn is_own_address(qname: &Qname) -> bool {
     LOOPBACK_REVERSE_NAMES
         .iter()
         .any(|name| qname.as_wire() == name.as_wire())
 }
 
-/// TTL of these answers, in seconds (RFC 6303 §3).
+/// The TTL of synthesized answers, in seconds (RFC 6303 §3).
 const TTL: u32 = 10_800;
 
 /// `localhost`, in wire form.

@@ -1,4 +1,4 @@
-//! One `forward` stanza at work.
+//! A running `forward` stanza.
 
 pub(crate) mod error;
 mod hedge;
@@ -65,73 +65,67 @@ use crate::upstream::settings::UpstreamSettings;
 use crate::upstream::target::UpstreamTarget;
 use crate::upstream::udp::StartedExchange;
 
-/// A set of names and the upstreams that are asked about them.
+/// One `forward` directive at run time: the names that it matches and the upstreams that it
+/// queries.
 #[derive(Debug)]
 pub struct ForwardStanza {
-    /// Settings.
     config: ForwardConfig,
-    /// What the upstreams share.
+    /// The settings that the stanza's upstreams share.
     settings: Arc<UpstreamSettings>,
-    /// Zones of the server block.
+    /// The zones of the server block.
     zones: Arc<[Name]>,
-    /// The zones that it forwards: its own, narrowed to those of the block.
+    /// The zones that the stanza forwards: its own, narrowed to those of the block.
     scope: Vec<Name>,
-    /// The addresses of its host names and files.
+    /// The current addresses of the configured host names and files.
     origins: ArcSwap<Vec<SourceAddresses>>,
     /// The host names and files that yield no address.
     unavailable: ArcSwap<Vec<UpstreamOutage>>,
-    /// The clients that it has refused.
+    /// The clients that were refused recently.
     refusals: Mutex<RefusedClients>,
-    /// The upstreams as of now.
+    /// The current upstreams.
     upstreams: ArcSwap<UpstreamSet>,
-    /// How many queries were planned, for policies that take turns.
+    /// The number of queries planned so far, which drives round robin.
     turn: AtomicUsize,
-    /// Queries that wait for upstreams.
+    /// The number of queries that are waiting for upstreams.
     concurrent: AtomicUsize,
     /// Limits how many queries are hedged.
     hedging: Arc<HedgeBudget>,
-    /// What all stanzas share.
     context: ForwardContext,
-    /// Ends probes and upkeep when the stanza is dropped.
+    /// Cancels probes and maintenance when the stanza is dropped.
     _cancel_on_drop: DropGuard,
 }
 
-/// The answer of a stanza, and whether the following stanza is to be asked
-/// instead.
+/// A stanza's answer, and whether the query falls through to the next stanza.
 #[derive(Debug)]
 pub(crate) struct StanzaAnswer {
-    /// The answer.
     pub(crate) answer: ForwardAnswer,
-    /// Whether the setting `next` leaves the question to the following stanza.
+    /// Whether the `next` settings pass the query on to the following stanza.
     pub(crate) next: bool,
 }
 
-/// The first attempt of a question that a lane asks.
+/// The first attempt of a query that an inline forwarder sends, with the plan for any further
+/// attempts.
 #[derive(Debug)]
 pub(crate) struct FirstAttempt {
-    /// The stanza.
     stanza: Arc<ForwardStanza>,
-    /// The upstreams when the question was asked.
+    /// The upstreams at the time of the query.
     upstreams: Arc<Vec<Arc<Upstream>>>,
-    /// The attempts that follow.
+    /// The remaining attempts.
     plan: AttemptPlan,
-    /// The attempt.
     attempt: PlannedAttempt,
-    /// Whether the query has an OPT.
+    /// Whether the query has an OPT record.
     pub(crate) edns: bool,
 }
 
-/// Counts one query until dropped.
+/// A guard that counts one query toward `max_concurrent` until it is dropped.
 struct ConcurrencyGuard<'a>(&'a AtomicUsize);
 
-// === impl Forward ===
-
 impl ForwardStanza {
-    /// Builds a stanza of no server block, as [`Self::build_in`] does.
+    /// Builds a stanza outside any server block, as [`Self::build_in`] does.
     ///
     /// # Errors
     ///
-    /// See [`BuildError`].
+    /// See [`StanzaBuildError`].
     pub async fn build(
         config: ForwardConfig,
         context: &ForwardContext,
@@ -139,11 +133,11 @@ impl ForwardStanza {
         Self::build_in(Vec::new(), config, context).await
     }
 
-    /// Builds and starts the only stanza of a server block for some zones.
+    /// Builds and starts the only stanza of a server block that serves `zones`.
     ///
     /// # Errors
     ///
-    /// See [`BuildError`].
+    /// See [`StanzaBuildError`].
     pub async fn build_in(
         zones: impl Into<Arc<[Name]>>,
         config: ForwardConfig,
@@ -155,12 +149,12 @@ impl ForwardStanza {
         Ok(forward)
     }
 
-    /// Builds a stanza of the server block for some zones, and reads its files. A host name or a
-    /// file that yields no address is not an error: it is retried once the stanza has started.
+    /// Builds a stanza of the server block that serves `zones`, and reads its files. A host name or
+    /// a file that yields no address is not an error: it is retried once the stanza has started.
     ///
     /// # Errors
     ///
-    /// See [`BuildError`].
+    /// See [`StanzaBuildError`].
     pub async fn prepare(
         zones: impl Into<Arc<[Name]>>,
         config: ForwardConfig,
@@ -203,7 +197,7 @@ impl ForwardStanza {
         Ok(UnstartedStanza { forward, origins })
     }
 
-    /// Whether queries for a name are for this stanza.
+    /// Returns whether this stanza forwards queries for `qname`.
     pub fn claims(&self, qname: &Qname) -> bool {
         let excepted = || {
             // A zone that is in both lists is forwarded.
@@ -217,22 +211,21 @@ impl ForwardStanza {
         self.config.from.iter().any(|zone| qname.is_within(zone)) && !excepted()
     }
 
-    /// Whether a special-use name that this stanza claims is for the upstreams all
-    /// the same.
+    /// Returns whether a special-use name that this stanza matches is forwarded anyway.
     pub(crate) fn forwards_special(&self, qname: &Qname, kind: SpecialUseKind) -> bool {
         self.forwards_explicitly(qname)
             || kind == SpecialUseKind::Private && self.upstreams.load().has_private()
     }
 
-    /// Whether the configuration says that a name is for the upstreams,
-    /// special-use or not: the name is in a zone below the root that this stanza
-    /// or its server block is for.
+    /// Returns whether the configuration explicitly forwards `qname`, even if it is special-use: by
+    /// `forward_special_names`, or because the stanza or its block names a non-root zone that
+    /// contains it.
     fn forwards_explicitly(&self, qname: &Qname) -> bool {
         let has_it = |zone: &Name| !zone.is_root() && qname.is_within(zone);
         self.config.forward_special_names || self.config.from.iter().chain(&*self.zones).any(has_it)
     }
 
-    /// The upstreams that are asked about a name.
+    /// Returns the upstreams that may be queried for `qname`.
     pub(crate) fn upstreams_for(&self, qname: &Qname) -> Arc<Vec<Arc<Upstream>>> {
         let upstreams = self.upstreams.load();
         let about = upstreams.for_name(qname);
@@ -240,14 +233,14 @@ impl ForwardStanza {
         Arc::clone(if is_for_all { upstreams.all() } else { about })
     }
 
-    /// Whether a client may use this stanza.
+    /// Returns whether `client` may use this stanza.
     pub fn allows(&self, client: IpAddr) -> bool {
         self.config.allow_from.contains(client)
     }
 
     /// Records that a client was refused.
     pub fn refused(&self, client: IpAddr) {
-        // A worker does not wait for another one: the client will query again.
+        // Skip the update rather than block on another worker: the client will query again.
         if let Ok(mut refusals) = self.refusals.try_lock() {
             refusals.refused(client.to_canonical(), Instant::now());
             self.settings.monitor_wakeup.notify_one();
@@ -258,18 +251,18 @@ impl ForwardStanza {
         self.refusals.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The settings that the stanza was built with.
+    /// Returns the configuration that the stanza was built with.
     pub fn config(&self) -> &ForwardConfig {
         &self.config
     }
 
-    /// Whether an address is that of an upstream.
+    /// Returns whether `address` is the address of an upstream.
     pub(crate) fn has_upstream_at(&self, address: IpAddr) -> bool {
         self.upstreams.load().contains_address(address)
     }
 
-    /// Asks the upstreams until the deadline. `late` keeps an answer that comes
-    /// after it, unless that may be left to another stanza.
+    /// Queries the upstreams until `deadline`. `late` caches an answer that arrives after it,
+    /// unless answers may fall through to another stanza.
     pub(crate) async fn exchange(
         &self,
         question: &Arc<Question>,
@@ -284,9 +277,9 @@ impl ForwardStanza {
         race.await
     }
 
-    /// The first attempt for a lane to make. `None` if the question cannot be
-    /// asked in the ordinary way: no upstream is good, or the answer may be left
-    /// to another stanza.
+    /// Plans the first attempt for an inline forwarder. Returns `None` if the query needs the
+    /// general path, for example because no upstream is healthy or the answer may fall through to
+    /// another stanza.
     pub(crate) fn first_attempt(
         self: &Arc<Self>,
         question: &Question,
@@ -301,14 +294,13 @@ impl ForwardStanza {
         if !candidates.iter().any(is_good) {
             return None;
         }
-        // If lanes left out an upstream that is asked in another way, that would
-        // lose its turns.
+        // If inline forwarders skipped an upstream with another transport, it would lose its turns.
         let supports_inline =
             |upstream: &Arc<Upstream>| upstream.transports.supports_inline(question);
         if !upstreams.iter().all(supports_inline) {
             return None;
         }
-        // The turn is counted once the question is sent.
+        // The turn is counted once the query is sent.
         let mut plan = self.plan_for(&candidates, self.turn.load(Ordering::Relaxed));
         let attempt = plan.next()?;
         let is_first_good = candidates.get(attempt.upstream).is_some_and(is_good);
@@ -323,8 +315,8 @@ impl ForwardStanza {
         })
     }
 
-    /// Goes on with an attempt that a lane has begun, until the deadline. `late`
-    /// keeps an answer that comes after it.
+    /// Continues an attempt that an inline forwarder started, until the deadline. `late` caches an
+    /// answer that arrives after it.
     pub(crate) async fn resume(
         question: &Arc<Question>,
         first: FirstAttempt,
@@ -341,11 +333,12 @@ impl ForwardStanza {
         let deadline = resumed.started + TOTAL_BUDGET;
         let resumed = Some((attempt, resumed));
         let race = stanza.race(question, &upstreams, plan, resumed, deadline, late);
-        // A lane begins nothing that may be left to another stanza.
+        // Inline forwarders never start a query that may fall through to another stanza.
         race.await.map(|exchange| exchange.answer)
     }
 
-    /// Asks upstreams by a plan, whose first attempt may have `begun` already.
+    /// Queries the upstreams according to `plan`. `resumed` is the first attempt, if an inline
+    /// forwarder has already started it.
     async fn race(
         &self,
         question: &Arc<Question>,
@@ -370,7 +363,7 @@ impl ForwardStanza {
         Ok(StanzaAnswer { answer, next })
     }
 
-    /// Takes one of `max_concurrent` places.
+    /// Counts a query toward `max_concurrent`, or fails if that limit is exceeded.
     fn slot(&self) -> Result<ConcurrencyGuard<'_>, ForwardError> {
         let slot = ConcurrencyGuard::acquire(&self.concurrent);
         let maximum = self.config.max_concurrent;
@@ -401,7 +394,7 @@ impl ForwardStanza {
         Ok(plan)
     }
 
-    /// Plans the attempts of one query, given what is known of the upstreams.
+    /// Plans the attempts of one query from the upstreams' current state.
     fn plan_for(&self, candidates: &[UpstreamCandidate], turn: usize) -> AttemptPlan {
         AttemptPlan::new(
             self.config.policy,
@@ -412,8 +405,8 @@ impl ForwardStanza {
         )
     }
 
-    /// The upstreams in the order in which a question would be put to them now. They do not
-    /// notice.
+    /// Returns the upstreams in the order in which they would be tried now, without affecting their
+    /// state.
     pub(crate) fn order(&self, question: &Question) -> Vec<UpstreamStatus> {
         let upstreams = self.upstreams_for(&question.qname);
         let now = Instant::now();
@@ -433,7 +426,7 @@ impl ForwardStanza {
         order
     }
 
-    /// How all upstreams stand, in the order of the configuration. Host names and files that yield
+    /// Returns the state of every upstream, in configuration order. Host names and files that yield
     /// no address come last.
     pub fn states(&self) -> Vec<UpstreamStatus> {
         let now = Instant::now();
@@ -447,12 +440,12 @@ impl ForwardStanza {
             .collect()
     }
 
-    /// Whether some answers are left to the stanza that follows.
+    /// Returns whether any answers can fall through to the next stanza.
     fn may_fall_through(&self) -> bool {
         !self.config.next.is_empty() || self.config.next_on_nodata
     }
 
-    /// Whether an answer is left to the stanza that follows.
+    /// Returns whether this answer falls through to the next stanza.
     fn falls_through(&self, message: &Message) -> bool {
         let rcode = message.rcode();
         let nodata = || {
@@ -465,17 +458,15 @@ impl ForwardStanza {
     }
 }
 
-// === impl FirstAttempt ===
-
 impl FirstAttempt {
-    /// The upstream that is asked.
+    /// Returns the upstream to query.
     pub(crate) fn upstream(&self) -> &Arc<Upstream> {
         let upstream = self.upstreams.get(self.attempt.upstream);
         upstream.expect("a plan is one of these upstreams")
     }
 
-    /// When the answer to a query that was sent `at` a time is overdue: after
-    /// [`MAX_WAIT`] at the latest.
+    /// Returns when the response to a query sent `at` that time is overdue, which is after
+    /// [`MAX_INLINE_WAIT`] at the latest.
     pub(crate) fn due(&self, at: Instant) -> Instant {
         let is_repeat = is_repeat(1, self.upstreams.len());
         let timer = HedgeTimer::new(
@@ -488,27 +479,24 @@ impl FirstAttempt {
         timer.due().min(at + MAX_INLINE_WAIT)
     }
 
-    /// Notes that the attempt was sent.
+    /// Records that the query was sent.
     pub(crate) fn sent(&self) {
         self.stanza.turn.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Whether an answer with this code ends the question, so that no other
-    /// upstream need be asked.
+    /// Returns whether a response with this code is final, so that no other upstream has to be
+    /// tried.
     pub(crate) fn is_final(&self, rcode: Rcode) -> bool {
         !triggers_failover(&self.stanza.config.failover, rcode)
     }
 
-    /// Notes that an answer has ended the question.
+    /// Records that the query got its final answer.
     pub(crate) fn answered(&self) {
         self.stanza.hedging.count_query();
     }
 }
 
-// === impl Slot ===
-
 impl<'a> ConcurrencyGuard<'a> {
-    /// Counts one more query.
     fn acquire(count: &'a AtomicUsize) -> Self {
         count.fetch_add(1, Ordering::Relaxed);
         Self(count)
@@ -521,10 +509,10 @@ impl Drop for ConcurrencyGuard<'_> {
     }
 }
 
-/// Longest that a lane waits for an answer before it hands the question over.
+/// The longest time that an inline forwarder waits for a response before it hands the query over.
 const MAX_INLINE_WAIT: Duration = Duration::from_millis(250);
 
-/// What is known of some upstreams, for a plan.
+/// Collects the health and round-trip time of each upstream, for planning.
 fn candidates(
     upstreams: &[Arc<Upstream>],
     question: &Question,
@@ -540,7 +528,7 @@ fn candidates(
     upstreams.iter().map(candidate).collect()
 }
 
-/// The upstreams for some targets. Those that are in `known` are kept.
+/// Creates the upstreams for `targets`, reusing those that are already in `known`.
 fn upstreams(
     targets: &[UpstreamTarget],
     known: &[Arc<Upstream>],
@@ -557,7 +545,8 @@ fn upstreams(
         .collect()
 }
 
-/// A scope names a stanza in problems, and each stanza has its own, so a few zones are enough.
+/// Maximum number of zones in a scope. The scope only identifies a stanza in problem reports, so a
+/// few are enough.
 const MAX_SCOPE: usize = 64;
 
 /// Returns the zones that are within both those of a stanza and those of its block.
@@ -609,7 +598,7 @@ mod tests {
         std::fs::write(&path, "nameserver 192.0.2.2\nnameserver 2001:db8::1\n").unwrap();
         tokio::time::sleep(2 * CHECK_INTERVAL).await;
         assert_eq!(now(), ["192.0.2.2:53", "[2001:db8::1]:53", "192.0.2.9:54"]);
-        // Neither an empty file nor none at all takes the upstreams away.
+        // Neither an empty nor a missing file removes the upstreams.
         std::fs::write(&path, "# nothing\n").unwrap();
         tokio::time::sleep(2 * CHECK_INTERVAL).await;
         assert_eq!(now().len(), 3);

@@ -1,4 +1,4 @@
-//! One server that queries are sent to, and its health.
+//! An upstream server and the tracking of its health.
 
 mod edns;
 pub(crate) mod error;
@@ -48,36 +48,32 @@ use crate::upstream::transports::SendOptions;
 use crate::upstream::transports::UpstreamTransports;
 use crate::upstream::udp::StartedExchange;
 
-/// How long a control query may take.
+/// The timeout for a control query.
 const CONTROL_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// An upstream, and what is known of it.
+/// An upstream server: its transports, health and failure history.
 #[derive(Debug)]
 pub(crate) struct Upstream {
-    /// Exchanges messages with the upstream.
     pub(crate) transports: UpstreamTransports,
-    /// Address and port, as text.
+    /// The address and port, as text.
     label: Arc<str>,
-    /// What all upstreams of the stanza share.
+    /// The settings that all upstreams of the stanza share.
     settings: Arc<UpstreamSettings>,
-    /// Whether it has failed lately, and when it is probed.
+    /// The health state and the probe schedule.
     health: SharedHealth,
-    /// Notified when a probe may be due sooner than [`watch`] thinks.
+    /// Notified when a probe may be due earlier than [`probe_loop`] has scheduled it.
     failure: Arc<Notify>,
     /// Notified when the upstream refuses a datagram (ICMP).
     refusal: Notify,
-    /// How many datagrams it has refused.
+    /// The number of datagrams that the upstream has refused.
     refusals: AtomicU64,
     /// The failures that health checks do not detect, such as error responses and loops.
     pub(crate) evidence: SharedFailureEvidence,
-    /// What went wrong last.
+    /// The most recent error, for status reports.
     last_failure: LastFailure,
 }
 
-// === impl Upstream ===
-
 impl Upstream {
-    /// An upstream that has not been asked yet.
     pub(crate) fn new(
         target: UpstreamTarget,
         settings: Arc<UpstreamSettings>,
@@ -96,30 +92,27 @@ impl Upstream {
         }
     }
 
-    /// Address and protection.
     pub(crate) fn target(&self) -> &UpstreamTarget {
         self.transports.target()
     }
 
-    /// Address and port, as text.
     pub(crate) fn label(&self) -> &Arc<str> {
         &self.label
     }
 
-    /// The standing by which queries choose an upstream.
+    /// Returns the health state by which queries order the upstreams.
     pub(crate) fn health_state(&self, now: Instant) -> HealthState {
         self.health.health_state(now.into_std())
     }
 
-    /// Counts a query that went to another upstream too, because this one is
-    /// slow.
+    /// Counts a query that was also sent to another upstream because this one is slow.
     pub(crate) fn hedged(&self) {
         self.transports.metrics().hedged();
     }
 
-    /// Asks a question, unless that was `begun`, and waits for its answer until
-    /// `deadline`. What comes of it counts for health, but for a failure on a
-    /// transport that is not the question's: not everybody has TCP.
+    /// Sends a query, or continues a `resumed` one, and waits for the response until `deadline`.
+    /// The result affects the upstream's health, except for a failure on a fallback transport,
+    /// since not every server supports TCP.
     pub(crate) async fn attempt(
         self: &Arc<Self>,
         question: &Question,
@@ -195,11 +188,11 @@ impl Upstream {
             && self.transports.transport(&self.settings.probe) == Transport::Udp
     }
 
-    /// Notes an answer and how long it has taken.
+    /// Records a response and its round-trip time.
     fn on_response(self: &Arc<Self>, message: &Message, transport: Transport, elapsed: Duration) {
         self.transports.record_round_trip(transport, elapsed);
         if self.settings.is_strict && message.rcode() == Rcode::SERVFAIL {
-            // The fault may be that of the name: a probe will tell.
+            // The name may be at fault; a probe will decide.
             self.failed();
         } else {
             self.answered();
@@ -209,8 +202,8 @@ impl Upstream {
         }
     }
 
-    /// Notes an answer that a lane has had, which counts for itself. Does to it
-    /// what `udp::exchange` and [`Transports::exchange`] do to theirs.
+    /// Records a response that an inline forwarder received and counts in its own metrics.
+    /// Post-processes the message as `udp::exchange` and [`UpstreamTransports::exchange`] do.
     pub(crate) fn on_inline_response(self: &Arc<Self>, message: &mut Message, elapsed: Duration) {
         self.transports.receive(message);
         self.on_response(message, Transport::Udp, elapsed);
@@ -233,8 +226,8 @@ impl Upstream {
             .await
     }
 
-    /// Whether the upstream responds to a question until `deadline`. That does not
-    /// count for health.
+    /// Returns whether the upstream responds to a query before `deadline`. The result does not
+    /// affect its health.
     pub(crate) async fn responds(&self, question: &Question, deadline: Instant) -> bool {
         self.query(question, deadline).await.is_ok()
     }
@@ -264,22 +257,22 @@ impl Upstream {
             .with(|it| it.end_control(true, Instant::now()));
     }
 
-    /// Notes a forwarding loop: the upstream asks this server what it is asked.
+    /// Records a forwarding loop: the upstream sends queries back to this server.
     pub(crate) fn looped(&self) {
         self.transports.metrics().looped();
         self.evidence.with(|it| it.looped(Instant::now()));
         self.settings.monitor_wakeup.notify_one();
     }
 
-    /// Notes that a query failed or takes too long, and has the upstream probed.
+    /// Records that a query failed or is too slow, and schedules a probe.
     pub(crate) fn failed(self: &Arc<Self>) {
         let now = Instant::now().into_std();
         let is_unwatched = self.health.change(|health| health.failed(now));
         self.schedule_probe(is_unwatched);
     }
 
-    /// Notes that the answer to a query is overdue, and has the upstream probed.
-    /// If the upstream is gone, [`Self::refusal`] ends.
+    /// Records that a response is overdue, and schedules a probe. If the upstream is gone, the
+    /// probe completes [`Self::refusal`].
     pub(crate) fn on_overdue(self: &Arc<Self>) {
         let now = Instant::now().into_std();
         let is_unwatched = self.health.change(|health| health.on_overdue(now));
@@ -291,12 +284,13 @@ impl Upstream {
         self.refusal.notified().await;
     }
 
-    /// How many datagrams the upstream has refused.
+    /// Returns the number of datagrams that the upstream has refused.
     pub(crate) fn refusals(&self) -> u64 {
         self.refusals.load(Ordering::Relaxed)
     }
 
-    /// Has the probe that is due sent, by a new [`watch`] if there is none.
+    /// Wakes the [`probe_loop`] task to send the probe that is due, or spawns it if none is
+    /// running.
     fn schedule_probe(self: &Arc<Self>, is_unwatched: bool) {
         if is_unwatched {
             let (failure, token) = (Arc::clone(&self.failure), self.settings.token.clone());
@@ -307,7 +301,7 @@ impl Upstream {
         }
     }
 
-    /// Tells those who wait for it that the upstream refused a datagram.
+    /// Counts the error and wakes the waiters if it is an ICMP refusal.
     fn notify_refusal(&self, error: &ExchangeError) {
         if error.is_refusal() {
             self.refusals.fetch_add(1, Ordering::Relaxed);
@@ -315,7 +309,7 @@ impl Upstream {
         }
     }
 
-    /// Notes that a query failed at once because all upstreams are down.
+    /// Records that a query failed immediately because all upstreams are down.
     pub(crate) fn missed(&self) {
         let now = Instant::now().into_std();
         if self.health.change(|health| health.missed(now)) {
@@ -323,12 +317,12 @@ impl Upstream {
         }
     }
 
-    /// Notes that the upstream responded.
+    /// Records that the upstream responded.
     fn answered(&self) {
         self.health.answered();
     }
 
-    /// Sends a probe and notes what comes of it.
+    /// Sends a health probe and records its result.
     async fn probe(&self) {
         let question = &self.settings.probe;
         let result = self.transports.probe(question).await;
@@ -343,7 +337,7 @@ impl Upstream {
             other => other,
         };
         if let Err(error) = &result {
-            // A lack of descriptors on this host proves nothing of the upstream.
+            // A lack of descriptors on this host says nothing about the upstream.
             if error.is_local() {
                 return;
             }
@@ -361,8 +355,8 @@ impl Upstream {
     }
 }
 
-/// Probes an upstream until it responds, is no longer in use, or the stanza
-/// ends. A `failure` may call for a probe before the next one in line.
+/// Probes an upstream until it responds, is removed, or the stanza ends. A notification on
+/// `failure` may bring the next probe forward.
 async fn probe_loop(upstream: Weak<Upstream>, failure: Arc<Notify>, token: CancellationToken) {
     loop {
         let due = match upstream.upgrade() {

@@ -1,11 +1,10 @@
-//! What one local answer costs in user space, at four sizes of the table:
-//! from the octets of a query to those of its response, metrics included, in
-//! batches of 32, names in an order that has nothing to do with the table's.
-//! The names have an IPv4 address each; half of all clients ask for IPv6
-//! addresses too, and hear that there are none.
+//! Measures the user-space cost of one local answer at four table sizes, from query bytes to
+//! response bytes, metrics included. Queries come in batches of 32, in an order unrelated to that
+//! of the table. Each name has one IPv4 address. NODATA responses are measured too, because half of
+//! all clients also query for IPv6 addresses.
 //!
-//! `--count SIZE ANSWERS` gives so many answers and no figures: two such runs
-//! under callgrind differ by the instructions of the answers.
+//! `--count SIZE ANSWERS` produces that many answers and prints nothing. Two such runs under
+//! callgrind differ by the instructions spent on the answers.
 
 use std::collections::BTreeMap;
 use std::hint::black_box;
@@ -35,7 +34,6 @@ use portolan_table::SourceChange;
 use portolan_table::TableBuilder;
 use prometheus::Registry;
 
-/// Prints the measurements.
 #[expect(
     clippy::print_stdout,
     reason = "a benchmark reports on standard output"
@@ -75,16 +73,16 @@ fn main() {
     }
 }
 
-/// What is asked for.
+/// The kind of response that a benchmark query gets.
 #[derive(Clone, Copy)]
 enum QueryKind {
-    /// What the names have.
+    /// An A query, answered with an address.
     Address,
-    /// What they do not have.
+    /// An AAAA query, answered with NODATA.
     NoData,
 }
 
-/// Gives so many answers.
+/// Answers `count` queries in batches, cycling through `queries`.
 fn answer(responder: &mut BatchResponder, queries: &[Vec<u8>], count: usize) {
     let client = SocketAddr::from((Ipv4Addr::LOCALHOST, 4000));
     let mut rest = queries.iter().map(Vec::as_slice).cycle().take(count);
@@ -95,7 +93,7 @@ fn answer(responder: &mut BatchResponder, queries: &[Vec<u8>], count: usize) {
         let arrived = arrived.map(|(slot, message)| *slot = message).count();
         let messages = messages.get(..arrived).unwrap_or_default();
         responder.respond(messages, client, |response| {
-            // One answer, or the SOA that says no.
+            // Expect either one answer record or the SOA of a negative response.
             assert!(matches!(
                 response.get(6..10),
                 Some([0, 1, 0, 0] | [0, 0, 0, 1])
@@ -106,7 +104,7 @@ fn answer(responder: &mut BatchResponder, queries: &[Vec<u8>], count: usize) {
     assert!(octets > count);
 }
 
-/// A server of so many names.
+/// Builds a responder whose table contains `size` names.
 fn responder(size: u32) -> BatchResponder {
     let table = Arc::new(RecordTable::new());
     let mut builder = TableBuilder::new(Arc::clone(&table));
@@ -147,7 +145,7 @@ fn responder(size: u32) -> BatchResponder {
     BatchResponder::new(table, families, routing)
 }
 
-/// A query for each name.
+/// Returns one query for each name, in scattered order.
 fn queries(size: u32, kind: QueryKind) -> Vec<Vec<u8>> {
     let qtype = match kind {
         QueryKind::Address => 1,
@@ -155,7 +153,7 @@ fn queries(size: u32, kind: QueryKind) -> Vec<Vec<u8>> {
     };
     (0..size)
         .map(|number| {
-            // A prime, and no divisor of the sizes: each name comes once.
+            // 7919 is a prime that divides none of the sizes, so each name occurs once.
             let number = u64::from(number) * 7919 % u64::from(size);
             let mut query = b"\0\x07\x01\0\0\x01\0\0\0\0\0\0".to_vec();
             for label in owner(u32::try_from(number).unwrap_or(0)).split('.') {
@@ -168,25 +166,19 @@ fn queries(size: u32, kind: QueryKind) -> Vec<Vec<u8>> {
         .collect()
 }
 
-/// A name.
 fn owner(number: u32) -> String {
     format!("host{number:07}.bench.example.org")
 }
 
-/// The time.
 #[expect(clippy::disallowed_methods, reason = "a benchmark reads the clock")]
 fn now() -> Instant {
     Instant::now()
 }
 
-/// The only layer.
 const LAYER: LayerId = LayerId(0);
 
-/// Queries in a batch.
 const BATCH_SIZE: usize = 32;
 
-/// Answers in a round.
 const ANSWERS_PER_ROUND: usize = 1_000_000;
 
-/// Rounds.
 const ROUNDS: usize = 9;

@@ -1,4 +1,4 @@
-//! The `acl` directive: who may ask what.
+//! The `acl` directive: access control by zone, query type and client network.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -16,56 +16,54 @@ use crate::FilterVerdict;
 use crate::QueryFilter;
 use crate::metrics::acl::AclFamilies;
 
-/// The rules of a server block, counted for one of its listeners.
+/// The `acl` rules of a server block, with the metrics of one of its listeners.
 #[derive(Debug)]
 pub struct Acl {
-    /// The rules, in the order of the text.
+    /// The rules, in configuration order.
     rules: Arc<[AclRule]>,
-    /// What is counted.
     families: AclFamilies,
-    /// The listener, as metrics name it.
+    /// The value of the `server` metric label.
     server: String,
-    /// The view of the block, or nothing.
+    /// The value of the `view` metric label; empty if the block has no view.
     view: String,
 }
 
-/// What is done about questions for some names.
+/// One `acl` directive: a list of policies and the zones to which they apply.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AclRule {
-    /// Only names within these zones.
+    /// The zones whose names the rule applies to.
     pub zones: Vec<Name>,
-    /// The first that fits a question decides.
+    /// The policies in order. The first one that matches a query decides.
     pub policies: Vec<AclPolicy>,
 }
 
-/// What is done about questions of some types, from some networks.
+/// An ACL action for queries of certain types from certain networks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AclPolicy {
-    /// What is done.
+    /// The action taken on matching queries.
     pub action: AclAction,
-    /// Only questions of these types; empty for all.
+    /// The query types that match; empty for all.
     pub types: Vec<Rtype>,
-    /// Only clients in these networks; empty for all.
+    /// The client networks that match; empty for all.
     pub networks: Vec<IpNet>,
 }
 
-/// What is done about a question.
+/// The action that an ACL policy takes on a query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AclAction {
-    /// It passes, whatever later rules say.
+    /// Let the query pass, regardless of later rules.
     Allow,
-    /// REFUSED.
+    /// Respond with REFUSED.
     Block,
-    /// An answer without records.
+    /// Respond with NOERROR and no records.
     Filter,
-    /// No response at all.
+    /// Send no response.
     Drop,
 }
 
-// === impl Acl ===
-
 impl Acl {
-    /// Rules that are counted for a listener and a view, if the block has one.
+    /// Creates an ACL whose metrics are labeled with the listener `server` and the block's `view`
+    /// (empty if it has none).
     pub fn new(rules: Arc<[AclRule]>, families: &Families, server: &str, view: &str) -> Self {
         Self {
             rules,
@@ -75,7 +73,8 @@ impl Acl {
         }
     }
 
-    /// What is done about a question, and the zone of the rule that says so.
+    /// Returns the action for a query and the zone of the matching rule. A query that no rule
+    /// matches is allowed.
     fn decide(&self, request: &DnsRequest<'_>) -> (AclAction, Option<&Name>) {
         let client = request.client.ip().to_canonical();
         let qname = &request.query.qname;
@@ -146,7 +145,7 @@ impl QueryFilter for Acl {
 
 /// Returns whether the rules of a block deny a client something because of its address.
 ///
-/// A rule that treats all clients alike, such as `filter type AAAA`, does not count.
+/// A rule that treats all clients alike, such as `filter type AAAA`, is ignored.
 pub fn restricts(rules: &[AclRule], client: IpAddr) -> bool {
     let policies = || rules.iter().flat_map(|rule| &rule.policies);
     if policies().all(|policy| policy.networks.is_empty()) {
@@ -172,10 +171,7 @@ pub fn restricts(rules: &[AclRule], client: IpAddr) -> bool {
     zones.any(|zone| types.iter().any(|qtype| is_denied(zone, *qtype)))
 }
 
-// === impl AclPolicy ===
-
 impl AclPolicy {
-    /// Whether it is about such questions.
     fn matches(&self, qtype: Rtype, client: IpAddr) -> bool {
         let has_type = self.types.is_empty() || self.types.contains(&qtype);
         has_type
@@ -193,7 +189,6 @@ mod tests {
     use crate::testing::query;
     use crate::testing::received;
 
-    /// A policy about types and networks.
     fn policy(action: AclAction, types: &[Rtype], networks: &[&str]) -> AclPolicy {
         AclPolicy {
             action,
@@ -202,7 +197,8 @@ mod tests {
         }
     }
 
-    /// What the rules say to a question of a client.
+    /// Returns the action for a query from `client`, and checks that only the query filter, not
+    /// `decide`, updates metrics.
     fn decide(rules: &[AclRule], qname: &str, qtype: Rtype, client: &str) -> AclAction {
         let registry = Registry::new();
         let families = Families::register(&registry).unwrap();
@@ -246,7 +242,7 @@ mod tests {
             ("x.home.test", Rtype::AAAA, "192.168.1.7", Allow),
             ("x.home.test", Rtype::ANY, "fd00::7", Allow),
             ("x.home.test", Rtype::AAAA, "192.168.2.7", Filter),
-            // The first rule has nothing to say of it.
+            // No policy of the first rule matches these queries.
             ("x.home.test", Rtype::A, "192.0.2.7", Block),
             ("x.home.test", Rtype::A, "::ffff:192.0.2.7", Block),
             ("x.test", Rtype::AAAA, "192.0.2.7", Block),

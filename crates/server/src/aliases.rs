@@ -1,5 +1,4 @@
-//! Aliases that lead from one question to another, and directives that have them point to
-//! another name.
+//! Helpers for following CNAME chains across stages, and for directives that rewrite CNAME targets.
 
 use std::sync::Arc;
 
@@ -18,20 +17,18 @@ use crate::Chase;
 use crate::ChaseKind;
 use crate::ResponseRewriter;
 
-/// The aliases that led to a name: it makes the response about that name one to the
-/// question before.
+/// The CNAME records that led to a name. Prepending them turns the response for that name into a
+/// response to the original question.
 #[derive(Debug)]
 pub(crate) struct CnameChain {
-    /// The aliases, and the proofs that go with those of wildcards.
+    /// The CNAME records, and the DNSSEC proofs for those synthesized from wildcards.
     records: Vec<ReplyRecord>,
-    /// Whether the first is this server's own.
+    /// Whether this server is authoritative for the first CNAME.
     is_authoritative: bool,
 }
 
-// === impl Lead ===
-
 impl CnameChain {
-    /// The aliases of a response.
+    /// Extracts the answer records and DNSSEC proofs from a response that ends in a CNAME.
     pub(crate) fn from_reply(reply: DecodedReply) -> Self {
         let is_authoritative = reply.flags.has(Flags::AUTHORITATIVE);
         let records = reply.records.into_iter();
@@ -53,7 +50,8 @@ impl ResponseRewriter for CnameChain {
             .records
             .retain(|r| !is_proof(r) || !self.records.contains(r));
         reply.records.splice(0..0, self.records.iter().cloned());
-        // RFC 1035 §4.1.1: AA is about the first name. Nobody has verified its alias.
+        // RFC 1035 §4.1.1: AA refers to the first name. AD is cleared because the prepended CNAMEs
+        // were not validated.
         let others = Flags::AUTHENTIC_DATA | Flags::AUTHORITATIVE;
         let own = if self.is_authoritative {
             Flags::AUTHORITATIVE
@@ -64,7 +62,8 @@ impl ResponseRewriter for CnameChain {
     }
 }
 
-/// Whether a record is an NSEC or NSEC3 beside the answer, or signs one (RFC 4035 §3.1.3.3).
+/// Returns whether a record is an NSEC or NSEC3 in the authority section, or the signature of one
+/// (RFC 4035 §3.1.3.3).
 fn is_proof(record: &ReplyRecord) -> bool {
     record.section == Section::Authority
         && matches!(covered_type(record), Rtype::NSEC | Rtype::NSEC3)
@@ -78,31 +77,32 @@ pub(crate) fn covered_type(record: &ReplyRecord) -> Rtype {
     }
 }
 
-/// A query as a client would ask it about the name that an alias points to.
+/// Returns a copy of the query `message` with its name replaced by the CNAME `target`.
 pub(crate) fn query_for_target(target: &Name, message: &[u8], query: &Query<'_>) -> Vec<u8> {
     let (t, c) = (query.qtype.0.to_be_bytes(), query.qclass.0.to_be_bytes());
     with_question(message, query, &[target.as_wire(), &t, &c].concat())
 }
 
-/// A query's message with another question.
+/// Returns a copy of the query `message` with its question section replaced.
 pub(crate) fn with_question(message: &[u8], query: &Query<'_>, question: &[u8]) -> Vec<u8> {
     let (header, rest) = message.split_at(HEADER_LEN.min(message.len()));
     let rest = rest.get(query.question.len()..).unwrap_or_default();
     [header, question, rest].concat()
 }
 
-/// The name that an alias points to in place of `target`, if it is another.
+/// Returns the rewritten form of the CNAME `target`, or `None` if no rule changes it.
 pub(crate) fn redirect(reverts: &[Arc<dyn ResponseRewriter>], target: &Name) -> Option<Name> {
     let other = reverts.iter().rev().find_map(|it| it.redirect(target));
     other.filter(|other| other != target)
 }
 
-/// Whether aliases may point to other names than a response says.
+/// Returns whether any of the rules can rewrite CNAME targets.
 pub(crate) fn may_redirect(reverts: &[Arc<dyn ResponseRewriter>]) -> bool {
     reverts.iter().any(|revert| revert.redirects())
 }
 
-/// A response up to its first alias that points to another name now, and that name.
+/// Rewrites the first CNAME target that a rule matches, and returns the response up to that record
+/// with the new target to chase. Returns `None` if no target changes.
 pub(crate) fn redirected(
     reverts: &[Arc<dyn ResponseRewriter>],
     message: &Message,
@@ -126,10 +126,10 @@ pub(crate) fn redirected(
     })
 }
 
-/// Whether a question of this type is answered by an alias itself.
+/// Returns whether a CNAME record itself answers queries of this type, so that it is not followed.
 pub(crate) fn is_answered_by_cname(qtype: Rtype) -> bool {
     matches!(qtype, Rtype::CNAME | Rtype::ANY)
 }
 
-/// Most aliases that lead from stage to stage.
+/// The maximum number of CNAMEs followed from one stage to another.
 pub(crate) const MAX_ALIASES: u8 = 8;

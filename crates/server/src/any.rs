@@ -1,4 +1,4 @@
-//! The `any` directive: questions of type ANY get little.
+//! The `any` directive: minimal responses to queries of type ANY.
 
 use portolan_proto::Class;
 use portolan_proto::DecodedReply;
@@ -12,7 +12,7 @@ use crate::DnsRequest;
 use crate::Stage;
 use crate::StageResult;
 
-/// Answers every question of type ANY with one small record (RFC 8482 §4.2).
+/// A stage that answers every query of type ANY with one small HINFO record (RFC 8482 §4.2).
 #[derive(Clone, Copy, Debug)]
 pub struct MinimalAnyStage;
 

@@ -1,4 +1,4 @@
-//! A server block at work.
+//! The runtime form of a server block, and the selection of the block for a query.
 
 pub(crate) mod access;
 
@@ -36,86 +36,83 @@ use crate::ViewConditions;
 use crate::metrics::BlockMetrics;
 use crate::writer::UDP_PAYLOAD;
 
-/// What a server block does with a query, in this order.
+/// The components of a server block, in the order in which they process a query.
 #[derive(Debug, Default)]
 pub struct BlockComponents {
-    /// Which queries it is for.
+    /// The view that selects the queries for this block.
     pub view: ViewConditions,
-    /// What lets queries pass or does not.
+    /// Filters that allow, deny or rewrite a query before any stage sees it.
     pub query_filters: Vec<Arc<dyn QueryFilter>>,
-    /// What answers before the local layers.
+    /// Stages that run before the local layers.
     pub early_stages: Vec<Arc<dyn Stage>>,
-    /// `hosts`, `docker-cluster`, `traefik-externals`, one after another.
+    /// The local layers (`hosts`, `docker-cluster`, `traefik-externals`), in lookup order.
     pub local: Vec<LocalLayer>,
-    /// Zones. They have their turn behind `hosts` and before the other local layers.
+    /// Stages that serve zones. They run after `hosts` and before the other local layers.
     pub zones: Vec<Arc<dyn Stage>>,
-    /// `cache` and `forward`.
+    /// The resolver for `cache` and `forward`, if the block forwards.
     pub resolver: Option<Resolver>,
-    /// What answers where no upstream is asked.
+    /// Stages that run last, for queries that are not forwarded.
     pub late_stages: Vec<Arc<dyn Stage>>,
-    /// What changes responses.
+    /// Filters that modify responses before they are sent.
     pub response_filters: Vec<Arc<dyn ResponseFilter>>,
-    /// Signed messages.
+    /// The TSIG keys and policy, if the block handles signed messages.
     pub tsig: Option<Arc<TsigPolicy>>,
-    /// Who gets the zones.
+    /// The handler of outgoing zone transfers, if the block allows any.
     pub transfers: Option<Arc<TransferHandler>>,
-    /// How long a client waits at most; `None` for as long as upstreams take.
+    /// The maximum time to spend on a query; `None` to wait as long as the upstreams take.
     pub query_timeout: Option<Duration>,
-    /// What hears that a zone has changed elsewhere.
+    /// The handler of incoming NOTIFY messages, if any.
     pub notify_handler: Option<Arc<dyn NotifyHandler>>,
-    /// How far the sources of the local layers have come.
+    /// The initial loading progress of the sources of the local layers.
     pub startup: StartupProgress,
-    /// What watches the block.
+    /// The logging and metrics hooks.
     pub hooks: BlockHooks,
 }
 
-/// Zones and their blocks.
+/// The zones of a listener, each with its server block.
 pub(crate) type ZoneRoutes = [(Name, Arc<RuntimeBlock>)];
 
-/// One server block.
+/// A server block: the filters, stages and resolver that process queries for a set of zones.
 #[derive(Debug)]
 pub struct RuntimeBlock {
-    /// What it does.
     parts: BlockComponents,
-    /// Whether an ordinary query may be answered from the local layers, or go on to
-    /// the upstreams, without a look at anything else.
+    /// Whether a simple query may go straight to the local layers and the upstreams, skipping all
+    /// other components.
     allows_fast_path: bool,
-    /// Tell the names for which it may not.
+    /// Predicates for the names that must not take the fast path.
     fast_path_exceptions: Vec<fn(&Qname) -> bool>,
-    /// Whether the addresses of local names take turns to be first.
+    /// Whether the addresses of local names are rotated round-robin.
     rotates_addresses: bool,
-    /// Most octets of a response over UDP.
+    /// The maximum size of a UDP response, in octets.
     udp_payload: u16,
-    /// Codes of the EDNS options that go on to upstreams.
+    /// The codes of the EDNS options that are passed on to upstreams.
     passed_options: Vec<u16>,
-    /// The blocks of the same listener, this one among them.
+    /// All blocks of the same listener, including this one.
     listener_routes: OnceLock<Weak<ZoneRoutes>>,
-    /// The access rules of that listener, if it has any.
+    /// The access rules of the listener, if it has any.
     access: OnceLock<Arc<AccessRules>>,
 }
 
-/// What watches a block.
+/// The logging and metrics hooks of a server block.
 #[derive(Clone, Default)]
 pub struct BlockHooks {
-    /// `log`.
+    /// The query log of the `log` directive.
     pub log: Option<Arc<dyn QueryLog>>,
-    /// `errors`.
+    /// The error log of the `errors` directive.
     pub errors: Option<Arc<dyn ErrorLog>>,
-    /// `prometheus`.
+    /// The metrics of the `prometheus` directive.
     pub metrics: Option<Arc<BlockMetrics>>,
-    /// Directives that count what they know.
+    /// The hit and miss counters of the local-source directives.
     pub lookups: Option<Arc<dyn LookupLog>>,
-    /// Clients that `forward` refused.
+    /// The tracker of clients that `forward` refused.
     pub refused_clients: Arc<RefusedClientLog>,
 }
 
-// === impl Block ===
-
 impl RuntimeBlock {
-    /// A block of these parts. Whoever adds a part has to say here whether the short
-    /// way may pass it by.
+    /// Creates a block from its components. They are destructured exhaustively, so that adding one
+    /// forces a decision on whether the fast path may skip it.
     pub fn new(mut parts: BlockComponents) -> Self {
-        // A bound that changes nothing does not cost the short way.
+        // Drop a UDP size limit that equals the default, so that it does not disable the fast path.
         let has_effect = |filter: &Arc<dyn QueryFilter>| filter.udp_limit() != Some(UDP_PAYLOAD);
         parts.query_filters.retain(has_effect);
         let BlockComponents {
@@ -126,26 +123,26 @@ impl RuntimeBlock {
             response_filters,
             tsig,
             hooks,
-            // No transfer is an ordinary query, and no notice.
+            // Neither a transfer nor a NOTIFY is a simple query.
             transfers: _,
             notify_handler: _,
-            // The short way does as these say, or ends before them.
+            // The fast path either honors these components or exits before reaching them.
             local: _,
             resolver: _,
             late_stages: _,
-            // It is for those who wait.
+            // These apply only to queries that have to wait.
             query_timeout: _,
             startup: _,
         } = &parts;
         let BlockHooks {
-            // Whoever watches single queries gets the whole of them.
+            // The query log needs each complete query, which the fast path does not provide.
             log,
             errors: _,
             metrics: _,
             lookups: _,
             refused_clients: _,
         } = hooks;
-        // Whoever finds a block by its zone alone has to ask the views of all.
+        // The fast path selects a block by zone alone, so a view rules it out.
         let allows_fast_path = view.matches_all()
             && query_filters.is_empty()
             && early_stages.iter().all(|stage| stage.allows_fast_path())
@@ -173,88 +170,77 @@ impl RuntimeBlock {
         }
     }
 
-    /// Which queries it is for.
     pub(crate) fn view(&self) -> &ViewConditions {
         &self.parts.view
     }
 
-    /// What lets queries pass or does not.
     pub(crate) fn query_filters(&self) -> &[Arc<dyn QueryFilter>] {
         &self.parts.query_filters
     }
 
-    /// What answers before the local layers.
     pub(crate) fn early_stages(&self) -> &[Arc<dyn Stage>] {
         &self.parts.early_stages
     }
 
-    /// The local layers.
     #[inline]
     pub(crate) fn local(&self) -> &[LocalLayer] {
         &self.parts.local
     }
 
-    /// The networks that clients are told apart by, if they are.
+    /// Returns the networks used to select answers by client address, if any local layer has them.
     pub(crate) fn networks(&self) -> Option<&ClientNetworks> {
         let mut layers = self.parts.local.iter();
         layers.find_map(|layer| layer.networks.as_ref())
     }
 
-    /// The stages behind `hosts`.
+    /// Returns the zone stages, which run after `hosts`.
     pub(crate) fn zones(&self) -> &[Arc<dyn Stage>] {
         &self.parts.zones
     }
 
-    /// What asks upstreams.
     #[inline]
     pub(crate) fn resolver(&self) -> Option<&Resolver> {
         self.parts.resolver.as_ref()
     }
 
-    /// What answers where no upstream is asked.
     pub(crate) fn late_stages(&self) -> &[Arc<dyn Stage>] {
         &self.parts.late_stages
     }
 
-    /// What changes responses.
     pub(crate) fn response_filters(&self) -> &[Arc<dyn ResponseFilter>] {
         &self.parts.response_filters
     }
 
-    /// What verifies messages.
     pub(crate) fn tsig(&self) -> Option<&Arc<TsigPolicy>> {
         self.parts.tsig.as_ref()
     }
 
-    /// What hears that a zone has changed elsewhere.
     pub(crate) fn notify_handler(&self) -> Option<&dyn NotifyHandler> {
         self.parts.notify_handler.as_deref()
     }
 
-    /// What answers a query, if it asks for a transfer and there may be some.
+    /// Returns the transfer handler if `query` is an AXFR or IXFR request and the block allows
+    /// transfers.
     pub(crate) fn transfer_handler_for(&self, query: &Query<'_>) -> Option<&Arc<TransferHandler>> {
         let is_transfer = matches!(query.qtype, Rtype::AXFR | Rtype::IXFR);
         let transfers = self.parts.transfers.as_ref();
         transfers.filter(|_| is_transfer && query.qclass == Class::IN)
     }
 
-    /// How long a client waits at most.
     pub(crate) fn query_timeout(&self) -> Option<Duration> {
         self.parts.query_timeout
     }
 
-    /// How far the sources of the local layers have come.
     pub(crate) fn startup(&self) -> &StartupProgress {
         &self.parts.startup
     }
 
-    /// What watches the block.
     #[inline]
     pub(crate) fn hooks(&self) -> &BlockHooks {
         &self.parts.hooks
     }
 
-    /// Whether ordinary queries about a name may take the short way.
+    /// Returns whether simple queries for `qname` may take the fast path.
     #[inline]
     pub(crate) fn allows_fast_path(&self, qname: &Qname) -> bool {
         self.allows_fast_path
@@ -264,19 +250,19 @@ impl RuntimeBlock {
                 .any(|is_excepted| is_excepted(qname))
     }
 
-    /// Whether the addresses of local names take turns to be first.
     pub(crate) fn rotates_addresses(&self) -> bool {
         self.rotates_addresses
     }
 
-    /// The name that clients are told who ask for that of the server.
+    /// Returns the server identifier for clients that send the NSID option, if one is configured.
     pub(crate) fn nsid(&self) -> Option<&[u8]> {
         let mut response_filters = self.parts.response_filters.iter();
         response_filters.find_map(|filter| filter.nsid())
     }
 
-    /// Most octets of a response over UDP to a client. Elsewhere than in private networks fragments
-    /// get lost, and large responses serve floods (RFC 9715 §3.2).
+    /// Returns the maximum size of a UDP response to `client`, in octets. Public clients get at
+    /// most the default, because fragments get lost outside private networks and large responses
+    /// amplify floods (RFC 9715 §3.2).
     pub(crate) fn udp_payload(&self, client: IpAddr) -> u16 {
         if self.udp_payload > UDP_PAYLOAD && !is_private(client) {
             return UDP_PAYLOAD;
@@ -284,12 +270,11 @@ impl RuntimeBlock {
         self.udp_payload
     }
 
-    /// Codes of the EDNS options that go on to upstreams.
     pub(crate) fn passed_options(&self) -> &[u16] {
         &self.passed_options
     }
 
-    /// Whether the block answers anything.
+    /// Returns whether the block contains any stage, local layer or resolver that can answer.
     pub(crate) fn has_handler(&self) -> bool {
         let BlockComponents {
             early_stages,
@@ -304,19 +289,19 @@ impl RuntimeBlock {
         has_stage || !local.is_empty() || resolver.is_some()
     }
 
-    /// Whether a name is resolved elsewhere, if no local source knows it.
+    /// Returns whether `qname` is forwarded when no local source has it.
     pub(crate) fn claims(&self, qname: &Qname) -> bool {
         self.resolver()
             .is_some_and(|resolver| resolver.claims(qname))
     }
 
-    /// Tells the block which others its listener has.
+    /// Links the block to the routes and access rules of its listener.
     pub(crate) fn attach_to_listener(
         &self,
         routes: &Arc<ZoneRoutes>,
         access: Option<&Arc<AccessRules>>,
     ) {
-        // One that has several listeners stays with the first.
+        // A block with several listeners stays linked to the first.
         self.listener_routes.get_or_init(|| Arc::downgrade(routes));
         if let Some(access) = access {
             self.access.get_or_init(|| Arc::clone(access));
@@ -357,18 +342,19 @@ impl RuntimeBlock {
         })
     }
 
-    /// Whether it is for a query, by its view.
+    /// Returns whether the block's view matches `request`.
     #[inline]
     pub(crate) fn matches_view(&self, request: &DnsRequest<'_>) -> bool {
         self.parts.view.matches_all() || self.parts.view.matches(request)
     }
 
-    /// The block that a question belongs to which this one leads to, if there is any.
+    /// Returns the block of the same listener that handles `request`, a follow-up query such as one
+    /// for a CNAME target. Returns `None` if no block matches.
     pub(crate) fn block_for_target(
         self: &Arc<Self>,
         request: &DnsRequest<'_>,
     ) -> Option<Arc<Self>> {
-        // A reload may have ended the others.
+        // A reload may have dropped the other blocks.
         let Some(routes) = self.listener_routes.get().and_then(Weak::upgrade) else {
             return Some(Arc::clone(self));
         };
@@ -389,13 +375,13 @@ impl RuntimeBlock {
             .is_some_and(|(_, block)| is_self(block))
     }
 
-    /// Whether names are resolved elsewhere, too.
+    /// Returns whether the block has a resolver, which determines the RA flag.
     pub(crate) fn recursion_available(&self) -> bool {
         self.parts.resolver.is_some()
     }
 }
 
-/// The zone and the block that a query belongs to.
+/// Returns the zone and the block that handle `request`, if any.
 pub(crate) fn route_query<'r>(
     zones: &'r ZoneRoutes,
     request: &DnsRequest<'_>,
@@ -406,7 +392,8 @@ pub(crate) fn route_query<'r>(
     })
 }
 
-/// The zone that is closest to a name, and the first of its blocks that `takes` the query.
+/// Returns the closest enclosing zone of `qname` and the first of its blocks for which `accepts`
+/// returns true. DS queries go to an ancestor zone if there is one other than the root.
 #[inline]
 pub(crate) fn closest_route<'r>(
     zones: &'r ZoneRoutes,
@@ -432,8 +419,6 @@ pub(crate) fn closest_route<'r>(
     }
     last
 }
-
-// === impl Hooks ===
 
 impl fmt::Debug for BlockHooks {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

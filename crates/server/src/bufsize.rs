@@ -1,14 +1,13 @@
-//! The `bufsize` directive: how large responses over UDP may be.
+//! The `bufsize` directive: a size limit for UDP responses.
 
 use crate::DnsRequest;
 use crate::FilterVerdict;
 use crate::QueryFilter;
 
-/// Lets every question pass, and bounds its response over UDP to so many octets.
+/// A query filter that passes every query and limits its UDP response to the given number of
+/// octets.
 #[derive(Clone, Copy, Debug)]
 pub struct BufsizeFilter(pub u16);
-
-// === impl Bufsize ===
 
 impl QueryFilter for BufsizeFilter {
     fn plugin(&self) -> &'static str {

@@ -1,4 +1,4 @@
-//! The `chaos` directive: what the server says of itself.
+//! The `chaos` directive: reports the server's version, authors and host name.
 
 use portolan_proto::Class;
 use portolan_proto::DecodedReply;
@@ -13,17 +13,15 @@ use crate::DnsRequest;
 use crate::Stage;
 use crate::StageResult;
 
-/// Answers questions of class CH and type TXT about a few names (RFC 4892).
+/// A stage that answers CH TXT queries for names such as `version.bind` and `id.server` (RFC 4892).
 #[derive(Debug)]
 pub struct ChaosStage {
-    /// Each name with its texts.
+    /// The supported names, each with its TXT strings.
     texts: Vec<(Name, Vec<String>)>,
 }
 
-// === impl Chaos ===
-
 impl ChaosStage {
-    /// A server of this version, made by `authors`, on this host.
+    /// Creates a stage that reports the given version, authors and host name.
     pub fn new(version: &str, authors: &[String], host: &str) -> Self {
         let texts = [
             ("version.bind", vec![version.to_owned()]),
@@ -76,7 +74,7 @@ impl Stage for ChaosStage {
     }
 }
 
-/// A text as the data of a TXT record (RFC 1035 §3.3.14).
+/// Encodes `text` as TXT RDATA, in strings of at most 255 octets (RFC 1035 §3.3.14).
 fn character_strings(text: &str) -> Vec<u8> {
     if text.is_empty() {
         return vec![0];
@@ -96,7 +94,7 @@ mod tests {
     use crate::testing::query_with;
     use crate::testing::received;
 
-    /// The texts that a question is answered with, if it is.
+    /// Returns the RDATA of the answers to a query, or `None` if the stage passes the query on.
     fn query_chaos(name: &str, qtype: Rtype, class: Class) -> Option<Vec<Vec<u8>>> {
         let authors = ["a".repeat(300), "b".to_owned()];
         let chaos = ChaosStage::new("v1", &authors, "nas");

@@ -1,16 +1,15 @@
-//! The clock, for what reads and writes messages: decisions are told the time.
+//! Clock access for the I/O layer. The decision logic receives the time as a parameter.
 
 use std::time::Instant;
 
 use portolan_tsig::unix_seconds;
 
-/// What time it is.
 #[expect(clippy::disallowed_methods, reason = "the shell reads the clock")]
 pub(crate) fn now() -> Instant {
     Instant::now()
 }
 
-/// Seconds since 1970 in the 32 bits of an RRSIG record.
+/// Returns the Unix time in seconds as the 32-bit value that RRSIG records use.
 pub(crate) fn signature_time() -> u32 {
     u32::try_from(unix_seconds()).unwrap_or(u32::MAX)
 }

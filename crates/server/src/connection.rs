@@ -1,5 +1,5 @@
-//! What connections of all kinds have in common: their place among the open ones, and how a
-//! message on them is answered.
+//! State shared by connections of all transports: registration among the open connections, and the
+//! handling of one message.
 
 use std::io;
 use std::net::SocketAddr;
@@ -35,48 +35,40 @@ use crate::queries::QueryRunner;
 use crate::received::ReceivedMessage;
 use crate::received::ServerState;
 
-/// How long a transfer waits for the first version of its zone.
+/// The maximum time that a transfer request waits for the first version of its zone.
 const FIRST_VERSION_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// What the connections of one listener share.
+/// The state shared by all connections of one listener.
 pub(crate) struct ListenerContext {
-    /// Where it listens.
     pub(crate) addr: ListenAddr,
-    /// What metrics call it.
+    /// The listener's `server` label in metrics.
     pub(crate) label: String,
-    /// Which block answers.
+    /// The routes from zones to server blocks, replaced on reload.
     pub(crate) routing: Arc<ArcSwap<ListenerRouting>>,
-    /// What all listeners share.
     pub(crate) shared: Arc<ServerState>,
-    /// Where queries wait for upstreams.
+    /// The runner of queries that wait for upstreams.
     pub(crate) queries: Arc<QueryRunner>,
-    /// Open connections.
     pub(crate) connections: Arc<ConnectionRegistry>,
-    /// Handshakes that are being made.
+    /// The limiter of TLS handshakes in progress.
     pub(crate) handshakes: Arc<HandshakeLimiter>,
-    /// Bounds on clients.
     pub(crate) limits: ClientLimits,
-    /// Ends the listener.
+    /// Cancelled to stop the listener.
     pub(crate) stop: CancellationToken,
 }
 
-/// One connection. It counts as open until it is dropped.
+/// A client connection. It is registered as open until it is dropped.
 pub(crate) struct ClientConnection {
-    /// What it shares with the others.
     pub(crate) listener: Arc<ListenerContext>,
-    /// The settings of the listener when it was opened.
+    /// The listener's settings at the time the connection was opened.
     pub(crate) settings: ListenerSettings,
-    /// Its number.
+    /// The connection's key in the registry of open connections.
     id: u64,
-    /// Address and port of the client.
     pub(crate) client: SocketAddr,
-    /// Address and port of the server.
     pub(crate) local: SocketAddr,
-    /// Bounds on what it may take.
     pub(crate) limits: ClientLimits,
-    /// What is held for it.
+    /// The bytes currently buffered for this connection.
     pub(crate) buffered: Arc<BufferedBytes>,
-    /// Closes it.
+    /// Cancelled to close the connection.
     pub(crate) close: CancellationToken,
 }
 
@@ -85,10 +77,8 @@ pub(crate) trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> ByteStream for T {}
 
-// === impl Connection ===
-
 impl ClientConnection {
-    /// Counts a new connection.
+    /// Registers a new connection, which may evict an idle one.
     pub(crate) fn open(
         listener: &Arc<ListenerContext>,
         client: SocketAddr,
@@ -111,7 +101,8 @@ impl ClientConnection {
         }
     }
 
-    /// Counts it for its listener and its client: the one that a proxy has `told`, if any.
+    /// Applies the per-listener and per-client limits to the connection. `proxied_client` is the
+    /// client address from a PROXY protocol header, if any.
     pub(crate) fn admit(&mut self, proxied_client: Option<SocketAddr>) {
         self.client = proxied_client.unwrap_or(self.client);
         let max = self.settings.max_connections;
@@ -125,7 +116,8 @@ impl ClientConnection {
             .admit(self.id, self.client.ip(), quota);
     }
 
-    /// Waits for a handshake; `None` if it fails or takes too long, which is counted.
+    /// Waits for a TLS handshake. Returns `None` if the connection is closed, or if the handshake
+    /// fails or times out, which is counted in the metrics.
     pub(crate) async fn handshake<T>(
         &self,
         handshake: impl Future<Output = io::Result<T>>,
@@ -186,7 +178,8 @@ impl ClientConnection {
         }
     }
 
-    /// Handles a message of `client`, up to what needs an upstream.
+    /// Handles a message from `client` as far as possible without an upstream. Returns the next
+    /// step and the response buffer.
     pub(crate) fn handle(&self, message: &[u8], client: SocketAddr) -> (HandleResult, Vec<u8>) {
         let ListenerContext {
             shared,
@@ -204,26 +197,28 @@ impl ClientConnection {
         (step, out)
     }
 
-    /// Waits for the response to a query that needs an upstream; `None` if there is none.
+    /// Waits for the response to a query that needs an upstream. Returns `None` if there is no
+    /// response to send.
     pub(crate) async fn resolve(&self, pending: Box<PendingQuery>) -> Option<Vec<u8>> {
         let (respond, response) = oneshot::channel();
         let ListenerContext {
             queries, shared, ..
         } = &*self.listener;
-        // The client may have left.
+        // The client may have disconnected.
         queries.spawn(shared, pending, None, |out| {
             drop(respond.send(out.to_vec()));
         });
         response.await.ok()
     }
 
-    /// Whether the response to a message is padded: only where the client hides lengths itself,
-    /// and never in the clear (RFC 7830 §4, §6).
+    /// Returns whether to pad the response to `message`: only on encrypted transports, and only if
+    /// the client padded its query (RFC 7830 §4, §6).
     pub(crate) fn should_pad(&self, message: &[u8]) -> bool {
         self.listener.addr.scheme.transport().is_encrypted() && has_option(message, OPTION_PADDING)
     }
 
-    /// Counts octets that are held for the connection.
+    /// Charges `octets` of buffer memory to the connection until the returned reservation is
+    /// dropped.
     pub(crate) fn reserve(&self, kind: BufferKind, octets: usize) -> BufferReservation {
         let mut reservation =
             BufferReservation::new(kind, &self.buffered, &self.listener.connections);
@@ -231,15 +226,15 @@ impl ClientConnection {
         reservation
     }
 
-    /// Octets of responses that the client has not taken yet.
+    /// Returns the number of response octets that the client has not read yet.
     pub(crate) fn unsent(&self) -> usize {
         self.buffered
             .counter(BufferKind::Unsent)
             .load(Ordering::Relaxed)
     }
 
-    /// Waits until connections that are closed to make room have made it: they
-    /// do as soon as they have a turn, and until then nothing is to be added.
+    /// Waits until evicted connections have released their response buffers, which they do as soon
+    /// as their tasks run. No more responses may be buffered until then.
     pub(crate) async fn wait_for_buffer_space(&self) {
         while self.listener.connections.is_over_limit(BufferKind::Unsent)
             && !self.close.is_cancelled()
@@ -248,8 +243,8 @@ impl ClientConnection {
         }
     }
 
-    /// Gives the responses to what was read some time to be taken. A connection that is closed
-    /// to make room makes it at once, or many slow clients would hold more than there is.
+    /// Gives the client a limited time to read the remaining responses. An evicted connection
+    /// closes immediately, because many slow clients could otherwise exceed the memory limit.
     pub(crate) async fn finish(&self, writing: impl Future) {
         let evicted = async {
             self.close.cancelled().await;
@@ -271,13 +266,13 @@ impl Drop for ClientConnection {
     }
 }
 
-/// Whether a query has an EDNS option.
+/// Returns whether the query `message` contains the EDNS option with this code.
 pub(crate) fn has_option(message: &[u8], option: u16) -> bool {
     let edns = Query::read(message).ok().and_then(|query| query.edns);
     edns.is_some_and(|edns| edns.options.find(option).is_some())
 }
 
-/// A response, padded if it `is_padded`.
+/// Returns `response`, with EDNS padding added if `is_padded` is set.
 pub(crate) fn padded(mut response: Vec<u8>, is_padded: bool) -> Vec<u8> {
     if is_padded {
         pad(&mut response, PADDING_BLOCK);
@@ -285,19 +280,19 @@ pub(crate) fn padded(mut response: Vec<u8>, is_padded: bool) -> Vec<u8> {
     response
 }
 
-/// A response behind its length, for one write (RFC 7766 §8).
+/// Returns `response` with its length prefix, so that both go out in one write (RFC 7766 §8).
 pub(crate) fn framed(response: &[u8]) -> Vec<u8> {
     match u16::try_from(response.len()) {
         Ok(length) => [&length.to_be_bytes(), response].concat(),
-        // No limit lets it be so long.
+        // Unreachable: no size limit allows a response this long.
         Err(_) => Vec::new(),
     }
 }
 
-/// An address of IPv4 as such, also where it came through a socket of IPv6.
+/// Converts an IPv4-mapped IPv6 address from a dual-stack socket to plain IPv4.
 fn canonical(addr: SocketAddr) -> SocketAddr {
     SocketAddr::new(addr.ip().to_canonical(), addr.port())
 }
 
-/// What the length of a padded response is a multiple of (RFC 8467 §4.1).
+/// The block size for response padding, in octets (RFC 8467 §4.1).
 const PADDING_BLOCK: u16 = 468;

@@ -1,4 +1,4 @@
-//! The open connections, and what is held for them.
+//! The registry of open connections, with limits on their number and their buffered bytes.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -16,82 +16,72 @@ use crate::ClientLimits;
 use crate::Families;
 use crate::ListenAddr;
 
-/// The open connections of all listeners.
+/// The open connections of all listeners. Evicts connections to enforce the limits on count and
+/// memory.
 pub(crate) struct ConnectionRegistry {
-    /// Bounds on them.
     limits: ClientLimits,
-    /// What is counted.
     pub(crate) families: Families,
-    /// The connections by number.
     open: Mutex<ConnectionTable>,
-    /// What is held for all, those that are being closed as well.
+    /// The bytes buffered for all connections, including those that are being closed.
     pub(crate) buffered: BufferedBytes,
 }
 
-/// The connections by number, and the number that the last one got.
+/// The most recently assigned connection ID, and the open connections by ID.
 type ConnectionTable = (u64, BTreeMap<u64, ConnectionEntry>);
 
-/// What is known of an open connection.
+/// The registry's entry for an open connection.
 struct ConnectionEntry {
-    /// Address of the client.
     client: IpAddr,
-    /// What it counts among, once that is known.
+    /// The additional limits that apply; `None` until the connection is admitted.
     quota: Option<ConnectionQuota>,
-    /// When the last message was read.
+    /// The time at which the last message was read.
     last_active: Instant,
-    /// What is held for it.
     buffered: Arc<BufferedBytes>,
-    /// Closes it.
+    /// Cancelled to close the connection.
     close: CancellationToken,
 }
 
-/// What a connection counts among, beside all connections.
+/// The attributes that decide which connection limits apply to a connection, in addition to the
+/// global one.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ConnectionQuota {
-    /// Its listener.
     pub(crate) listener: ListenAddr,
-    /// How many that may have.
+    /// The maximum number of connections on the listener.
     pub(crate) per_listener: usize,
-    /// Whether it is encrypted here.
+    /// Whether this server terminates TLS for the connection.
     pub(crate) is_encrypted: bool,
 }
 
-/// Octets that are held.
+/// Counters of the bytes buffered for one connection or for all of them.
 #[derive(Debug, Default)]
 pub(crate) struct BufferedBytes {
-    /// Of responses that clients have not taken yet.
+    /// Bytes of responses that clients have not read yet.
     unsent: AtomicUsize,
-    /// Of messages that clients have begun and not finished.
+    /// Bytes of messages that clients have sent only in part.
     unfinished: AtomicUsize,
 }
 
-/// What octets are held of. Each has a bound of its own: whoever begins
-/// messages and does not finish them takes nothing from those who wait for
-/// responses.
+/// The purpose of a connection's buffered bytes. Each kind has its own limit, so that clients that
+/// never finish a message cannot starve clients that wait for responses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum BufferKind {
-    /// Responses that clients have not taken yet.
+    /// Responses that clients have not read yet.
     Unsent,
-    /// Messages that clients have begun and not finished.
+    /// Messages that clients have sent only in part.
     Unfinished,
 }
 
-/// Octets that are counted until it is dropped.
+/// An RAII reservation of buffered bytes, charged to one connection and to the global total until
+/// it is dropped.
 pub(crate) struct BufferReservation {
-    /// How many.
     octets: usize,
-    /// Of what.
     kind: BufferKind,
-    /// Those of the connection.
+    /// The counters of the owning connection.
     buffered: Arc<BufferedBytes>,
-    /// All connections.
     connections: Arc<ConnectionRegistry>,
 }
 
-// === impl Connections ===
-
 impl ConnectionRegistry {
-    /// No connections yet.
     pub(crate) fn new(limits: ClientLimits, families: Families) -> Self {
         Self {
             limits,
@@ -101,8 +91,8 @@ impl ConnectionRegistry {
         }
     }
 
-    /// Notes a new connection. If there are too many, the one that has been
-    /// silent longest is closed: of the same client if that one has too many.
+    /// Registers a new connection and returns its ID. At a limit, the longest-idle connection is
+    /// closed: one of the same client if that client is at its own limit.
     pub(crate) fn add(
         &self,
         client: IpAddr,
@@ -131,8 +121,8 @@ impl ConnectionRegistry {
         *next
     }
 
-    /// Notes whose a connection is, which a proxy may have had to tell, and makes room for it
-    /// in the same way among those that it counts among.
+    /// Records the real client of a connection, which may come from a PROXY protocol header, and
+    /// evicts the longest-idle connections to meet the limits in `quota` and those per client.
     pub(crate) fn admit(&self, id: u64, client: IpAddr, quota: ConnectionQuota) {
         let mut guard = self.lock();
         let open = &mut guard.1;
@@ -166,7 +156,8 @@ impl ConnectionRegistry {
         self.update_gauge(open);
     }
 
-    /// Closes the connection that has been silent longest among some, if they are `most`.
+    /// Closes the longest-idle connection that matches `in_group` if the group already has `max`
+    /// connections.
     fn evict_if_full(
         &self,
         open: &mut BTreeMap<u64, ConnectionEntry>,
@@ -183,27 +174,26 @@ impl ConnectionRegistry {
         }
     }
 
-    /// Notes that a message was read.
+    /// Records that a message was read on a connection, which resets its idle time.
     pub(crate) fn touch(&self, id: u64, now: Instant) {
         if let Some(open) = self.lock().1.get_mut(&id) {
             open.last_active = now;
         }
     }
 
-    /// Forgets a connection.
     pub(crate) fn remove(&self, id: u64) {
         let mut guard = self.lock();
         guard.1.remove(&id);
         self.update_gauge(&guard.1);
     }
 
-    /// Closes connections, those first for which most is held, until no more
-    /// is held for the others than may be.
+    /// Closes the connections with the most buffered bytes of `kind` until the rest are within the
+    /// limit.
     fn enforce_buffer_limit(&self, kind: BufferKind) {
         let mut guard = self.lock();
         let open = &mut guard.1;
         let octets = |open: &ConnectionEntry| open.buffered.counter(kind).load(Ordering::Relaxed);
-        // What is held for one that was closed before goes with it, soon.
+        // Ignore connections that are already closing: they release their buffers soon.
         let mut buffered: usize = open.values().map(octets).sum();
         while buffered > self.limit(kind)
             && let Some((&id, octets)) = open
@@ -218,12 +208,12 @@ impl ConnectionRegistry {
         }
     }
 
-    /// Whether more is held than may be, by those that are being closed as well.
+    /// Returns whether the buffered bytes of `kind` exceed the limit, including those of
+    /// connections that are being closed.
     pub(crate) fn is_over_limit(&self, kind: BufferKind) -> bool {
         self.buffered.counter(kind).load(Ordering::Relaxed) > self.limit(kind)
     }
 
-    /// Most octets that may be held.
     fn limit(&self, kind: BufferKind) -> usize {
         match kind {
             BufferKind::Unsent => self.limits.unsent,
@@ -231,29 +221,26 @@ impl ConnectionRegistry {
         }
     }
 
-    /// Shows how many there are.
+    /// Updates the gauge of open connections.
     fn update_gauge(&self, open: &BTreeMap<u64, ConnectionEntry>) {
         self.families
             .connections
             .set(i64::try_from(open.len()).unwrap_or(i64::MAX));
     }
 
-    /// The connections. A panic elsewhere leaves them as good as they were.
+    /// Locks the table. Poisoning is ignored because a panic leaves the table consistent.
     fn lock(&self) -> MutexGuard<'_, ConnectionTable> {
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// The connection that has been silent longest.
+/// Returns the ID of the connection that has been idle longest.
 fn longest_idle<'a>(open: impl Iterator<Item = (&'a u64, &'a ConnectionEntry)>) -> Option<u64> {
     open.min_by_key(|(_, open)| open.last_active)
         .map(|(id, _)| *id)
 }
 
-// === impl Held ===
-
 impl BufferedBytes {
-    /// Octets of one kind.
     pub(crate) fn counter(&self, kind: BufferKind) -> &AtomicUsize {
         match kind {
             BufferKind::Unsent => &self.unsent,
@@ -262,10 +249,8 @@ impl BufferedBytes {
     }
 }
 
-// === impl Share ===
-
 impl BufferReservation {
-    /// Nothing yet, of a connection.
+    /// Creates an empty reservation for the connection that owns `buffered`.
     pub(crate) fn new(
         kind: BufferKind,
         buffered: &Arc<BufferedBytes>,
@@ -279,7 +264,7 @@ impl BufferReservation {
         }
     }
 
-    /// Counts so many. If more are held than may be, connections are closed.
+    /// Resizes the reservation to `octets`. Closes connections if the total then exceeds the limit.
     pub(crate) fn set(&mut self, octets: usize) {
         let before = std::mem::replace(&mut self.octets, octets);
         let (own, all) = (

@@ -1,5 +1,5 @@
-//! Discovery of designated resolvers (RFC 9462): a client learns over plain DNS where this
-//! server speaks encrypted.
+//! Discovery of Designated Resolvers (RFC 9462): lets a client find this server's encrypted
+//! listeners over plain DNS.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -24,39 +24,39 @@ use crate::Stage;
 use crate::StageResult;
 use crate::https::request::PATH;
 
-/// Answers for `resolver.arpa`, and for `_dns` before the names of the listeners.
+/// A stage that answers DDR queries (RFC 9462): names in `resolver.arpa`, and `_dns.<name>` for the
+/// names of the encrypted listeners.
 #[derive(Debug)]
 pub struct DiscoveryStage {
-    /// The listeners, the best first.
+    /// The advertised listeners, in order of preference.
     listeners: Vec<DesignatedResolver>,
 }
 
-/// An encrypted listener that clients may be told of.
+/// An encrypted listener that can be advertised to clients as a designated resolver.
 #[derive(Debug)]
 pub struct DesignatedResolver {
-    /// Where it listens.
+    /// The address that the listener is bound to.
     pub addr: ListenAddr,
-    /// Its certificates.
+    /// The listener's TLS certificates.
     pub tls: Arc<ServerTls>,
-    /// Its name; `None` for the first in its certificate.
+    /// The advertised host name; `None` to use the first name in the certificate.
     pub name: Option<Name>,
-    /// Where clients reach it; empty for the address that they have asked.
+    /// The advertised addresses; empty to use the address that the client queried.
     pub addresses: Vec<IpAddr>,
-    /// Whether it is told although clients cannot verify it.
+    /// Whether to advertise the listener even if clients cannot verify its certificate.
     pub always: bool,
 }
 
-// === impl Discovery ===
-
 impl DiscoveryStage {
-    /// Tells of some listeners.
+    /// Creates a stage that advertises `listeners`, ordered by protocol.
     pub fn new(mut listeners: Vec<DesignatedResolver>) -> Self {
         listeners.sort_by_key(|listener| listener.addr.scheme);
         Self { listeners }
     }
 
-    /// The records of `owner` for a client that has `asked` an address: of the listeners with
-    /// the name `known`, or else of those that it can verify by that address.
+    /// Returns the SVCB and address records for `owner`. They describe the listeners named `known`,
+    /// or without a name, those that the client can verify by `queried_ip`, the address that it
+    /// queried.
     fn records(&self, owner: &Name, known: Option<&Name>, queried_ip: IpAddr) -> Vec<ReplyRecord> {
         let (mut services, mut records) = (Vec::new(), Vec::new());
         for listener in &self.listeners {
@@ -110,7 +110,7 @@ impl Stage for DiscoveryStage {
             if !qname.is_within(&RESOLVER_ARPA) {
                 return StageResult::Next;
             }
-            // RFC 9462 §6.4: all else in the zone is NODATA.
+            // RFC 9462 §6.4: every other query in the zone gets NODATA.
             records.push(soa_record());
         }
         StageResult::Reply(
@@ -124,10 +124,8 @@ impl Stage for DiscoveryStage {
     }
 }
 
-// === impl Designated ===
-
 impl DesignatedResolver {
-    /// Where a client reaches it that has `asked` an address.
+    /// Returns the addresses to advertise to a client that queried `queried_ip`.
     fn addresses(&self, queried_ip: IpAddr) -> Vec<IpAddr> {
         let listens_on_ip = self.addr.ip.is_none_or(|ip| {
             ip == queried_ip || ip.is_unspecified() && ip.is_ipv4() == queried_ip.is_ipv4()
@@ -138,7 +136,8 @@ impl DesignatedResolver {
         }
     }
 
-    /// Its name, if it is for a client that has the name `known`, or else one of `addresses`.
+    /// Returns the listener's host name if it should be advertised to a client that knows the
+    /// server by the name `known`, or otherwise by one of `addresses`.
     fn target(&self, addresses: &[IpAddr], known: Option<&Name>) -> Option<Name> {
         let address = Some(*addresses.first()?);
         let name = match &self.name {
@@ -152,7 +151,8 @@ impl DesignatedResolver {
         };
         let text = name.to_string();
         let certificate = self.tls.certificate(Some(&text), address)?;
-        // RFC 9462 §4.2, §5: a client checks the certificate for what it knew before.
+        // RFC 9462 §4.2, §5: a client checks the certificate against the name or address that it
+        // already knew.
         let is_verifiable = match known {
             Some(known) if *known != name => return None,
             Some(_) => certificate.has_name(&text),
@@ -163,8 +163,8 @@ impl DesignatedResolver {
         (is_verifiable || self.always).then_some(name)
     }
 
-    /// The data of its SVCB record behind the priority (RFC 9461 §4, §5). Parameters have the
-    /// form of EDNS options.
+    /// Returns the listener's SVCB RDATA after the priority field (RFC 9461 §4, §5). Service
+    /// parameters have the same wire format as EDNS options.
     fn svcb_rdata(&self, target: &Name) -> Vec<u8> {
         let protocol = self
             .addr
@@ -192,12 +192,13 @@ impl DesignatedResolver {
     }
 }
 
-/// Whether the stage may have something to say about a name.
+/// Returns whether `qname` starts with `_dns` or is within `resolver.arpa`.
 fn is_discovery_name(qname: &Qname) -> bool {
     qname.as_wire().starts_with(DNS_LABEL) || qname.is_within(&RESOLVER_ARPA)
 }
 
-/// An address of a listener, which spares the client a query (RFC 9462 §4).
+/// Returns an additional A or AAAA record for a listener, which saves the client a query (RFC 9462
+/// §4).
 fn address_record(name: &Name, address: IpAddr) -> ReplyRecord {
     match address {
         IpAddr::V4(v4) => record(Section::Additional, name, Rtype::A, v4.octets().into()),
@@ -205,7 +206,7 @@ fn address_record(name: &Name, address: IpAddr) -> ReplyRecord {
     }
 }
 
-/// The SOA of `resolver.arpa`, a zone that is served locally (RFC 6303 §3).
+/// Returns the SOA record of `resolver.arpa`, a locally served zone (RFC 6303 §3).
 fn soa_record() -> ReplyRecord {
     let numbers = [1, 3600, 1200, 604_800, TTL].map(u32::to_be_bytes);
     let rdata = [
@@ -221,7 +222,6 @@ fn soa_record() -> ReplyRecord {
     )
 }
 
-/// A record of this stage.
 fn record(section: Section, owner: &Name, rtype: Rtype, rdata: Vec<u8>) -> ReplyRecord {
     ReplyRecord {
         section,
@@ -233,21 +233,19 @@ fn record(section: Section, owner: &Name, rtype: Rtype, rdata: Vec<u8>) -> Reply
     }
 }
 
-/// What a client calls the resolver that it knows by address alone.
+/// The name that a client uses for a resolver that it knows only by address.
 static RESOLVER_ARPA: LazyLock<Name> =
     LazyLock::new(|| "resolver.arpa".parse().expect("a constant name"));
 
 /// The label before the name of a DNS server, in wire form (RFC 9461 §3).
 const DNS_LABEL: &[u8] = b"\x04_dns";
 
-/// `alpn`
 const KEY_ALPN: u16 = 1;
 
-/// `port`
 const KEY_PORT: u16 = 3;
 
-/// `dohpath`
 const KEY_DOHPATH: u16 = 7;
 
-/// Seconds for which clients believe it: short, for they keep trying what is wrong.
+/// The TTL of discovery records, in seconds. It is short because clients keep retrying outdated
+/// endpoints.
 const TTL: u32 = 300;

@@ -1,7 +1,8 @@
-//! The `dns64` directive: IPv6 addresses for names that have IPv4 ones alone (RFC 6147).
+//! The `dns64` directive: synthesizes IPv6 addresses for names that have only IPv4 addresses (RFC
+//! 6147).
 //!
-//! Hosts without IPv4 reach others through a translator (NAT64), which takes the IPv4
-//! address out of the IPv6 one.
+//! IPv6-only hosts reach IPv4 hosts through a NAT64 gateway, which extracts the IPv4 address from
+//! the IPv6 address.
 
 use std::net::Ipv6Addr;
 use std::sync::Arc;
@@ -22,34 +23,33 @@ use crate::ResponseFilter;
 use crate::ResponseRewriter;
 use crate::RewrittenQuery;
 
-/// Asks for IPv4 addresses where there are no IPv6 ones, and translates them.
+/// A response filter that queries for A records when a name has no AAAA records, and synthesizes
+/// AAAA records from them.
 #[derive(Clone, Debug)]
 pub struct Dns64Filter {
-    /// What stands before an IPv4 address: 32 to 96 bits, whole octets.
+    /// The NAT64 prefix: 32 to 96 bits, in whole octets.
     prefix: Ipv6Net,
     /// Whether names with IPv6 addresses are translated, too.
     translates_all: bool,
-    /// Whether clients that ask over IPv4 get translated addresses, too.
+    /// Whether clients that query over IPv4 also get translated addresses.
     allows_ipv4: bool,
     /// Counts translated responses.
     translated: IntCounter,
 }
 
-/// Translates the addresses of one response.
+/// The conversion of one A response into a synthesized AAAA response.
 #[derive(Debug)]
 struct Dns64Translation {
-    /// What stands before an IPv4 address.
+    /// The NAT64 prefix.
     prefix: Ipv6Net,
-    /// Most seconds that a translated address may be kept.
+    /// The maximum TTL of a synthesized record, in seconds.
     ttl: u32,
     /// Counts translated responses.
     translated: IntCounter,
 }
 
-// === impl Dns64 ===
-
 impl Dns64Filter {
-    /// A translation that is counted for a listener.
+    /// Creates a filter whose metrics are labeled with the listener `server`.
     pub fn new(
         prefix: Ipv6Net,
         translates_all: bool,
@@ -66,10 +66,10 @@ impl Dns64Filter {
         }
     }
 
-    /// Whether a response has to do with IPv4 addresses: it has no IPv6 ones, or these do
-    /// not count.
+    /// Returns whether an AAAA response calls for an A query: it contains no usable IPv6 address,
+    /// or all names are translated.
     fn needs_synthesis(&self, response: &Message) -> bool {
-        // RFC 6147 §5.1.2: any other code is as good as an empty answer.
+        // RFC 6147 §5.1.2: any other response code is treated as an empty answer.
         if response.rcode() == Rcode::NXDOMAIN {
             return false;
         }
@@ -93,7 +93,7 @@ impl ResponseFilter for Dns64Filter {
 
     fn may_follow_up(&self, request: &DnsRequest<'_>) -> bool {
         let query = request.query;
-        // RFC 6147 §5.5: who validates by itself gets what is signed.
+        // RFC 6147 §5.5: a client that validates DNSSEC itself gets the signed data unchanged.
         let validates = query.dnssec_ok() && query.flags.has(Flags::CHECKING_DISABLED);
         query.qtype == Rtype::AAAA
             && query.qclass == Class::IN
@@ -127,11 +127,9 @@ impl ResponseFilter for Dns64Filter {
     }
 }
 
-// === impl Translation ===
-
 impl ResponseRewriter for Dns64Translation {
     fn revert(&self, reply: &mut DecodedReply) {
-        // Signatures are about what was there before.
+        // Drop the signatures, which cover the original A records.
         let is_kept = |rtype| matches!(rtype, Rtype::A | Rtype::CNAME | Rtype::DNAME);
         let records = &mut reply.records;
         records.retain(|record| record.section != Section::Answer || is_kept(record.rtype));
@@ -153,7 +151,7 @@ impl ResponseRewriter for Dns64Translation {
     }
 }
 
-/// An IPv4 address behind a prefix (RFC 6052 §2.2).
+/// Embeds an IPv4 address in a NAT64 prefix (RFC 6052 §2.2).
 fn translate(prefix: Ipv6Net, v4: [u8; 4]) -> Ipv6Addr {
     let mut octets = prefix.network().octets();
     let start = usize::from(prefix.prefix_len() / 8);
@@ -166,20 +164,22 @@ fn translate(prefix: Ipv6Net, v4: [u8; 4]) -> Ipv6Addr {
     octets.into()
 }
 
-/// How long a response says that there is no such record (RFC 2308 §5).
+/// Returns the negative-caching TTL of a response in seconds, or `None` if it has no SOA record
+/// (RFC 2308 §5).
 fn negative_ttl(response: &Message) -> Option<u32> {
     let mut records = response.records();
     records.find_map(|record| Some(record.soa_minimum()?.min(record.ttl)))
 }
 
-/// Whether an IPv6 address is a mapped IPv4 one, which nobody reaches (RFC 6147 §5.1.4).
+/// Returns whether AAAA RDATA is an IPv4-mapped address, which is not reachable over IPv6 (RFC 6147
+/// §5.1.4).
 fn is_mapped(rdata: &[u8]) -> bool {
     let address = <[u8; 16]>::try_from(rdata).map(Ipv6Addr::from);
     address.is_ok_and(|address| address.to_ipv4_mapped().is_some())
 }
 
-/// Most seconds that a translated address may be kept where nothing says how long there is
-/// no IPv6 one (RFC 6147 §5.1.7).
+/// The maximum TTL of a synthesized record, in seconds, if the AAAA response has no SOA record (RFC
+/// 6147 §5.1.7).
 const DEFAULT_MAX_TTL: u32 = 600;
 
 #[cfg(test)]

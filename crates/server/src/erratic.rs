@@ -1,4 +1,4 @@
-//! The `erratic` directive: bad answers, so that clients can be tested.
+//! The `erratic` directive: deliberately faulty responses for testing clients.
 
 use std::net::Ipv4Addr;
 use std::net::Ipv6Addr;
@@ -18,23 +18,21 @@ use crate::DnsRequest;
 use crate::Stage;
 use crate::StageResult;
 
-/// Has the same address for every name, and does something to the response every now and
-/// then. Responses are counted from 0; an amount of 0 is none.
+/// A stage that returns the same address for every name and periodically drops, truncates or delays
+/// the response. Queries are numbered from 0. A setting of 0 disables that fault.
 #[derive(Debug, Default)]
 pub struct ErraticStage {
-    /// One in so many queries has no response.
+    /// Drop one in this many queries.
     pub drop: u32,
-    /// Responses whose number has no bit in common with this are marked as truncated.
+    /// A bit mask: responses whose number has none of these bits set are marked as truncated.
     pub truncate: u32,
-    /// One in so many responses comes late.
+    /// Delay one in this many responses.
     pub delay: u32,
-    /// How late.
+    /// The length of the delay.
     pub duration: Duration,
-    /// How many queries there were.
+    /// The number of queries received so far.
     pub count: AtomicU32,
 }
-
-// === impl Erratic ===
 
 impl Stage for ErraticStage {
     fn plugin(&self) -> &'static str {

@@ -1,4 +1,4 @@
-//! What there is to say about one query once it is answered.
+//! The record of a finished query, and the traits of the logs that receive it.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -8,33 +8,33 @@ use portolan_proto::Query;
 use portolan_proto::Rcode;
 use portolan_proto::Rtype;
 
-/// How a message travels.
+/// The transport protocol of a DNS message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Transport {
     /// One datagram each way.
     Udp,
     /// A stream of length-prefixed messages (RFC 7766).
     Tcp,
-    /// Such a stream within TLS (RFC 7858).
+    /// A stream of length-prefixed messages inside TLS (RFC 7858).
     Tls,
-    /// A request of HTTP and its response (RFC 8484).
+    /// An HTTP request and its response (RFC 8484).
     Https,
-    /// A stream of QUIC for each query (RFC 9250).
+    /// One QUIC stream for each query (RFC 9250).
     Quic,
 }
 
-/// A query and what became of it.
+/// A finished query with its response, as passed to the query log.
 #[derive(Clone, Copy, Debug)]
 pub struct QueryEvent<'a> {
-    /// The query.
+    /// The parsed query.
     pub query: &'a Query<'a>,
-    /// Its octets.
+    /// The query in wire format.
     pub message: &'a [u8],
-    /// Who asked.
+    /// The client's address and port.
     pub client: SocketAddr,
-    /// Where it was received.
+    /// The local address and port that received the query.
     pub local: SocketAddr,
-    /// How it was received.
+    /// The transport over which the query arrived.
     pub transport: Transport,
     /// Response code; `None` if no response was sent.
     pub rcode: Option<Rcode>,
@@ -42,41 +42,39 @@ pub struct QueryEvent<'a> {
     pub flags: Flags,
     /// The response; empty if none was sent.
     pub response: &'a [u8],
-    /// Directive that answered; empty if none did.
+    /// The directive that answered; empty if none did.
     pub plugin: &'static str,
-    /// Upstream that was asked.
+    /// The upstream that answered, if the query was forwarded.
     pub upstream: Option<&'a str>,
-    /// From reading the query to handing over the response.
+    /// The time from reading the query to handing off the response.
     pub duration: Duration,
 }
 
-/// Takes the queries of a server block for the query log.
+/// A sink for the finished queries of a server block, used by the `log` directive.
 pub trait QueryLog: Send + Sync {
     /// Logs one query. Must not block.
     fn log(&self, event: &QueryEvent<'_>);
 }
 
-/// Takes the errors of a server block.
+/// A sink for the failed queries of a server block, used by the `errors` directive.
 pub trait ErrorLog: Send + Sync {
     /// Reports one failed query, the code it was answered with, and the
     /// reason. Must not block.
     fn report(&self, query: &Query<'_>, rcode: Rcode, reason: &str);
 }
 
-/// Takes what the local layers of a server block say of names.
+/// A sink for the results of lookups in the local layers of a server block.
 pub trait LookupLog: Send + Sync {
-    /// A name of a query was looked up; `plugin` is the directive of the layer
-    /// that knows it. Must not block.
+    /// Records one lookup. `plugin` is the directive of the layer that has the name, or `None` if
+    /// no layer has it. Must not block.
     fn record_lookup(&self, qtype: Rtype, plugin: Option<&'static str>);
 }
 
-// === impl Transport ===
-
 impl Transport {
-    /// How many there are.
+    /// The number of variants.
     pub(crate) const COUNT: usize = Self::Quic as usize + 1;
 
-    /// As logs and metrics spell it.
+    /// Returns the transport's name as used in logs and metrics.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Udp => "udp",
@@ -87,12 +85,13 @@ impl Transport {
         }
     }
 
-    /// Whether a response may be several messages, as that of a transfer is.
+    /// Returns whether the transport can carry a multi-message response, as zone transfers need.
     pub(crate) fn carries_transfers(self) -> bool {
         matches!(self, Self::Tcp | Self::Tls | Self::Quic)
     }
 
-    /// Whether messages are encrypted, here or up to a proxy.
+    /// Returns whether the client's messages are encrypted, either up to this server or up to a
+    /// proxy.
     pub(crate) fn is_encrypted(self) -> bool {
         matches!(self, Self::Tls | Self::Https | Self::Quic)
     }

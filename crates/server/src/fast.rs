@@ -1,13 +1,12 @@
-//! The short way from an ordinary query to the answer about a local name, or to
-//! the upstreams that are to be asked about another one.
+//! The fast path: answers a simple query for a local name, or finds that the query must be
+//! forwarded.
 //!
-//! It decides nothing of its own: block, layers and records are found by the
-//! functions that [`handle`] uses, and what is neither answered here nor for
-//! upstreams goes there, from the start and with nothing counted. The tests hold
-//! the two ways against each other.
+//! It has no logic of its own: it finds the block, layers and records with the same functions as
+//! [`handle`]. Any query that it neither answers nor forwards starts over in `handle`, with no
+//! metrics counted yet. The tests compare the two paths.
 //!
-//! Queries that arrived together are read together first ([`Batch::read`]), so
-//! that their names wait for memory together.
+//! Queries that arrived together are first parsed together ([`FastPathContext::read`]), so that the
+//! memory accesses of their table lookups overlap.
 //!
 //! [`handle`]: crate::handle::handle
 
@@ -39,66 +38,56 @@ use crate::tally::WorkerMetrics;
 use crate::writer::NegativeSoaParams;
 use crate::writer::UDP_PAYLOAD;
 
-/// What a worker keeps at hand from batch to batch.
+/// Buffers that a UDP worker reuses from one batch to the next.
 pub(crate) struct WorkerScratch {
-    /// The names of the queries in hand, in lower case.
+    /// The lower-case names of the current batch's queries.
     pub(crate) qnames: Box<[Qname; MAX_PARSED_BATCH]>,
-    /// A response, where it has to be written apart.
+    /// The buffer for a response that cannot be written directly into the send buffer.
     pub(crate) response: Vec<u8>,
-    /// What was looked for in the cache, and upstreams are asked if it was not
-    /// there.
+    /// The question that missed the cache and has to be forwarded.
     pub(crate) missed: Option<Question>,
-    /// What is counted.
+    /// Metrics accumulated for the current batch.
     pub(crate) tallies: WorkerMetrics,
 }
 
-/// What is there for a batch of queries.
+/// The server state that the fast path uses for one batch of queries.
 #[derive(Clone, Copy)]
 pub(crate) struct FastPathContext<'a> {
-    /// What all listeners share.
     pub(crate) shared: &'a ServerState,
-    /// Which block answers.
     pub(crate) routing: &'a ListenerRouting,
-    /// The record table.
     pub(crate) snapshot: &'a TableSnapshot,
 }
 
-/// Queries that have been read together; `None` is no ordinary one.
+/// A batch of queries that were parsed and looked up together. An entry is `None` if the message is
+/// not a simple query.
 #[derive(Default)]
 pub(crate) struct ParsedBatch<'m, 's> {
-    /// The queries.
     queries: [Option<SimpleQuery<'m>>; MAX_PARSED_BATCH],
-    /// What the names of each hold.
+    /// The table entries for each query's name.
     entries: [NameEntries<'s>; MAX_PARSED_BATCH],
 }
 
-/// One query that has been read.
+/// One parsed query of a batch, with the table entries for its name.
 #[derive(Clone, Copy)]
 pub(crate) struct ParsedQuery<'r, 'm, 's> {
-    /// The query.
     query: &'r SimpleQuery<'m>,
-    /// Its name.
     qname: &'r Qname,
-    /// What the name holds.
     entries: NameEntries<'s>,
 }
 
-/// Where the short way leads.
+/// The result of running a query through the fast path.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum FastPathResult<'b> {
-    /// To a response, which is counted.
+    /// A response was written and counted in the metrics.
     Response,
-    /// To the upstreams of a block. That no local source knows the name is
-    /// counted.
+    /// The query must be forwarded by this block. The local miss has been counted.
     Upstreams(&'b Arc<RuntimeBlock>),
-    /// Nowhere. Nothing is counted.
+    /// The query must take the general path. Nothing has been counted.
     Fallback,
 }
 
-/// Queries that are read together at most.
+/// The maximum number of queries that are parsed together.
 pub(crate) const MAX_PARSED_BATCH: usize = 32;
-
-// === impl Scratch ===
 
 impl Default for WorkerScratch {
     fn default() -> Self {
@@ -111,11 +100,10 @@ impl Default for WorkerScratch {
     }
 }
 
-// === impl Batch ===
-
 impl<'a> FastPathContext<'a> {
-    /// Reads what is ordinary among some messages, [`AHEAD`] at most, and
-    /// finds the names in the table. `ahead` is a new one: it is too large to be returned.
+    /// Parses the simple queries among at most [`MAX_PARSED_BATCH`] messages and looks up their
+    /// names in the table. `parsed` must be fresh. It is an out parameter because it is too large
+    /// to return cheaply.
     #[inline]
     pub(crate) fn read<'m>(
         &self,
@@ -148,8 +136,8 @@ impl<'a> FastPathContext<'a> {
         }
     }
 
-    /// Answers a query that came over UDP, and appends the response to `out`.
-    /// Where it leads elsewhere, nothing was appended.
+    /// Answers a UDP query by appending the response to `out`. For any result other than
+    /// `Response`, `out` is unchanged.
     #[inline]
     pub(crate) fn answer(
         &self,
@@ -226,7 +214,7 @@ impl<'a> FastPathContext<'a> {
         FastPathResult::Response
     }
 
-    /// Counts what local sources know.
+    /// Reports the result of a local lookup to the block's lookup log, if it has one.
     #[inline]
     fn count_lookup(block: &RuntimeBlock, qtype: Rtype, found: &LocalLookup<'_>) {
         if let Some(lookups) = &block.hooks().lookups {
@@ -234,7 +222,7 @@ impl<'a> FastPathContext<'a> {
         }
     }
 
-    /// Appends a response of one RRset, if it fits.
+    /// Appends a response with one RRset to `out`. Returns `false` if it does not fit.
     #[inline]
     fn write_answer(
         &self,
@@ -256,7 +244,7 @@ impl<'a> FastPathContext<'a> {
         true
     }
 
-    /// Appends a response that says no, if it fits.
+    /// Appends a negative response with an SOA record to `out`. Returns `false` if it does not fit.
     #[inline]
     fn write_negative(
         &self,
@@ -275,10 +263,9 @@ impl<'a> FastPathContext<'a> {
     }
 }
 
-// === impl Ahead ===
-
 impl<'m, 's> ParsedBatch<'m, 's> {
-    /// The queries, with their names; `qnames` is what they were read into.
+    /// Iterates over the parsed queries. `qnames` must be the array that their names were read
+    /// into.
     #[inline]
     pub(crate) fn queries<'r>(
         &'r self,
@@ -295,8 +282,8 @@ impl<'m, 's> ParsedBatch<'m, 's> {
     }
 }
 
-/// Acts on each of some items. One that trips over a defect must not end the
-/// worker, nor the others; the panic hook counts and logs it.
+/// Calls `act` on each item, skipping any item for which it panics. A bug must not stop the worker
+/// or affect the other items. The panic hook counts and logs the panic.
 #[inline]
 pub(crate) fn for_each_catching_panics<T>(
     mut items: impl Iterator<Item = T>,
@@ -305,7 +292,7 @@ pub(crate) fn for_each_catching_panics<T>(
     while catch_unwind(AssertUnwindSafe(|| items.by_ref().for_each(&mut act))).is_err() {}
 }
 
-/// Room for a response, in octets. Those over UDP are shorter.
+/// The initial capacity of the response buffer, in octets. UDP responses are shorter.
 const RESPONSE_CAPACITY: usize = 4096;
 
 #[cfg(test)]

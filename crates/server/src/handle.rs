@@ -1,4 +1,5 @@
-//! From a message to its response, or to what has to be asked elsewhere.
+//! The general path: turns a received message into a response, or into a pending query for
+//! upstreams.
 
 mod notify;
 mod signed;
@@ -30,21 +31,21 @@ use crate::tally::WorkerMetrics;
 use crate::transfer::OutgoingTransfer;
 use crate::writer;
 
-/// What became of a message.
+/// The result of handling a message, which determines the listener's next action.
 #[derive(Debug)]
 pub(crate) enum HandleResult {
     /// The response is in the buffer.
     Respond,
-    /// There is no response.
+    /// No response is to be sent.
     NoResponse,
-    /// The response is in the buffer, and more messages of it follow.
+    /// The first message of a zone transfer is in the buffer, and more follow.
     Transfer(Box<OutgoingTransfer>),
-    /// An upstream has to be asked; what, is in the buffer for questions, if the
-    /// cache is known to have no answer to it.
+    /// The query has to wait, usually for an upstream. If it is known to have missed the cache, its
+    /// question is in the `missed` buffer.
     Resolve(Box<PendingQuery>),
 }
 
-/// Handles one message, up to what needs an upstream.
+/// Handles one message as far as possible without an upstream, writing any response to `out`.
 pub(crate) fn handle(
     shared: &ServerState,
     routing: &ListenerRouting,
@@ -76,7 +77,7 @@ pub(crate) fn handle(
     };
     let block = routing.find(&received.request(&query));
     let block = block.map(|(_, block)| block);
-    // RFC 6891 §6.1.3: version 0 is what we speak, whatever is asked.
+    // RFC 6891 §6.1.3: only EDNS version 0 is supported, whatever the question.
     let is_supported_version = query.edns.is_none_or(|edns| edns.version == 0);
     let mut signing = None;
     if let Some(block) = block.filter(|_| is_supported_version) {
@@ -120,7 +121,7 @@ pub(crate) fn handle(
             HandleResult::Respond
         }
         Err(pending) if let Some(signing) = signing => {
-            // A lane signs nothing.
+            // The inline forwarder cannot sign responses.
             *missed = None;
             HandleResult::Resolve(pending.signed(signing))
         }
@@ -128,8 +129,8 @@ pub(crate) fn handle(
     }
 }
 
-/// Goes on where the short way has led a message of a batch. What it has answered
-/// is in the buffer.
+/// Continues a batched message according to its fast-path result. A fast-path response is already
+/// in the buffer.
 pub(crate) fn continue_after_fast_path<'m>(
     batch: &FastPathContext<'_>,
     fast_path: FastPathResult<'_>,
@@ -155,8 +156,8 @@ pub(crate) fn continue_after_fast_path<'m>(
     }
 }
 
-/// Handles an ordinary query that the short way has found to be for the
-/// upstreams of a block: answers from the cache, or has them asked.
+/// Handles a simple query that the fast path routed to the upstreams of `block`: answers from the
+/// cache, or returns a pending query.
 fn forward(
     shared: &ServerState,
     snapshot: &TableSnapshot,
@@ -166,10 +167,10 @@ fn forward(
     missed: &mut Option<Question>,
     tallies: &mut WorkerMetrics,
 ) -> HandleResult {
-    // It is large, and stays where it is read.
+    // Borrow the query from the result, because it is too large to move.
     let query = Query::read(received.message);
     let (Ok(query), Some(resolver)) = (&query, block.resolver()) else {
-        // An ordinary query is a query: neither is so.
+        // Unreachable: a simple query always parses, and a block that forwards has a resolver.
         shared.families.malformed.inc();
         return HandleResult::NoResponse;
     };
@@ -183,7 +184,7 @@ fn forward(
     }
 }
 
-/// Handles a query again whose name a source may have by now.
+/// Runs a waiting query through its block again, because a source may have its name by now.
 pub(crate) fn retry(
     shared: &ServerState,
     block: &Arc<RuntimeBlock>,
@@ -192,7 +193,7 @@ pub(crate) fn retry(
 ) -> HandleResult {
     let query = Query::read(received.message);
     let Ok(query) = &query else {
-        // It has been read before.
+        // Unreachable: the query has been parsed before.
         return HandleResult::NoResponse;
     };
     let received = &ReceivedMessage {

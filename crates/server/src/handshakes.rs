@@ -1,4 +1,4 @@
-//! Handshakes of TLS and QUIC: how many there are at a time, and how long they take.
+//! Concurrency limits and the timeout for TLS and QUIC handshakes.
 
 use std::hash::BuildHasher as _;
 use std::hash::RandomState;
@@ -10,23 +10,22 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
-/// The handshakes of all listeners.
+/// A limit on concurrent TLS and QUIC handshakes across all listeners, both in total and per
+/// client.
 pub(crate) struct HandshakeLimiter {
-    /// Places for those that are made at a time.
+    /// Permits for concurrent handshakes of all clients.
     permits: Semaphore,
-    /// The same for each client, by the hash of its address.
+    /// Per-client permits, selected by a hash of the client's address.
     clients: [Semaphore; BUCKETS],
-    /// Keeps clients from choosing whom they share places with.
+    /// A randomly keyed hasher, so that a client cannot choose which other clients share its
+    /// bucket.
     hasher: RandomState,
 }
 
-/// How long a client has for a handshake, with its wait for a place.
+/// The time allowed for a handshake, including the wait for a permit.
 pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
-// === impl Handshakes ===
-
 impl HandshakeLimiter {
-    /// None yet.
     pub(crate) fn new() -> Self {
         Self {
             permits: Semaphore::new(MAX_HANDSHAKES),
@@ -35,10 +34,11 @@ impl HandshakeLimiter {
         }
     }
 
-    /// Begins a handshake once it has a place. A client that is slow goes on without the place.
+    /// Runs a handshake once it has a global and a per-client permit. A slow handshake gives up its
+    /// permits after `PERMIT_HOLD_TIME` and continues without them.
     pub(crate) async fn run<T>(&self, client: IpAddr, handshake: impl Future<Output = T>) -> T {
         let mut handshake = pin!(handshake);
-        // Neither is ever closed.
+        // Neither semaphore is ever closed.
         let permits = (
             self.client_semaphore(client).acquire().await,
             self.permits.acquire().await,
@@ -51,11 +51,11 @@ impl HandshakeLimiter {
         }
     }
 
-    /// The places of a client.
+    /// Returns the semaphore of the bucket that `client` hashes to.
     fn client_semaphore(&self, client: IpAddr) -> &Semaphore {
         let client = match client {
             IpAddr::V4(_) => client,
-            // A host has a network of 64 bits to choose from (RFC 8981).
+            // An IPv6 host can use any address in its /64 (RFC 8981).
             IpAddr::V6(v6) => Ipv6Addr::from_bits(v6.to_bits() >> 64 << 64).into(),
         };
         let [low, ..] = self.hasher.hash_one(client).to_le_bytes();
@@ -63,16 +63,16 @@ impl HandshakeLimiter {
     }
 }
 
-/// Most handshakes at a time: each takes a signature.
+/// The maximum number of concurrent handshakes. Each one costs a signature.
 const MAX_HANDSHAKES: usize = 32;
 
-/// Most of them of one client.
+/// The maximum number of concurrent handshakes of one client.
 const MAX_PER_CLIENT: usize = 8;
 
-/// Groups that clients are hashed into.
+/// The number of buckets that clients are hashed into.
 const BUCKETS: usize = 64;
 
-/// How long a handshake keeps its place.
+/// The maximum time for which a handshake holds its permits.
 const PERMIT_HOLD_TIME: Duration = Duration::from_millis(100);
 
 #[cfg(test)]

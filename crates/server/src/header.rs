@@ -1,4 +1,4 @@
-//! The `header` directive: other flags in queries and in responses.
+//! The `header` directive: sets and clears header flags in queries and responses.
 
 use std::sync::Arc;
 
@@ -12,18 +12,17 @@ use crate::ResponseFilter;
 use crate::ResponseRewriter;
 use crate::RewrittenQuery;
 
-/// Sets and clears flags: as a guard those of queries, as a finisher those of
-/// responses.
+/// A filter that sets and clears header flags: those of queries as a query filter, and those of
+/// responses as a response filter.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct HeaderFlagsFilter {
-    /// Flags that are set.
+    /// The mask of flags to set.
     pub set: u16,
-    /// Flags that are cleared.
+    /// The mask of flags to clear.
     pub clear: u16,
 }
 
 impl HeaderFlagsFilter {
-    /// The flags in place of these.
     fn apply(self, flags: Flags) -> Flags {
         Flags(flags.0 & !self.clear | self.set)
     }
@@ -50,7 +49,8 @@ impl QueryFilter for HeaderFlagsFilter {
 }
 
 impl ResponseRewriter for HeaderFlagsFilter {
-    /// The response has the flags of the client's query by itself.
+    /// Does nothing, because the response already copies its flags from the client's original
+    /// query.
     fn revert(&self, _: &mut DecodedReply) {}
 }
 

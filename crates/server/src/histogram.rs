@@ -1,9 +1,8 @@
-//! Histograms of whole numbers: octets, nanoseconds.
+//! Prometheus histograms of integers, such as octets and nanoseconds.
 //!
-//! Nothing is converted and no bound is searched for in the way of a query: a
-//! worker counts into a [`Share`] of its own, which is added to the
-//! [`Histogram`] once a batch. What is exposed is a family of prometheus like
-//! any other.
+//! The query path does no floating-point conversion: a worker counts into its own
+//! [`LocalHistogram`], which is added to the shared [`IntHistogram`] once per batch. The result is
+//! exposed as an ordinary Prometheus family.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -16,58 +15,53 @@ use prometheus::core::MetricVec;
 use prometheus::core::MetricVecBuilder;
 use prometheus::proto;
 
-/// What is measured, and how finely.
+/// The bucket bounds and the unit of a histogram.
 #[derive(Debug)]
 pub(crate) struct HistogramScale {
-    /// Upper bounds of the buckets, in order, [`MOST`] at most; there is one
-    /// more for all above.
+    /// The upper bounds of the buckets in ascending order, at most [`MAX_BOUNDS`]. One more bucket
+    /// holds all larger values.
     pub(crate) bounds: &'static [u64],
-    /// How many of these are one of the unit that is exposed.
+    /// The number of recorded units in one exposed unit, such as 1e9 for nanoseconds exposed as
+    /// seconds.
     pub(crate) per_unit: f64,
 }
 
-/// A histogram that several threads add to.
+/// A histogram of integers that several threads can add to.
 #[derive(Clone, Debug)]
 pub(crate) struct IntHistogram(Arc<HistogramCounters>);
 
-/// What clones of a histogram share.
+/// The atomic counters shared by the clones of a histogram.
 #[derive(Debug)]
 struct HistogramCounters {
-    /// Its scale.
     scale: &'static HistogramScale,
-    /// Its labels.
     labels: Vec<proto::LabelPair>,
-    /// How many values are in each bucket.
+    /// The number of values in each bucket.
     counts: [AtomicU64; MAX_BOUNDS + 1],
-    /// All values together.
     sum: AtomicU64,
 }
 
-/// Histograms by the values of their labels.
+/// A family of integer histograms, indexed by label values.
 pub(crate) type IntHistogramVec = MetricVec<IntHistogramBuilder>;
 
-/// Makes the histograms of a family.
+/// The factory that creates each histogram of a family with the family's scale.
 #[derive(Clone, Debug)]
 pub(crate) struct IntHistogramBuilder(&'static HistogramScale);
 
-/// What one thread has counted and not yet added.
+/// The observations of one thread that have not yet been added to the shared histogram.
 #[derive(Clone, Debug)]
 pub(crate) struct LocalHistogram {
-    /// The scale of the histogram.
     scale: &'static HistogramScale,
-    /// How many values are in each bucket.
+    /// The number of values in each bucket.
     counts: [u64; MAX_BOUNDS + 1],
-    /// All values together.
     sum: u64,
 }
 
-/// Most bounds that a scale has.
+/// The maximum number of bucket bounds in a scale.
 const MAX_BOUNDS: usize = 16;
 
-// === impl Scale ===
-
 impl HistogramScale {
-    /// The bucket of a value. Most values are in the first ones.
+    /// Returns the index of the bucket for `value`. The search is linear because most values fall
+    /// into the first buckets.
     #[inline]
     fn bucket(&self, value: u64) -> usize {
         let bounds = self.bounds;
@@ -77,22 +71,19 @@ impl HistogramScale {
             .unwrap_or(bounds.len())
     }
 
-    /// A value in the unit that is exposed.
+    /// Converts a recorded value to the exposed unit.
     #[expect(clippy::cast_precision_loss, reason = "prometheus counts in floats")]
     fn exposed(&self, value: u64) -> f64 {
         value as f64 / self.per_unit
     }
 }
 
-// === impl Histogram ===
-
 impl IntHistogram {
-    /// Counts a value.
     pub(crate) fn observe(&self, value: u64) {
         self.add(self.0.scale.bucket(value), 1, value);
     }
 
-    /// Nothing yet, to be counted by one thread.
+    /// Creates an empty single-threaded histogram with the same scale.
     pub(crate) fn local(&self) -> LocalHistogram {
         LocalHistogram {
             scale: self.0.scale,
@@ -101,7 +92,7 @@ impl IntHistogram {
         }
     }
 
-    /// Adds values of one bucket.
+    /// Adds `count` values that total `sum` to one bucket.
     fn add(&self, bucket: usize, count: u64, sum: u64) {
         if let Some(counter) = self.0.counts.get(bucket) {
             counter.fetch_add(count, Ordering::Relaxed);
@@ -136,10 +127,8 @@ impl Metric for IntHistogram {
     }
 }
 
-// === impl Builder ===
-
 impl IntHistogramBuilder {
-    /// A family of histograms of one scale.
+    /// Creates a family of histograms with the given scale.
     pub(crate) fn family(
         scale: &'static HistogramScale,
         opts: Opts,
@@ -171,10 +160,8 @@ impl MetricVecBuilder for IntHistogramBuilder {
     }
 }
 
-// === impl Share ===
-
 impl LocalHistogram {
-    /// Counts so many values that are equal.
+    /// Records `count` observations of `value`.
     #[inline]
     pub(crate) fn observe(&mut self, value: u64, count: u64) {
         if let Some(counter) = self.counts.get_mut(self.scale.bucket(value)) {
@@ -183,7 +170,8 @@ impl LocalHistogram {
         }
     }
 
-    /// Adds all that was counted to a histogram of the same scale.
+    /// Adds all observations to `histogram`, which must have the same scale, and resets the local
+    /// counts.
     pub(crate) fn flush(&mut self, histogram: &IntHistogram) {
         let mut sum = std::mem::take(&mut self.sum);
         for (bucket, count) in self.counts.iter_mut().enumerate() {
@@ -202,7 +190,6 @@ mod tests {
 
     use super::*;
 
-    /// Tenths of something.
     static TENTHS: HistogramScale = HistogramScale {
         bounds: &[0, 5, 10],
         per_unit: 10.0,
@@ -263,7 +250,6 @@ mod tests {
         assert_eq!(counts, [0, 4, 7]);
     }
 
-    /// What is exposed.
     fn text(registry: &Registry) -> String {
         let mut text = Vec::new();
         TextEncoder::new()

@@ -1,4 +1,5 @@
-//! DNS over HTTPS (RFC 8484): a connection of HTTP/2 or HTTP/1.1, whichever the client speaks.
+//! DNS over HTTPS (RFC 8484): serves one connection with HTTP/2 or HTTP/1.1, whichever the client
+//! uses.
 
 mod activity;
 mod exchange;
@@ -30,18 +31,16 @@ use crate::clock::now;
 use crate::connection::ByteStream;
 use crate::connection::ClientConnection;
 
-/// A connection of HTTP.
+/// An HTTP connection and the activity that determines its timeouts.
 struct HttpSession {
-    /// The connection.
     connection: ClientConnection,
-    /// What has happened on it.
     activity: Mutex<HttpActivity>,
 }
 
-/// A request, which counts as open until it is dropped.
+/// An RAII guard that counts a request as in progress until it is dropped.
 struct OpenRequest(Arc<HttpSession>);
 
-/// Answers requests until the client is done, silent or slow.
+/// Answers requests until the client disconnects or times out.
 pub(crate) fn serve(
     connection: ClientConnection,
     stream: impl ByteStream + 'static,
@@ -49,7 +48,6 @@ pub(crate) fn serve(
     Box::pin(run(connection, stream))
 }
 
-/// What [`serve`] boxes.
 async fn run(connection: ClientConnection, stream: impl ByteStream + 'static) {
     let session = Arc::new(HttpSession {
         connection,
@@ -66,7 +64,7 @@ async fn run(connection: ClientConnection, stream: impl ByteStream + 'static) {
     let mut http = pin!(builder.serve_connection(TokioIo::new(stream), service));
     let connection = &session.connection;
     tokio::select! {
-        // The deadline follows what the connection has just done.
+        // Poll the connection first, because its progress moves the deadline.
         biased;
         _ = &mut http => return,
         () = session.expired() => if session.activity().has_partial_head() || connection.unsent() > 0 {
@@ -81,15 +79,14 @@ async fn run(connection: ClientConnection, stream: impl ByteStream + 'static) {
     }
 }
 
-// === impl Session ===
-
 impl HttpSession {
-    /// Waits until the connection has taken too long.
+    /// Waits until the connection times out.
     async fn expired(&self) {
         let mut timer = pin!(sleep_until(self.deadline().into()));
         poll_fn(|context| {
             let deadline = self.deadline().into();
-            // A deadline that is put off, as by each request, costs no new timer until it fires.
+            // Every request postpones the deadline, so a later deadline resets the timer only when
+            // it fires.
             if deadline < timer.deadline() {
                 timer.as_mut().reset(deadline);
             }
@@ -104,7 +101,8 @@ impl HttpSession {
         .await;
     }
 
-    /// Waits until nothing is left to answer. A phone that sleeps acknowledges no GOAWAY.
+    /// Waits until all requests are answered and sent. This is needed because a sleeping phone
+    /// never acknowledges GOAWAY.
     async fn drained(&self) {
         loop {
             sleep(LINGER).await;
@@ -114,23 +112,20 @@ impl HttpSession {
         }
     }
 
-    /// When the connection is closed unless something happens.
+    /// Returns the time at which the connection is closed unless there is more activity.
     fn deadline(&self) -> Instant {
         let connection = &self.connection;
         self.activity()
             .deadline(&connection.limits, connection.unsent() > 0, now())
     }
 
-    /// What has happened. A panic elsewhere leaves it as good as it was.
+    /// Locks the activity state. Poisoning is ignored because a panic leaves the state consistent.
     fn activity(&self) -> MutexGuard<'_, HttpActivity> {
         self.activity.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-// === impl OpenRequest ===
-
 impl OpenRequest {
-    /// Counts one.
     fn begin(session: &Arc<HttpSession>) -> Self {
         session.activity().begin();
         Self(Arc::clone(session))
@@ -143,7 +138,7 @@ impl Drop for OpenRequest {
     }
 }
 
-/// HTTP within our bounds.
+/// Returns an HTTP connection builder with this server's limits.
 fn builder() -> Builder<executor::EagerExecutor> {
     let mut builder = Builder::new(executor::EagerExecutor);
     builder.http1().max_buf_size(MAX_HEAD.into());
@@ -157,17 +152,17 @@ fn builder() -> Builder<executor::EagerExecutor> {
     builder
 }
 
-/// Most octets of the head of a request.
+/// The maximum size of a request's head, in octets.
 const MAX_HEAD: u16 = 16 << 10;
 
-/// Most requests of a connection at a time.
+/// The maximum number of concurrent requests on one connection.
 const MAX_STREAMS: u32 = 100;
 
-/// Octets that a client may send before they are read.
+/// The HTTP/2 flow-control window, in octets.
 const WINDOW: u32 = 64 << 10;
 
-/// Most streams that are reset before they are looked at (CVE-2023-44487).
+/// The maximum number of streams that may be reset before they are accepted (CVE-2023-44487).
 const MAX_RESETS: usize = 20;
 
-/// How long requests may still be on their way when a GOAWAY is sent.
+/// The time allowed for requests that are already in transit when GOAWAY is sent.
 const LINGER: Duration = Duration::from_millis(250);

@@ -1,16 +1,15 @@
-//! Listeners, stages and limits: from a datagram to its answer.
+//! The DNS server: listeners, stages and limits, from a received query to its response.
 //!
 //! ```text
-//! listener ── Routing ── Block ── local layers ── cache ── forward ── whoami
+//! listener ── Routing ── RuntimeBlock ── local layers ── cache ── forward ── whoami
 //! (a scheme)   (zones)    (one server block: its stages in order)
 //! ```
 //!
-//! A query is first handled inline, on the thread or task that read it
-//! ([`handle::handle`]): local names and cache hits end there. What has to be
-//! asked elsewhere becomes a [`pending::Pending`] and finishes on the query
-//! runtime, within a bound; so does a query about a name that a source may have
-//! in a moment ([`Startup`]). The crate decides nothing about configuration: it
-//! is told its blocks and its sockets.
+//! A query is first handled inline, on the thread or task that read it ([`handle::handle`]), which
+//! is enough for local names and cache hits. A query that needs an upstream becomes a
+//! [`pending::Pending`] and finishes on the query runtime, subject to a concurrency limit. So does
+//! a query for a name that a source may still be loading ([`Startup`]). The crate does not read
+//! configuration: the caller provides its blocks and sockets.
 
 #![forbid(unsafe_code)]
 

@@ -1,19 +1,18 @@
-//! Places for queries that wait for upstreams.
+//! A limiter for queries that wait for upstreams.
 //!
-//! There are so many, and of these so many for one client: without the latter,
-//! one that asks for names of a slow server takes all of them, and hears all
-//! answers at once when the server wakes up (CVE-2024-33655).
+//! There is a total number of permits and a limit per client. Without the latter, a client that
+//! queries names of a slow server could take all permits, and receive all answers in one burst when
+//! that server responds (CVE-2024-33655).
 //!
-//! Half of them, of each client's too, are for good: who has one waits to the
-//! end. So something is answered, however slow everything is. For the others,
-//! where none is left, the query that has waited longest gives its place up, if
-//! it has waited for longer than nearly all answers take. So names whose
-//! servers are dead, however many are asked for, keep nobody from asking for
-//! others. Memory stays bounded: there are never more queries than places, but
-//! for those that have been told and are about to go.
+//! Half of the permits, in total and per client, are protected: their queries are never evicted, so
+//! some queries are answered however slow the upstreams are. When no permit is free, the oldest
+//! unprotected query is evicted if it has waited longer than nearly all answers take. Queries for
+//! names with dead servers therefore cannot block other queries, however many there are. Memory
+//! stays bounded: there are never more queries than permits, except for evicted ones that are about
+//! to finish.
 //!
-//! Clients share [`COUNTS`] counts by a keyed hash: that bounds the space, and
-//! of two that meet, each leaves the other fewer places.
+//! Clients are mapped to [`CLIENT_BUCKETS`] counters by a keyed hash. That bounds the space, at the
+//! cost that two colliding clients share one limit.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -31,82 +30,76 @@ use tokio::sync::oneshot;
 
 use crate::ClientLimits;
 
-/// The places, taken and free.
+/// A semaphore-like limit on the queries that wait for upstreams, in total and per client, which
+/// can evict old queries.
 #[derive(Debug)]
 pub(crate) struct QueryLimiter {
-    /// Nobody outside knows who meets whom.
+    /// A randomly keyed hasher, so that clients cannot predict which of them share a bucket.
     hasher: RandomState,
-    /// Most queries.
+    /// The total number of permits.
     max_permits: usize,
-    /// Of these, queries of one client.
+    /// The maximum number of queries of one client.
     per_client: usize,
-    /// How long one may keep its place when another wants it.
+    /// The time for which a query cannot be evicted.
     grace: Duration,
-    /// Who has which.
     state: Mutex<LimiterState>,
 }
 
-/// Who has which place.
+/// The permits in use and the queries that hold them.
 #[derive(Debug)]
 struct LimiterState {
-    /// Places of all.
+    /// The permits in use by all clients.
     permits: PermitCount,
-    /// Queries of each client.
+    /// The number of queries in each client bucket.
     clients: Box<[PermitCount]>,
-    /// The queries, in the order in which they came.
+    /// The waiting queries by ID, which is their order of arrival.
     queries: BTreeMap<u64, WaitingQuery>,
-    /// The number of the next one.
+    /// The ID of the next query.
     next_id: u64,
 }
 
-/// How many.
+/// A count of permits or queries, and how many of them are protected from eviction.
 #[derive(Clone, Copy, Debug, Default)]
 struct PermitCount {
-    /// In all.
     total: usize,
-    /// Of these, for good.
     protected: usize,
 }
 
-/// A query that waits.
+/// The limiter's entry for a waiting query.
 #[derive(Debug)]
 struct WaitingQuery {
-    /// Since when.
+    /// The time at which the query arrived.
     since: Instant,
-    /// Whose it is.
+    /// The index of the client's bucket.
     client: usize,
-    /// Places it takes.
+    /// The number of permits that the query holds.
     size: usize,
-    /// Whether it has them for good.
+    /// Whether the query is protected from eviction.
     is_protected: bool,
-    /// Dropped when it has to go.
+    /// Dropping this sender signals eviction to the query's task.
     _eviction_tx: oneshot::Sender<Infallible>,
 }
 
-/// The place of one query; given back when dropped.
+/// The right of one query to wait for upstreams. Dropping it returns its permits to the limiter.
 #[derive(Debug)]
 pub(crate) struct QueryPermit {
-    /// Where it is.
     limiter: Arc<QueryLimiter>,
-    /// Its number.
     id: u64,
-    /// Closed when the query has to go.
+    /// Closed when the query is evicted.
     eviction_rx: oneshot::Receiver<Infallible>,
 }
 
-/// Why there is no place.
+/// The limit that prevented a query from getting a permit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LimitExceeded {
-    /// All are taken.
+    /// All permits are in use.
     Total,
-    /// The client has as many as it may.
+    /// The client has reached its own limit.
     PerClient,
 }
 
-// === impl Places ===
-
 impl QueryLimiter {
-    /// Nobody waits.
+    /// Creates a limiter with all permits free.
     pub(crate) fn new(limits: &ClientLimits) -> Self {
         Self {
             hasher: RandomState::new(),
@@ -122,7 +115,8 @@ impl QueryLimiter {
         }
     }
 
-    /// Takes `size` places for a query of `client` that came at `now`.
+    /// Acquires `size` permits for a query of `client` that arrived at `now`, evicting old queries
+    /// if necessary.
     pub(crate) fn try_acquire(
         self: &Arc<Self>,
         client: IpAddr,
@@ -162,21 +156,18 @@ impl QueryLimiter {
         })
     }
 
-    /// Who has which.
     fn lock(&self) -> MutexGuard<'_, LimiterState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-// === impl Taken ===
-
 impl LimiterState {
-    /// Queries of a client.
+    /// Returns the query count of a client bucket.
     fn client(&self, client: usize) -> PermitCount {
         self.clients.get(client).copied().unwrap_or_default()
     }
 
-    /// Adds a query. Gives its number.
+    /// Adds a query and returns its ID.
     fn add(&mut self, waiter: WaitingQuery) -> u64 {
         let id = self.next_id;
         self.next_id += 1;
@@ -188,7 +179,7 @@ impl LimiterState {
         id
     }
 
-    /// Takes a query out, if it is still there.
+    /// Removes a query. Returns `None` if it was already removed.
     fn remove(&mut self, id: u64) -> Option<()> {
         let waiter = self.queries.remove(&id)?;
         self.permits.remove(waiter.size, waiter.is_protected);
@@ -198,8 +189,8 @@ impl LimiterState {
         Some(())
     }
 
-    /// Takes the first of those queries out that are late and not there for
-    /// good, if there is one.
+    /// Evicts the oldest unprotected query that is past its grace period and matches
+    /// `is_candidate`. Returns `None` if there is none.
     fn evict_oldest(
         &mut self,
         is_past_grace: impl Fn(&WaitingQuery) -> bool,
@@ -214,43 +205,35 @@ impl LimiterState {
     }
 }
 
-// === impl Count ===
-
 impl PermitCount {
-    /// Counts some.
     fn add(&mut self, size: usize, is_protected: bool) {
         self.total += size;
         self.protected += if is_protected { size } else { 0 };
     }
 
-    /// Counts some no longer.
     fn remove(&mut self, size: usize, is_protected: bool) {
         self.total -= size;
         self.protected -= if is_protected { size } else { 0 };
     }
 }
 
-// === impl Place ===
-
 impl QueryPermit {
-    /// Waits until the query has to go.
+    /// Waits until the query is evicted.
     pub(crate) async fn evicted(&mut self) {
-        // Nothing is ever sent.
+        // Nothing is ever sent: the sender is only dropped.
         drop((&mut self.eviction_rx).await);
     }
 }
 
 impl Drop for QueryPermit {
     fn drop(&mut self) {
-        // It is gone already if another query wanted it.
+        // The entry is already gone if the query was evicted.
         let _: Option<()> = self.limiter.lock().remove(self.id);
     }
 }
 
-// === impl Full ===
-
 impl LimitExceeded {
-    /// What logs say.
+    /// Returns the message for the error log.
     pub(crate) fn as_str(self) -> &'static str {
         match self {
             Self::Total => "too many queries are waiting for upstreams",
@@ -259,8 +242,7 @@ impl LimitExceeded {
     }
 }
 
-/// What one client has to itself: an IPv4 address, or an IPv6 network of 64
-/// bits.
+/// Returns the key that identifies a client: its IPv4 address or its IPv6 /64.
 fn client_key(client: IpAddr) -> u128 {
     match client {
         IpAddr::V4(v4) => u128::from(v4.to_bits()),
@@ -268,7 +250,7 @@ fn client_key(client: IpAddr) -> u128 {
     }
 }
 
-/// How many counts there are.
+/// The number of per-client counters.
 const CLIENT_BUCKETS: usize = 4096;
 
 #[cfg(test)]
@@ -277,7 +259,6 @@ mod tests {
 
     use super::*;
 
-    /// How long a place may be kept.
     const GRACE: Duration = Duration::from_millis(500);
 
     #[test]
@@ -299,7 +280,7 @@ mod tests {
         let limiter = limiter(1_000, 1);
         let now = now();
         let _first = limiter.try_acquire(client(1), 1, now).unwrap();
-        // Of 254 others, few share its count.
+        // Few of the 254 other clients share the first one's bucket.
         let others: Vec<_> = (2..=255)
             .filter_map(|last| limiter.try_acquire(client(last), 1, now).ok())
             .collect();
@@ -335,7 +316,7 @@ mod tests {
         let limiter = limiter(4, 100);
         let start = now();
         let enter = |at| limiter.try_acquire(client(1), 1, start + at);
-        // Two are there for good.
+        // The first two queries are protected.
         let mut protected = [
             enter(Duration::ZERO).unwrap(),
             enter(Duration::ZERO).unwrap(),
@@ -348,7 +329,7 @@ mod tests {
         assert!(is_evicted(&mut first));
         assert!(!is_evicted(&mut second));
         assert_eq!(enter(GRACE).unwrap_err(), LimitExceeded::Total);
-        // What was given up is not given back twice.
+        // An evicted permit is not released a second time when it is dropped.
         drop(first);
         assert_eq!(enter(GRACE).unwrap_err(), LimitExceeded::Total);
         let _fourth = enter(GRACE * 3 / 2).unwrap();
@@ -372,7 +353,7 @@ mod tests {
         assert!(!is_evicted(&mut protected) && !is_evicted(&mut other));
     }
 
-    /// So many places, and so many for a client.
+    /// Creates a limiter with the given total and per-client limits.
     fn limiter(pending: usize, pending_per_client: usize) -> Arc<QueryLimiter> {
         Arc::new(QueryLimiter::new(&ClientLimits {
             pending,
@@ -382,17 +363,14 @@ mod tests {
         }))
     }
 
-    /// A client.
     fn client(last: u8) -> IpAddr {
         IpAddr::from([192, 0, 2, last])
     }
 
-    /// Whether another query wants its place.
     fn is_evicted(permit: &mut QueryPermit) -> bool {
         permit.eviction_rx.try_recv() == Err(TryRecvError::Closed)
     }
 
-    /// The time.
     fn now() -> Instant {
         tokio::time::Instant::now().into_std()
     }

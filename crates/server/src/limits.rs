@@ -1,79 +1,72 @@
-//! Bounds on what clients may take.
+//! Resource limits and timeouts for clients.
 
 use std::num::NonZeroU32;
 use std::time::Duration;
 
 use crate::Transport;
 
-/// Bounds on clients, and how long they may take.
+/// The limits on the queries, connections and memory that clients may use, and their timeouts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClientLimits {
-    /// Queries that wait for an upstream, over all listeners. One more takes the
-    /// place of the one that has waited longest, if that is longer than
-    /// `pending_grace`; else it is answered SERVFAIL. Half of the places are
-    /// not taken in this way. Default 1,024, less where little memory is to be
-    /// had.
+    /// The maximum number of queries waiting for an upstream, across all listeners. At the limit, a
+    /// new query evicts the oldest one if that has waited longer than `pending_grace`, and
+    /// otherwise gets SERVFAIL. Half of the permits are exempt from eviction. Default 1,024, less
+    /// if memory is scarce.
     pub pending: usize,
-    /// Of these, queries of one client. Default half of them: to many a server
-    /// all clients are one, a router in front or the gateway of a bridge.
+    /// The maximum number of waiting queries of one client. The default is half of `pending`,
+    /// because many servers see all clients as one address, that of a router or a bridge gateway.
     pub pending_per_client: usize,
-    /// How long a query keeps its place when another one wants it. Default
-    /// 500 ms: nearly all answers are there by then, also where the first
-    /// upstream says nothing.
+    /// The time for which a waiting query cannot be evicted. Default 500 ms: nearly all answers
+    /// arrive by then, even if the first upstream does not respond.
     pub pending_grace: Duration,
-    /// Open TCP connections, over all listeners. One more closes the one that
-    /// has been idle longest. Default 1,024, less where few file descriptors
-    /// are to be had.
+    /// The maximum number of open TCP connections, across all listeners. At the limit, a new
+    /// connection evicts the one that has been idle longest. Default 1,024, less if file
+    /// descriptors are scarce.
     pub connections: usize,
-    /// Open TCP connections of one client address. Default 256.
+    /// The maximum number of open TCP connections of one client address. Default 256.
     pub connections_per_client: usize,
-    /// Of all connections, encrypted ones. Default 1,024, less where little memory is to be
-    /// had.
+    /// The maximum number of encrypted connections. Default 1,024, less if memory is scarce.
     pub encrypted: usize,
-    /// Encrypted connections of one client address. Default 32.
+    /// The maximum number of encrypted connections of one client address. Default 32.
     pub encrypted_per_client: usize,
-    /// Queries of one TCP connection that are answered at a time; further
-    /// ones are not read meanwhile. Default 128.
+    /// The maximum number of queries in progress on one TCP connection. Reading pauses at the
+    /// limit. Default 128.
     pub pipelined: usize,
-    /// Octets of responses that TCP clients have not taken yet, over all
-    /// connections. One more closes the connection for which most wait.
-    /// Default 4 MiB, less where little memory is to be had.
+    /// The maximum number of response octets that TCP clients have not read yet, across all
+    /// connections. Above the limit, the connection with the most is closed. Default 4 MiB, less if
+    /// memory is scarce.
     pub unsent: usize,
-    /// Octets of messages that TCP clients have begun and not finished, over
-    /// all connections; what fits 512 octets is not counted. One more closes
-    /// the connection that has sent most. Default 2 MiB, less where little
-    /// memory is to be had.
+    /// The maximum number of octets in partly received TCP messages, across all connections.
+    /// Messages of up to 512 octets are not counted. Above the limit, the connection with the most
+    /// is closed. Default 2 MiB, less if memory is scarce.
     pub unfinished: usize,
-    /// How long a TCP connection may be silent between messages (RFC 7766
-    /// §6.2.3). Default 10 s.
+    /// The idle timeout of a TCP connection between messages (RFC 7766 §6.2.3). Default 10 s.
     pub idle: Duration,
-    /// The same of an encrypted one, which is dearer to open again. Default 30 s.
+    /// The idle timeout of an encrypted connection, which is more expensive to reopen. Default 30
+    /// s.
     pub encrypted_idle: Duration,
-    /// How long a message may take to arrive once it has begun. Default 3 s.
+    /// The time allowed for the rest of a message to arrive after its first byte. Default 3 s.
     pub read: Duration,
-    /// How long a response may take to be accepted by the client. Default
-    /// 5 s.
+    /// The time allowed for the client to accept a response. Default 5 s.
     pub write: Duration,
-    /// How long the responses to what was read may take in all once nothing
-    /// more is read. Default 10 s: upstreams get 5, a client that is slow to
-    /// take what it asked for as much.
+    /// The total time allowed for the remaining responses after a connection stops reading. Default
+    /// 10 s: 5 s for upstreams and 5 s for a slow client.
     pub finish: Duration,
 }
 
-/// What the connections of a listener may take; `None` is as [`Limits`] have it.
+/// A listener's overrides of the connection timeouts and its query limit. A timeout of `None` keeps
+/// the value from [`ClientLimits`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TimeoutOverrides {
-    /// In place of [`Limits::read`].
+    /// Overrides [`ClientLimits::read`].
     pub read: Option<Duration>,
-    /// In place of [`Limits::write`].
+    /// Overrides [`ClientLimits::write`].
     pub write: Option<Duration>,
-    /// In place of [`Limits::idle`].
+    /// Overrides [`ClientLimits::idle`].
     pub idle: Option<Duration>,
-    /// Queries of one connection; `None` for any number.
+    /// The maximum number of queries on one connection; `None` for no limit.
     pub queries: Option<NonZeroU32>,
 }
-
-// === impl Limits ===
 
 impl Default for ClientLimits {
     fn default() -> Self {
@@ -98,9 +91,9 @@ impl Default for ClientLimits {
 }
 
 impl ClientLimits {
-    /// The defaults under a limit of `descriptors` open files: a quarter of
-    /// them is for connections of clients. As many queries may wait, because
-    /// each needs no more than two sockets when descriptors are scarce.
+    /// Returns the defaults, reduced to fit a limit of `descriptors` open files. A quarter of the
+    /// descriptors go to client connections. The same number of queries may wait, because each
+    /// needs no more than two sockets when descriptors are scarce.
     pub fn within_descriptors(descriptors: u64) -> Self {
         let default = Self::default();
         let share = usize::try_from(descriptors / 4)
@@ -115,7 +108,7 @@ impl ClientLimits {
         }
     }
 
-    /// These with what a listener has in their place.
+    /// Returns these limits with a listener's timeouts applied.
     pub(crate) fn with_overrides(self, timeouts: TimeoutOverrides, transport: Transport) -> Self {
         let idle = if transport.is_encrypted() {
             self.encrypted_idle
@@ -130,9 +123,9 @@ impl ClientLimits {
         }
     }
 
-    /// These under a limit of `octets` of memory: a quarter of them is for
-    /// queries that wait, an eighth for responses that do, a thirty-second for
-    /// messages that are not finished, a third for encrypted connections.
+    /// Returns these limits, reduced to fit `octets` of memory: a quarter for waiting queries, an
+    /// eighth for unsent responses, a thirty-second for partly received messages, and a third for
+    /// encrypted connections.
     pub fn within_memory(self, octets: u64) -> Self {
         let share = |octets: u64| usize::try_from(octets).unwrap_or(usize::MAX);
         let pending = share(octets / 4 / PENDING_OCTETS).max(MIN_PENDING);
@@ -147,19 +140,18 @@ impl ClientLimits {
     }
 }
 
-/// Queries that may wait as a rule. What one takes in this process grows with
-/// every upstream that says nothing, to some 10 kB; all together are to take no
-/// more than 10 MB.
+/// The default limit on waiting queries. The memory of one query grows to about 10 kB as upstreams
+/// fail to respond, and the total should stay within 10 MB.
 const DEFAULT_MAX_PENDING: usize = 1024;
 
-/// What a query takes that waits for upstreams which say nothing: a socket for
-/// each attempt, their part of the kernel included.
+/// The estimated memory of a query whose upstreams do not respond: one socket per attempt,
+/// including kernel memory.
 const PENDING_OCTETS: u64 = 32 * 1024;
 
-/// What an idle encrypted connection takes.
+/// The estimated memory of an idle encrypted connection.
 const ENCRYPTED_OCTETS: u64 = 32 * 1024;
 
-/// Queries that may wait in any case.
+/// The number of waiting queries that is allowed however little memory there is.
 const MIN_PENDING: usize = 64;
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Sockets of a listener.
+//! Listen addresses and the opening of a listener's sockets.
 
 use std::fmt;
 use std::io;
@@ -20,20 +20,20 @@ use socket2::Type;
 
 use crate::Transport;
 
-/// Where to listen.
+/// The address, port and protocol of a listener.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct ListenAddr {
     /// An address of this host; `None` for all, of both families.
     pub ip: Option<IpAddr>,
     /// Index of the interface, for a link-local IPv6 address; else 0.
     pub scope: u32,
-    /// The port, of UDP and TCP alike.
+    /// The port, used for both UDP and TCP.
     pub port: u16,
-    /// What is spoken there.
+    /// The protocol served on this address.
     pub scheme: ListenScheme,
 }
 
-/// What a listener speaks.
+/// The protocol that a listener serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum ListenScheme {
     /// DNS over UDP and TCP.
@@ -46,54 +46,49 @@ pub enum ListenScheme {
     Quic,
 }
 
-/// A socket that could not be opened.
+/// An error opening a listener's socket.
 #[derive(Debug, thiserror::Error)]
 #[error("listen {} {addr}: bind: {reason}", transport.as_str())]
 pub struct BindError {
-    /// Where.
+    /// The address that could not be bound.
     pub addr: ListenAddr,
-    /// For which transport.
+    /// The transport of the socket.
     pub transport: Transport,
-    /// What the kernel said, in words.
+    /// The description of `source` that is shown to the user.
     reason: String,
-    /// What the kernel said.
+    /// The underlying I/O error.
     #[source]
     pub source: io::Error,
 }
 
-/// The UDP sockets of a listener, as they are wanted.
+/// The requested options for the UDP sockets of a listener.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SocketOptions {
-    /// How many; `None` for as many as the server has by default.
+    /// The number of sockets; `None` for the server's default.
     pub count: Option<NonZeroUsize>,
-    /// Receive buffer of each to ask the kernel for, in octets. Default 4 MiB:
-    /// some thousand small datagrams, so that a burst waits instead of being
-    /// lost.
+    /// The receive buffer size to request for each socket, in octets. Default 4 MiB, which holds a
+    /// few thousand small datagrams, so that a burst is queued instead of lost.
     pub receive_buffer: usize,
-    /// Send buffer of each to ask the kernel for, in octets; by default what
-    /// the kernel gives by itself.
+    /// The send buffer size to request for each socket, in octets; `None` for the kernel's default.
     pub send_buffer: Option<usize>,
-    /// Whether the kernel may put datagrams together and cut them up (UDP GRO
-    /// and GSO). Default on.
+    /// Whether the kernel may coalesce and segment datagrams (UDP GRO and GSO). Default on.
     pub segmentation: bool,
 }
 
 /// The open sockets of a listener.
 #[derive(Debug)]
 pub(crate) struct ListenerSockets {
-    /// One for each UDP worker, or the one for QUIC.
+    /// One socket for each UDP worker, or the single socket for QUIC.
     pub(crate) udp: Vec<UdpSocket>,
-    /// For connections.
+    /// The TCP listener; `None` for QUIC.
     pub(crate) tcp: Option<TcpListener>,
 }
 
-/// Connections that may wait to be accepted.
+/// The maximum number of connections waiting to be accepted.
 const BACKLOG: i32 = 512;
 
-/// How often a UDP worker looks up from its socket.
+/// The read timeout of a UDP worker's socket, which lets the worker wake up periodically.
 const UDP_WAKE_INTERVAL: Duration = Duration::from_millis(100);
-
-// === impl SocketOptions ===
 
 impl Default for SocketOptions {
     fn default() -> Self {
@@ -106,10 +101,8 @@ impl Default for SocketOptions {
     }
 }
 
-// === impl Scheme ===
-
 impl ListenScheme {
-    /// As a key of a server block spells it.
+    /// Returns the scheme as written in the key of a server block.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Dns => "dns",
@@ -117,7 +110,7 @@ impl ListenScheme {
         }
     }
 
-    /// How messages travel on its connections.
+    /// Returns the transport that the listener's connections use.
     pub(crate) fn transport(self) -> Transport {
         match self {
             Self::Dns => Transport::Tcp,
@@ -127,7 +120,7 @@ impl ListenScheme {
         }
     }
 
-    /// What it is called in a handshake (ALPN), the best first.
+    /// Returns the ALPN protocol identifiers in order of preference.
     pub(crate) fn alpn_protocols(self) -> &'static [&'static str] {
         match self {
             Self::Dns => &[],
@@ -138,17 +131,15 @@ impl ListenScheme {
     }
 }
 
-// === impl ListenAddr ===
-
 impl ListenAddr {
-    /// The value of the metrics label `server`.
+    /// Returns the value of the `server` metric label.
     pub fn label(&self) -> String {
         format!("{}://{self}", self.scheme.as_str())
     }
 
-    /// Opens the sockets, `workers` unless they are to be so many. With
-    /// `exclusive`, an address that another process
-    /// listens on is refused, although the kernel would share it.
+    /// Opens the listener's sockets, with `workers` UDP sockets unless `options` sets a count. With
+    /// `exclusive`, binding fails if another process listens on the address, even if the kernel
+    /// would share it.
     ///
     /// # Errors
     ///
@@ -159,8 +150,8 @@ impl ListenAddr {
         workers: usize,
         exclusive: bool,
     ) -> Result<ListenerSockets, BindError> {
-        // SO_REUSEPORT lets a second server of the same user take half of the
-        // traffic without a word, so what comes first does not ask for it.
+        // `SO_REUSEPORT` would let a second server of the same user silently take half of the
+        // traffic, so the first socket is bound without it.
         let workers = match self.scheme {
             ListenScheme::Quic => {
                 let udp = vec![self.open_udp(options, !exclusive)?];
@@ -188,13 +179,13 @@ impl ListenAddr {
         })
     }
 
-    /// Opens the socket of a UDP worker, to be shared with others from then on.
+    /// Opens the socket of a UDP worker and then enables port sharing on it.
     ///
-    /// It is kept also where it was bound to see whether the port is free:
-    /// closing it would lose the queries that have reached it by then.
+    /// A socket that was bound exclusively to check that the port is free is kept, because closing
+    /// it would lose the queries that it has already received.
     fn open_udp(self, options: SocketOptions, shared: bool) -> Result<UdpSocket, BindError> {
         let socket = self.open(Transport::Udp, shared)?;
-        // The kernel grants as much of it as it allows.
+        // The kernel silently caps the requested size.
         drop(socket.set_recv_buffer_size(options.receive_buffer));
         if let Some(octets) = options.send_buffer {
             drop(socket.set_send_buffer_size(octets));
@@ -205,7 +196,8 @@ impl ListenAddr {
         Ok(socket.into())
     }
 
-    /// Opens one socket, on all addresses of both families where it can.
+    /// Opens one socket. Without a specific address it binds to all addresses, dual-stack if the
+    /// host has IPv6.
     fn open(self, transport: Transport, shared: bool) -> Result<Socket, BindError> {
         let result = match self.ip {
             Some(IpAddr::V4(v4)) => self.open_on(IpAddr::V4(v4), transport, shared),
@@ -213,7 +205,7 @@ impl ListenAddr {
             None => {
                 let both = self.open_on(IpAddr::V6(Ipv6Addr::UNSPECIFIED), transport, shared);
                 match both {
-                    // A host without IPv6 still has the other family.
+                    // Fall back to IPv4 on a host without IPv6.
                     Err(error) if is_ipv6_unavailable(&error) => {
                         self.open_on(IpAddr::V4(Ipv4Addr::UNSPECIFIED), transport, shared)
                     }
@@ -263,7 +255,7 @@ impl ListenAddr {
         Ok(socket)
     }
 
-    /// Puts an error into words.
+    /// Wraps an I/O error in a `BindError` for this address.
     fn error(self, transport: Transport, source: io::Error) -> BindError {
         let reason = match source.kind() {
             io::ErrorKind::AddrInUse => "address already in use".to_owned(),
@@ -290,12 +282,12 @@ impl fmt::Display for ListenAddr {
     }
 }
 
-/// Sets what a UDP worker needs of its socket.
+/// Sets the socket options that a UDP worker needs.
 fn prepare_udp(socket: &Socket, ip: IpAddr) -> io::Result<()> {
     socket.set_read_timeout(Some(UDP_WAKE_INTERVAL))?;
-    // The address a query was sent to is the one its response leaves from
-    // (RFC 5625 §5), also where a host has several. A socket on one address
-    // need not be told, which saves the kernel and us the work.
+    // A response must leave from the address that its query was sent to (RFC 5625 §5), even on a
+    // multihomed host. A socket bound to one address needs no packet info for that, which saves
+    // work in the kernel and here.
     if !ip.is_unspecified() {
         return Ok(());
     }
@@ -307,7 +299,7 @@ fn prepare_udp(socket: &Socket, ip: IpAddr) -> io::Result<()> {
     Ok(())
 }
 
-/// Whether the error says that the host has no IPv6.
+/// Returns whether the error means that the host has no IPv6.
 fn is_ipv6_unavailable(error: &io::Error) -> bool {
     matches!(
         error.raw_os_error(),
@@ -327,7 +319,7 @@ mod tests {
             let other = Socket::new(Domain::IPV4, Type::DGRAM, None).unwrap();
             other.set_reuse_port(!exclusive).unwrap();
             let taken = SocketAddr::from((Ipv4Addr::LOCALHOST, addr.port));
-            // The kernel lets this process share; `exclusive` is what does not.
+            // The kernel would allow sharing. Only `exclusive` prevents it.
             assert_eq!(other.bind(&taken.into()).is_err(), exclusive);
         }
         assert!(matches!(
@@ -375,7 +367,7 @@ mod tests {
         assert_eq!(sockets.udp.len(), 3);
         for socket in sockets.udp {
             let socket = Socket::from(socket);
-            // The kernel doubles it for what it keeps beside the octets.
+            // The kernel doubles the size to allow for its own bookkeeping.
             assert_eq!(socket.recv_buffer_size().unwrap(), 80_000);
             assert_eq!(socket.send_buffer_size().unwrap(), 60_000);
         }
@@ -383,14 +375,14 @@ mod tests {
         assert_eq!(sockets.udp.len(), 2);
     }
 
-    /// How many datagrams wait at a socket.
+    /// Reads and counts the datagrams queued on a socket.
     fn count_datagrams(socket: &UdpSocket) -> usize {
         socket.set_nonblocking(true).unwrap();
         let mut octets = [0; 16];
         std::iter::from_fn(|| socket.recv(&mut octets).ok()).count()
     }
 
-    /// A loopback address with a port that is free.
+    /// Returns a loopback address with a free port.
     fn free_addr() -> ListenAddr {
         let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         ListenAddr {

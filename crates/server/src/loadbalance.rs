@@ -1,4 +1,4 @@
-//! The `loadbalance` directive: the order of addresses.
+//! The `loadbalance` directive: reorders the addresses in answers.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -16,38 +16,36 @@ use crate::DnsRequest;
 use crate::ResponseFilter;
 use crate::rotation::RotationCounters;
 
-/// How the addresses of an answer are ordered.
+/// A response filter that reorders addresses by round robin or by weight.
 #[derive(Debug, Default)]
 pub struct LoadBalanceFilter {
-    /// Weights by name; without them the order rotates.
+    /// The address weights by name; `None` for round robin.
     weights: Option<Arc<ArcSwap<AddressWeights>>>,
     /// Addresses in these ranges come first.
     prefer: Vec<IpNet>,
-    /// Which address is first in which answer.
+    /// The round-robin counters.
     rotation: RotationCounters,
 }
 
-/// Weights of addresses, by name: one `weighted` file.
+/// The weights of addresses by name, as read from one `weighted` file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AddressWeights(BTreeMap<Name, BTreeMap<IpAddr, u8>>);
 
-/// Why a text holds no weights.
+/// A syntax error in a weights file.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("line {line}: expected {expected}, found {found:?}")]
 pub struct WeightsError {
-    /// Line, from 1.
+    /// The line number, starting at 1.
     pub line: usize,
-    /// What was expected there.
+    /// A description of the expected content.
     pub expected: &'static str,
-    /// What stands there.
+    /// The actual content of the line.
     pub found: String,
 }
 
-// === impl LoadBalance ===
-
 impl LoadBalanceFilter {
-    /// An order by weights, if there are any, else by turns; addresses in the ranges
-    /// of `prefer` come first.
+    /// Creates a filter that orders addresses by `weights`, or round robin without them. Addresses
+    /// in the `prefer` ranges always come first.
     pub fn new(weights: Option<Arc<ArcSwap<AddressWeights>>>, prefer: Vec<IpNet>) -> Self {
         Self {
             weights,
@@ -56,13 +54,13 @@ impl LoadBalanceFilter {
         }
     }
 
-    /// The order of the addresses of one RRset, as indices.
+    /// Returns the order of the addresses of one RRset, as indices into `addresses`.
     fn order(&self, owner: &Name, addresses: &[IpAddr], rotation: usize) -> Vec<usize> {
         let mut order: Vec<usize> = rotated(addresses.len(), rotation).collect();
         if let Some(weights) = &self.weights {
             let weights = weights.load();
             if let Some(first) = weights.choose(owner, addresses, rand::rng().random()) {
-                // One address moves to the front, the others keep theirs.
+                // One address moves to the front, and the others keep their order.
                 order = (0..addresses.len())
                     .filter(|index| *index != first)
                     .collect();
@@ -95,15 +93,13 @@ impl ResponseFilter for LoadBalanceFilter {
     }
 }
 
-// === impl Weights ===
-
 impl AddressWeights {
-    /// Reads a file of weights: a name on a line of its own, then a line of
-    /// address and weight (1 to 255) for each address that is not to weigh 1.
+    /// Parses a weights file: a name on a line of its own, followed by one line with an address and
+    /// a weight (1 to 255) for each address whose weight is not 1.
     ///
     /// # Errors
     ///
-    /// [`WeightsError`] for the first line that is neither.
+    /// [`WeightsError`] for the first invalid line.
     pub fn parse(text: &str) -> Result<Self, WeightsError> {
         let mut names: BTreeMap<Name, BTreeMap<IpAddr, u8>> = BTreeMap::new();
         let mut current: Option<Name> = None;
@@ -142,7 +138,8 @@ impl AddressWeights {
         Ok(Self(names))
     }
 
-    /// Which address of `owner` goes first, given a random number.
+    /// Picks the index of the address that goes first, with a probability proportional to its
+    /// weight. Returns `None` if `owner` has no weights.
     fn choose(&self, owner: &Name, addresses: &[IpAddr], random: u32) -> Option<usize> {
         let weights = self.0.get(owner)?;
         let weight = |address| u32::from(weights.get(address).copied().unwrap_or(1));

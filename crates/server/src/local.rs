@@ -1,4 +1,4 @@
-//! Local names: what the record table says, layer after layer.
+//! Lookup of local names in the record table, layer by layer.
 
 use std::net::IpAddr;
 
@@ -17,46 +17,46 @@ use portolan_table::TableSnapshot;
 use crate::ClientNetworks;
 use crate::networks::is_address_type;
 
-/// One layer of the table as a stage of a block.
+/// One layer of the record table, with the settings by which a server block answers from it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LocalLayer {
-    /// The layer.
+    /// The ID of the layer in the record table.
     pub layer: LayerId,
-    /// Directive it belongs to, for metrics and logs.
+    /// The directive that the layer belongs to, for metrics and logs.
     pub plugin: &'static str,
-    /// The layer is asked for names in these zones only.
+    /// The zones whose names are looked up in the layer.
     pub zones: Vec<Name>,
-    /// Which unknown names go on to the next stage.
+    /// The unknown names that fall through to the next stage.
     pub fallthrough: Fallthrough,
-    /// Types other than A, AAAA and PTR of a known name fall through, too, and
-    /// other than HTTPS and SVCB but in the `hosts` directive.
+    /// Whether queries for a known name also fall through if their type is not A, AAAA or PTR.
+    /// HTTPS and SVCB queries do so only in the `hosts` layer.
     pub fallthrough_unsupported: bool,
-    /// What is done about an unknown name that does not go on.
+    /// The response to an unknown name that does not fall through.
     pub unknown: UnknownNameAction,
-    /// The layer is that of the `hosts` directive, which is as CoreDNS has it:
-    /// PTR queries come here whatever `zones` says, and unknown ones go on
-    /// whatever `fallthrough` says.
+    /// Whether this is the layer of the `hosts` directive. As in CoreDNS, it handles PTR queries
+    /// regardless of `zones`, and unknown PTR names fall through regardless of `fallthrough`.
     pub is_hosts: bool,
-    /// The names of the layer, which is the last one, were derived from what they are
-    /// names of. Wildcards of other layers give way to them (RFC 4592 §2.2.1).
+    /// Whether the layer's names are derived automatically from the objects that they name. Such a
+    /// layer is the last one, and its names take precedence over wildcards of other layers (RFC
+    /// 4592 §2.2.1).
     pub is_derived: bool,
-    /// Seconds for which a negative answer may be cached.
+    /// The negative-caching TTL, in seconds.
     pub negative_ttl: u32,
-    /// Networks that there are, if clients get the addresses of their own alone.
+    /// If set, each client gets only the addresses in its own network among these.
     pub networks: Option<ClientNetworks>,
 }
 
-/// Which names go on to the next stage when they are unknown.
+/// The unknown names that a layer passes on to the next stage.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Fallthrough {
-    /// None.
+    /// No name falls through.
     #[default]
     Never,
-    /// Those within one of these zones.
+    /// Names within one of these zones fall through.
     Within(Vec<Name>),
 }
 
-/// What is done about a name that no local layer knows.
+/// The response to a name that no local layer contains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum UnknownNameAction {
     /// No response at all.
@@ -71,34 +71,35 @@ pub enum UnknownNameAction {
     ServFail,
 }
 
-/// What the local layers say about a question.
+/// The result of looking up a question in the local layers.
 #[derive(Debug)]
 pub(crate) enum LocalLookup<'a> {
-    /// The name is known: a chain of CNAMEs, then what it ends in.
+    /// The name was found, possibly at the start of a CNAME chain.
     Known {
-        /// The layer that knows the first name.
+        /// The layer that contains the queried name.
         layer: &'a LocalLayer,
-        /// CNAMEs on the way, first one first.
+        /// The CNAME records that were followed, in order.
         chain: Vec<RrsetRef<'a>>,
-        /// What the chain ends in.
+        /// The result for the last name of the chain.
         end: ChainEnd<'a>,
     },
-    /// The name is unknown, and a layer decides what that means.
+    /// The name was not found, and a layer without fallthrough determines the response.
     Unknown {
-        /// The layer that decides.
+        /// The layer that determines the response.
         layer: &'a LocalLayer,
-        /// Whether it exists all the same: names below it are known
-        /// (RFC 8020), or other types of it, which a layer passed on.
+        /// Whether the name exists nevertheless, because there are names below it (RFC 8020) or
+        /// because a layer has other types for it and fell through.
         exists: bool,
     },
-    /// The name is unknown, and the next stage is asked.
+    /// The name was not found, and the query falls through to the next stage.
     Next,
 }
 
-/// End of a chain of CNAMEs.
+/// The result for the last name of a local CNAME chain, or for the queried name if there is no
+/// CNAME.
 #[derive(Debug)]
 pub(crate) enum ChainEnd<'a> {
-    /// The records asked for.
+    /// The requested records.
     Answer(RrsetRef<'a>),
     /// The name has no records of that type.
     NoData,
@@ -106,14 +107,12 @@ pub(crate) enum ChainEnd<'a> {
     Any,
     /// The last CNAME points to a name that is not local.
     External(Name),
-    /// The chain does not end.
+    /// The chain loops or is too long.
     Loop,
 }
 
-// === impl Local ===
-
 impl LocalLookup<'_> {
-    /// The directive that knows the name.
+    /// Returns the directive whose layer contains the name, if any.
     pub(crate) fn plugin(&self) -> Option<&'static str> {
         match self {
             Self::Known { layer, .. } => Some(layer.plugin),
@@ -122,10 +121,8 @@ impl LocalLookup<'_> {
     }
 }
 
-// === impl Fallthrough ===
-
 impl Fallthrough {
-    /// Whether an unknown `qname` goes on.
+    /// Returns whether an unknown `qname` falls through.
     pub(crate) fn covers(&self, qname: &Qname) -> bool {
         match self {
             Self::Never => false,
@@ -134,28 +131,28 @@ impl Fallthrough {
     }
 }
 
-// === impl LocalLayer ===
-
 impl LocalLayer {
-    /// Whether the layer is asked at all.
+    /// Returns whether this layer is consulted for the question.
     pub(crate) fn serves(&self, qname: &Qname, qtype: Rtype) -> bool {
         self.zones.iter().any(|zone| qname.is_within(zone)) || self.is_hosts && qtype == Rtype::PTR
     }
 
-    /// Whether any client gets all of a set.
+    /// Returns whether every client gets the whole of `set`, so that no selection by network is
+    /// needed.
     #[inline]
     pub(crate) fn serves_whole_set(&self, set: RrsetRef<'_>) -> bool {
         self.networks.is_none() || set.len() == 1
     }
 
-    /// The addresses that a client gets of a set, if that is not all.
+    /// Returns the addresses of `set` that are in the client's network, or `None` if the client
+    /// gets the whole set.
     pub(crate) fn addresses_for_client(&self, client: IpAddr, set: RrsetRef<'_>) -> Option<Rrset> {
         let networks = self.networks.as_ref()?;
         is_address_type(set.rtype()).then(|| networks.select_for_client(client, set))?
     }
 
-    /// The code of the answer about an unknown name, if there is to be one
-    /// with a SOA. `exists` is as in [`Local::Unknown`].
+    /// Returns the response code for an unknown name if the response carries an SOA record, and
+    /// otherwise `None`. `exists` is as in [`LocalLookup::Unknown`].
     pub(crate) fn negative_rcode(&self, exists: bool) -> Option<Rcode> {
         match self.unknown {
             // RFC 8020 §2: NXDOMAIN would deny the name's other types, and the
@@ -169,18 +166,18 @@ impl LocalLayer {
         }
     }
 
-    /// Whether an unknown name goes on to the next stage.
+    /// Returns whether an unknown name falls through to the next stage.
     fn falls_through(&self, qname: &Qname, qtype: Rtype) -> bool {
         self.fallthrough.covers(qname) || self.is_hosts && qtype == Rtype::PTR
     }
 
-    /// Whether a known name goes on to the next stage, for it has no records of
-    /// the type.
+    /// Returns whether a known name without records of type `qtype` falls through to the next
+    /// stage.
     fn missing_type_falls_through(&self, qname: &Qname, qtype: Rtype) -> bool {
         let stays = match qtype {
             Rtype::A | Rtype::AAAA | Rtype::PTR => true,
-            // What others say of the services of a name is about addresses that
-            // this layer replaces.
+            // Service records from elsewhere would describe the addresses that this layer
+            // overrides.
             Rtype::HTTPS | Rtype::SVCB => !self.is_hosts,
             _ => false,
         };
@@ -188,9 +185,9 @@ impl LocalLayer {
     }
 }
 
-/// Asks the layers; `find` tells what `qname` holds, once, if there is one to
-/// be asked. The first that knows the name answers for it; an unknown name is
-/// decided after all of them, by the first that does not let it pass.
+/// Looks up a question in the local layers. The first layer that contains the name answers. If none
+/// does, the first layer without fallthrough determines the response. `find` returns the table
+/// entries for `qname` and is called at most once.
 pub(crate) fn look_up<'a>(
     layers: &'a [LocalLayer],
     snapshot: &'a TableSnapshot,
@@ -258,8 +255,8 @@ pub(crate) fn look_up<'a>(
     }
 }
 
-/// Whether a layer has at most a wildcard for a name that the layer of derived names
-/// has itself.
+/// Returns whether to skip `layer` because it has at most a wildcard for a name that the derived
+/// layer contains exactly.
 #[inline]
 fn yields_to_derived(layers: &[LocalLayer], layer: &LocalLayer, entries: NameEntries<'_>) -> bool {
     let derived = layers.last().filter(|last| last.is_derived);
@@ -268,12 +265,12 @@ fn yields_to_derived(layers: &[LocalLayer], layer: &LocalLayer, entries: NameEnt
     })
 }
 
-/// Who decides about an address without a name ([`Local::Next`]) that no later
-/// stage takes, and whether it exists all the same, as in [`Local::Unknown`].
+/// Finds the layer that responds to a PTR query which fell through ([`LocalLookup::Next`]) but
+/// which no later stage handles, and whether the name exists as in [`LocalLookup::Unknown`].
 ///
-/// That is the layer which let it pass because `hosts` does so unasked. Where
-/// the operator asked for it, or has no other action than to fail, the chain
-/// of stages has a gap that is to be told.
+/// That is the `hosts` layer, if it fell through implicitly. Returns `None` if the operator
+/// configured the fallthrough or the layer's action is SERVFAIL: the chain of stages then has a gap
+/// that should be reported.
 pub(crate) fn unhandled_fallthrough<'a>(
     layers: &'a [LocalLayer],
     snapshot: &TableSnapshot,
@@ -292,10 +289,10 @@ pub(crate) fn unhandled_fallthrough<'a>(
     Some((layer, exists))
 }
 
-/// The layer that knows the name whose service on some port is asked about, as
-/// browsers do: `_8123._https.nas.example` (RFC 9460 §2.3, §9.1). Its address is
-/// served here, so that nobody else has anything to say about it, unless the
-/// layer lets that type of its names pass.
+/// Returns the layer that contains the host of a port-prefixed service name such as
+/// `_8123._https.nas.example`, which browsers query (RFC 9460 §2.3, §9.1). The host's address is
+/// served locally, so no other source may answer for its services, unless the layer lets that type
+/// fall through.
 fn service_host_layer<'a>(
     layers: &'a [LocalLayer],
     snapshot: &TableSnapshot,
@@ -315,7 +312,7 @@ fn service_host_layer<'a>(
     })
 }
 
-/// Whether a layer has nothing to say about a name.
+/// Returns whether a lookup found no records at all for the name.
 fn is_unknown(found: &LayerLookup<'_>) -> bool {
     matches!(found, LayerLookup::Unknown | LayerLookup::EmptyNonTerminal)
 }

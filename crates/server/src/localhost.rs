@@ -1,4 +1,4 @@
-//! The `local` directive: names of this very host, and zones that stay at home.
+//! The `local` directive: answers for `localhost` and for reverse zones that are never forwarded.
 
 use std::net::Ipv4Addr;
 use std::net::Ipv6Addr;
@@ -18,36 +18,32 @@ use crate::DnsRequest;
 use crate::Stage;
 use crate::StageResult;
 
-/// Answers for `localhost` and for the reverse zones 0, 127 and 255 (RFC 6303).
+/// A stage that answers for `localhost` and for the reverse zones 0, 127 and 255 (RFC 6303).
 #[derive(Debug)]
 pub struct LocalhostStage {
-    /// `localhost.`
     localhost: Name,
-    /// The reverse zones.
     zones: Vec<Name>,
     /// The reverse name of 127.0.0.1.
     loopback: Name,
-    /// Whether `localhost` with any domain behind it is this host as well, as a stub
-    /// with a search list asks.
+    /// Whether `localhost.<domain>` also means this host. Stub resolvers with a search list query
+    /// such names.
     has_prefix: bool,
 }
 
-/// What is known of a name.
+/// The kind of a name in the zones of the `local` directive.
 enum LocalhostName {
-    /// It is this host.
+    /// A name of this host.
     Host,
-    /// It is the reverse name of 127.0.0.1.
+    /// The reverse name of 127.0.0.1.
     Loopback,
-    /// It is the apex of a reverse zone.
+    /// The apex of a reverse zone.
     Apex,
-    /// It does not exist.
+    /// A name in a reverse zone that does not exist.
     Nonexistent,
 }
 
-// === impl Localhost ===
-
 impl LocalhostStage {
-    /// Answers for `localhost` with any domain behind it as well, if `has_prefix`.
+    /// Creates the stage. With `has_prefix`, it also answers for `localhost.<domain>`.
     pub fn new(has_prefix: bool) -> Self {
         let reverse = |labels: &[&str]| {
             let labels = labels.iter().chain(&["in-addr", "arpa"]);
@@ -66,7 +62,7 @@ impl LocalhostStage {
         }
     }
 
-    /// What is known of a name, and the zone that it is in; `None` for those of others.
+    /// Returns the kind of `qname` and its zone, or `None` if the stage does not handle the name.
     fn look_up(&self, qname: &Qname) -> Option<(LocalhostName, Name)> {
         let name = qname.to_name();
         if qname.is_within(&self.localhost) {
@@ -135,14 +131,13 @@ impl Stage for LocalhostStage {
     }
 }
 
-/// The data of a record in wire form.
 fn wire(rdata: &Rdata) -> Vec<u8> {
     let mut octets = Vec::new();
     rdata.write_to(&mut octets);
     octets
 }
 
-/// The data of the SOA of each zone (RFC 6303 §3).
+/// Returns the SOA RDATA that all of these zones share (RFC 6303 §3).
 fn soa() -> Vec<u8> {
     let mut octets = [LOCALHOST, b"\x04root", LOCALHOST].concat();
     for field in [1, 0, 0, 0, TTL] {
@@ -154,7 +149,7 @@ fn soa() -> Vec<u8> {
 /// `localhost.` in wire form.
 const LOCALHOST: &[u8] = b"\x09localhost\0";
 
-/// A week: these names never change.
+/// One week, because these names never change.
 const TTL: u32 = 604_800;
 
 #[cfg(test)]
@@ -166,7 +161,8 @@ mod tests {
     use crate::testing::query;
     use crate::testing::received;
 
-    /// The code, and section, type and owner of the record, of an answer.
+    /// Returns the response code and the section, type and owner of the only record, or `None` if
+    /// the query is passed on.
     fn query_stage(
         name: &str,
         qtype: Rtype,

@@ -1,4 +1,4 @@
-//! What the server counts: CoreDNS's families, by its names and labels.
+//! The server's Prometheus metrics, with the names and labels that CoreDNS uses.
 
 pub(crate) mod acl;
 pub(crate) mod listeners;
@@ -26,7 +26,7 @@ use crate::histogram::IntHistogramVec;
 use acl::AclFamilies;
 use listeners::ListenerFamilies;
 
-/// The families of this crate.
+/// The Prometheus metric families of the server.
 #[derive(Clone, Debug)]
 pub struct Families {
     /// `coredns_dns_requests_total`
@@ -57,7 +57,7 @@ pub struct Families {
     pub(crate) connections: IntGauge,
     /// `portolan_tcp_connections_evicted_total`
     pub(crate) evicted: IntCounter,
-    /// Those of encrypted listeners, and of proxies in front.
+    /// The metrics of encrypted listeners and of the PROXY protocol.
     pub(crate) listeners: ListenerFamilies,
     /// `portolan_cname_loops_total`
     pub(crate) cname_loops: IntCounter,
@@ -69,18 +69,17 @@ pub struct Families {
     pub(crate) acl: AclFamilies,
 }
 
-/// The handles of one server block on one listener.
+/// The metric handles of one server block on one listener.
 #[derive(Debug)]
 pub struct BlockMetrics {
-    /// Where handles come from.
+    /// The families from which further handles are created on demand.
     families: Families,
     /// Values of the labels `server`, `zone` and `view`.
     labels: [String; 3],
-    /// Time to answer.
     duration: IntHistogram,
-    /// Sizes by transport.
+    /// The request and response size histograms, by transport.
     sizes: [OnceLock<(IntHistogram, IntHistogram)>; Transport::COUNT],
-    /// Queries with DO.
+    /// Queries with the DO bit set.
     dnssec_ok: IntCounter,
     /// Requests by transport, family and type.
     requests: [OnceLock<IntCounter>; 2 * Transport::COUNT * TYPE_COUNT],
@@ -89,31 +88,27 @@ pub struct BlockMetrics {
     responses: [OnceLock<ResponseCounter>; MAX_CACHED_COUNTERS],
 }
 
-/// Counts the responses of one code and one directive.
+/// The cached counter of responses with one response code from one directive.
 #[derive(Debug)]
 struct ResponseCounter {
-    /// The code.
     rcode: &'static str,
-    /// The directive.
     plugin: &'static str,
-    /// The counter.
     counter: IntCounter,
 }
 
-/// Values of the label `type`; the last stands for all others.
+/// The values of the `type` label. The last one covers all other types.
 const TYPE_NAMES: [&str; TYPE_COUNT] = [
     "A", "AAAA", "CNAME", "DNSKEY", "DS", "MX", "NSEC", "NSEC3", "NS", "PTR", "RRSIG", "SOA",
     "SRV", "TXT", "HTTPS", "SVCB", "IXFR", "AXFR", "ANY", "other",
 ];
 
-/// How many values the label `type` has.
 pub(crate) const TYPE_COUNT: usize = 20;
 
-/// Pairs of code and directive whose counter is kept at hand. Others have to
-/// be looked up in the family each time.
+/// The number of cached response counters per block. Further pairs of response code and directive
+/// are looked up in the family each time.
 const MAX_CACHED_COUNTERS: usize = 16;
 
-/// Octets of a message.
+/// The buckets for message sizes, in octets.
 static SIZE_SCALE: HistogramScale = HistogramScale {
     bounds: &[
         0, 100, 200, 300, 400, 511, 1023, 2047, 4095, 8291, 16_000, 32_000, 48_000, 64_000,
@@ -121,7 +116,8 @@ static SIZE_SCALE: HistogramScale = HistogramScale {
     per_unit: 1.0,
 };
 
-/// Nanoseconds; seconds are exposed. Each bound is twice the one before.
+/// The buckets for durations, recorded in nanoseconds and exposed in seconds. Each bound is twice
+/// the previous one.
 static DURATION_SCALE: HistogramScale = HistogramScale {
     bounds: &{
         let mut bounds = [250_000; 16];
@@ -135,14 +131,12 @@ static DURATION_SCALE: HistogramScale = HistogramScale {
     per_unit: 1e9,
 };
 
-// === impl Families ===
-
 impl Families {
-    /// Registers the families.
+    /// Creates the families and registers them with `registry`.
     ///
     /// # Errors
     ///
-    /// If one of the names is registered already.
+    /// If one of the names is already registered.
     pub fn register(registry: &Registry) -> prometheus::Result<Self> {
         let block = ["server", "zone", "view"];
         let sized = ["server", "zone", "view", "proto"];
@@ -241,7 +235,6 @@ impl Families {
         Ok(families)
     }
 
-    /// Hands the families to the registry.
     fn register_in(&self, registry: &Registry) -> prometheus::Result<()> {
         registry.register(Box::new(self.requests.clone()))?;
         registry.register(Box::new(self.duration.clone()))?;
@@ -262,8 +255,8 @@ impl Families {
         registry.register(Box::new(self.send_errors.clone()))
     }
 
-    /// The handles of a block, with one series that exists from the start. `view` is the
-    /// name of its view, or empty.
+    /// Creates the metric handles of a block, and one request series so that the metric exists from
+    /// the start. `view` is the name of the block's view, or empty.
     pub fn block(&self, server: &str, zone: &str, view: &str) -> Arc<BlockMetrics> {
         let labels = [server, zone, view].map(str::to_owned);
         let values = [server, zone, view];
@@ -281,10 +274,8 @@ impl Families {
     }
 }
 
-// === impl BlockMetrics ===
-
 impl BlockMetrics {
-    /// Counts one query and what became of it.
+    /// Records one finished query in all metrics.
     pub(crate) fn observe(&self, event: &QueryEvent<'_>) {
         let v6 = matches!(event.client.ip(), IpAddr::V6(_));
         self.request_counter(event.transport, v6, type_index(event.query.qtype))
@@ -304,12 +295,11 @@ impl BlockMetrics {
         }
     }
 
-    /// Time to answer.
     pub(crate) fn duration(&self) -> &IntHistogram {
         &self.duration
     }
 
-    /// Counts queries with DO.
+    /// Counts queries with the DO bit set.
     pub(crate) fn count_dnssec_ok(&self, count: u64) {
         self.dnssec_ok.inc_by(count);
     }
@@ -323,7 +313,6 @@ impl BlockMetrics {
             .inc();
     }
 
-    /// Counts responses.
     pub(crate) fn count_responses(&self, rcode: &'static str, plugin: &'static str, count: u64) {
         for slot in &self.responses {
             let known = slot.get_or_init(|| self.response_counter(rcode, plugin));
@@ -335,7 +324,6 @@ impl BlockMetrics {
         self.response_counter(rcode, plugin).counter.inc_by(count);
     }
 
-    /// The counter of the responses of one code and one directive.
     fn response_counter(&self, rcode: &'static str, plugin: &'static str) -> ResponseCounter {
         let [server, zone, view] = &self.labels;
         let labels = [server, zone, view, rcode, plugin];
@@ -346,7 +334,8 @@ impl BlockMetrics {
         }
     }
 
-    /// The request counter of a transport, family and type.
+    /// Returns the request counter for a transport, an address family and an index into
+    /// `TYPE_NAMES`.
     pub(crate) fn request_counter(
         &self,
         transport: Transport,
@@ -364,7 +353,7 @@ impl BlockMetrics {
         })
     }
 
-    /// The size histograms of a transport: requests, responses.
+    /// Returns the request and response size histograms of a transport.
     pub(crate) fn size_histograms(&self, transport: Transport) -> &(IntHistogram, IntHistogram) {
         self.sizes[transport as usize].get_or_init(|| {
             let [server, zone, view] = &self.labels;
@@ -377,7 +366,6 @@ impl BlockMetrics {
     }
 }
 
-/// A family of histograms.
 fn histograms(
     scale: &'static HistogramScale,
     name: &str,
@@ -388,18 +376,18 @@ fn histograms(
     histogram::IntHistogramBuilder::family(scale, Opts::new(name, help).variable_labels(labels))
 }
 
-/// A time as [`TIMES`] has it.
+/// Converts a duration to the unit of [`DURATION_SCALE`].
 pub(crate) fn nanoseconds(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
 
-/// A size as [`SIZES`] has it.
+/// Converts a size to the unit of [`SIZE_SCALE`].
 #[inline]
 pub(crate) fn octets(size: usize) -> u64 {
     u64::try_from(size).unwrap_or(u64::MAX)
 }
 
-/// Where a type stands in [`TYPE_NAMES`].
+/// Returns the index of a record type in [`TYPE_NAMES`].
 #[inline]
 pub(crate) fn type_index(rtype: Rtype) -> usize {
     match rtype {

@@ -1,4 +1,4 @@
-//! The `minimal` directive: answers without what nobody has asked for.
+//! The `minimal` directive: removes records that the client did not request.
 
 use portolan_proto::Message;
 use portolan_proto::Rcode;
@@ -8,8 +8,8 @@ use portolan_proto::Section;
 use crate::DnsRequest;
 use crate::ResponseFilter;
 
-/// Leaves the authority and additional sections out of responses that have an answer.
-/// Denials and delegations are in these sections, and stay whole.
+/// A response filter that removes the authority and additional sections from responses that have an
+/// answer. Negative responses and referrals need those sections and are left unchanged.
 #[derive(Clone, Copy, Debug)]
 pub struct MinimalResponseFilter;
 
@@ -46,7 +46,8 @@ mod tests {
     use crate::testing::query;
     use crate::testing::received;
 
-    /// The sections that are left of a response with records in these.
+    /// Filters a response with one record in each of `sections`, and returns the sections of the
+    /// remaining records.
     fn remaining_sections(rcode: Rcode, sections: &[Section]) -> Vec<Section> {
         let octets = query("a.test", Rtype::A);
         let received = received(&octets, Transport::Udp);

@@ -1,8 +1,8 @@
-//! Which addresses are in the network of a client.
+//! Selection of the addresses that are in a client's network.
 //!
-//! A host that is in the LAN and in an overlay network has an address in each, and a client
-//! reaches just one of them, or that one faster. So it gets the addresses of its own network
-//! alone, if the name has any there.
+//! A host in both the LAN and an overlay network has an address in each, and a client can reach
+//! only one of them, or reaches it faster. So the client gets only the addresses in its own
+//! network, if the name has any there.
 
 use std::net::IpAddr;
 use std::net::Ipv4Addr;
@@ -19,24 +19,23 @@ use portolan_proto::RrsetRef;
 use portolan_proto::Rtype;
 use portolan_proto::Section;
 
-/// Networks, each with hosts that reach one another.
+/// The networks that are used to decide whether a client and an address are on the same network.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ClientNetworks {
-    /// These.
+    /// The networks listed in the configuration.
     Configured(Vec<IpNet>),
-    /// Those of this host, those of overlays that many use, and around each client the
-    /// smallest that is common.
+    /// The networks of this host, well-known overlay networks, and the /24 or /64 around each
+    /// client.
     Detected(HostNetworks),
 }
 
-/// The networks that this host is in, as they change. Clones are the same.
+/// A shared, updatable list of the networks that this host is attached to. Clones refer to the same
+/// list.
 #[derive(Clone, Debug, Default)]
 pub struct HostNetworks(Arc<ArcSwap<Vec<IpNet>>>);
 
-// === impl HostNetworks ===
-
 impl HostNetworks {
-    /// The host is in these from now on.
+    /// Replaces the list of networks.
     pub fn set(&self, networks: Vec<IpNet>) {
         if **self.0.load() != networks {
             self.0.store(Arc::new(networks));
@@ -52,11 +51,9 @@ impl PartialEq for HostNetworks {
 
 impl Eq for HostNetworks {}
 
-// === impl Networks ===
-
 impl ClientNetworks {
-    /// The addresses of a set that are in the network of a client; `None` if that is all
-    /// of them, or none.
+    /// Returns the addresses of `set` that are in the client's network, or `None` if that is all or
+    /// none of them.
     pub(crate) fn select_for_client(&self, client: IpAddr, set: RrsetRef<'_>) -> Option<Rrset> {
         let addresses: Vec<IpAddr> = set.rdata().filter_map(address).collect();
         let is_own = |address: &&IpAddr| self.share_network(client, **address);
@@ -67,8 +64,8 @@ impl ClientNetworks {
         Rrset::encode(&own, set.ttl())
     }
 
-    /// Leaves out the addresses of an answer that are in another network than a client, if
-    /// there is one in its own.
+    /// Removes the answer addresses outside the client's network, provided that at least one is
+    /// inside it.
     pub(crate) fn retain_for_client(&self, client: IpAddr, reply: &mut DecodedReply) {
         let is_own = |record: &ReplyRecord| {
             let address = answer_address(record)?;
@@ -83,7 +80,7 @@ impl ClientNetworks {
         }
     }
 
-    /// Whether two addresses are in one network.
+    /// Returns whether two addresses are in the same network.
     fn share_network(&self, one: IpAddr, other: IpAddr) -> bool {
         let has_both = |network: &IpNet| network.contains(&one) && network.contains(&other);
         match self {
@@ -99,19 +96,18 @@ impl ClientNetworks {
     }
 }
 
-/// The address that a record of an answer says.
+/// Returns the address of an A or AAAA record in the answer section.
 fn answer_address(record: &ReplyRecord) -> Option<IpAddr> {
     let is_one = record.section == Section::Answer && is_address_type(record.rtype);
     is_one.then(|| address(&record.rdata))?
 }
 
-/// The address in the data of a record.
+/// Parses A or AAAA RDATA.
 fn address(rdata: &[u8]) -> Option<IpAddr> {
     let v4 = || <[u8; 4]>::try_from(rdata).ok().map(IpAddr::from);
     v4().or_else(|| <[u8; 16]>::try_from(rdata).ok().map(IpAddr::from))
 }
 
-/// The data of an address record.
 fn rdata(address: &IpAddr) -> Rdata {
     match address {
         IpAddr::V4(v4) => Rdata::A(*v4),
@@ -119,12 +115,11 @@ fn rdata(address: &IpAddr) -> Rdata {
     }
 }
 
-/// Whether records of a type are addresses.
 pub(crate) fn is_address_type(rtype: Rtype) -> bool {
     matches!(rtype, Rtype::A | Rtype::AAAA)
 }
 
-/// What Tailscale's hosts have (RFC 6598, RFC 4193): their interfaces show no network.
+/// The address ranges of Tailscale (RFC 6598, RFC 4193), whose interfaces report no network prefix.
 const OVERLAYS: [IpNet; 2] = [
     IpNet::V4(ipnet::Ipv4Net::new_assert(Ipv4Addr::new(100, 64, 0, 0), 10)),
     IpNet::V6(ipnet::Ipv6Net::new_assert(
@@ -149,7 +144,7 @@ mod tests {
             (&detected, "100.101.102.103", &["100.70.1.2"]),
             (&detected, "10.1.200.1", &["10.1.2.3"]),
             (&detected, "10.8.0.9", &["10.8.0.1"]),
-            // It may reach any.
+            // A client outside all of the addresses' networks gets all of them.
             (&detected, "192.168.2.77", &addresses),
             (&detected, "127.0.0.1", &addresses),
             (&detected, "fd00::1", &addresses),
@@ -175,7 +170,7 @@ mod tests {
         );
     }
 
-    /// The addresses that a client gets.
+    /// Returns the addresses that `client` gets.
     fn selected_addresses(
         networks: &ClientNetworks,
         client: &str,

@@ -1,11 +1,11 @@
-//! NOTIFY from other servers (RFC 1996).
+//! Handling of NOTIFY messages from other servers (RFC 1996).
 
 use std::fmt;
 use std::net::IpAddr;
 
 use portolan_proto::Name;
 
-/// A directive that has copies of zones, and hears that one may have changed.
+/// A directive that serves secondary zones and accepts NOTIFY messages for them.
 pub trait NotifyHandler: fmt::Debug + Send + Sync {
     /// Handles a NOTIFY for a zone, and returns whether it came from one of the zone's primaries.
     /// Must not block.

@@ -1,11 +1,12 @@
-//! The `nsid` directive: clients may ask for the name of the server.
+//! The `nsid` directive: lets clients request the server's identifier.
 
 use crate::ResponseFilter;
 
-/// The name that clients are told who ask for it (RFC 5001).
+/// A response filter that provides the server identifier for clients that send the NSID option (RFC
+/// 5001).
 #[derive(Clone, Debug)]
 pub struct NsidFilter(
-    /// The name, or whatever else the operator has chosen.
+    /// The identifier: the host name, or any text that the operator configured.
     pub String,
 );
 

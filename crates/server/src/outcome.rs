@@ -1,4 +1,4 @@
-//! What became of a query, for whoever watches.
+//! The outcome of a query, and its reporting to metrics and logs.
 
 use std::borrow::Cow;
 use std::time::Duration;
@@ -15,23 +15,22 @@ use crate::received::ReceivedMessage;
 use crate::tally::QuerySample;
 use crate::tally::WorkerMetrics;
 
-/// One decision of a block: who answered, with which code.
+/// The outcome of a query in a server block: the answering directive, the response code and any
+/// error.
 #[derive(Debug)]
 pub(crate) struct QueryOutcome {
-    /// Directive that answered.
+    /// The directive that answered.
     pub(crate) plugin: &'static str,
-    /// Code of the response, which is in the buffer; `None` for silence.
+    /// The code of the response in the buffer; `None` if no response is sent.
     pub(crate) rcode: Option<Rcode>,
-    /// What to tell the error log.
+    /// The message for the error log, if any.
     pub(crate) error: Option<Cow<'static, str>>,
-    /// The extended error of the response, where it has a text.
+    /// The extended DNS error of the response, with its text.
     pub(crate) ede: Option<(Ede, Cow<'static, str>)>,
 }
 
-// === impl Outcome ===
-
 impl QueryOutcome {
-    /// A response that is no error.
+    /// Creates an outcome with a response and nothing for the error log.
     pub(crate) fn answered(plugin: &'static str, rcode: Rcode) -> Self {
         Self {
             plugin,
@@ -41,7 +40,7 @@ impl QueryOutcome {
         }
     }
 
-    /// The same, with something for the error log.
+    /// Adds a message for the error log.
     pub(crate) fn with_error(self, error: impl Into<Cow<'static, str>>) -> Self {
         Self {
             error: Some(error.into()),
@@ -49,7 +48,7 @@ impl QueryOutcome {
         }
     }
 
-    /// Tells metrics and logs.
+    /// Reports the outcome to the block's metrics and logs.
     pub(crate) fn report(
         &self,
         hooks: &BlockHooks,
@@ -60,7 +59,8 @@ impl QueryOutcome {
     ) {
         let response = self.rcode.map_or(&[][..], |_| out);
         let mut event = event(query, received, self.plugin, self.rcode, response, None);
-        // How long it took is told for the batch, where there is one.
+        // Queries in a batch are timed once for the whole batch, unless the query log needs each
+        // duration.
         if tallies.is_none() || hooks.log.is_some() {
             event.duration = elapsed(received.now);
         }
@@ -68,7 +68,7 @@ impl QueryOutcome {
     }
 }
 
-/// Describes a query and its response. How long it took is not said yet.
+/// Builds the log event for a query and its response, with a duration of zero.
 pub(crate) fn event<'a>(
     query: &'a Query<'a>,
     received: &ReceivedMessage<'a>,
@@ -96,8 +96,8 @@ pub(crate) fn event<'a>(
     }
 }
 
-/// Hands an event to what watches the block: to the metrics at once, or with
-/// the other tallies of a worker.
+/// Passes an event to the block's hooks. Metrics are updated directly, or accumulated in the
+/// worker's `tallies` if given.
 pub(crate) fn observe(
     hooks: &BlockHooks,
     event: &QueryEvent<'_>,
@@ -117,7 +117,6 @@ pub(crate) fn observe(
     }
 }
 
-/// Time since a message was read.
 #[expect(
     clippy::disallowed_methods,
     reason = "the duration of a query is read off the clock"

@@ -1,4 +1,4 @@
-//! A query that waits for an upstream.
+//! Queries that wait for an upstream or for another condition.
 
 mod redirect;
 mod respond;
@@ -25,63 +25,54 @@ use crate::received::ReceivedMessage;
 use crate::tsig::ResponseSigner;
 use crate::wait_condition::WaitCondition;
 
-/// A query, copied out of the buffer it was read into.
+/// A query that cannot be answered yet, copied out of the receive buffer with everything needed to
+/// finish it.
 #[derive(Debug)]
 pub(crate) struct PendingQuery {
-    /// The block it belongs to.
     block: Arc<RuntimeBlock>,
-    /// The message.
     message: SmallVec<[u8; INLINE_MESSAGE_SIZE]>,
-    /// Octets of its question.
+    /// The length of the question section, in octets.
     question_len: usize,
-    /// Who sent it.
     client: SocketAddr,
-    /// Where it was sent to.
     local: SocketAddr,
-    /// How it came.
     transport: Transport,
-    /// Idle time of its connection in units of 100 ms.
+    /// The idle timeout of the connection, in units of 100 ms.
     tcp_idle: u16,
-    /// When it was read.
     received_at: Instant,
-    /// How many aliases led to it.
+    /// The number of CNAMEs that were followed to reach this query.
     aliases: u8,
     /// Whether the client's query had a valid TSIG signature.
     is_signed: bool,
-    /// Directive that answers.
+    /// The directive that answers.
     plugin: &'static str,
     /// Local CNAMEs that lead to `target`.
     chain: Vec<Rrset>,
-    /// The name to ask for, if it is not the query's own.
+    /// The name to resolve, if it differs from the query's name.
     target: Option<Name>,
-    /// What it waits for before it begins anew.
+    /// The condition to wait for before the query is processed again.
     condition: Option<WaitCondition>,
-    /// What was sent, if another question is asked in place of it: the last is what the
-    /// client sent, each before it what took its place.
+    /// The queries that this one replaces, innermost first. The last is the client's original
+    /// query.
     originals: Vec<OriginalQuery>,
-    /// What signs the response.
+    /// The TSIG signer for the response.
     signing: Option<Box<ResponseSigner>>,
-    /// A response that there is already, and comes after a while.
+    /// A finished response, and the delay before it is sent.
     delayed: Option<Box<(Message, Duration)>>,
-    /// Whether a finisher may ask another question because of the response.
+    /// Whether a response filter may send a follow-up query after seeing the response.
     may_follow_up: bool,
 }
 
-/// What was sent to a block, where another question is asked in place of it.
+/// A query that a block received and replaced with another, kept so that the response can be
+/// converted back.
 #[derive(Clone, Debug)]
 pub(crate) struct OriginalQuery {
-    /// The block.
     pub(crate) block: Arc<RuntimeBlock>,
-    /// The message.
     pub(crate) message: Vec<u8>,
-    /// What makes the response one to its question.
+    /// The rewriters that turn the response into one for this query.
     pub(crate) reverts: Vec<Arc<dyn ResponseRewriter>>,
 }
 
-// === impl Pending ===
-
 impl PendingQuery {
-    /// Copies a query.
     pub(crate) fn new(
         block: Arc<RuntimeBlock>,
         query: &Query<'_>,
@@ -112,18 +103,18 @@ impl PendingQuery {
         }
     }
 
-    /// The same, whose response is to be signed.
+    /// Attaches the TSIG signer for the response.
     pub(crate) fn signed(mut self: Box<Self>, signing: ResponseSigner) -> Box<Self> {
         self.signing = Some(Box::new(signing));
         self
     }
 
-    /// What signs the response, for whoever sends it.
+    /// Takes the TSIG signer, for the caller that sends the response.
     pub(crate) fn take_signing(&mut self) -> Option<Box<ResponseSigner>> {
         self.signing.take()
     }
 
-    /// The same with a response that there is already, and comes after a while.
+    /// Attaches a finished response that is sent after a delay.
     pub(crate) fn with_delayed_response(
         mut self: Box<Self>,
         response: Message,
@@ -133,15 +124,15 @@ impl PendingQuery {
         self
     }
 
-    /// The same, where a finisher may ask another question because of the response.
+    /// Marks that a response filter may send a follow-up query after seeing the response.
     pub(crate) fn with_follow_up(mut self: Box<Self>) -> Box<Self> {
         self.may_follow_up = true;
         self
     }
 
-    /// The same, in place of what the block that it comes from was sent.
+    /// Records that this query is a rewritten form of `sent`.
     pub(crate) fn in_place_of(mut self: Box<Self>, mut sent: OriginalQuery) -> Box<Self> {
-        // Its stages may have been led on: then there are records to put back as well.
+        // If the stages followed a CNAME, its records must be restored as well.
         if let Some(led) = self.originals.pop() {
             sent.reverts.extend(led.reverts);
         }
@@ -149,7 +140,8 @@ impl PendingQuery {
         self
     }
 
-    /// The same, led to by what a stage has said to `sent`.
+    /// Records that this query follows a CNAME or referral with which the stage `plugin` answered
+    /// `sent`.
     pub(crate) fn chased_from(
         mut self: Box<Self>,
         plugin: &'static str,
@@ -167,18 +159,18 @@ impl PendingQuery {
         self
     }
 
-    /// What it waits for before it begins anew, if anything.
+    /// Returns the condition to wait for before the query is processed again, if any.
     pub(crate) fn wait_condition(&self) -> Option<WaitCondition> {
         self.condition.clone()
     }
 
-    /// The same, which begins anew once something has come.
+    /// Makes the query wait for `condition` and then be processed again.
     pub(crate) fn retry_after(mut self: Box<Self>, condition: WaitCondition) -> Box<Self> {
         self.condition = Some(condition);
         self
     }
 
-    /// Ends once the client has waited for as long as its block lets it.
+    /// Completes when the block's query timeout expires. Never completes if the block has none.
     pub(crate) async fn timed_out(&self) {
         match self.origin().0.query_timeout() {
             Some(timeout) => sleep_until((self.received_at + timeout).into()).await,
@@ -186,7 +178,7 @@ impl PendingQuery {
         }
     }
 
-    /// The block that the client has asked, and its message.
+    /// Returns the block that received the client's original query, and that message.
     fn origin(&self) -> (&Arc<RuntimeBlock>, &[u8]) {
         match self.originals.last() {
             Some(sent) => (&sent.block, &sent.message),
@@ -194,44 +186,39 @@ impl PendingQuery {
         }
     }
 
-    /// The block it belongs to.
     pub(crate) fn block(&self) -> &Arc<RuntimeBlock> {
         &self.block
     }
 
-    /// Directive that answers.
     pub(crate) fn plugin(&self) -> &'static str {
         self.plugin
     }
 
-    /// Whom to ask.
     pub(crate) fn resolver(&self) -> Option<&Resolver> {
         self.block.resolver()
     }
 
-    /// How many of the places for queries that wait it takes: one, and one more
-    /// for each 4 KiB of its message.
+    /// Returns the number of limiter permits that the query needs: one, plus one for each 4 KiB of
+    /// its message.
     pub(crate) fn permits(&self) -> usize {
         permits_for_size(self.message.len())
     }
 
-    /// When it was read.
     pub(crate) fn received_at(&self) -> Instant {
         self.received_at
     }
 
-    /// Who asks.
     pub(crate) fn client(&self) -> IpAddr {
         self.client.ip()
     }
 
-    /// Name, type and class that the query asks for, in wire form.
+    /// Returns the question section (name, type and class) in wire form.
     pub(crate) fn octets(&self) -> &[u8] {
         let question = HEADER_LEN..HEADER_LEN + self.question_len;
         self.message.get(question).unwrap_or_default()
     }
 
-    /// Where the query came from.
+    /// Returns the message with its reception details.
     pub(crate) fn received(&self) -> ReceivedMessage<'_> {
         ReceivedMessage {
             message: &self.message,
@@ -247,15 +234,15 @@ impl PendingQuery {
     }
 }
 
-/// Places of a query with a message of so many octets.
+/// Returns the number of permits for a message of `octets` octets.
 fn permits_for_size(octets: usize) -> usize {
     octets / OCTETS_PER_PERMIT + 1
 }
 
-/// Octets that most queries fit.
+/// The inline capacity for a message, in octets. Most queries fit.
 const INLINE_MESSAGE_SIZE: usize = 80;
 
-/// A message of so many octets takes a second place.
+/// The message size, in octets, that costs one additional permit.
 const OCTETS_PER_PERMIT: usize = 4 << 10;
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! The way of a query through a block: guards, stages, finishers.
+//! The processing of a query in a server block: query filters, stages, then response filters.
 
 use std::mem;
 use std::sync::Arc;
@@ -38,31 +38,27 @@ mod follow_up;
 
 pub(crate) use follow_up::follow_up_after_upstream;
 
-/// A query on its way through a block.
+/// A query with the block and server state that process it.
 #[derive(Clone, Copy)]
 struct QueryContext<'a> {
-    /// What all listeners share.
     shared: &'a ServerState,
-    /// The record table.
     snapshot: &'a TableSnapshot,
-    /// The block.
     block: &'a Arc<RuntimeBlock>,
-    /// The query.
     query: &'a Query<'a>,
-    /// Where it came from.
     received: &'a ReceivedMessage<'a>,
 }
 
-/// A question that is asked in place of the client's.
+/// The query that results from all rewrites of the client's query so far.
 struct RewriteChain {
-    /// The query that is asked.
+    /// The rewritten query message.
     message: Vec<u8>,
-    /// What makes its response one to the client's question, the first change
-    /// first.
+    /// The rewriters that convert its response back, in the order in which the rewrites were
+    /// applied.
     reverts: Vec<Arc<dyn ResponseRewriter>>,
 }
 
-/// Sends a query through a block.
+/// Runs a query through a block. Returns the outcome with the response in `out`, or as the error, a
+/// pending query that has to wait.
 pub(crate) fn run(
     shared: &ServerState,
     snapshot: &TableSnapshot,
@@ -90,10 +86,9 @@ pub(crate) fn run(
     }
 }
 
-// === impl Passage ===
-
 impl QueryContext<'_> {
-    /// Sends the query through guards, stages and finishers, or what is asked in place of it.
+    /// Runs the query, or its rewritten form `changed`, through the query filters, stages and
+    /// response filters.
     fn process(
         self,
         changed: Option<RewriteChain>,
@@ -147,7 +142,7 @@ impl QueryContext<'_> {
                     ..outcome
                 })
             }
-            // It begins anew once it is known more.
+            // Restart from the original query once the condition is met.
             Err(pending) if let Some(condition) = pending.wait_condition() => {
                 let block = Arc::clone(block);
                 let pending = PendingQuery::new(block, query, received, "", Vec::new(), None);
@@ -165,8 +160,8 @@ impl QueryContext<'_> {
     }
 }
 
-/// Whether the guards let a question pass that no stage answers. The error is in the
-/// buffer, as the client is told.
+/// Applies the query filters to a query that the stages do not answer, such as a transfer request.
+/// On error, any response for the client is already in `out`.
 pub(crate) fn check_query_filters(
     block: &RuntimeBlock,
     query: &Query<'_>,
@@ -179,7 +174,7 @@ pub(crate) fn check_query_filters(
         received.message,
         None,
     ) {
-        // Another question would be answered with another zone.
+        // Ignore rewrites, which would transfer a different zone.
         Ok(_) => Ok(()),
         Err(refusal) => {
             let params = response_params(Some(block), query, received);
@@ -188,7 +183,7 @@ pub(crate) fn check_query_filters(
     }
 }
 
-/// Writes the response of a guard, if there is one.
+/// Writes the response for a query that a filter rejected, unless the query is dropped.
 fn refuse(
     query: &Query<'_>,
     params: &ResponseParams<'_>,
@@ -202,8 +197,8 @@ fn refuse(
     refusal
 }
 
-/// Asks the guards one after another, each about what those before it have made of
-/// the question, which may be `changed` already. The error is what the client is told.
+/// Applies the query filters in order, each to the query as rewritten by the previous ones,
+/// starting from `changed`. The error is the outcome of a rejected query.
 fn apply_query_filters(
     filters: &[Arc<dyn QueryFilter>],
     request: &DnsRequest<'_>,
@@ -252,7 +247,7 @@ fn apply_query_filters(
     Ok(changed)
 }
 
-/// A query with another question and other EDNS options, and no other record.
+/// Builds a query with another question and other EDNS options, and no other records.
 fn with_options(query: &Query<'_>, question: &[u8], options: &[u8]) -> Vec<u8> {
     let mut message = Vec::new();
     // RFC 6891 §6.2.3: values lower than 512 are treated as equal to 512.
@@ -264,9 +259,9 @@ fn with_options(query: &Query<'_>, question: &[u8], options: &[u8]) -> Vec<u8> {
     message
 }
 
-/// Makes the response in `out`, which was not cut yet, the one that the client gets:
-/// to its own question, changed by the finishers, and as long as it takes. Gives the
-/// code.
+/// Turns the untruncated response in `out` into the client's response: applies the access rules,
+/// reverts rewrites, runs the response filters and truncates to the size limit. Returns the
+/// response code.
 pub(crate) fn finish(
     block: &RuntimeBlock,
     reverts: &[Arc<dyn ResponseRewriter>],
@@ -319,8 +314,8 @@ pub(crate) fn finish(
     head.rcode
 }
 
-/// Why a changed question is not asked: records behind it may point into the one
-/// that the client has sent.
+/// The error for a rewritten query that does not parse, because records after the question may
+/// contain compression pointers into the original one.
 const REWRITE_FAILED: &str =
     "cannot change the question, because other records in the query may refer to it";
 

@@ -1,4 +1,4 @@
-//! The problems of listeners.
+//! The problems that listeners report to the operator.
 
 use std::io;
 
@@ -10,7 +10,7 @@ const LISTENER_FAILED: ProblemKind = ProblemKind::critical("listener_failed");
 pub(crate) const SOCKET_OPTIONS_PENDING: ProblemKind =
     ProblemKind::notice("socket_options_pending");
 
-/// A part of a listener, such as `TCP`, has stopped permanently.
+/// Returns the problem for a part of a listener, such as `TCP`, that has stopped permanently.
 pub(crate) fn listener_failed(addr: ListenAddr, part: &str, error: &io::Error) -> Problem {
     let label = addr.label();
     let title = format!("Cannot start {part} on {label}.");
@@ -22,7 +22,7 @@ pub(crate) fn listener_failed(addr: ListenAddr, part: &str, error: &io::Error) -
         )
 }
 
-/// A listener cannot accept connections at the moment.
+/// Returns the problem for a listener that temporarily cannot accept connections.
 pub(crate) fn cannot_accept(addr: ListenAddr, error: &io::Error) -> Problem {
     let label = addr.label();
     let title = format!("Cannot accept connections on {label}.");
@@ -34,7 +34,7 @@ pub(crate) fn cannot_accept(addr: ListenAddr, error: &io::Error) -> Problem {
         )
 }
 
-/// A reload has changed options that apply only to new sockets.
+/// Returns the problem for a reload that changed options which apply only to new sockets.
 pub(crate) fn socket_options_pending(addr: ListenAddr) -> Problem {
     let label = addr.label();
     let title = format!("The change of multisocket on {label} is not in effect.");

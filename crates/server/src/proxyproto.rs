@@ -1,4 +1,5 @@
-//! The `proxyproto` directive: proxies in front tell who their clients are.
+//! The `proxyproto` directive: takes client addresses from the PROXY protocol headers of trusted
+//! proxies.
 
 mod header;
 
@@ -10,48 +11,47 @@ use portolan_forward::AllowedClients;
 use self::header::ParsedProxyHeader;
 use crate::Families;
 
-/// Who may tell the addresses of clients.
+/// The proxies whose PROXY protocol headers are trusted, and the policy for other senders.
 #[derive(Clone, Debug)]
 pub struct TrustedProxies {
-    /// Those that are believed.
+    /// The address ranges of the trusted proxies.
     pub allowed: AllowedClients,
-    /// What is done with a header of anybody else.
+    /// The policy for headers from any other sender.
     pub others: ProxyPolicy,
 }
 
-/// What is done with a PROXY header.
+/// The treatment of a PROXY protocol header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ProxyPolicy {
-    /// It is believed.
+    /// Trust the client address in the header.
     Use,
-    /// It is taken off, and its sender is the client.
+    /// Strip the header and treat its sender as the client.
     Ignore,
-    /// Its connection is closed, its datagram dropped.
+    /// Close the connection or drop the datagram.
     Reject,
-    /// It is not looked for.
+    /// Do not look for a header.
     Skip,
 }
 
-/// What the first octets of a connection or a datagram come to.
+/// The result of checking the start of a connection or datagram for a PROXY protocol header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ProxyCheck {
-    /// What follows is served.
+    /// The data after the header, if any, is served.
     Accepted {
-        /// Octets of the header; 0 without one.
+        /// The length of the header in octets; 0 if there is none.
         length: usize,
-        /// The client, if that is not the sender.
+        /// The client's address, if it is not the sender's.
         client: Option<SocketAddr>,
     },
-    /// They are too few to tell.
+    /// More octets are needed to decide.
     Incomplete,
-    /// Nothing is served.
+    /// The connection or datagram is rejected.
     Refused,
 }
 
-// === impl Proxies ===
-
 impl TrustedProxies {
-    /// Judges the first octets from `sender`, and counts a header that is not believed.
+    /// Checks the first octets from `sender` for a PROXY protocol header. Malformed and untrusted
+    /// headers are counted in the metrics.
     pub(crate) fn check(&self, sender: IpAddr, octets: &[u8], families: &Families) -> ProxyCheck {
         let policy = if self.allowed.contains(sender) {
             ProxyPolicy::Use
@@ -79,7 +79,7 @@ impl TrustedProxies {
     }
 }
 
-/// Whether a datagram begins as a PROXY header does.
+/// Returns whether a datagram starts like a PROXY protocol header.
 pub(crate) fn has_header(datagram: &[u8]) -> bool {
     ParsedProxyHeader::read(datagram) != ParsedProxyHeader::Absent
 }

@@ -1,4 +1,4 @@
-//! Queries that wait for upstreams, on the query runtime.
+//! The execution of pending queries on the query runtime.
 
 use std::sync::Arc;
 
@@ -13,20 +13,16 @@ use crate::limiter::QueryLimiter;
 use crate::pending::PendingQuery;
 use crate::received::ServerState;
 
-/// Queries that wait for upstreams.
+/// Runs queries that wait for upstreams as tasks on the query runtime, within the limit on pending
+/// queries.
 pub(crate) struct QueryRunner {
-    /// The query runtime.
     runtime: Handle,
-    /// Their tasks.
     tasks: TaskTracker,
-    /// How many may wait.
     limiter: Arc<QueryLimiter>,
 }
 
-// === impl Queries ===
-
 impl QueryRunner {
-    /// Queries that wait on `runtime`, as many as the limits let.
+    /// Creates a runner that spawns on `runtime` and enforces `limits`.
     pub(crate) fn new(runtime: Handle, limits: &ClientLimits) -> Self {
         Self {
             runtime,
@@ -35,18 +31,18 @@ impl QueryRunner {
         }
     }
 
-    /// Makes the query runtime the current one of this thread.
+    /// Makes the query runtime the current runtime of this thread.
     pub(crate) fn enter(&self) -> EnterGuard<'_> {
         self.runtime.enter()
     }
 
-    /// Runs a task that belongs to the queries, such as that of a connection.
+    /// Spawns a task that shutdown waits for, such as that of a connection.
     pub(crate) fn run(&self, task: impl Future<Output = ()> + Send + 'static) {
         self.tasks.spawn_on(task, &self.runtime);
     }
 
-    /// Runs a task that belongs to no query, and waits for what comes of it; `None` if it
-    /// breaks off.
+    /// Runs an untracked task on the query runtime and returns its result, or `None` if it panics
+    /// or is cancelled.
     pub(crate) async fn run_untracked<T: Send + 'static>(
         &self,
         task: impl Future<Output = T> + Send + 'static,
@@ -54,20 +50,20 @@ impl QueryRunner {
         self.runtime.spawn(task).await.ok()
     }
 
-    /// Waits until no task is left. No other one should begin.
+    /// Waits until all tracked tasks have finished. No new ones should be spawned.
     pub(crate) async fn finish(&self) {
         self.tasks.close();
         self.tasks.wait().await;
     }
 
-    /// The tasks that shutting down waits for.
+    /// Returns the tracker of the tasks that shutdown waits for.
     pub(crate) fn tasks(&self) -> &TaskTracker {
         &self.tasks
     }
 
-    /// Lets a query wait, which a lane may have `begun` to ask, and hands its
-    /// response to `respond`: SERVFAIL if too many wait, at once, or as soon as
-    /// another one wants its place.
+    /// Spawns a task that finishes a pending query and passes its response to `respond`. `started`
+    /// is an exchange that the inline forwarder has begun, if any. The response is SERVFAIL if the
+    /// query gets no permit, is evicted or times out.
     pub(crate) fn spawn(
         &self,
         shared: &Arc<ServerState>,
@@ -119,39 +115,36 @@ impl QueryRunner {
     }
 }
 
-/// Lets all that are ready answer one after the other: whom they wake then
-/// finds more to do than for one. A large response does not wait for that, as
-/// no bound counts it before it is handed on: a thousand would wait at a time.
+/// Yields so that all ready queries finish together, and the task that they wake can send several
+/// responses at once. A large response does not yield, because no limit covers its memory until it
+/// is handed off, and a thousand could wait at once.
 async fn let_others_finish(response: &[u8]) {
     if response.len() < LARGE_RESPONSE_SIZE {
         tokio::task::yield_now().await;
     }
 }
 
-/// Octets of a response that is large.
+/// The size in octets from which a response is handed off without yielding.
 const LARGE_RESPONSE_SIZE: usize = 4096;
 
-/// Why a query is not answered whose client has waited for as long as it may.
+/// The error for a query that exceeded its block's timeout.
 const TIMEOUT_MESSAGE: &str = "the query exceeded the timeout set by 'cancel'";
 
-/// Refuses to let a query wait, or to let it wait longer.
+/// Writes SERVFAIL for a query that got no permit or was evicted, and counts the rejection.
 fn reject(shared: &ServerState, pending: &PendingQuery, limit: LimitExceeded, out: &mut Vec<u8>) {
     shared.families.pending_rejected.inc();
     pending.reject(limit.as_str(), out);
 }
 
-// === Waiting ===
-
-/// Counts queries for as long as they wait.
+/// An RAII guard that adds a number of queries to the gauge of pending queries until it is dropped.
 pub(crate) struct PendingGaugeGuard {
-    /// All that wait.
     gauge: prometheus::IntGauge,
-    /// How many of these.
+    /// This guard's contribution to the gauge.
     count: i64,
 }
 
 impl PendingGaugeGuard {
-    /// So many begin to wait.
+    /// Adds `count` queries to the gauge.
     pub(crate) fn new(shared: &ServerState, count: usize) -> Self {
         let mut waiting = Self {
             gauge: shared.families.pending.clone(),
@@ -161,7 +154,7 @@ impl PendingGaugeGuard {
         waiting
     }
 
-    /// So many wait now.
+    /// Changes this guard's contribution to `count`.
     pub(crate) fn set(&mut self, count: usize) {
         let count = i64::try_from(count).unwrap_or(i64::MAX);
         let before = std::mem::replace(&mut self.count, count);

@@ -1,4 +1,4 @@
-//! Guards: they see a question before anything answers it.
+//! Query filters: directives that see a query before any stage answers it.
 
 use std::fmt;
 use std::sync::Arc;
@@ -11,85 +11,89 @@ use portolan_proto::Rcode;
 
 use crate::DnsRequest;
 
-/// A directive that lets questions pass, or does not, or has another one asked.
+/// A directive that allows, denies or rewrites queries before they are answered, such as `acl` or
+/// `rewrite`.
 pub trait QueryFilter: fmt::Debug + Send + Sync {
-    /// Name of the directive, for metrics and logs.
+    /// Returns the name of the directive, for metrics and logs.
     fn plugin(&self) -> &'static str;
 
-    /// What is to be done about a question.
+    /// Decides what to do with a query.
     fn check(&self, request: &DnsRequest<'_>) -> FilterVerdict;
 
-    /// Returns whether the guard has rules that also apply to the other names in a response.
+    /// Returns whether the filter has access rules that also apply to the other names in a
+    /// response.
     fn controls_access(&self) -> bool {
         false
     }
 
-    /// Returns whether those rules would let a query pass. Nothing is counted.
+    /// Returns whether the filter's access rules would let a query pass, without updating metrics.
     fn permits(&self, _: &DnsRequest<'_>) -> bool {
         true
     }
 
-    /// Codes of the EDNS options that go on to upstreams. Others end here.
+    /// Returns the codes of the EDNS options to pass on to upstreams. All other options are
+    /// removed.
     fn passed_options(&self) -> Vec<u16> {
         Vec::new()
     }
 
-    /// The same for questions that no client asks: it counts nothing. `None` if this one
-    /// counts nothing either.
+    /// Returns a copy of the filter that updates no metrics, for queries that do not come from a
+    /// client. Returns `None` if the filter has no metrics.
     fn without_metrics(&self) -> Option<Arc<dyn QueryFilter>> {
         None
     }
 
-    /// Most octets of a response over UDP, if the directive bounds them.
+    /// Returns the maximum size of a UDP response in octets, if the directive sets one.
     fn udp_limit(&self) -> Option<u16> {
         None
     }
 }
 
-/// What a guard says of a question.
+/// A query filter's decision about a query.
 #[derive(Debug)]
 pub enum FilterVerdict {
-    /// It may pass.
+    /// Let the query pass.
     Pass,
-    /// There is no response to it.
+    /// Send no response.
     Drop,
-    /// It is answered without records.
+    /// Respond without records.
     Deny {
         /// Response code.
         rcode: Rcode,
-        /// Why, for clients with EDNS.
+        /// The extended DNS error for clients that use EDNS.
         ede: Ede,
     },
-    /// It cannot be asked.
+    /// Fail the query with this error message.
     Fail(String),
-    /// Another question is asked in its place.
+    /// Process another query in place of this one.
     Rewrite(RewrittenQuery),
 }
 
-/// A question that a guard puts in place of the client's.
+/// A query that a filter substitutes for the client's query.
 #[derive(Debug)]
 pub struct RewrittenQuery {
     /// Flags of the query.
     pub flags: Flags,
     /// Name, type and class in wire form.
     pub question: Vec<u8>,
-    /// EDNS options in wire form, if they are others.
+    /// Replacement EDNS options in wire form; `None` to keep the client's.
     pub options: Option<Vec<u8>>,
-    /// What makes its response one to the client's question.
+    /// The transformation that turns the response into one for the client's query.
     pub revert: Arc<dyn ResponseRewriter>,
 }
 
-/// Makes the response to a rewritten question one to the question before.
+/// A transformation that turns the response to a rewritten query into a response to the original
+/// query.
 pub trait ResponseRewriter: fmt::Debug + Send + Sync {
-    /// Changes the response. Its question is seen to.
+    /// Rewrites the response's records and flags. The caller restores the question section.
     fn revert(&self, reply: &mut DecodedReply);
 
-    /// Whether aliases may point to other names than the response says.
+    /// Returns whether this rewriter can change CNAME targets.
     fn redirects(&self) -> bool {
         false
     }
 
-    /// The name that an alias points to in place of `target`.
+    /// Returns the name that replaces the CNAME `target`, or `None` to keep it.
     fn redirect(&self, _target: &Name) -> Option<Name> {
         None
     }

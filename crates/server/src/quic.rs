@@ -30,7 +30,7 @@ use crate::connection::ClientConnection;
 use crate::connection::ListenerContext;
 use crate::problems;
 
-/// Accepts connections until told to stop.
+/// Accepts QUIC connections until the listener is stopped.
 pub(crate) async fn listen(listener: Arc<ListenerContext>, socket: Arc<UdpSocket>) {
     if let Err(error) = accept_all(&listener, &socket).await {
         let reporter = ProblemReporter::new();
@@ -48,7 +48,7 @@ async fn accept_all(listener: &Arc<ListenerContext>, socket: &UdpSocket) -> io::
     config
         .max_incoming(MAX_INCOMING)
         .incoming_buffer_size_total(MAX_INCOMING_OCTETS)
-        // What a client may do goes by its address.
+        // Access rules depend on the client's address, so it must not change.
         .migration(false);
     let endpoint = Endpoint::new_with_abstract_socket(
         EndpointConfig::default(),
@@ -58,7 +58,8 @@ async fn accept_all(listener: &Arc<ListenerContext>, socket: &UdpSocket) -> io::
     )?;
     let connections = TaskTracker::new();
     while let Some(Some(incoming)) = listener.stop.run_until_cancelled(endpoint.accept()).await {
-        // RFC 9000 §8.1.2: a forged address takes no place, and costs no signature.
+        // RFC 9000 §8.1.2: validate the address first, so that a forged one takes no connection
+        // slot and costs no signature.
         if !incoming.remote_address_validated() {
             drop(incoming.retry());
             continue;
@@ -83,7 +84,7 @@ async fn accept_all(listener: &Arc<ListenerContext>, socket: &UdpSocket) -> io::
     Ok(())
 }
 
-/// Answers the streams of a connection until the client is done or silent.
+/// Answers the streams of a connection until the client disconnects or is idle for too long.
 async fn serve(
     connection: Arc<ClientConnection>,
     incoming: Box<Incoming>,
@@ -126,7 +127,7 @@ async fn serve(
     quic.close(code.into(), b"");
 }
 
-/// TLS for a client that has connected to `address`.
+/// Returns the TLS configuration for a client that connected to the local `address`.
 fn crypto(settings: &ListenerSettings, address: IpAddr) -> io::Result<Arc<QuicServerConfig>> {
     let tls = settings
         .tls
@@ -138,7 +139,7 @@ fn crypto(settings: &ListenerSettings, address: IpAddr) -> io::Result<Arc<QuicSe
     crypto.map(Arc::new).map_err(io::Error::other)
 }
 
-/// QUIC within our bounds.
+/// Returns the QUIC transport configuration with this server's limits.
 fn transport(connection: &ClientConnection) -> TransportConfig {
     let streams = connection
         .settings
@@ -152,25 +153,25 @@ fn transport(connection: &ClientConnection) -> TransportConfig {
         .receive_window(RECEIVE_WINDOW.into())
         .send_window(SEND_WINDOW)
         .datagram_receive_buffer_size(None)
-        // Messages are small: probes would be most of what is sent.
+        // DNS messages are small, so MTU probes would be most of the traffic.
         .mtu_discovery_config(None);
     transport
 }
 
-/// Most connections that wait for their handshake to begin.
+/// The maximum number of connections waiting for their handshake to start.
 const MAX_INCOMING: usize = 256;
 
-/// Most octets that these have sent.
+/// The maximum number of octets buffered for all connections that wait for their handshake.
 const MAX_INCOMING_OCTETS: u64 = 1 << 20;
 
-/// Streams of a connection at a time, by default.
+/// The default limit on concurrent streams of one connection.
 const DEFAULT_MAX_STREAMS: u32 = 256;
 
-/// Octets that a client may send before they are read.
+/// The number of octets that a client may send before the server reads them.
 const RECEIVE_WINDOW: u32 = 16 << 10;
 
-/// Octets that a client has not acknowledged, at most.
+/// The maximum number of sent octets that a client has not acknowledged.
 const SEND_WINDOW: u64 = 128 << 10;
 
-/// How long a listener that ends waits for its last packets to leave.
+/// The maximum time that a stopping listener waits for its last packets to be sent.
 const LINGER: Duration = Duration::from_millis(100);

@@ -1,4 +1,4 @@
-//! A message that has been read, and what it takes to answer it.
+//! A received message, and the shared state needed to answer it.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -18,45 +18,39 @@ use crate::top_names::TopNames;
 use crate::writer::ResponseParams;
 use crate::writer::UDP_PAYLOAD;
 
-/// What all listeners share while they answer.
+/// The state that all listeners share to answer queries.
 pub(crate) struct ServerState {
-    /// The record table.
     pub(crate) table: Arc<RecordTable>,
-    /// What is counted.
     pub(crate) families: Families,
-    /// Which address is first in which answer.
+    /// The round-robin counters for the order of addresses.
     pub(crate) rotation: RotationCounters,
-    /// Names that clients ask for, while somebody watches.
+    /// The sampler of the most frequently queried names.
     pub(crate) top_names: TopNames,
 }
 
-/// A message and where it came from.
+/// A DNS message with the details of how it was received.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ReceivedMessage<'a> {
-    /// The octets.
     pub(crate) message: &'a [u8],
-    /// Who sent them.
+    /// The client's address and port.
     pub(crate) client: SocketAddr,
-    /// Address and port they were sent to.
+    /// The local address and port that received the message.
     pub(crate) local: SocketAddr,
-    /// How they came.
     pub(crate) transport: Transport,
-    /// Idle time of the connection in units of 100 ms.
+    /// The idle timeout of the connection, in units of 100 ms.
     pub(crate) tcp_idle: u16,
-    /// When they were read.
+    /// The time at which the message was read.
     pub(crate) now: Instant,
-    /// When the table was looked at, or sooner.
+    /// A time no later than that at which the table snapshot for this query was taken.
     pub(crate) snapshot_time: Instant,
-    /// How many aliases led from the client's question to this one.
+    /// The number of CNAMEs that were followed from the client's question to this one.
     pub(crate) aliases: u8,
     /// Whether the client's query had a valid TSIG signature.
     pub(crate) is_signed: bool,
 }
 
-// === impl Received ===
-
 impl ReceivedMessage<'_> {
-    /// The query as guards, stages and finishers see it.
+    /// Returns the view of `query` that filters and stages receive.
     pub(crate) fn request<'q>(&self, query: &'q Query<'q>) -> DnsRequest<'q> {
         DnsRequest {
             query,
@@ -67,7 +61,8 @@ impl ReceivedMessage<'_> {
     }
 }
 
-/// What a response of a block, if there is one, to `query` has beyond its records.
+/// Returns the parameters of the response to `query`: its size limit, RA flag and EDNS options.
+/// `block` is `None` if no block matches.
 pub(crate) fn response_params<'a>(
     block: Option<&'a RuntimeBlock>,
     query: &Query<'_>,

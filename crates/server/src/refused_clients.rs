@@ -1,8 +1,8 @@
-//! The log of clients that may not have names resolved.
+//! Logging of clients that are refused recursion.
 //!
-//! Without a line in the log, whoever runs the server looks for the cause of a
-//! refusal everywhere else. So each client is logged once, with the property that
-//! lets it in. On a public address there are many of them: the log has a few a day.
+//! Without a log line, an operator would look for the cause of a refusal everywhere else. So each
+//! client is logged once, with the setting that would allow it. A public address attracts many such
+//! clients, so only a few are logged per day.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -14,31 +14,29 @@ use std::time::Instant;
 use portolan_forward::Resolver;
 use portolan_proto::Qname;
 
-/// The clients that were refused and logged lately.
+/// A rate-limited log of the clients that `forward` refused.
 #[derive(Debug, Default)]
 pub struct RefusedClientLog(Mutex<LoggedClients>);
 
-/// The clients of one period.
+/// The refused clients that were logged in the current period.
 #[derive(Debug, Default)]
 struct LoggedClients {
-    /// Their networks.
+    /// The logged IPv4 addresses and IPv6 /64 networks.
     networks: BTreeSet<IpAddr>,
-    /// When the period began.
+    /// The start of the current period.
     since: Option<Instant>,
-    /// Whether none is logged.
+    /// Whether logging is disabled.
     is_silent: bool,
 }
 
-/// How many clients are logged in a period.
+/// The maximum number of clients logged in one period.
 const MAX_LOGGED: usize = 32;
 
-/// How long a period is.
+/// The interval after which the logged clients are forgotten.
 const PERIOD: Duration = Duration::from_hours(24);
 
-// === impl RefusedClients ===
-
 impl RefusedClientLog {
-    /// Logs nobody.
+    /// Creates a log that records nothing.
     pub(crate) fn silent() -> Self {
         Self(Mutex::new(LoggedClients {
             is_silent: true,
@@ -46,9 +44,10 @@ impl RefusedClientLog {
         }))
     }
 
-    /// Tells the stanza of a client that was refused, and logs it unless that has been done.
+    /// Reports a refused client to the matching stanza, and logs the client unless it was logged
+    /// recently.
     pub(crate) fn log(&self, resolver: &Resolver, qname: &Qname, client: IpAddr, now: Instant) {
-        // A worker does not wait for another one: the client asks again.
+        // Never block a worker on the lock. The client will retry.
         let Some(mut logged) = self.0.try_lock().ok().filter(|it| !it.is_silent) else {
             return;
         };
@@ -69,10 +68,8 @@ impl RefusedClientLog {
     }
 }
 
-// === impl Logged ===
-
 impl LoggedClients {
-    /// Adds a client; whether it is new and there is room for it.
+    /// Adds a client. Returns whether to log it: it is new, and the limit is not reached.
     fn add(&mut self, client: IpAddr, now: Instant) -> bool {
         let since = *self.since.get_or_insert(now);
         if now.saturating_duration_since(since) >= PERIOD {
@@ -83,8 +80,8 @@ impl LoggedClients {
     }
 }
 
-/// The network that a client is told apart by. The lower half of an IPv6 address
-/// changes every day (RFC 8981).
+/// Returns the address that identifies a client. For IPv6 that is the /64, because the lower half
+/// changes daily (RFC 8981).
 fn network(client: IpAddr) -> IpAddr {
     match client.to_canonical() {
         IpAddr::V6(v6) => Ipv6Addr::from_bits(v6.to_bits() >> 64 << 64).into(),

@@ -1,4 +1,4 @@
-//! Responses from upstreams, passed on.
+//! Writing of upstream responses for clients.
 
 use portolan_forward::CacheHit;
 use portolan_proto::Ede;
@@ -16,8 +16,7 @@ use crate::writer::ResponseParams;
 use crate::writer::truncate_to_limit;
 use crate::writer::write_chain;
 
-/// Writes what an upstream said, under the id and the question of the client.
-/// Gives the code of the response.
+/// Writes an upstream's response with the client's ID and question, and returns the response code.
 pub(crate) fn write(
     out: &mut Vec<u8>,
     query: &Query<'_>,
@@ -31,8 +30,8 @@ pub(crate) fn write(
     head.rcode
 }
 
-/// Writes what the cache has, as [`write()`] does, without a copy of its own.
-/// No TTL exceeds `max_ttl`. Gives the code of the response.
+/// Writes a cached response as [`write()`] does, without copying it first. No TTL exceeds
+/// `max_ttl`. Returns the response code.
 pub(crate) fn write_cached(
     out: &mut Vec<u8>,
     query: &Query<'_>,
@@ -48,8 +47,8 @@ pub(crate) fn write_cached(
     head.rcode
 }
 
-/// Writes local CNAMEs and what an upstream says about the name they lead
-/// to. Gives the code of the response: that of the last name (RFC 6604 §3).
+/// Writes local CNAMEs followed by an upstream's response for their target. Returns the response
+/// code, which is that of the last name (RFC 6604 §3).
 pub(crate) fn write_after_cnames(
     out: &mut Vec<u8>,
     query: &Query<'_>,
@@ -81,9 +80,9 @@ pub(crate) fn write_after_cnames(
     rcode
 }
 
-/// The head of a response that passes a message on. RA is the upstream's (RFC
-/// 5625 §4.1), but for an upstream that answers with authority: this server
-/// resolves other names, too.
+/// Returns the header for a relayed response. RA is copied from the upstream (RFC 5625 §4.1),
+/// except that it is set for an authoritative upstream, because this server also resolves other
+/// names.
 fn head(query: &Query<'_>, message: &Message) -> ResponseHeader {
     let authoritative = message.flags().has(Flags::AUTHORITATIVE);
     ResponseHeader {
@@ -94,13 +93,13 @@ fn head(query: &Query<'_>, message: &Message) -> ResponseHeader {
     }
 }
 
-/// AD is for clients that asked for it (RFC 6840 §5.8).
+/// Returns whether to set AD: the upstream set it and the client requested it (RFC 6840 §5.8).
 fn authentic(query: &Query<'_>, message: &Message) -> bool {
     let wanted = query.dnssec_ok() || query.flags.has(Flags::AUTHENTIC_DATA);
     wanted && message.flags().has(Flags::AUTHENTIC_DATA)
 }
 
-/// A code that fits the header, where the client has no EDNS.
+/// Returns `rcode`, or SERVFAIL if it is an extended code and the client does not use EDNS.
 fn representable(rcode: Rcode, query: &Query<'_>) -> Rcode {
     if rcode.0 > 15 && query.edns.is_none() {
         Rcode::SERVFAIL
@@ -120,7 +119,6 @@ mod tests {
     use crate::testing::query;
     use crate::testing::query_with;
 
-    /// A frame of `limit` octets.
     fn params_with_limit(limit: usize) -> ResponseParams<'static> {
         ResponseParams {
             nsid: None,
@@ -132,8 +130,7 @@ mod tests {
         }
     }
 
-    /// What an upstream says about `qname`: flags, and a record for each
-    /// address.
+    /// Builds an upstream response for `qname` with `flags` and one record for each address.
     fn message(qname: &str, flags: u16, addresses: &[Rdata]) -> Message {
         let mut wire = query(qname, Rtype::A);
         wire[2..4].copy_from_slice(&(Flags::RESPONSE | flags).to_be_bytes());
@@ -146,7 +143,7 @@ mod tests {
         Message::parse(wire).unwrap()
     }
 
-    /// OPT from the type on, with DO or without.
+    /// Encodes an OPT record, without its owner name, with or without the DO bit.
     fn opt(dnssec_ok: bool) -> Vec<u8> {
         vec![0, 41, 4, 208, 0, 0, u8::from(dnssec_ok) << 7, 0, 0, 0]
     }

@@ -1,4 +1,4 @@
-//! A question, and who asks it.
+//! The view of a query that filters and stages receive.
 
 use std::net::SocketAddr;
 
@@ -6,15 +6,15 @@ use portolan_proto::Query;
 
 use crate::Transport;
 
-/// What guards, stages and finishers are told of a query.
+/// A query with its client and transport, as passed to query filters, stages and response filters.
 #[derive(Clone, Copy, Debug)]
 pub struct DnsRequest<'a> {
-    /// The query.
+    /// The parsed query.
     pub query: &'a Query<'a>,
-    /// Who asks.
+    /// The client's address and port.
     pub client: SocketAddr,
-    /// Where the query was received.
+    /// The local address and port that received the query.
     pub local: SocketAddr,
-    /// How it came.
+    /// The transport over which the query arrived.
     pub transport: Transport,
 }

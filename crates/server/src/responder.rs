@@ -1,4 +1,4 @@
-//! A worker without a socket.
+//! A UDP worker without a socket, for benchmarks.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -25,23 +25,17 @@ use crate::received::ServerState;
 use crate::rotation::RotationCounters;
 use crate::top_names::TopNames;
 
-/// Answers messages as a UDP worker does, but for receiving and sending: what
-/// benches measure.
+/// Answers messages as a UDP worker does, but without receiving or sending them. Used by
+/// benchmarks.
 pub struct BatchResponder {
-    /// What all listeners share.
     shared: ServerState,
-    /// Which block answers.
     routing: ListenerRouting,
-    /// What is at hand.
     scratch: WorkerScratch,
-    /// The response in hand.
     out: Vec<u8>,
 }
 
-// === impl Responder ===
-
 impl BatchResponder {
-    /// Answers from a table.
+    /// Creates a responder that answers from `table`.
     pub fn new(table: Arc<RecordTable>, families: Families, routing: ListenerRouting) -> Self {
         Self {
             shared: ServerState {
@@ -56,8 +50,8 @@ impl BatchResponder {
         }
     }
 
-    /// Answers a batch of messages from one client, and hands each response to
-    /// `respond`. What would have to be asked elsewhere is left out.
+    /// Answers a batch of messages from one client, and passes each response to `respond`. Queries
+    /// that need an upstream are skipped.
     pub fn respond(
         &mut self,
         messages: &[&[u8]],

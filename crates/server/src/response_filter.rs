@@ -1,4 +1,4 @@
-//! Finishers: they see a response last.
+//! Response filters: directives that modify a response just before it is sent.
 
 use std::fmt;
 use std::sync::Arc;
@@ -10,42 +10,46 @@ use portolan_zone::ZoneAnswer;
 use crate::DnsRequest;
 use crate::RewrittenQuery;
 
-/// A directive that changes responses.
+/// A directive that modifies responses before they are sent, such as `loadbalance` or `dns64`.
 pub trait ResponseFilter: fmt::Debug + Send + Sync {
-    /// Changes a response.
+    /// Modifies a complete response in place.
     fn finish(&self, _: &DnsRequest<'_>, _: &mut Message) {}
 
-    /// Leaves records out of what a zone answers. A signature covers a whole RRset, so for
-    /// clients that ask for signatures this cannot wait for [`finish`](Self::finish).
+    /// Removes records from a zone's answer before it is signed. A signature covers a whole RRset,
+    /// so for clients that request DNSSEC this cannot wait for [`finish`](Self::finish).
     fn select_records(&self, _: &DnsRequest<'_>, _: &mut ZoneAnswer) {}
 
-    /// Whether it may ask another question because of the response.
+    /// Returns whether the filter may send a follow-up query after seeing the response to this
+    /// request.
     fn may_follow_up(&self, _: &DnsRequest<'_>) -> bool {
         false
     }
 
-    /// Another question to ask because of the response so far, which its own response then
-    /// takes the place of. There is none so far if upstreams have failed.
+    /// Returns a follow-up query whose response replaces the current one, or `None` to keep it. The
+    /// current response is `None` if the upstreams failed.
     fn follow_up(&self, _: &DnsRequest<'_>, _: Option<&Message>) -> Option<RewrittenQuery> {
         None
     }
 
-    /// A copy that counts nothing, if the finisher counts.
+    /// Returns a copy of the filter that updates no metrics, or `None` if the filter has no
+    /// metrics.
     fn without_metrics(&self) -> Option<Arc<dyn ResponseFilter>> {
         None
     }
 
-    /// The name that clients are told who ask for that of the server (RFC 5001).
+    /// Returns the server identifier for clients that send the NSID option (RFC 5001), if the
+    /// filter provides one.
     fn nsid(&self) -> Option<&[u8]> {
         None
     }
 
-    /// The flags of a response that would have `flags`.
+    /// Returns the header flags to use in place of `flags`.
     fn flags(&self, flags: Flags) -> Flags {
         flags
     }
 
-    /// Whether it decides the order of addresses. Nobody else turns them then.
+    /// Returns whether the filter decides the order of addresses, which disables the default
+    /// rotation.
     fn orders_addresses(&self) -> bool {
         false
     }

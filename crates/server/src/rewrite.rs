@@ -1,5 +1,4 @@
-//! The `rewrite` directive: another question is asked than the client's, and other
-//! records are answered than were found.
+//! The `rewrite` directive: changes the question of a query and the records of its response.
 
 mod names;
 mod options;
@@ -23,126 +22,124 @@ use crate::RewrittenQuery;
 use options::EdnsOptionList;
 pub use options::{OptionAction, OptionData, OptionRewrite};
 
-/// The rules of a server block.
+/// A query filter that applies the `rewrite` rules of a server block.
 #[derive(Debug)]
 pub struct RewriteFilter {
-    /// The rules, in the order of the text.
+    /// The rules, in configuration order.
     pub rules: Vec<RewriteRule>,
 }
 
-/// One rule.
+/// One rule of the `rewrite` directive.
 #[derive(Debug)]
 pub struct RewriteRule {
-    /// Whether later rules count as well once this one was followed.
+    /// Whether later rules are still applied after this one matches.
     pub continues: bool,
-    /// What is done.
+    /// The change that the rule makes.
     pub step: RewriteStep,
 }
 
-/// What a rule does.
+/// The change that a `rewrite` rule makes to a query or its response.
 #[derive(Debug)]
 pub enum RewriteStep {
-    /// Asks for another name.
+    /// Replaces the queried name.
     Name(NameRewrite),
-    /// Asks for the second type where the first is asked for.
+    /// Replaces the first query type with the second.
     Type(Rtype, Rtype),
-    /// Asks in the second class where the first is asked in.
+    /// Replaces the first query class with the second.
     Class(Class, Class),
-    /// Puts the TTLs of the answer into a range.
+    /// Clamps the TTLs of the response to a range.
     Ttl(NameMatch, TtlRange),
-    /// Has aliases in the answer point to another name.
+    /// Changes the targets of CNAME records in the response.
     Alias(AliasRewrite),
-    /// Puts an EDNS option into the query, for the upstreams, or takes it out.
+    /// Adds, changes or removes an EDNS option in the query sent to upstreams.
     Option(OptionRewrite),
-    /// Answers the second code in place of the first.
+    /// Replaces the first response code with the second.
     Rcode(NameMatch, Rcode, Rcode),
 }
 
-/// Asks for another name.
+/// A rule that replaces the queried name, and optionally changes names in the response.
 #[derive(Debug)]
 pub struct NameRewrite {
-    /// Which names.
+    /// The names that the rule matches.
     pub from: NameMatch,
-    /// What is put in place of what was found. For a pattern it is the whole name,
-    /// with `{N}` for what its groups have found.
+    /// The replacement for the matched part. For a pattern it is the whole name, with `{N}` for
+    /// capture group N.
     pub to: String,
-    /// Whether names in the answer are put back as they were.
+    /// Whether the original name is restored in the response.
     pub reverts: bool,
-    /// What is done to the owners of the answer.
+    /// Substitutions for the owner names of the response's records.
     pub owners: Vec<NameSubstitution>,
-    /// What is done to the names that the records of the answer point to.
+    /// Substitutions for the names in the RDATA of the response's records.
     pub targets: Vec<NameSubstitution>,
 }
 
-/// Has aliases point to another name than the answer says.
+/// A rule that changes the targets of CNAME records in a response.
 #[derive(Clone, Debug)]
 pub struct AliasRewrite {
-    /// Which names.
+    /// The targets that the rule matches.
     pub from: NameMatch,
-    /// What is put in place of what was found.
+    /// The replacement for the matched part.
     pub to: String,
 }
 
-/// Names in their text form: lower case, with a final dot.
+/// A condition on a name in text form, in lower case and with a trailing dot.
 #[derive(Clone, Debug)]
 pub enum NameMatch {
-    /// This name.
+    /// Exactly this name.
     Exact(String),
-    /// Those that begin so.
+    /// Names that start with this text.
     Prefix(String),
-    /// Those that end so.
+    /// Names that end with this text.
     Suffix(String),
-    /// Those in which this is.
+    /// Names that contain this text.
     Substring(String),
-    /// Those that a pattern finds something in.
+    /// Names that match this regular expression.
     Pattern(Regex),
 }
 
-/// A name in place of those that a pattern finds something in.
+/// A replacement for the names that match a regular expression.
 #[derive(Clone, Debug)]
 pub struct NameSubstitution {
-    /// The pattern.
+    /// The regular expression that selects the names.
     pub pattern: Regex,
-    /// The name, with `{N}` for what its groups have found.
+    /// The new name, with `{N}` for capture group N.
     pub to: String,
 }
 
-/// The range that a TTL is put into, in seconds.
+/// The range to which TTLs are clamped, in seconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TtlRange {
-    /// The shortest.
+    /// The lowest TTL.
     pub min: u32,
-    /// The longest.
+    /// The highest TTL.
     pub max: u32,
 }
 
-/// What makes the response one to the question before.
+/// The changes that turn the response to a rewritten query into the response for the client.
 #[derive(Debug, Default)]
 struct ResponseChanges {
-    /// What is done to the response, from the last one on.
+    /// The changes to the response, applied from last to first.
     changes: Vec<ResponseChange>,
-    /// Which aliases point to other names, the first rule first.
+    /// The rules for CNAME targets, in configuration order.
     aliases: Vec<AliasRewrite>,
 }
 
-/// One thing that is done to a response.
+/// One change that a `rewrite` rule makes to a response.
 #[derive(Debug)]
 enum ResponseChange {
-    /// A name is put in place of another, as owner and as target.
+    /// Replaces the first name with the second, in owners and in RDATA.
     Name(String, String),
-    /// An end of names is put in place of another.
+    /// Replaces the first suffix with the second, in owners and in RDATA.
     Suffix(String, String),
-    /// Owners are changed.
+    /// Applies a substitution to owner names.
     Owners(NameSubstitution),
-    /// Targets are changed.
+    /// Applies a substitution to the names in RDATA.
     Targets(NameSubstitution),
-    /// TTLs are put into a range.
+    /// Clamps TTLs to a range.
     Ttl(TtlRange),
-    /// A code is put in place of another.
+    /// Replaces the first response code with the second.
     Rcode(Rcode, Rcode),
 }
-
-// === impl Rewrite ===
 
 impl QueryFilter for RewriteFilter {
     fn plugin(&self) -> &'static str {
@@ -215,7 +212,7 @@ impl QueryFilter for RewriteFilter {
     }
 }
 
-/// Puts a value in place of another; whether it was that.
+/// Sets `value` to `to` if it equals `from`, and returns whether it did.
 fn replace<T: PartialEq>(value: &mut T, from: T, to: T) -> bool {
     let is_match = *value == from;
     if is_match {
@@ -224,10 +221,7 @@ fn replace<T: PartialEq>(value: &mut T, from: T, to: T) -> bool {
     is_match
 }
 
-// === impl NameMatch ===
-
 impl NameMatch {
-    /// Whether a name is one of these.
     fn matches(&self, name: &str) -> bool {
         match self {
             Self::Exact(text) => name == text,
@@ -238,7 +232,7 @@ impl NameMatch {
         }
     }
 
-    /// The name with `to` in place of what was found.
+    /// Returns `name` with the matched part replaced by `to`, or `None` if it does not match.
     fn replace(&self, name: &str, to: &str) -> Option<String> {
         match self {
             Self::Exact(text) => (name == text).then(|| to.to_owned()),
@@ -250,8 +244,8 @@ impl NameMatch {
     }
 }
 
-/// The text `to`, with what the groups of a pattern find in a name in place of
-/// `{N}`; `None` if the pattern finds nothing.
+/// Returns the template `to` with each `{N}` replaced by capture group N of `pattern` in `name`, or
+/// `None` if the pattern does not match.
 fn expand_template(pattern: &Regex, to: &str, name: &str) -> Option<String> {
     let captures = pattern.captures(name)?;
     let mut filled = to.to_owned();
@@ -265,18 +259,16 @@ fn expand_template(pattern: &Regex, to: &str, name: &str) -> Option<String> {
     Some(filled)
 }
 
-// === impl Undo ===
-
 impl ResponseChanges {
-    /// Notes a change.
+    /// Records a change. Always returns `true`, so that it can be chained after a rule's condition.
     fn push(&mut self, change: ResponseChange) -> bool {
         self.changes.push(change);
         true
     }
 
-    /// Notes what a rewritten name has to become again.
+    /// Records the response changes for a rule that rewrote the name `before` to `after`.
     fn push_name_changes(&mut self, rewrite: &NameRewrite, before: &str, after: &str) {
-        // They are undone from the last one on.
+        // Changes are applied from last to first, so push them in reverse.
         let targets = rewrite.targets.iter().rev().cloned();
         self.changes.extend(targets.map(ResponseChange::Targets));
         let owners = rewrite.owners.iter().rev().cloned();

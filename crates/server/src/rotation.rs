@@ -1,4 +1,4 @@
-//! Whose turn it is to be first in an answer.
+//! Round-robin counters for the order of addresses in answers.
 
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering;
@@ -6,18 +6,16 @@ use std::sync::atomic::Ordering;
 use portolan_proto::Qname;
 use portolan_proto::Rtype;
 
-/// Counts the answers about each name and type.
+/// Round-robin counters for each name and type.
 ///
-/// One count for all names would not do: a stub resolver asks for A and AAAA
-/// in turn, and of two addresses the same one would always be first. Names
-/// share [`COUNTS`] counts by hash.
+/// A single counter would not work: a stub resolver queries A and AAAA alternately, so the same one
+/// of two addresses would always be first. Questions share [`COUNTER_COUNT`] counters by hash.
 #[derive(Debug)]
 pub(crate) struct RotationCounters([AtomicUsize; COUNTER_COUNT]);
 
-// === impl Rotation ===
-
 impl RotationCounters {
-    /// How many answers to this question there were before, more or less.
+    /// Returns and increments the counter for a question. The count is approximate because
+    /// questions share counters.
     pub(crate) fn next_offset(&self, qname: &Qname, qtype: Rtype) -> usize {
         let index = hash(qname, qtype) % COUNTER_COUNT;
         self.0
@@ -32,8 +30,8 @@ impl Default for RotationCounters {
     }
 }
 
-/// FNV-1a over name and type, mixed once more so that the last octet counts.
-/// Names that collide on purpose rotate together, and that is all.
+/// Hashes a name and type with FNV-1a, plus a final mix so that the last octet affects the result.
+/// Deliberate collisions are harmless: those names only rotate together.
 fn hash(qname: &Qname, qtype: Rtype) -> usize {
     let octets = qname.as_wire().iter().copied();
     let octets = octets.chain(qtype.0.to_be_bytes());
@@ -44,7 +42,6 @@ fn hash(qname: &Qname, qtype: Rtype) -> usize {
     usize::try_from(mixed >> 32).unwrap_or_default()
 }
 
-/// How many counts there are.
 const COUNTER_COUNT: usize = 256;
 
 #[cfg(test)]

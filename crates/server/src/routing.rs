@@ -1,4 +1,4 @@
-//! Which server block a query belongs to.
+//! Selection of the server block that handles a query.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -19,26 +19,23 @@ use crate::block::closest_route;
 use crate::block::route_query;
 use crate::metrics::BlockMetrics;
 
-/// The zones of one listener and the blocks that serve them.
+/// The zones of one listener with the server blocks that serve them, and the listener's settings.
 #[derive(Debug)]
 pub struct ListenerRouting {
     /// Longest zone first, so that the first match is the closest.
     zones: Arc<ZoneRoutes>,
-    /// What watches the queries that belong to no block: metrics, perhaps.
+    /// The hooks for queries that match no block. They contain at most metrics.
     unrouted: BlockHooks,
-    /// The sockets of the listener.
+    /// The options for the listener's UDP sockets.
     sockets: SocketOptions,
-    /// What it does before a query reaches a block.
+    /// The settings that apply before a query reaches a block.
     settings: ListenerSettings,
     /// Whether the sources of all blocks are known to have loaded.
     has_started: AtomicBool,
 }
 
-// === impl Routing ===
-
 impl ListenerRouting {
-    /// Routes each zone to its block. `unrouted` counts the queries that
-    /// belong to none.
+    /// Routes each zone to its block. `unrouted` counts the queries that match no block.
     pub fn new(
         zones: impl IntoIterator<Item = (Name, Arc<RuntimeBlock>)>,
         unrouted: Option<Arc<BlockMetrics>>,
@@ -63,40 +60,37 @@ impl ListenerRouting {
         }
     }
 
-    /// The same, on other sockets than the default ones.
+    /// Sets the options for the listener's UDP sockets.
     pub fn with_sockets(self, sockets: SocketOptions) -> Self {
         Self { sockets, ..self }
     }
 
-    /// The same with other settings than the default ones.
+    /// Sets the listener's settings.
     pub fn with_settings(self, settings: ListenerSettings) -> Self {
         Self { settings, ..self }
     }
 
-    /// What the listener does before a query reaches a block.
     pub(crate) fn settings(&self) -> &ListenerSettings {
         &self.settings
     }
 
-    /// The sockets of the listener.
     pub(crate) fn sockets(&self) -> SocketOptions {
         self.sockets
     }
 
-    /// The zones and their blocks.
     pub(crate) fn zones(&self) -> &ZoneRoutes {
         &self.zones
     }
 
-    /// The zone that is closest to the name of a query, and the first of its blocks whose
-    /// view takes the query. A DS query belongs to the parent side of a zone cut (RFC 4035
-    /// §3.1.4.1), so it goes to the shortest zone but the root.
+    /// Returns the closest enclosing zone of the query's name, and the first of its blocks whose
+    /// view matches. A DS query belongs to the parent side of a zone cut (RFC 4035 §3.1.4.1), so it
+    /// goes to the shortest matching zone other than the root.
     pub(crate) fn find(&self, request: &DnsRequest<'_>) -> Option<(&Name, &Arc<RuntimeBlock>)> {
         route_query(&self.zones, request)
     }
 
-    /// The same whatever the views say. A block without one that is found so is the right
-    /// one: none with a view comes before it.
+    /// Returns the closest zone and its first block, ignoring views. If that block has no view, it
+    /// is the correct one, because no block with a view precedes it.
     #[inline]
     pub(crate) fn find_ignoring_views(
         &self,
@@ -106,14 +100,13 @@ impl ListenerRouting {
         closest_route(&self.zones, qname, qtype, |_| true)
     }
 
-    /// Whether the sources of all blocks have loaded: as long as one has not, the
-    /// short way is closed.
+    /// Returns whether the sources of all blocks have loaded. The fast path is disabled until then.
     #[inline]
     pub(crate) fn has_started(&self) -> bool {
         self.has_started.load(Ordering::Relaxed) || self.update_started()
     }
 
-    /// Notes whether the sources of all blocks have loaded.
+    /// Checks whether the sources of all blocks have loaded, and caches the result.
     #[cold]
     fn update_started(&self) -> bool {
         let has_started = self
@@ -124,7 +117,6 @@ impl ListenerRouting {
         has_started
     }
 
-    /// What watches a query that belongs to no block.
     pub(crate) fn unrouted(&self) -> &BlockHooks {
         &self.unrouted
     }
@@ -143,7 +135,7 @@ mod tests {
     use crate::testing::name;
     use crate::testing::query;
 
-    /// The zone that is found among `zones`.
+    /// Returns the zone among `zones` that a query is routed to.
     fn routed_zone(zones: &[&str], qname: &str, qtype: Rtype) -> Option<String> {
         let zones = zones
             .iter()
@@ -254,7 +246,7 @@ mod tests {
                 .iter()
                 .position(|(_, block)| Arc::ptr_eq(block, found));
             assert_eq!(found, Some(expected), "{client} {qtype} {transport:?}");
-            // Whoever does not ask the views finds no block that answers in short.
+            // A lookup that ignores views must not find a block that allows the fast path.
             let (_, first) = routing.find_ignoring_views(&query.qname, qtype).unwrap();
             assert!(!first.allows_fast_path(&query.qname));
         }

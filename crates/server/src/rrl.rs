@@ -35,10 +35,11 @@ const PROBLEM_LIFETIME: Duration = Duration::from_secs(30);
 /// The problem is raised at most once in this many seconds.
 const REPORT_SECONDS: u64 = 10;
 
-/// The secret lasts as long as the process, so that cookies stay valid across reloads.
+/// The cookie secret. It lasts as long as the process, so that cookies stay valid across reloads.
 static SECRET: LazyLock<CookieSecret> = LazyLock::new(|| CookieSecret::new(rand::random()));
 
-/// The limits for some zones. Each rate is the time between two responses; `None` is unlimited.
+/// The response rate limits for a set of zones. Each rate is the time between two responses; `None`
+/// is unlimited.
 #[derive(Clone, Debug)]
 pub struct RateLimits {
     /// The rate of positive responses.
@@ -55,17 +56,17 @@ pub struct RateLimits {
     pub requests: Option<Duration>,
     /// One in this many limited responses is sent truncated. Zero drops them all.
     pub slip_ratio: u32,
-    /// The longest time for which an excess counts against a client.
+    /// The longest time for which a client stays limited after exceeding a rate.
     pub window: Duration,
     /// The length of the prefix that identifies an IPv4 client.
     pub ipv4_prefix: u8,
     /// The length of the prefix that identifies an IPv6 client.
     pub ipv6_prefix: u8,
-    /// Whether an excess is only counted.
+    /// Whether exceeded limits are only reported in metrics, and not enforced.
     pub report_only: bool,
 }
 
-/// The rate limiter of one listener.
+/// The response rate limiter of one listener, for remote UDP clients.
 #[derive(Debug)]
 pub struct RateLimiter {
     local: AllowedClients,
@@ -79,7 +80,8 @@ pub struct RateLimiter {
     next_report: AtomicU64,
 }
 
-/// What has to be done to the response to one remote query, which may be written much later.
+/// The rate-limiting state of one admitted remote query, kept until its response is written, which
+/// may be much later.
 pub(crate) struct RateLimitTicket {
     limiter: Arc<RateLimiter>,
     limits: Arc<RateLimits>,
@@ -92,8 +94,6 @@ pub(crate) struct RateLimitTicket {
     pub(crate) is_malformed: bool,
     max_size: usize,
 }
-
-// === impl RateLimiter ===
 
 impl RateLimiter {
     /// Creates a limiter for all clients but `local`. Of equal zones, the first applies.
@@ -198,8 +198,6 @@ impl RateLimiter {
         );
     }
 }
-
-// === impl Admission ===
 
 impl RateLimitTicket {
     /// Applies the limits to a response and adds the cookie. Returns whether to send it.

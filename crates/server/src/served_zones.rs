@@ -7,38 +7,36 @@ use arc_swap::ArcSwap;
 use portolan_zone::ZoneMap;
 use tokio::sync::watch;
 
-/// The zones of a server block. Clones are the same zones.
+/// A shared handle to the zones of a server block. Clones refer to the same zones.
 ///
-/// Queries see each change at once. Transfers go by versions: each has a serial of its
-/// own, so that a secondary never has two contents with one serial.
+/// Queries see each change at once. Transfers see only published versions, each with its own
+/// serial, so that a secondary never receives two contents with the same serial.
 #[derive(Clone, Debug, Default)]
 pub struct ServedZones {
-    /// What queries see.
+    /// The zones that queries are answered from.
     current: Arc<ArcSwap<ZoneMap>>,
-    /// The last version.
+    /// The most recently published version.
     versions: watch::Sender<Arc<ZoneMap>>,
 }
 
-// === impl ServedZones ===
-
 impl ServedZones {
-    /// What queries see now. Takes no lock.
+    /// Returns the zones that queries are currently answered from, without locking.
     pub fn current(&self) -> impl Deref<Target = Arc<ZoneMap>> + use<> {
         self.current.load()
     }
 
-    /// The versions: the last one, and a notice of each that follows. It ends when
-    /// nobody serves the zones any more.
+    /// Subscribes to the published versions, starting with the latest. The channel closes when the
+    /// zones are no longer served.
     pub fn versions(&self) -> watch::Receiver<Arc<ZoneMap>> {
         self.versions.subscribe()
     }
 
-    /// Shows zones to queries. Gives those that they saw so far.
+    /// Replaces the zones that queries are answered from, and returns the previous ones.
     pub fn set_current(&self, zones: Arc<ZoneMap>) -> Arc<ZoneMap> {
         self.current.swap(zones)
     }
 
-    /// Hands a version on to those who transfer it. Gives the one before.
+    /// Publishes a version for zone transfers and NOTIFY, and returns the previous one.
     pub fn publish(&self, zones: Arc<ZoneMap>) -> Arc<ZoneMap> {
         self.versions.send_replace(zones)
     }

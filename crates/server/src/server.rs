@@ -1,4 +1,4 @@
-//! The listeners of the server, and changing them while it runs.
+//! The server's listeners, and their reconfiguration while it runs.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -43,59 +43,49 @@ use crate::top_names::TopNames;
 use crate::trace;
 use crate::udp::UdpWorker;
 
-/// The running server: its listeners, and what they share.
+/// The running DNS server: its listeners and their shared state.
 ///
-/// A change comes in two steps. [`Server::prepare`] opens what is not open
-/// yet and can fail without a trace; [`Server::commit`] cannot fail. A socket
-/// that stays is not touched, so that no query is lost.
+/// Reconfiguration has two steps. [`Server::prepare`] opens the new sockets and can fail without
+/// side effects. [`Server::commit`] cannot fail. Sockets that remain are not touched, so that no
+/// query is lost.
 pub struct Server {
-    /// What all listeners share.
     shared: Arc<ServerState>,
-    /// Where queries wait for upstreams.
     queries: Arc<QueryRunner>,
-    /// Open TCP connections.
     connections: Arc<ConnectionRegistry>,
-    /// TLS handshakes.
     handshakes: Arc<HandshakeLimiter>,
-    /// Bounds on clients.
     limits: ClientLimits,
-    /// UDP workers of each listener that is not told how many it has.
+    /// The default number of UDP workers per listener.
     workers: usize,
-    /// The listeners.
     listeners: Mutex<BTreeMap<ListenAddr, ActiveListener>>,
-    /// Ports and sockets of listeners that have ended. A socket is closed once
-    /// its worker has looked up and the last query from it is answered.
+    /// The ports and sockets of stopped listeners. Such a socket closes once its worker has noticed
+    /// the stop and its last query is answered.
     stopped: Mutex<Vec<(u16, Weak<UdpSocket>)>>,
 }
 
-/// Sockets that are open and not yet served.
+/// A new set of listeners whose sockets are open but not yet served, ready for `Server::commit`.
 #[derive(Debug)]
 pub struct PreparedListeners {
-    /// Sockets of new listeners.
+    /// The sockets of the new listeners.
     opened: BTreeMap<ListenAddr, ListenerSockets>,
-    /// All listeners and what they route.
+    /// The routing of every listener, new or existing.
     routings: BTreeMap<ListenAddr, ListenerRouting>,
 }
 
-/// One listener at work.
+/// A running listener with its sockets and worker threads.
 struct ActiveListener {
-    /// Which block answers.
+    /// The routes from zones to server blocks, replaced on reload.
     routing: Arc<ArcSwap<ListenerRouting>>,
-    /// Ends the listener.
+    /// Cancelled to stop the listener.
     stop: CancellationToken,
-    /// As what its sockets were opened.
+    /// The options with which the sockets were opened.
     options: SocketOptions,
-    /// Its UDP sockets.
     sockets: Vec<Arc<UdpSocket>>,
-    /// Its UDP workers.
     workers: Vec<JoinHandle<()>>,
     reporter: ProblemReporter,
 }
 
-// === impl Server ===
-
 impl Server {
-    /// A server without listeners, whose queries wait on `runtime`.
+    /// Creates a server without listeners. Its pending queries run on `runtime`.
     pub fn new(
         runtime: Handle,
         table: Arc<RecordTable>,
@@ -120,12 +110,12 @@ impl Server {
         }
     }
 
-    /// Opens the sockets of the listeners that are not there yet.
+    /// Opens the sockets of the listeners that do not exist yet.
     ///
     /// # Errors
     ///
-    /// [`BindError`] for the first that cannot be opened; those that could
-    /// are closed again.
+    /// [`BindError`] for the first socket that cannot be opened. The sockets opened before it are
+    /// closed again.
     pub fn prepare(
         &self,
         routings: BTreeMap<ListenAddr, ListenerRouting>,
@@ -134,7 +124,8 @@ impl Server {
         let mut opened = BTreeMap::new();
         let is_new = |(addr, _): &(&ListenAddr, &ListenerRouting)| !current.contains(addr);
         for (addr, routing) in routings.iter().filter(is_new) {
-            // Where this process holds the port already, it is no stranger.
+            // If this process already holds the port, an exclusive bind would fail on its own
+            // sockets.
             let exclusive =
                 current.iter().all(|other| other.port != addr.port) && !self.is_closing(addr.port);
             opened.insert(
@@ -145,7 +136,7 @@ impl Server {
         Ok(PreparedListeners { opened, routings })
     }
 
-    /// Serves the prepared listeners from now on and ends all others.
+    /// Starts serving the prepared listeners and stops all others.
     pub fn commit(&self, prepared: PreparedListeners) {
         let PreparedListeners {
             mut opened,
@@ -182,8 +173,9 @@ impl Server {
         }
     }
 
-    /// How a question would be answered at a listener, the first one if none is named;
-    /// `None` if that is not there. Nobody notices.
+    /// Traces how a query would be answered at the listener `to`, or at the first listener if `to`
+    /// is `None`. Returns `None` if there is no such listener. Tracing does not affect metrics or
+    /// logs.
     pub fn trace(&self, request: &TraceRequest, to: Option<ListenAddr>) -> Option<QueryTrace> {
         let (listener, routing) = {
             let listeners = self.lock();
@@ -199,30 +191,30 @@ impl Server {
         ))
     }
 
-    /// The same once the upstreams have been asked that it ends with, as those of a client
-    /// would be.
+    /// Completes a trace by querying the upstreams that it ends at, as for a real client. Returns
+    /// `None` if the task fails.
     pub async fn resolve(&self, trace: QueryTrace) -> Option<QueryTrace> {
         self.queries.run_untracked(trace.resolve()).await
     }
 
-    /// Where queries are answered.
+    /// Returns the addresses of the active listeners.
     pub fn listeners(&self) -> Vec<ListenAddr> {
         self.lock().keys().copied().collect()
     }
 
-    /// The record table.
+    /// Returns the record table.
     pub fn table(&self) -> &Arc<RecordTable> {
         &self.shared.table
     }
 
-    /// The names that clients ask for most over UDP, and how often each was noted since somebody
-    /// watches. Whoever calls this watches for a few seconds more.
+    /// Returns up to `limit` of the names most frequently queried over UDP, with their sample
+    /// counts. Each call starts sampling, or keeps it on for a few more seconds.
     pub fn watch_names(&self, limit: usize) -> Vec<(Name, u64)> {
         self.shared.top_names.watch(now(), limit)
     }
 
-    /// Ends all listeners: what has been read is answered, for `grace` at
-    /// most. Says whether all was answered.
+    /// Stops all listeners and waits at most `grace` for received queries to be answered. Returns
+    /// whether all of them were.
     pub async fn shut_down(&self, grace: Duration) -> bool {
         let listeners = std::mem::take(&mut *self.lock());
         let mut workers = Vec::new();
@@ -298,9 +290,8 @@ impl Server {
         }
     }
 
-    /// Starts one worker of a listener on its socket. If it cannot start, the
-    /// socket is closed: the kernel would go on to give it its share of the
-    /// queries.
+    /// Starts one UDP worker on its socket. If that fails, the socket is closed, because the kernel
+    /// would otherwise keep giving it a share of the queries.
     fn start_worker(
         &self,
         addr: ListenAddr,
@@ -324,7 +315,7 @@ impl Server {
         Ok((socket, thread.spawn(move || worker.run())?))
     }
 
-    /// Whether a listener on `port` has ended and still has a socket.
+    /// Returns whether a stopped listener still holds a socket on `port`.
     fn is_closing(&self, port: u16) -> bool {
         let stopped = self.stopped.lock().unwrap_or_else(PoisonError::into_inner);
         stopped
@@ -332,7 +323,7 @@ impl Server {
             .any(|(other, socket)| *other == port && socket.strong_count() > 0)
     }
 
-    /// The listeners. A panic elsewhere leaves the map as good as it was.
+    /// Locks the listeners. Poisoning is ignored because a panic leaves the map consistent.
     fn lock(&self) -> std::sync::MutexGuard<'_, BTreeMap<ListenAddr, ActiveListener>> {
         self.listeners
             .lock()
@@ -348,15 +339,13 @@ impl fmt::Debug for Server {
     }
 }
 
-// === impl Listener ===
-
 impl ActiveListener {
-    /// Ends the listener as soon as what has arrived is answered.
+    /// Stops the listener once the queries that have already arrived are answered.
     fn shut_down(&self) {
         self.stop.cancel();
         for socket in &self.sockets {
-            // A worker looks up when it finds nothing to read. Where clients
-            // do not pause, that would be never, were it to wait for more.
+            // A worker checks for the stop when it finds nothing to read. With a blocking socket
+            // and constant traffic, that would never happen.
             drop(socket.set_nonblocking(true));
         }
     }

@@ -1,4 +1,4 @@
-//! What a listener does before a query reaches a block.
+//! Per-listener settings that apply before a query reaches a server block.
 
 use std::num::NonZeroU32;
 use std::sync::Arc;
@@ -9,20 +9,20 @@ use crate::RateLimiter;
 use crate::TimeoutOverrides;
 use crate::TrustedProxies;
 
-/// What a listener does before a query reaches a block. A reload changes it for the
-/// connections that are opened afterwards.
+/// The settings of a listener that apply before a query reaches a server block. After a reload,
+/// they apply to newly opened connections.
 #[derive(Clone, Debug, Default)]
 pub struct ListenerSettings {
-    /// What its connections may take.
+    /// The timeouts and the query limit of the listener's connections.
     pub timeouts: TimeoutOverrides,
-    /// How they are encrypted; `None` for plain DNS, and where a proxy ends TLS.
+    /// The TLS configuration; `None` for plain DNS, or if a proxy terminates TLS.
     pub tls: Option<Arc<ServerTls>>,
-    /// Proxies that tell who their clients are.
+    /// The proxies that are trusted to report client addresses.
     pub proxies: Option<TrustedProxies>,
     /// Limits the responses to remote clients over UDP.
     pub rate_limiter: Option<Arc<RateLimiter>>,
-    /// Most connections; `None` for as many as all listeners may have together.
+    /// The maximum number of connections; `None` to apply only the limit across all listeners.
     pub max_connections: Option<NonZeroU32>,
-    /// Most streams of a QUIC connection; `None` for 256.
+    /// The maximum number of concurrent streams of a QUIC connection; `None` for 256.
     pub max_streams: Option<NonZeroU32>,
 }

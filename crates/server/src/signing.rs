@@ -1,4 +1,5 @@
-//! The thread that makes the signatures which queries lack. No thread that answers makes one.
+//! The thread that computes missing DNSSEC signatures, so that threads which answer queries never
+//! sign.
 
 use std::io;
 use std::panic::AssertUnwindSafe;
@@ -13,32 +14,31 @@ use tokio_util::sync::DropGuard;
 
 use crate::clock::signature_time;
 
-/// The queue of the signing thread, which ends with the last clone.
+/// A handle to the queue of the DNSSEC signing thread. The thread exits when the last clone is
+/// dropped.
 #[derive(Clone, Debug)]
 pub struct SigningQueue(mpsc::SyncSender<(Vec<MissingSignatures>, DropGuard)>);
 
-/// The signatures that one response lacks.
+/// A request to compute the DNSSEC signatures that one response lacks.
 #[derive(Debug)]
 pub struct SigningJob {
-    /// The RRsets.
+    /// The RRsets to sign.
     pub(crate) missing: Vec<MissingSignatures>,
-    /// Where they are signed.
     pub(crate) queue: SigningQueue,
 }
 
-// === impl SigningQueue ===
-
 impl SigningQueue {
-    /// Starts the thread.
+    /// Starts the signing thread.
     ///
     /// # Errors
     ///
-    /// The system starts no thread.
+    /// If the operating system cannot create the thread.
     pub fn start() -> io::Result<Self> {
         let (sender, jobs) = mpsc::sync_channel::<(Vec<MissingSignatures>, DropGuard)>(MAX_WAITING);
         let work = move || {
             for (missing, _done) in jobs {
-                // The query looks again, and reports it if there are still none.
+                // Ignore failures here: the query is retried and reports any signatures that are
+                // still missing.
                 drop(catch_unwind(AssertUnwindSafe(|| sign(&missing))));
             }
         };
@@ -49,31 +49,28 @@ impl SigningQueue {
     }
 }
 
-// === impl SigningJob ===
-
 impl SigningJob {
-    /// Hands the job to the thread. Gives what is cancelled once it is done, or `None` if too
-    /// many wait.
+    /// Queues the job. Returns a token that is cancelled when the job is done, or `None` if the
+    /// queue is full.
     pub(crate) fn submit(self) -> Option<CancellationToken> {
         let done = CancellationToken::new();
         let job = (self.missing, done.clone().drop_guard());
         self.queue.0.try_send(job).ok().map(|()| done)
     }
 
-    /// Does the job on this thread.
+    /// Signs on the current thread.
     pub(crate) fn run(&self) -> Result<(), SignError> {
         sign(&self.missing)
     }
 }
 
-/// Makes signatures.
 fn sign(missing: &[MissingSignatures]) -> Result<(), SignError> {
     missing
         .iter()
         .try_for_each(|set| set.sign(signature_time()))
 }
 
-/// Most queries that wait for signatures.
+/// The maximum number of queries that wait for signatures.
 const MAX_WAITING: usize = 256;
 
 #[cfg(test)]

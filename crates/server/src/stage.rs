@@ -1,8 +1,7 @@
-//! Stages: they answer questions.
+//! Stages: directives that answer queries.
 //!
-//! Local names and upstreams are stages that the crate knows itself, for they have
-//! to be fast. Any other is an object that answers at once, before them or behind
-//! them.
+//! Local names and upstreams are built into the crate, because they have to be fast. Every other
+//! stage is a trait object that answers synchronously, before or after them.
 
 use std::fmt;
 use std::time::Duration;
@@ -15,74 +14,77 @@ use portolan_proto::Qname;
 use crate::DnsRequest;
 use crate::SigningJob;
 
-/// A directive that answers by itself.
+/// A directive that answers a query itself or passes it on to the next stage.
 pub trait Stage: fmt::Debug + Send + Sync {
-    /// Name of the directive, for metrics and logs.
+    /// Returns the name of the directive, for metrics and logs.
     fn plugin(&self) -> &'static str;
 
-    /// Whether it passes on every question of class IN and a type other than ANY. Then
-    /// these may be answered without asking it.
+    /// Returns whether the stage passes on every query of class IN and a type other than ANY, so
+    /// that the fast path may skip it.
     fn allows_fast_path(&self) -> bool {
         false
     }
 
-    /// Tells the few names that it has to be asked about, although it passes ordinary questions.
+    /// Returns a predicate for the few names that the stage must see even though it allows the fast
+    /// path.
     fn fast_path_exception(&self) -> Option<fn(&Qname) -> bool> {
         None
     }
 
-    /// Whether the addresses in its answers take turns to be first, as those of local names.
+    /// Returns whether the addresses in the stage's answers are rotated round-robin, like those of
+    /// local names.
     fn rotates_addresses(&self) -> bool {
         false
     }
 
-    /// Whether it would deny a name with a compact denial (RFC 9824).
+    /// Returns whether the stage would use compact denial of existence for the name (RFC 9824).
     fn denies_compactly(&self, _qname: &Qname) -> bool {
         false
     }
 
-    /// What it says to a question.
+    /// Answers a query or passes it on.
     fn answer(&self, request: &DnsRequest<'_>) -> StageResult;
 }
 
-/// What a stage says to a question.
+/// The result of running a stage on a query.
 #[derive(Debug)]
 pub enum StageResult {
-    /// Nothing: the next stage is asked.
+    /// The stage does not handle the query, so the next stage runs.
     Next,
-    /// A response, and an extended error for clients with EDNS. An alias at its end is
+    /// A response, with an optional extended error for clients that use EDNS. A CNAME at its end is
     /// followed.
     Reply(DecodedReply, Option<(Ede, String)>),
-    /// A response that comes after a while.
+    /// A response to be sent after a delay.
     Delayed(DecodedReply, Duration),
-    /// That there is no response.
+    /// No response is to be sent.
     NoResponse,
-    /// A response for the case that no later stage has the name.
+    /// A negative response that is used only if no later stage has the name.
     Denied(DecodedReply),
-    /// A response that leads on to another name.
+    /// A partial response whose CNAME or referral must be followed.
     Chase(Chase),
-    /// That it is to be asked again once signatures are made.
+    /// The query must be retried once the job has computed the missing signatures.
     Unsigned(SigningJob),
-    /// That it failed, and why.
+    /// The stage failed with this error message.
     Failed(String),
 }
 
-/// A response that does not end the search. Whoever may not go on gets it as it is.
+/// A partial response that ends in a CNAME or a referral, and the name to resolve next. A client
+/// that may not recurse gets the response as it is.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Chase {
-    /// The response.
+    /// The response so far.
     pub reply: DecodedReply,
-    /// The name to go on with.
+    /// The name to resolve next.
     pub target: Name,
-    /// What leads there.
+    /// The kind of record that leads to `target`.
     pub kind: ChaseKind,
 }
 
-/// What leads from one name to another.
+/// The kind of record that leads from a response to another name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ChaseKind {
-    /// The aliases in the response. Any stage may have their target.
+    /// A CNAME. Any stage may have its target.
     Alias,
-    /// The delegation in the response: upstreams know what is below it.
+    /// A delegation. The names below it are resolved through upstreams.
     Referral,
 }

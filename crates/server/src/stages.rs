@@ -1,4 +1,4 @@
-//! What the stages of a block say, one after another.
+//! Runs the stages of a server block on a query, in order.
 
 pub(crate) mod chase;
 mod signatures;
@@ -53,30 +53,27 @@ use crate::writer::NO_SIZE_LIMIT;
 use crate::writer::NegativeSoaParams;
 use crate::writer::ResponseParams;
 
-/// What a stage has said for the case that no later one has the name, and which.
+/// A negative response that is used if no later stage has the name, with the directive that
+/// produced it.
 type FallbackDenial = Option<(&'static str, DecodedReply)>;
 
-/// What the stages of a block look at.
+/// Runs the stages of a server block for one query, and writes the response.
 pub(crate) struct StageRunner<'a> {
-    /// What all listeners share.
     shared: &'a ServerState,
-    /// The record table, as it is for all queries of a batch.
+    /// The snapshot of the record table, shared by all queries of a batch.
     snapshot: &'a TableSnapshot,
-    /// The block.
     block: &'a Arc<RuntimeBlock>,
-    /// The query.
     query: &'a Query<'a>,
-    /// Where it came from.
     received: &'a ReceivedMessage<'a>,
-    /// What the response has beyond its records.
+    /// The size limit, flags and EDNS options of the response.
     params: ResponseParams<'a>,
-    /// What is done to the response once it is written.
+    /// The rewriters that are applied to the response after it is written.
     reverts: &'a [Arc<dyn ResponseRewriter>],
-    /// How another query is handled that this one leads to.
+    /// The function that runs a subquery, such as one for a CNAME target.
     run_subquery: RunQueryFn,
 }
 
-/// Sends a query through a block.
+/// A function that runs a query through a server block.
 pub(crate) type RunQueryFn = fn(
     &ServerState,
     &TableSnapshot,
@@ -87,10 +84,7 @@ pub(crate) type RunQueryFn = fn(
     &mut Option<Question>,
 ) -> Result<QueryOutcome, Box<PendingQuery>>;
 
-// === impl Stages ===
-
 impl<'a> StageRunner<'a> {
-    /// The stages of a block, for a query.
     pub(crate) fn new(
         shared: &'a ServerState,
         snapshot: &'a TableSnapshot,
@@ -111,8 +105,8 @@ impl<'a> StageRunner<'a> {
         }
     }
 
-    /// The same for a question in place of the client's. The response is cut and changed
-    /// once it is whole.
+    /// Prepares for a response that is post-processed with `reverts`. It is written without a size
+    /// limit and truncated afterwards.
     pub(crate) fn with_rewriters(self, reverts: &'a [Arc<dyn ResponseRewriter>]) -> Self {
         let params = ResponseParams {
             limit: NO_SIZE_LIMIT,
@@ -125,7 +119,7 @@ impl<'a> StageRunner<'a> {
         }
     }
 
-    /// Runs the stages in order.
+    /// Runs the stages in order, then applies any rules for CNAME targets.
     pub(crate) fn run(
         &self,
         out: &mut Vec<u8>,
@@ -133,13 +127,13 @@ impl<'a> StageRunner<'a> {
     ) -> Result<QueryOutcome, Box<PendingQuery>> {
         let outcome = self.run_all(out, missed);
         if may_redirect(self.reverts) {
-            // A lane passes answers on as they are.
+            // Keep the query from the inline forwarder, which relays answers unchanged.
             *missed = None;
         }
         self.redirect_response(outcome?, out)
     }
 
-    /// Asks one stage after the other.
+    /// Runs the early stages, zones, local layers, resolver and late stages until one answers.
     fn run_all(
         &self,
         out: &mut Vec<u8>,
@@ -171,7 +165,8 @@ impl<'a> StageRunner<'a> {
             return self.forward(resolver, out, missed);
         }
         if !internet {
-            // Whoever asks what the server says of itself is at the right one.
+            // An unknown CH name in a block with `chaos` is a failure rather than a refusal,
+            // because the client reached the right server.
             let is_chaos_stage = |stage: &Arc<dyn Stage>| stage.plugin() == "chaos";
             let is_chaos =
                 query.qclass == Class::CH && self.block.early_stages().iter().any(is_chaos_stage);
@@ -193,7 +188,7 @@ impl<'a> StageRunner<'a> {
         if let Some((layer, exists)) = fallthrough {
             return Ok(self.answer_unknown(layer, exists, out));
         }
-        // Whoever asks a server for a name outside of its zones is at the wrong one.
+        // An authoritative server refuses names outside its zones.
         if !self.block.zones().is_empty() {
             return Ok(self.empty(out, "", Rcode::REFUSED));
         }
@@ -201,7 +196,7 @@ impl<'a> StageRunner<'a> {
         Ok(outcome.with_error(NO_NEXT_PLUGIN))
     }
 
-    /// Asks stages one after the other; `None` if none has anything to say.
+    /// Runs `stages` in order until one answers. Returns `None` if none does.
     fn run_stages(
         &self,
         stages: &[Arc<dyn Stage>],
@@ -215,12 +210,14 @@ impl<'a> StageRunner<'a> {
             match stage.answer(&request) {
                 StageResult::Next => None,
                 StageResult::Reply(mut reply, ede) => {
-                    // Zones have the names of the local layers in them.
+                    // Zones include the names of the local layers, so select their addresses by
+                    // network too.
                     if let Some(networks) = self.block.networks() {
                         networks.retain_for_client(self.received.client.ip(), &mut reply);
                     }
                     if are_zones && !self.reverts.is_empty() {
-                        // Under another name the servers of a zone would tell of a cut that is none.
+                        // Under a rewritten name, the zone's NS records would announce a zone cut
+                        // that does not exist.
                         reply
                             .records
                             .retain(|it| it.section != Section::Authority || it.rtype != Rtype::NS);
@@ -251,7 +248,7 @@ impl<'a> StageRunner<'a> {
         })
     }
 
-    /// Answers with what a stage has said, after a while.
+    /// Returns a pending query that sends a stage's reply after a delay.
     fn delay_reply(
         &self,
         plugin: &'static str,
@@ -267,7 +264,8 @@ impl<'a> StageRunner<'a> {
         }
     }
 
-    /// Asks the zones, which have the names of the local layers that lie in them.
+    /// Runs the zone stages, whose zones include the local names within them. During startup, an
+    /// NXDOMAIN is delayed or gets a short TTL.
     fn run_zones(
         &self,
         denial: &mut FallbackDenial,
@@ -294,7 +292,7 @@ impl<'a> StageRunner<'a> {
         Some(done)
     }
 
-    /// Puts another address first each time.
+    /// Rotates the addresses in the answer round-robin.
     fn rotate_addresses(&self, reply: &mut DecodedReply) {
         let Query { qname, qtype, .. } = self.query;
         let is_answer = |r: &ReplyRecord| r.section == Section::Answer && r.rtype == *qtype;
@@ -310,7 +308,7 @@ impl<'a> StageRunner<'a> {
         }
     }
 
-    /// Answers with what a stage has said.
+    /// Writes a stage's reply, following it first if it consists only of CNAMEs.
     fn reply(
         &self,
         plugin: &'static str,
@@ -324,7 +322,7 @@ impl<'a> StageRunner<'a> {
         Ok(self.write(plugin, reply, ede, out))
     }
 
-    /// Writes what a stage has said.
+    /// Writes a stage's reply as it is.
     fn write(
         &self,
         plugin: &'static str,
@@ -346,8 +344,7 @@ impl<'a> StageRunner<'a> {
         }
     }
 
-    /// Follows the aliases that a stage has answered with, as those of local names
-    /// are followed.
+    /// Follows the CNAMEs of a stage's reply in the same way as those of local names.
     fn follow_cnames(
         &self,
         plugin: &'static str,
@@ -363,8 +360,8 @@ impl<'a> StageRunner<'a> {
         self.answer_known(plugin, layers.first(), &chain, end, out)
     }
 
-    /// Answers from the record table; `None` goes on to the next stage. What is unknown
-    /// is denied as a stage before has said, if one did.
+    /// Answers from the record table. Returns `None` to fall through to the next stage. An unknown
+    /// name gets the `denial` of an earlier stage, if there is one.
     fn run_local(
         &self,
         denial: Option<&(&'static str, DecodedReply)>,
@@ -387,7 +384,7 @@ impl<'a> StageRunner<'a> {
             LocalLookup::Known { layer, chain, end } => {
                 Some(self.answer_known(layer.plugin, Some(layer), &chain, end, out))
             }
-            // Where an alias leads is asked of upstreams whatever `fallthrough` says.
+            // A CNAME target is resolved upstream regardless of `fallthrough`.
             LocalLookup::Unknown { .. } if self.received.aliases > 0 => None,
             LocalLookup::Unknown { layer, exists } => Some(Ok(match denial {
                 Some((plugin, reply)) => self.write(plugin, reply, None, out),
@@ -397,7 +394,7 @@ impl<'a> StageRunner<'a> {
         }
     }
 
-    /// Whether a source that has not reported may have a name that nobody has yet.
+    /// Returns whether a source that is still loading might provide the name that was not found.
     fn may_appear_later(&self, found: &LocalLookup<'_>) -> bool {
         let is_known = match found {
             LocalLookup::Known { end, .. } => !matches!(end, ChainEnd::External(_)),
@@ -408,7 +405,7 @@ impl<'a> StageRunner<'a> {
         !is_known && layers.any(|layer| layer.serves(qname, *qtype))
     }
 
-    /// Answers about a known name. `layer` says how long absence is believed.
+    /// Answers for a name that was found locally. `layer` provides the negative-caching TTL.
     fn answer_known(
         &self,
         plugin: &'static str,
@@ -418,7 +415,7 @@ impl<'a> StageRunner<'a> {
         out: &mut Vec<u8>,
     ) -> Result<QueryOutcome, Box<PendingQuery>> {
         let (query, params) = (self.query, &self.params);
-        // Where there are zones, they may have the target of an alias.
+        // If the block has zones, one of them may contain the CNAME's target.
         if (!self.block.zones().is_empty() || may_redirect(self.reverts))
             && !matches!(end, ChainEnd::Loop)
             && let Some(chase) = chain.first().and_then(|alias| self.cname_chase(*alias))
@@ -467,7 +464,7 @@ impl<'a> StageRunner<'a> {
         Ok(QueryOutcome::answered(plugin, Rcode::NOERROR))
     }
 
-    /// Answers about an unknown name that goes no further.
+    /// Answers for an unknown name that does not fall through.
     fn answer_unknown(&self, layer: &LocalLayer, exists: bool, out: &mut Vec<u8>) -> QueryOutcome {
         let rcode = match (layer.negative_rcode(exists), layer.unknown) {
             (Some(rcode), _) => rcode,
@@ -492,7 +489,8 @@ impl<'a> StageRunner<'a> {
         QueryOutcome::answered(layer.plugin, rcode)
     }
 
-    /// Answers from the cache, or has an upstream asked what it `missed`.
+    /// Answers from the cache, or returns a pending query for the upstreams and leaves its question
+    /// in `missed`.
     pub(crate) fn forward(
         &self,
         resolver: &Resolver,
@@ -538,7 +536,7 @@ impl<'a> StageRunner<'a> {
         Ok(QueryOutcome::answered("cache", rcode))
     }
 
-    /// The query as something that waits for an upstream.
+    /// Copies the query into a `PendingQuery`.
     fn pending(
         &self,
         plugin: &'static str,
@@ -559,7 +557,8 @@ impl<'a> StageRunner<'a> {
     }
 }
 
-/// The aliases that a reply consists of, if its question is not about them.
+/// Returns the reply's records if all are CNAMEs that should be followed for a query of type
+/// `qtype`.
 fn cnames_to_follow(reply: &DecodedReply, qtype: Rtype) -> Option<Vec<Rrset>> {
     if reply.rcode != Rcode::NOERROR || matches!(qtype, Rtype::CNAME | Rtype::ANY) {
         return None;
@@ -573,14 +572,14 @@ fn cnames_to_follow(reply: &DecodedReply, qtype: Rtype) -> Option<Vec<Rrset>> {
     (!aliases.is_empty()).then_some(aliases)
 }
 
-/// The question of a block to ask upstreams.
+/// Builds the question that `block` sends to its upstreams for `query`.
 pub(crate) fn question(block: &RuntimeBlock, query: &Query<'_>, transport: Transport) -> Question {
     let mut question = Question::from_query(query, upstream_transport(transport));
     pass_options(&mut question, query, block);
     question
 }
 
-/// Adds the options that a block passes on.
+/// Copies the EDNS options that `block` passes on from `query` to `question`.
 fn pass_options(question: &mut Question, query: &Query<'_>, block: &RuntimeBlock) {
     let codes = block.passed_options();
     if !codes.is_empty() {
@@ -588,7 +587,7 @@ fn pass_options(question: &mut Question, query: &Query<'_>, block: &RuntimeBlock
     }
 }
 
-/// How a question travels that came in this way.
+/// Returns the upstream transport for a query that arrived over `transport`.
 fn upstream_transport(transport: Transport) -> UpstreamTransport {
     match transport {
         Transport::Udp => UpstreamTransport::Udp,
@@ -598,8 +597,8 @@ fn upstream_transport(transport: Transport) -> UpstreamTransport {
     }
 }
 
-/// Why a question fails that no stage answers, in the words of CoreDNS.
+/// The error for a query that no stage answers, worded as in CoreDNS.
 const NO_NEXT_PLUGIN: &str = "no next plugin found";
 
-/// What a client is told that may not use the upstreams.
+/// The extended error text for a client that may not use the upstreams.
 const RECURSION_NOT_ALLOWED: &str = "recursion is not allowed for this client";

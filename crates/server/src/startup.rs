@@ -1,9 +1,8 @@
-//! The start of a server, when sources have not loaded all names yet.
+//! The startup phase, during which sources have not loaded all names yet.
 //!
-//! A server that starts is asked at once, by clients that have waited for it. If it
-//! denied a name whose source has not reported, clients would keep that for as long
-//! as the TTL says. So queries for unknown names wait for a moment, and responses
-//! have short TTLs until all sources have loaded.
+//! A starting server is queried at once by clients that have been waiting for it. If it denied a
+//! name whose source has not reported yet, clients would cache the denial for its TTL. So queries
+//! for unknown names wait briefly, and responses have short TTLs until all sources have loaded.
 
 use std::sync::Arc;
 use std::sync::OnceLock;
@@ -17,91 +16,89 @@ use tokio::time::Instant;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-/// How far the sources of a block have come. Clones are the same.
+/// A shared handle to the initial loading progress of a server block's sources.
 #[derive(Clone, Debug)]
 pub struct StartupProgress(Arc<StartupState>);
 
-/// What the clones share.
+/// The state shared by the clones of a `StartupProgress`.
 #[derive(Debug)]
 struct StartupState {
-    /// One of the stages below.
+    /// `WAITING`, `PARTIAL` or `OVER`.
     stage: AtomicU8,
-    /// Until when unknown names wait, whoever is late to say that it is over.
+    /// The deadline after which unknown names stop waiting, even if sources have not reported.
     until: Instant,
     /// Cancelled once all sources have reported.
     reported: CancellationToken,
-    /// When they had.
+    /// The time at which all sources had reported.
     reported_at: OnceLock<Instant>,
 }
 
-/// A source has not reported: unknown names wait.
+/// At least one source has not reported, so queries for unknown names wait.
 const WAITING: u8 = 0;
 
-/// All have reported, and some of them that they know nothing yet.
+/// All sources have reported, but some have no data yet.
 const PARTIAL: u8 = 1;
 
-/// Everything is known.
+/// All sources have loaded.
 const OVER: u8 = 2;
 
-/// Longest TTL of a response before everything is known, in seconds.
+/// The maximum TTL of a response until all sources have loaded, in seconds.
 const MAX_TTL: u32 = 5;
 
-/// How often a query that waits looks whether its name is known by now.
+/// The interval at which a waiting query looks up its name again.
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
-// === impl Startup ===
-
 impl StartupProgress {
-    /// Sources that have not reported yet, and are waited for `until` then.
+    /// Starts the phase in which unknown names wait for sources, at most until `until`.
     pub fn begin(until: Instant) -> Self {
         Self::with_stage(WAITING, until)
     }
 
-    /// All sources have reported, or had their time.
+    /// Records that all sources have reported or timed out, so that queries stop waiting.
     pub fn report(&self) {
         self.0.reported_at.get_or_init(Instant::now);
         self.0.stage.fetch_max(PARTIAL, Ordering::AcqRel);
         self.0.reported.cancel();
     }
 
-    /// Everything is known, or will not be soon.
+    /// Ends the startup phase: all sources have loaded, or will not do so soon.
     pub fn finish(&self) {
         self.0.reported_at.get_or_init(Instant::now);
         self.0.stage.fetch_max(OVER, Ordering::AcqRel);
         self.0.reported.cancel();
     }
 
-    /// Whether everything is known.
+    /// Returns whether the startup phase has ended.
     #[inline]
     pub fn is_over(&self) -> bool {
         self.0.stage.load(Ordering::Acquire) == OVER
     }
 
-    /// Whether a name that nobody has may turn up in a moment.
+    /// Returns whether queries for unknown names should still wait for sources.
     pub fn is_waiting(&self) -> bool {
         self.0.stage.load(Ordering::Acquire) == WAITING && Instant::now() < self.0.until
     }
 
-    /// Whether a name may turn up in a moment that was not in the table `at` some
-    /// time. What sources report is in the table before they have reported.
+    /// Returns whether a name that was missing from the table at time `at` may still appear or may
+    /// have appeared since. Sources update the table before they report.
     pub(crate) fn was_waiting(&self, at: std::time::Instant) -> bool {
         let reported_at = self.0.reported_at.get();
         self.is_waiting() || reported_at.is_some_and(|reported| at < reported.into_std())
     }
 
-    /// Waits until it is worth to look for a name again.
+    /// Waits until a name should be looked up again.
     pub(crate) async fn progress(&self) {
-        // Late or not, there is another look.
+        // The name is looked up again whether or not this times out.
         drop(timeout(RETRY_INTERVAL, self.0.reported.cancelled()).await);
     }
 
-    /// Shortens the TTLs of a response, unless everything is known.
+    /// Caps the TTLs of a response until the startup phase has ended.
     pub(crate) fn shorten_ttls(&self, response: &mut [u8]) {
         if self.is_over() {
             return;
         }
-        // The response is one of ours: it can be read, and an OPT comes last. The copy
-        // lacks the OPT, and does not count it in its header.
+        // This server wrote the response, so it parses and any OPT record is last. The parsed copy
+        // omits the OPT record, and its header does not count it.
         let Ok(mut message) = Message::parse(response.to_vec()) else {
             return;
         };
@@ -112,7 +109,6 @@ impl StartupProgress {
         }
     }
 
-    /// Sources that have come so far.
     fn with_stage(stage: u8, until: Instant) -> Self {
         Self(Arc::new(StartupState {
             stage: AtomicU8::new(stage),
@@ -124,7 +120,7 @@ impl StartupProgress {
 }
 
 impl Default for StartupProgress {
-    /// Everything is known.
+    /// Returns a handle whose startup phase has already ended.
     fn default() -> Self {
         Self::with_stage(OVER, Instant::now())
     }
@@ -171,7 +167,7 @@ mod tests {
         let late = StartupProgress::begin(start + RETRY_INTERVAL * 5);
         tokio::time::sleep(RETRY_INTERVAL * 4).await;
         assert!(!late.is_waiting(), "nobody said that it is over");
-        // No step is taken back.
+        // The stage never goes backwards.
         startup.finish();
         startup.report();
         assert!(startup.is_over());
@@ -194,7 +190,7 @@ mod tests {
         message
     }
 
-    /// The TTLs of such a response.
+    /// Returns the TTLs of the three records in the test response.
     fn read_ttls(message: &[u8]) -> [u32; 3] {
         let at = |end: usize| {
             let ttl = &message[message.len() - end..][..4];

@@ -1,9 +1,8 @@
-//! What one worker counts, until it is added to what all count.
+//! Per-worker metrics, which are added to the shared metrics once per batch.
 //!
-//! Counters that all workers write to would have them wait for each other's
-//! cache lines, several times a query. A worker counts for itself and hands
-//! over after each batch, so that a scrape misses no more than the batch in
-//! hand.
+//! If all workers wrote to shared counters, they would contend for cache lines several times per
+//! query. Each worker counts locally and flushes after each batch, so a scrape misses at most the
+//! current batch.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,67 +19,61 @@ use crate::metrics::nanoseconds;
 use crate::metrics::octets;
 use crate::metrics::type_index;
 
-/// The counts of one worker, by block.
+/// The metrics that one UDP worker has accumulated since its last flush, by server block.
 #[derive(Default)]
 pub(crate) struct WorkerMetrics(Vec<BlockTally>);
 
-/// The counts of one worker for one block.
+/// The metrics that one UDP worker has accumulated for one server block.
 struct BlockTally {
-    /// What they are added to.
+    /// The shared metrics that the counts are flushed to.
     metrics: Arc<BlockMetrics>,
-    /// Time to answer.
     duration: LocalHistogram,
-    /// Sizes of requests.
     request_size: LocalHistogram,
-    /// Sizes of responses.
     response_size: LocalHistogram,
-    /// Whether there were any queries since the last batch.
+    /// Whether any query was counted since the last flush.
     has_any: bool,
-    /// Those that took as long as the batch.
+    /// The number of queries whose duration is that of the whole batch.
     queries: u64,
-    /// Queries with DO.
+    /// The number of queries with the DO bit set.
     dnssec_ok: u64,
     /// Requests by family and type.
     requests: [u64; 2 * TYPE_COUNT],
-    /// A bit for each of them that is not zero.
+    /// A bit mask of the nonzero entries of `requests`.
     requested: u64,
-    /// Responses that are like one another: their code, directive and number.
+    /// The current run of responses with the same code and directive, and its length.
     responses: Option<(Rcode, &'static str, u64)>,
-    /// Batches since the last with a query.
+    /// The number of batches since the last one with a query for this block.
     idle: u32,
 }
 
-/// Batches without a query after which a block is let go of: it may be of a
-/// configuration that is no more.
+/// The number of batches without a query after which a block's tally is dropped, because a reload
+/// may have removed the block.
 const MAX_IDLE_BATCHES: u32 = 1024;
 
 const _: () = assert!(2 * TYPE_COUNT <= u64::BITS as usize, "each has a bit");
 
-/// What is counted of a query.
+/// The properties of one query that the metrics record.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct QuerySample {
-    /// Whether it came by IPv6.
+    /// Whether the query arrived over IPv6.
     pub(crate) v6: bool,
-    /// Type asked for.
     pub(crate) qtype: Rtype,
     /// Whether DO is set.
     pub(crate) dnssec_ok: bool,
-    /// Octets of it.
+    /// The size of the query, in octets.
     pub(crate) request: usize,
-    /// Octets of the response.
+    /// The size of the response, in octets.
     pub(crate) response: usize,
     /// Code of the response, if there is one.
     pub(crate) rcode: Option<Rcode>,
     /// Directive that answered.
     pub(crate) plugin: &'static str,
-    /// How long it took, if that is not told for the batch.
+    /// The query's own duration; `None` to use that of the batch.
     pub(crate) duration: Option<Duration>,
 }
 
-// === impl Tallies ===
-
 impl WorkerMetrics {
-    /// Counts one query over UDP and what became of it.
+    /// Records one UDP query for the block that owns `metrics`.
     #[inline]
     pub(crate) fn observe(&mut self, metrics: &Arc<BlockMetrics>, count: QuerySample) {
         let is_same = |tally: &BlockTally| Arc::ptr_eq(&tally.metrics, metrics);
@@ -93,8 +86,8 @@ impl WorkerMetrics {
         }
     }
 
-    /// Hands all counts over. Each query of the batch took `duration`, but those
-    /// of which something else is known.
+    /// Adds all counts to the shared metrics. `duration` applies to each query of the batch that
+    /// has no duration of its own.
     pub(crate) fn flush(&mut self, duration: Duration) {
         self.0.retain_mut(|tally| {
             tally.flush(duration);
@@ -102,16 +95,14 @@ impl WorkerMetrics {
         });
     }
 
-    /// Whether there is something to hand over.
+    /// Returns whether there are counts to flush.
     pub(crate) fn has_any(&self) -> bool {
         self.0.iter().any(|tally| tally.has_any)
     }
 }
 
-// === impl Count ===
-
 impl QuerySample {
-    /// What is counted of a query that is told in full.
+    /// Extracts the sample from a query event.
     pub(crate) fn from_event(event: &QueryEvent<'_>) -> Self {
         Self {
             v6: event.client.is_ipv6(),
@@ -126,10 +117,7 @@ impl QuerySample {
     }
 }
 
-// === impl Tally ===
-
 impl BlockTally {
-    /// Nothing, for a block.
     fn new(metrics: Arc<BlockMetrics>) -> Self {
         let (request_size, response_size) = metrics.size_histograms(Transport::Udp);
         Self {
@@ -147,7 +135,6 @@ impl BlockTally {
         }
     }
 
-    /// Counts one query.
     #[inline]
     fn observe(&mut self, count: QuerySample) {
         self.has_any = true;
@@ -167,7 +154,8 @@ impl BlockTally {
             return;
         };
         match &mut self.responses {
-            // One text may stand at two places; then it is handed over twice.
+            // Comparing pointers is enough: equal strings at different addresses only cause an
+            // extra flush.
             Some((code, plugin, same)) if *code == rcode && std::ptr::eq(*plugin, count.plugin) => {
                 *same += 1;
             }
@@ -178,7 +166,7 @@ impl BlockTally {
         }
     }
 
-    /// Hands the counts over.
+    /// Adds the counts to the block's shared metrics and resets them.
     fn flush(&mut self, duration: Duration) {
         if !std::mem::take(&mut self.has_any) {
             self.idle += 1;
@@ -205,7 +193,7 @@ impl BlockTally {
         }
     }
 
-    /// Hands the responses over that are like one another.
+    /// Adds the current run of equal responses to the shared metrics.
     fn flush_responses(&mut self) {
         if let Some((rcode, plugin, count)) = self.responses.take() {
             let rcode = rcode.mnemonic().unwrap_or("other");
@@ -279,7 +267,7 @@ mod tests {
         let read = Query::read(&message).unwrap();
         let received = received(&message, Transport::Udp);
         let event = outcome::event(&read, &received, "", Some(Rcode::NOERROR), &[], None);
-        // Each worker holds them, so that none is the last to do so.
+        // Both workers hold references, so that neither holds the only one.
         let mut workers = [WorkerMetrics::default(), WorkerMetrics::default()];
         for tallies in &mut workers {
             for metrics in &metrics {

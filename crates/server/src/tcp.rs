@@ -1,5 +1,5 @@
-//! TCP: accepting connections, and what comes before the first query on one: the header of a
-//! proxy, then the TLS handshake.
+//! TCP listeners: accepts connections, then handles the PROXY protocol header and the TLS handshake
+//! that precede the first query.
 
 mod frames;
 mod messages;
@@ -29,7 +29,7 @@ use crate::https;
 use crate::problems;
 use crate::proxyproto::ProxyCheck;
 
-/// Accepts connections until told to stop.
+/// Accepts TCP connections until the listener is stopped.
 pub(crate) async fn listen(listener: Arc<ListenerContext>, socket: std::net::TcpListener) {
     let reporter = ProblemReporter::new();
     let socket = match TcpListener::from_std(socket) {
@@ -48,7 +48,8 @@ pub(crate) async fn listen(listener: Arc<ListenerContext>, socket: std::net::Tcp
             Ok((stream, client)) => open(&listener, stream, client),
             Err(error) if is_connection_error(&error) => {}
             Err(error) => {
-                // One connection that gets through is no sign of recovery.
+                // One accepted connection does not prove recovery, so the problem expires by time
+                // instead.
                 let problem = problems::cannot_accept(listener.addr, &error);
                 reporter.raise(problem.with_lifetime(20 * ACCEPT_PAUSE));
                 sleep(ACCEPT_PAUSE).await;
@@ -57,7 +58,7 @@ pub(crate) async fn listen(listener: Arc<ListenerContext>, socket: std::net::Tcp
     }
 }
 
-/// Serves a new connection, in a task of its own.
+/// Registers a new connection and spawns the task that serves it.
 fn open(listener: &Arc<ListenerContext>, stream: TcpStream, client: SocketAddr) {
     let Ok(local) = stream.local_addr() else {
         return;
@@ -69,8 +70,8 @@ fn open(listener: &Arc<ListenerContext>, stream: TcpStream, client: SocketAddr) 
     listener.queries.tasks().spawn(serve(connection, stream));
 }
 
-/// Serves a client; `None` if it does not get as far as to ask. What plain connections do not
-/// need is boxed, or each of them would have room for it.
+/// Serves one connection. Returns `None` if it fails before the first query. State that plain
+/// connections do not need is boxed, because it would enlarge the future of every connection.
 async fn serve(mut connection: ClientConnection, stream: TcpStream) -> Option<()> {
     let (proxied_client, mut stream) = read_proxy_header(&connection, stream).await?;
     connection.admit(proxied_client);
@@ -86,8 +87,8 @@ async fn serve(mut connection: ClientConnection, stream: TcpStream) -> Option<()
     Some(())
 }
 
-/// The client that a proxy tells of, if any, and the stream behind its header. `None` if the
-/// connection is to be closed.
+/// Reads an optional PROXY protocol header. Returns the client address in it and the rest of the
+/// stream, or `None` if the connection must be closed.
 async fn read_proxy_header(
     connection: &ClientConnection,
     mut stream: TcpStream,
@@ -120,14 +121,14 @@ async fn read_proxy_header(
     Some((client, Box::new(tokio::io::join(reader, writer))))
 }
 
-/// Makes the TLS handshake.
+/// Performs the TLS handshake and returns the encrypted stream.
 async fn accept_tls(
     connection: &ClientConnection,
     tls: &ServerTls,
     stream: Box<dyn ByteStream>,
 ) -> io::Result<Box<dyn ByteStream>> {
     let listener = &connection.listener;
-    // A client that says nothing takes no place from others.
+    // Wait for the `ClientHello` first, so that a silent client takes no handshake permit.
     let hello = LazyConfigAcceptor::new(Acceptor::default(), stream).await?;
     let config = tls.config(connection.local.ip(), listener.addr.scheme.alpn_protocols());
     let handshake = async { hello.into_stream(config).await };
@@ -139,7 +140,7 @@ async fn accept_tls(
     Ok(Box::new(stream))
 }
 
-/// Whether an accept error concerns just the connection that was not opened.
+/// Returns whether an accept error affects only one connection rather than the listener.
 fn is_connection_error(error: &io::Error) -> bool {
     matches!(
         error.kind(),
@@ -150,11 +151,11 @@ fn is_connection_error(error: &io::Error) -> bool {
     )
 }
 
-/// How long to wait after the kernel refused a connection for want of
-/// descriptors or memory; at once it would refuse again.
+/// The pause after `accept` fails for lack of descriptors or memory. An immediate retry would fail
+/// again.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Most octets that TLS holds back for a slow client. No other bound counts them.
+/// The maximum number of octets that TLS buffers for a slow client. No other limit covers them.
 const TLS_BUFFER_LIMIT: usize = 8 << 10;
 
 #[cfg(test)]

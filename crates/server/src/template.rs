@@ -22,30 +22,28 @@ use crate::Fallthrough;
 use crate::Stage;
 use crate::StageResult;
 
-/// One `template` directive.
+/// A stage that answers queries from the record templates of one `template` directive.
 #[derive(Debug)]
 pub struct TemplateStage {
-    /// Only questions of this class; `None` for any.
+    /// The query class to match; `None` for any.
     pub qclass: Option<Class>,
-    /// Only questions of this type; `None` for any.
+    /// The query type to match; `None` for any.
     pub qtype: Option<Rtype>,
-    /// Only names within these zones.
+    /// The zones whose names the stage handles.
     pub zones: Vec<Name>,
-    /// Only names that one of these finds something in; any name if there is none.
+    /// The regular expressions of which one must match the name; empty to match any name.
     pub patterns: Vec<Regex>,
-    /// The records, as they stand in a zone file.
+    /// The record templates in zone file syntax, each with its section.
     pub records: Vec<(Section, Template)>,
     /// Response code.
     pub rcode: Rcode,
-    /// Extended error.
+    /// The extended DNS error to add, with its text.
     pub ede: Option<(Ede, String)>,
-    /// Which names without a match go on to the next stage.
+    /// The names that fall through to the next stage if no pattern matches.
     pub fallthrough: Fallthrough,
-    /// The name of the block's view, or nothing.
+    /// The name of the block's view; empty if it has none.
     pub view: String,
 }
-
-// === impl TemplateStage ===
 
 impl Stage for TemplateStage {
     fn plugin(&self) -> &'static str {
@@ -83,7 +81,7 @@ impl Stage for TemplateStage {
 }
 
 impl TemplateStage {
-    /// What the first pattern that matches has found, by number and by name.
+    /// Returns the capture groups of the first pattern that matches `name`, or `None` if none does.
     fn groups(&self, name: &str) -> Option<CaptureGroups> {
         if self.patterns.is_empty() {
             return Some(vec![("0".to_owned(), name.to_owned())]);
@@ -101,7 +99,7 @@ impl TemplateStage {
         })
     }
 
-    /// The records for a question.
+    /// Renders and parses the records for a query.
     fn records(
         &self,
         request: &DnsRequest<'_>,
@@ -129,10 +127,10 @@ impl TemplateStage {
     }
 }
 
-/// What a pattern has found, by number and by name.
+/// The capture groups of a pattern, keyed by both number and name.
 type CaptureGroups = Vec<(String, String)>;
 
-/// What `.` stands for.
+/// Builds the data that `.` refers to in a template. Returns `None` if it is too large.
 fn data(
     request: &DnsRequest<'_>,
     zone: &Name,
@@ -170,7 +168,7 @@ fn data(
     TemplateValue::map(entries.map(|(key, value)| (key.to_owned(), value)).into())
 }
 
-/// The name of a question in the case that the client has written.
+/// Returns the query's name in the letter case that the client used.
 fn original_case_name(query: &Query<'_>) -> String {
     let mut text = query.qname.to_string();
     let mut typed = query.question.iter().copied();
@@ -179,7 +177,7 @@ fn original_case_name(query: &Query<'_>) -> String {
         labels.extend(typed.by_ref().take(usize::from(length)));
         labels.push(b'.');
     }
-    // Only letters differ; what is written with an escape stays as it is.
+    // Only letters can differ. A name that contains escapes stays in lower case.
     if text.len() == labels.len() {
         text = text
             .chars()

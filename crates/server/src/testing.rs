@@ -1,4 +1,4 @@
-//! What the tests of this crate share.
+//! Helpers shared by the tests of this crate.
 
 use std::net::Ipv4Addr;
 use std::net::SocketAddr;
@@ -38,17 +38,18 @@ use crate::received::ServerState;
 use crate::rotation::RotationCounters;
 use crate::top_names::TopNames;
 
-/// An error log that keeps what it is told.
+/// An error log that records each report as a line of text.
 #[derive(Debug, Default)]
 pub(crate) struct RecordingErrorLog(Mutex<Vec<String>>);
 
-/// A query as a stub resolver sends it: RD set, no EDNS, id 7, the name in
-/// the case given.
+/// Builds a query as a stub resolver sends it: RD set, no EDNS, ID 7, and the name's case
+/// preserved.
 pub(crate) fn query(name: &str, qtype: Rtype) -> Vec<u8> {
     query_with(name, qtype, Class::IN, &[])
 }
 
-/// A query in a class, with an OPT if `opt` has its octets from the type on.
+/// Builds a query in `class`. A nonempty `opt` is appended as an OPT record, given without its
+/// owner name.
 pub(crate) fn query_with(name: &str, qtype: Rtype, class: Class, opt: &[u8]) -> Vec<u8> {
     let mut out = b"\0\x07\x01\0\0\x01\0\0\0\0\0".to_vec();
     out.push(u8::from(!opt.is_empty()));
@@ -66,22 +67,20 @@ pub(crate) fn query_with(name: &str, qtype: Rtype, class: Class, opt: &[u8]) -> 
     out
 }
 
-/// A name.
 pub(crate) fn name(text: &str) -> Name {
     text.parse().unwrap()
 }
 
-/// An IPv4 address record of 192.0.2.0/24.
+/// Returns A RDATA for `192.0.2.<last>`.
 pub(crate) fn a(last: u8) -> Rdata {
     Rdata::A(Ipv4Addr::new(192, 0, 2, last))
 }
 
-/// An alias.
 pub(crate) fn cname(target: &str) -> Rdata {
     Rdata::Cname(name(target))
 }
 
-/// A table of rows: layer, owner, data.
+/// Builds a table from rows of layer, owner and RDATA.
 pub(crate) fn table(rows: &[(u16, &str, Rdata)]) -> Arc<RecordTable> {
     let table = Arc::new(RecordTable::new());
     let mut builder = TableBuilder::new(Arc::clone(&table));
@@ -105,7 +104,7 @@ pub(crate) fn table(rows: &[(u16, &str, Rdata)]) -> Arc<RecordTable> {
     table
 }
 
-/// A layer for all names that lets nothing pass and denies what is unknown.
+/// Returns a layer for all names that has no fallthrough and answers unknown names with NXDOMAIN.
 pub(crate) fn layer(id: u16) -> LocalLayer {
     LocalLayer {
         layer: LayerId(id),
@@ -121,7 +120,7 @@ pub(crate) fn layer(id: u16) -> LocalLayer {
     }
 }
 
-/// A block of local layers alone.
+/// Returns the components of a block that has only local layers.
 pub(crate) fn block(local: Vec<LocalLayer>) -> BlockComponents {
     BlockComponents {
         local,
@@ -134,7 +133,7 @@ pub(crate) fn routing(parts: BlockComponents) -> ListenerRouting {
     ListenerRouting::new([(Name::root(), Arc::new(RuntimeBlock::new(parts)))], None)
 }
 
-/// What listeners share, around a table.
+/// Creates the shared server state for `table`.
 pub(crate) fn shared(table: Arc<RecordTable>) -> ServerState {
     let families = Families::register(&Registry::new()).unwrap();
     ServerState {
@@ -145,7 +144,7 @@ pub(crate) fn shared(table: Arc<RecordTable>) -> ServerState {
     }
 }
 
-/// A message from 127.0.0.1 port 4000.
+/// Wraps a message as if it came from 127.0.0.1, port 4000.
 pub(crate) fn received(message: &[u8], transport: Transport) -> ReceivedMessage<'_> {
     ReceivedMessage {
         message,
@@ -160,7 +159,7 @@ pub(crate) fn received(message: &[u8], transport: Transport) -> ReceivedMessage<
     }
 }
 
-/// The octets of the response to a message; `None` for silence.
+/// Returns the response to a message in wire format, or `None` if there is no response.
 pub(crate) fn answer(
     shared: &ServerState,
     routing: &ListenerRouting,
@@ -183,7 +182,8 @@ pub(crate) fn answer(
     }
 }
 
-/// The response to a query for a name and a type.
+/// Returns the parsed response to a query for `name` and `qtype`, or `None` if there is no
+/// response.
 pub(crate) fn run_query(
     shared: &ServerState,
     routing: &ListenerRouting,
@@ -194,10 +194,7 @@ pub(crate) fn run_query(
     Some(Message::parse(octets).unwrap())
 }
 
-// === impl Errors ===
-
 impl RecordingErrorLog {
-    /// What it was told.
     pub(crate) fn lines(&self) -> Vec<String> {
         self.0.lock().unwrap().clone()
     }

@@ -1,8 +1,8 @@
-//! Names that clients ask for, while somebody watches.
+//! Samples the most frequently queried names while the console is displaying them.
 //!
-//! Nothing is noted at other times, and nobody's address at any: a batch of queries over UDP
-//! costs one look at a flag. While it is set, the first name of each batch is noted, which is a
-//! fair sample, up to a thousand a second.
+//! At other times nothing is recorded, and a batch of UDP queries costs one flag check. Client
+//! addresses are never recorded. While the flag is set, the first name of each batch is recorded,
+//! which is a fair sample, up to a thousand per second.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -15,33 +15,30 @@ use std::time::Instant;
 use portolan_proto::Name;
 use portolan_proto::Query;
 
-/// Notes names that are asked for.
+/// A sampler that counts the most frequently queried names while a viewer keeps polling it.
 #[derive(Debug, Default)]
 pub(crate) struct TopNames {
-    /// Whether somebody watches.
+    /// Whether sampling is on.
     is_watched: AtomicBool,
-    /// What has been noted.
     samples: Mutex<NameSamples>,
 }
 
-/// What has been noted.
+/// The sampled name counts and the state of the sampling rate limit.
 #[derive(Debug, Default)]
 struct NameSamples {
-    /// When whoever watches has gone away.
+    /// The time at which sampling stops unless it is polled again.
     until: Option<Instant>,
-    /// When the current period ends.
+    /// The end of the current rate-limit period.
     period_end: Option<Instant>,
-    /// How many questions were noted in it.
+    /// The number of queries sampled in the current period.
     in_period: u64,
-    /// How often each name was noted.
+    /// The number of samples for each name.
     counts: BTreeMap<Name, u64>,
 }
 
-// === impl Heard ===
-
 impl TopNames {
-    /// The names that were noted most often since somebody watches, most often first. Whoever
-    /// asks watches from now on, for a few seconds.
+    /// Returns up to `limit` of the most frequently sampled names, in descending order. Each call
+    /// also starts sampling, or keeps it on for a few more seconds.
     pub(crate) fn watch(&self, now: Instant, limit: usize) -> Vec<(Name, u64)> {
         let mut samples = self.samples.lock().unwrap_or_else(PoisonError::into_inner);
         if samples.until.is_none_or(|until| until < now) {
@@ -58,13 +55,13 @@ impl TopNames {
         top
     }
 
-    /// Whether names are noted now.
     #[inline]
     pub(crate) fn is_watched(&self) -> bool {
         self.is_watched.load(Ordering::Relaxed)
     }
 
-    /// Notes the name of a query, unless another thread does so with another one.
+    /// Counts the name in a query message. The sample is skipped if another thread holds the lock
+    /// or the rate limit is reached.
     #[cold]
     pub(crate) fn sample(&self, message: &[u8], now: Instant) {
         let Ok(mut samples) = self.samples.try_lock() else {
@@ -86,7 +83,7 @@ impl TopNames {
             return;
         };
         if samples.counts.len() >= MAX_NAMES {
-            // Whatever is asked for often stays.
+            // Halving all counts evicts the rare names and keeps the frequent ones.
             samples.counts.retain(|_, count| {
                 *count /= 2;
                 *count > 0
@@ -96,17 +93,17 @@ impl TopNames {
     }
 }
 
-/// So long after the last look nobody watches any more.
+/// Sampling stops this long after the last poll.
 const WATCH_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How many questions are noted within a [`PERIOD`]. Noting one costs more than answering it,
-/// and batches are small for as long as the server keeps up.
+/// The maximum number of queries sampled in one [`PERIOD`]. Sampling a query costs more than
+/// answering it, and batches are small as long as the server keeps up.
 const MAX_SAMPLES_PER_PERIOD: u64 = 10;
 
-/// The time that [`PER_PERIOD`] is for.
+/// The length of a rate-limit period.
 const PERIOD: Duration = Duration::from_millis(10);
 
-/// So many names are noted.
+/// The maximum number of distinct names that are counted.
 const MAX_NAMES: usize = 4096;
 
 #[cfg(test)]
@@ -132,7 +129,7 @@ mod tests {
         let both = [(name("b.example"), 2), (name("a.example"), 1)];
         assert_eq!(top_names.watch(after(2), 10), both);
         assert_eq!(top_names.watch(after(3), 1), both[..1]);
-        // Whoever has watched has gone.
+        // The watch has timed out.
         top_names.sample(&query("a.example"), after(60));
         assert!(!top_names.is_watched());
         assert_eq!(top_names.watch(after(61), 10), []);

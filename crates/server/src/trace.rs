@@ -1,9 +1,9 @@
-//! How a question would be answered, and who has a say in it.
+//! Tracing of a query: how it would be answered, and which directives take part.
 //!
-//! The question goes the way of every query, [`pipeline::run`], through copies of the
-//! blocks at work: with the same guards, stages and finishers, and without what counts,
-//! logs or keeps. Each guard and stage tells what it says. So
-//! the answer is the one that a client gets, and queries pay nothing for it.
+//! The query takes the normal route, [`pipeline::run`], through copies of the active blocks. The
+//! copies have the same filters and stages, but no metrics, logs or cache, and each filter and
+//! stage records its result. So the traced answer is the one that a client gets, and real queries
+//! pay nothing for tracing.
 
 mod answers;
 mod blocks;
@@ -54,46 +54,46 @@ pub use local::LayerTrace;
 pub use local::LocalTrace;
 pub use local::LocalTraceResult;
 
-/// A question that no client asks.
+/// A query to trace, with the client address to simulate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TraceRequest {
-    /// The name.
+    /// The name to query.
     pub qname: Name,
-    /// The type.
+    /// The type to query.
     pub qtype: Rtype,
-    /// Whose question it would be.
+    /// The client address to simulate.
     pub client: IpAddr,
 }
 
-/// How a question would be answered.
+/// The result of tracing a query: the directives that it passed through and the response that a
+/// client would get.
 #[derive(Debug)]
 pub struct QueryTrace {
-    /// Where it would be asked.
+    /// The listener that the query was traced at.
     pub listener: ListenAddr,
     /// The closest zone; `None` if there is no server block for the name.
     pub zone: Option<Name>,
-    /// The server block.
+    /// The server block that handles the query, if any.
     pub block: Option<Arc<RuntimeBlock>>,
-    /// The name that the stages are asked about: guards may have put it in place of the
-    /// one in the question.
+    /// The name that the stages see, which query filters may have rewritten.
     pub effective_name: Name,
-    /// The type that they are asked about in the end.
+    /// The type that the stages finally see.
     pub effective_type: Rtype,
-    /// What guards and stages say, in this order.
+    /// The results of the query filters and stages, in the order in which they ran.
     pub steps: Vec<TraceStep>,
-    /// What the local names say, whether they are reached or not.
+    /// The result of the local layers, whether or not the query reaches them.
     pub local: LocalTrace,
     /// The directive that decides; empty if none does.
     pub plugin: &'static str,
-    /// What the client gets.
+    /// The result that the client gets.
     pub result: TraceResult,
-    /// Why it is a failure, if it is one.
+    /// The reason for a failure response, if there is one.
     pub error: Option<String>,
-    /// The answer of the cache that the response is made of.
+    /// The cache entry that the response is built from, if any.
     pub cached: Option<PeekedAnswer>,
-    /// Whether the response is about a special-use name.
+    /// Whether the response is the built-in one for a special-use name.
     pub is_special: bool,
-    /// Who is asked, if anybody is.
+    /// The upstreams that would be queried, if the query is forwarded.
     pub preview: Option<ForwardPreview>,
     /// The index of the `forward` directive that covers the name, whether it is reached or not.
     pub stanza: Option<usize>,
@@ -103,21 +103,19 @@ pub struct QueryTrace {
     pending: Option<(Box<PendingQuery>, TraceRecorder)>,
 }
 
-/// What a client gets.
+/// The final result of a traced query.
 #[derive(Debug)]
 pub enum TraceResult {
-    /// This response.
+    /// The client gets this response.
     Response(Message),
-    /// None at all.
+    /// The client gets no response.
     NoResponse,
-    /// What upstreams say.
+    /// The response depends on upstreams, which have not been queried.
     Upstreams,
 }
 
-// === impl Trace ===
-
 impl QueryTrace {
-    /// The code of the response, if there is one already.
+    /// Returns the response code, or `None` if there is no response yet.
     pub fn rcode(&self) -> Option<Rcode> {
         match &self.result {
             TraceResult::Response(message) => Some(message.rcode()),
@@ -125,7 +123,7 @@ impl QueryTrace {
         }
     }
 
-    /// The same once the upstreams have been asked.
+    /// Completes the trace by querying the upstreams, if it ended at them.
     pub(crate) async fn resolve(mut self) -> Self {
         let Some((pending, recorder)) = self.pending.take() else {
             return self;
@@ -140,7 +138,7 @@ impl QueryTrace {
     }
 }
 
-/// Traces a question to a listener.
+/// Traces a query at a listener, first over UDP and over TCP if that is truncated.
 pub(crate) fn trace(
     table: &Arc<RecordTable>,
     routing: &ListenerRouting,
@@ -150,7 +148,7 @@ pub(crate) fn trace(
     let over = |transport| trace_over(table, routing, listener, trace_request, transport);
     let trace = over(Transport::Udp);
     match &trace.result {
-        // A client asks again over TCP (RFC 7766 §5).
+        // A client would retry over TCP (RFC 7766 §5).
         TraceResult::Response(message) if message.flags().has(Flags::TRUNCATED) => {
             over(Transport::Tcp)
         }
@@ -158,7 +156,7 @@ pub(crate) fn trace(
     }
 }
 
-/// Traces a question over a transport.
+/// Traces a query over one transport.
 fn trace_over(
     table: &Arc<RecordTable>,
     routing: &ListenerRouting,
@@ -245,7 +243,7 @@ fn stanza(block: &RuntimeBlock, name: &Name, qtype: Rtype) -> Option<usize> {
 }
 
 impl QueryTrace {
-    /// Notes a decision that needs no upstream.
+    /// Records the outcome of a query that needed no upstream.
     fn record_outcome(&mut self, outcome: QueryOutcome, out: Vec<u8>) {
         self.plugin = outcome.plugin;
         self.error = outcome.error.map(Into::into);
@@ -254,11 +252,12 @@ impl QueryTrace {
         if outcome.rcode.is_some() {
             self.result = parse_result(out);
         }
-        // The copies have no cache: what needs no upstream is about a special name.
+        // The traced blocks have no cache, so a `cache` answer can only be for a special-use name.
         self.is_special = outcome.plugin == "cache";
     }
 
-    /// Notes a query that waits: for upstreams, unless an answer of theirs is kept.
+    /// Records a pending query. It ends at the upstreams, unless the real cache has an answer for
+    /// it.
     fn record_pending(
         &mut self,
         pending: Box<PendingQuery>,
@@ -275,7 +274,7 @@ impl QueryTrace {
         let special = pending.resolver();
         let special = special.and_then(|resolver| resolver.cached(&question, now()));
         self.is_special = special.is_some();
-        // A kept answer is not the client's if `rewrite` points its alias elsewhere.
+        // The cached answer is not final if `rewrite` changes its CNAME target.
         let is_final =
             |cached: &PeekedAnswer| !self.is_special && !pending.redirects(&cached.answer);
         self.cached = resolver.peek(&question, now()).filter(is_final);
@@ -296,12 +295,12 @@ impl QueryTrace {
     }
 }
 
-/// What a client gets that gets these octets.
+/// Parses a response buffer. An empty or invalid buffer means that there is no response.
 fn parse_result(out: Vec<u8>) -> TraceResult {
     Message::parse(out).map_or(TraceResult::NoResponse, TraceResult::Response)
 }
 
-/// What listeners share, with counts of its own.
+/// Creates server state with a private metrics registry, so that tracing affects no real metrics.
 fn shared(table: &Arc<RecordTable>) -> ServerState {
     let families = Families::register(&Registry::new());
     ServerState {
@@ -312,7 +311,7 @@ fn shared(table: &Arc<RecordTable>) -> ServerState {
     }
 }
 
-/// A query as a stub resolver sends it.
+/// Builds a query as a stub resolver sends it.
 fn query(qname: &Name, qtype: Rtype) -> Vec<u8> {
     let question = [
         qname.as_wire(),
@@ -330,10 +329,10 @@ fn query(qname: &Name, qtype: Rtype) -> Vec<u8> {
     out
 }
 
-/// A port that clients ask from.
+/// The source port of the simulated client.
 const CLIENT_PORT: u16 = 40_000;
 
-/// Where questions to every address of the host are asked.
+/// The local address that is simulated for a listener bound to all addresses.
 const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
 #[cfg(test)]

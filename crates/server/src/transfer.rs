@@ -25,48 +25,44 @@ pub use rules::TransferClient;
 pub use rules::TransferRule;
 pub(crate) use sending::OutgoingTransfer;
 
-/// Hands the zones of a block over.
+/// The handler of outgoing zone transfers for one server block.
 pub struct TransferHandler {
-    /// The zones.
+    /// The zones that can be transferred.
     pub zones: ServedZones,
-    /// What they were before.
+    /// The change history of the zones, for IXFR.
     pub journals: Arc<ArcSwap<JournalSet>>,
-    /// The zones within these are never sent as changes: a client may have other records with the
-    /// same serial, from another server.
+    /// Zones within these are always sent in full, because a client may have got different records
+    /// with the same serial from another server.
     pub always_axfr: Vec<Name>,
-    /// Who gets them.
+    /// The rules that decide which clients may transfer which zones.
     pub rules: Vec<TransferRule>,
-    /// How many transfers there are at a time.
+    /// The limit on concurrent transfers.
     pub limiter: Arc<TransferLimiter>,
     /// `portolan_transfers_total`: zone, direction, kind, result.
     pub count: IntCounterVec,
 }
 
-/// What somebody gets who asks for a zone.
+/// The decision on a zone transfer request.
 #[derive(Debug)]
 pub(crate) enum TransferDecision {
-    /// Nothing but a code.
+    /// The request is rejected with this response code.
     Denied(Rcode),
-    /// A zone, or what is new of it.
+    /// The client gets the zone or its changes.
     Granted(TransferGrant),
 }
 
-/// A zone for somebody who may have it.
+/// An approved zone transfer, with the content to send.
 #[derive(Debug)]
 pub(crate) struct TransferGrant {
-    /// Its apex.
     pub(crate) apex: Name,
-    /// What is sent of it.
     pub(crate) content: TransferContent,
-    /// How that is called.
+    /// The value of the `kind` metric label: `axfr`, `ixfr` or `soa`.
     pub(crate) kind: &'static str,
 }
 
-// === impl Transfers ===
-
 impl TransferHandler {
-    /// Decides about a question for a zone. `key` is what it was signed with, `serial`
-    /// that of the copy that the client has.
+    /// Decides on a transfer request. `key` is the TSIG key that it was signed with, and `serial`
+    /// is that of the client's copy.
     pub(crate) fn decide(
         &self,
         request: &DnsRequest<'_>,
@@ -84,8 +80,9 @@ impl TransferHandler {
             return TransferDecision::Denied(Rcode::REFUSED);
         }
         let Some(zone) = zones.zone(&apex) else {
-            // RFC 5936 §2.2.1 has NOTAUTH for a zone that is not here. As any other question
-            // about it, it is refused, so that nobody learns which zones there are.
+            // RFC 5936 §2.2.1 specifies NOTAUTH for a zone that is not served. It is refused
+            // instead, like any other query for it, so that clients cannot discover which zones
+            // exist.
             return TransferDecision::Denied(match zones.unavailable_reason(&apex) {
                 Some(_) => Rcode::SERVFAIL,
                 None => Rcode::REFUSED,
@@ -95,7 +92,7 @@ impl TransferHandler {
             // RFC 5936 §4.2
             (true, false) => return TransferDecision::Denied(Rcode::REFUSED),
             (true, true) => (TransferContent::Full(Arc::clone(zone)), requested_kind),
-            // RFC 1995 §2: what does not fit a datagram is asked for again, over TCP.
+            // RFC 1995 §2: send only the SOA, so that the client retries over TCP.
             (false, false) => (TransferContent::Soa(Arc::clone(zone)), "soa"),
             (false, true) => self.changes(zone, serial),
         };
@@ -107,7 +104,8 @@ impl TransferHandler {
         })
     }
 
-    /// What is new for a client that has a version of a zone.
+    /// Returns the content and kind of the IXFR response for a client that has version `serial`:
+    /// the changes, only the SOA, or the whole zone.
     fn changes(&self, zone: &Arc<Zone>, serial: Option<u32>) -> (TransferContent, &'static str) {
         let current = Arc::clone(zone);
         let Some(serial) = serial else {
@@ -120,7 +118,8 @@ impl TransferHandler {
             return (TransferContent::Full(current), "axfr");
         }
         let journals = self.journals.load();
-        // The journal may be a moment behind. Its version will do: the next one has its own NOTIFY.
+        // The journal may lag slightly. Its version is good enough, because the next one has its
+        // own NOTIFY.
         let journal = journals.get(zone.apex());
         let journal = journal.filter(|it| {
             Arc::ptr_eq(it.zone(), zone) || is_newer(zone.soa().serial, it.zone().soa().serial)
@@ -134,7 +133,7 @@ impl TransferHandler {
         }
     }
 
-    /// Counts a transfer that has ended.
+    /// Counts a finished or refused transfer in the metrics.
     pub(crate) fn count(&self, apex: &Name, kind: &str, result: &str) {
         let labels = [&apex.to_string(), "out", kind, result];
         self.count.with_label_values(&labels).inc();
@@ -171,7 +170,7 @@ mod tests {
         assert_eq!(transfers.changes(&version(2), Some(1)).1, "axfr");
     }
 
-    /// Transfers whose journal has the versions 1 and 2.
+    /// Returns a handler whose journal contains versions 1 and 2.
     fn with_journal() -> TransferHandler {
         let (mut zones, mut journals) = (ZoneMap::default(), JournalSet::default());
         for zone in [version(1), version(2)] {
@@ -188,7 +187,7 @@ mod tests {
         }
     }
 
-    /// A zone with nothing but a SOA.
+    /// Returns a zone that contains only an SOA record with this serial.
     fn version(serial: u32) -> Arc<Zone> {
         let (name, octets) = (
             "db".into(),

@@ -1,4 +1,4 @@
-//! The `tsig` directive: signed queries, and responses to them (RFC 8945).
+//! The `tsig` directive: verifies signed queries and signs their responses (RFC 8945).
 
 use std::sync::Arc;
 
@@ -13,41 +13,40 @@ use portolan_tsig::TsigKeyring;
 use portolan_tsig::TsigSigner;
 use portolan_tsig::unix_seconds;
 
-/// What a block does about signatures. Without it they mean nothing.
+/// The TSIG keys of a server block, and the messages that it requires to be signed. A block without
+/// a policy ignores signatures.
 #[derive(Debug, Default)]
 pub struct TsigPolicy {
-    /// The keys.
+    /// The accepted keys.
     pub keys: Arc<TsigKeyring>,
-    /// What it is about.
+    /// The zones that the policy applies to.
     pub zones: Vec<Name>,
-    /// Types of questions that have to be signed; `None` for all.
+    /// The query types that must be signed; `None` for all.
     pub types: Option<Vec<Rtype>>,
-    /// Kinds of messages that have to be signed; `None` for all.
+    /// The opcodes that must be signed; `None` for all.
     pub opcodes: Option<Vec<Opcode>>,
 }
 
-/// Signs the response to a signed query.
+/// The TSIG signer for the response to a signed query, with the response's size limit.
 #[derive(Debug)]
 pub(crate) struct ResponseSigner {
-    /// What signs it.
     signer: TsigSigner,
-    /// Most octets of the response.
+    /// The maximum size of the signed response, in octets.
     limit: usize,
 }
 
-/// Why a message is not answered as it wants.
+/// The reason why a message fails the TSIG policy.
 #[derive(Debug)]
 pub(crate) enum TsigRejection {
-    /// It has to be signed.
+    /// The message must be signed but is not.
     Missing,
-    /// Its signature does not hold.
+    /// The signature is invalid.
     Refused(Box<RejectedRequest>),
 }
 
-// === impl Tsig ===
-
 impl TsigPolicy {
-    /// Verifies a message. `None` if it is not signed, and need not be.
+    /// Verifies a message and returns the signer for its response, or `None` if the response is not
+    /// to be signed.
     pub(crate) fn verify(
         &self,
         query: &Query<'_>,
@@ -65,7 +64,7 @@ impl TsigPolicy {
         }
     }
 
-    /// Whether a message has to be signed.
+    /// Returns whether the policy requires `query` to be signed.
     pub(crate) fn requires(&self, query: &Query<'_>) -> bool {
         let Self { types, opcodes, .. } = self;
         let opcode = query.flags.opcode();
@@ -93,20 +92,19 @@ impl TsigPolicy {
     }
 }
 
-// === impl Signing ===
-
 impl ResponseSigner {
-    /// Name of the key.
+    /// Returns the name of the key.
     pub(crate) fn key(&self) -> &Name {
         self.signer.key()
     }
 
-    /// Octets that a message has to leave free.
+    /// Returns the number of octets that a message must leave free for the signature.
     pub(crate) fn room(&self) -> usize {
         self.signer.max_overhead()
     }
 
-    /// Signs a response, or the next message of one.
+    /// Signs a response, or the next message of a transfer. A message with no room for the
+    /// signature is truncated first.
     pub(crate) fn sign(&mut self, message: &mut Vec<u8>) {
         if message.len() + self.signer.max_overhead() > self.limit {
             truncate_to_question(message);
@@ -115,8 +113,8 @@ impl ResponseSigner {
     }
 }
 
-/// Leaves nothing of a response but its question, and sets TC: the client comes over TCP
-/// (RFC 8945 §5.3).
+/// Truncates a response to its question and sets TC, so that the client retries over TCP (RFC 8945
+/// §5.3).
 fn truncate_to_question(message: &mut Vec<u8>) {
     let question = message.get(HEADER_LEN..).unwrap_or_default();
     let mut end = 0;
@@ -126,7 +124,7 @@ fn truncate_to_question(message: &mut Vec<u8>) {
     message.truncate(HEADER_LEN + end + 1 + 4);
     if let Some([_, _, f0, f1, _, _, counts @ ..]) = message.first_chunk_mut::<HEADER_LEN>() {
         let flags = u16::from_be_bytes([*f0, *f1]) | Flags::TRUNCATED;
-        // With NOERROR (RFC 8945 §5.3).
+        // The response code becomes NOERROR (RFC 8945 §5.3).
         [*f0, *f1] = (flags & !0x0f).to_be_bytes();
         *counts = [0; 6];
     }

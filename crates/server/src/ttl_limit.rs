@@ -35,7 +35,8 @@ pub(crate) fn ttl_limit(
         .unwrap_or(u32::MAX)
 }
 
-/// NODATA counts too: with compact denial (RFC 9824) it stands for a name that does not exist.
+/// Returns whether a response is negative. That includes NODATA, which compact denial (RFC 9824)
+/// uses for names that do not exist.
 #[inline]
 fn is_denial(response: &Message) -> bool {
     let first = || response.records().next();

@@ -1,10 +1,9 @@
-//! UDP workers: one thread and one socket each.
+//! UDP workers, each with one thread and one socket.
 //!
-//! A worker receives what has arrived ([`inbox`]), answers it against one
-//! routing and one snapshot of the table, and sends the responses together
-//! ([`outbox`]). Nothing is allocated on the way of an ordinary query about a
-//! local name, and nothing is waited for. Ordinary questions for upstreams it
-//! asks itself ([`Lane`]), and waits for their answers and for queries at once.
+//! A worker receives a batch of datagrams ([`inbox`]), answers them with one routing and one
+//! snapshot of the table, and sends the responses together ([`outbox`]). A simple query for a local
+//! name needs no allocation and no waiting. The worker forwards simple queries itself
+//! ([`InlineForwarder`]), and waits for their answers and for new queries at the same time.
 
 mod inbox;
 mod outbox;
@@ -61,48 +60,40 @@ use crate::queries::QueryRunner;
 use crate::received::ReceivedMessage;
 use crate::received::ServerState;
 
-/// Reads one socket and answers what it reads.
+/// A thread's state for receiving and answering the queries on one UDP socket.
 pub(crate) struct UdpWorker {
-    /// The socket.
     pub(crate) socket: Arc<UdpSocket>,
-    /// Where the socket is bound.
     pub(crate) bound: SocketAddr,
-    /// Whether the kernel may put datagrams together and cut them up.
+    /// Whether the kernel may coalesce and segment datagrams (UDP GRO and GSO).
     pub(crate) segments: bool,
-    /// Which block answers.
     pub(crate) routing: Arc<ArcSwap<ListenerRouting>>,
-    /// What all listeners share.
     pub(crate) shared: Arc<ServerState>,
-    /// Where queries wait for upstreams.
     pub(crate) queries: Arc<QueryRunner>,
-    /// Ends the worker, once the socket is drained.
+    /// Cancelled to stop the worker once the socket is drained.
     pub(crate) stop: CancellationToken,
 }
 
-/// What goes out: responses, and questions to upstreams.
+/// The sending side of a UDP worker: responses to clients and inline queries to upstreams.
 struct WorkerOutput<P> {
-    /// Responses.
     outbox: SendBatch<P>,
-    /// Questions.
+    /// The queries that are being forwarded on this thread.
     forwarder: InlineForwarder<ForwardedQuery<P>>,
-    /// Counts them.
+    /// Counts the inline queries in the gauge of pending queries.
     waiting: PendingGaugeGuard,
-    /// Whether no more questions are asked here.
+    /// Whether the worker is stopping and so forwards no more queries inline.
     is_stopping: bool,
 }
 
-/// A query whose question is under way.
+/// A client's query that the inline forwarder has sent to an upstream.
 struct ForwardedQuery<P> {
-    /// The query. The lane has room for it: boxes that come and go by the hundred make musl map
-    /// and unmap pages.
+    /// The query, stored inline because allocating and freeing hundreds of boxes makes musl map and
+    /// unmap pages.
     pending: PendingQuery,
-    /// Who sent it.
+    /// The client's address.
     peer: P,
-    /// The address it was sent to.
+    /// The local address that the query was sent to.
     local: Option<LocalAddress>,
 }
-
-// === impl ForwardedQuery ===
 
 impl<P> InlineRequest for ForwardedQuery<P> {
     fn resolver(&self) -> Option<&Resolver> {
@@ -118,10 +109,7 @@ impl<P> InlineRequest for ForwardedQuery<P> {
     }
 }
 
-// === impl Worker ===
-
 impl UdpWorker {
-    /// Answers until told to stop.
     pub(crate) fn run(self) {
         match self.bound {
             SocketAddr::V4(_) => self.serve::<SockaddrIn>(),
@@ -129,11 +117,11 @@ impl UdpWorker {
         }
     }
 
-    /// Answers clients of one family.
+    /// Runs the receive loop for one address family until the worker is stopped.
     fn serve<P: PeerAddr>(&self) {
         // Cache hits may start a refresh on the query runtime.
         let _runtime = self.queries.enter();
-        // A kernel without it hands over each datagram by itself.
+        // Without GRO, the kernel delivers each datagram separately.
         let gro = sockopt::UdpGroSegment;
         let coalesced = self.segments && setsockopt(&self.socket, gro, &true).is_ok();
         let mut inbox = ReceiveBatch::<P>::new(coalesced);
@@ -145,14 +133,14 @@ impl UdpWorker {
             is_stopping: false,
         };
         for turn in (0..CLEANUP_INTERVAL_BATCHES).cycle() {
-            // Where nobody waits for an upstream, there is nothing else to do.
+            // Block on the socket only if no inline query is waiting for an upstream.
             let may_block = outgoing.forwarder.is_idle();
             let received = inbox.receive(&self.socket, may_block);
             match received {
                 Ok(()) => self.answer_all(&inbox, &mut outgoing, &mut scratch),
                 Err(Errno::EAGAIN) if may_block && self.stop.is_cancelled() => return,
-                // A wake-up, a signal, or an ICMP error about an earlier
-                // response: the socket is as good as before.
+                // A timeout, a signal, or an ICMP error for an earlier response. The socket is
+                // still usable.
                 Err(_) => {}
             }
             if !outgoing.forwarder.is_idle() {
@@ -165,7 +153,7 @@ impl UdpWorker {
         }
     }
 
-    /// Answers a batch.
+    /// Answers a received batch and sends the responses.
     fn answer_all<P: PeerAddr>(
         &self,
         inbox: &ReceiveBatch<P>,
@@ -179,7 +167,8 @@ impl UdpWorker {
             self.shared.top_names.sample(inbox.octets(first), now);
         }
         let routing = self.routing.load();
-        // Looked at first: what is known once all have started is in the table then.
+        // Check this before taking the snapshot, so that a snapshot after startup contains all
+        // sources' records.
         let has_started = routing.has_started();
         let snapshot = self.shared.table.load();
         let batch = FastPathContext {
@@ -225,7 +214,7 @@ impl UdpWorker {
                     });
                 }
                 if matches!(fast_path, FastPathResult::Response) {
-                    // It is in the outbox.
+                    // The response is already in the outbox.
                     return self.flush_if_full(&mut outgoing.outbox);
                 }
                 let received = || self.received(query, message, now);
@@ -239,7 +228,7 @@ impl UdpWorker {
                     HandleResult::Resolve(pending) => {
                         self.resolve(*pending, missed.as_ref(), query, outgoing);
                     }
-                    // There is none over UDP.
+                    // Multi-message transfers do not occur over UDP.
                     HandleResult::NoResponse | HandleResult::Transfer(_) => {}
                 }
                 self.flush_if_full(&mut outgoing.outbox);
@@ -251,8 +240,8 @@ impl UdpWorker {
         self.flush(&mut outgoing.outbox);
     }
 
-    /// Answers a batch in which there are headers of proxies, without the short way. Responses
-    /// go to the senders.
+    /// Answers a batch that contains PROXY protocol headers, without the fast path. Responses go to
+    /// the senders of the datagrams.
     #[cold]
     fn answer_proxied<P: PeerAddr>(
         &self,
@@ -305,7 +294,7 @@ impl UdpWorker {
         });
     }
 
-    /// Sends the responses, if there is no room for another one.
+    /// Sends the queued responses if the outbox has no room for another one.
     #[inline]
     fn flush_if_full<P: PeerAddr>(&self, outbox: &mut SendBatch<P>) {
         if outbox.is_full() {
@@ -313,8 +302,8 @@ impl UdpWorker {
         }
     }
 
-    /// Passes on what upstreams have answered; if it `waits`, it does so for the
-    /// next answer or query.
+    /// Sends clients the answers that have arrived for inline queries. With `may_block`, it first
+    /// waits for the next answer or query.
     fn relay_answers<P: PeerAddr>(
         &self,
         outgoing: &mut WorkerOutput<P>,
@@ -358,7 +347,7 @@ impl UdpWorker {
         self.flush(outbox);
     }
 
-    /// What there is to know about a query.
+    /// Attaches the reception details of a datagram to its `message`.
     fn received<'a, P: PeerAddr>(
         &self,
         query: &QueryDatagram<P>,
@@ -381,7 +370,7 @@ impl UdpWorker {
         }
     }
 
-    /// Has an upstream asked.
+    /// Forwards a pending query inline if possible, and otherwise on the query runtime.
     fn resolve<P: PeerAddr>(
         &self,
         pending: PendingQuery,
@@ -405,7 +394,8 @@ impl UdpWorker {
         }
     }
 
-    /// Hands a query to the query runtime, and what of it has `begun`.
+    /// Hands a query to the query runtime, with the exchange that the inline forwarder has
+    /// `started`, if any.
     fn hand_off<P: PeerAddr>(
         &self,
         forwarded: ForwardedQuery<P>,
@@ -427,7 +417,6 @@ impl UdpWorker {
         }
     }
 
-    /// Sends the responses.
     fn flush<P: PeerAddr>(&self, outbox: &mut SendBatch<P>) {
         let lost = outbox.flush(&self.socket);
         if lost > 0 {
@@ -436,11 +425,11 @@ impl UdpWorker {
     }
 }
 
-/// Batches between two looks for sockets that are not to be used again. There is
-/// another one whenever there is nothing to do.
+/// The number of batches between two cleanups of upstream sockets that must not be reused. A
+/// cleanup also runs whenever the worker is idle.
 const CLEANUP_INTERVAL_BATCHES: u32 = 1024;
 
-/// Sends one response. Says whether the kernel took it.
+/// Sends one response, and returns whether the kernel accepted it.
 fn send(
     socket: &UdpSocket,
     response: &[u8],

@@ -1,4 +1,4 @@
-//! The `view` directive: which queries a block is for.
+//! The `view` directive: conditions that select the queries for a server block.
 
 use portolan_expression::Expression;
 use portolan_expression::ExpressionInput;
@@ -6,7 +6,7 @@ use portolan_expression::ExpressionInput;
 use crate::DnsRequest;
 use crate::Transport;
 
-/// Conditions that all have to be true of a query. There are none for a block that takes
+/// The conditions that a query must all meet to be handled by a server block. An empty view matches
 /// every query.
 #[derive(Clone, Debug, Default)]
 pub struct ViewConditions(
@@ -14,16 +14,14 @@ pub struct ViewConditions(
     pub Vec<Expression>,
 );
 
-// === impl View ===
-
 impl ViewConditions {
-    /// Whether every query is taken.
+    /// Returns whether the view has no conditions and so matches every query.
     #[inline]
     pub(crate) fn matches_all(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Whether a query is taken.
+    /// Returns whether `request` meets all conditions.
     pub(crate) fn matches(&self, request: &DnsRequest<'_>) -> bool {
         let facts = ExpressionInput {
             query: request.query,

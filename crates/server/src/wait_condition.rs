@@ -1,22 +1,21 @@
-//! What a query waits for before it goes through its block once more.
+//! Conditions that a query waits for before it runs through its server block again.
 
 use tokio_util::sync::CancellationToken;
 
 use crate::StartupProgress;
 
-/// What a query waits for, other than upstreams.
+/// A condition, other than an upstream response, that a query waits for before it is processed
+/// again.
 #[derive(Clone, Debug)]
 pub(crate) enum WaitCondition {
-    /// Sources that may have its name in a moment.
+    /// Sources that are still loading and may soon provide the name.
     Sources(StartupProgress),
-    /// Signatures that are being made; cancelled once they are.
+    /// DNSSEC signatures that are being computed. The token is cancelled when they are ready.
     Signatures(CancellationToken),
 }
 
-// === impl Awaited ===
-
 impl WaitCondition {
-    /// Waits until it is worth another look.
+    /// Waits until enough has changed that the query should be tried again.
     pub(crate) async fn progress(&self) {
         match self {
             Self::Sources(startup) => startup.progress().await,

@@ -1,4 +1,4 @@
-//! The `whoami` directive: who the server thinks the client is.
+//! The `whoami` directive: reports the client's address as the server sees it.
 
 use std::net::IpAddr;
 
@@ -16,12 +16,10 @@ use crate::Stage;
 use crate::StageResult;
 use crate::Transport;
 
-/// Answers any question with the address and the port of the client, in the
-/// additional section, with TTL 0.
+/// A stage that answers every query with the client's address and port, in the additional section
+/// with TTL 0.
 #[derive(Clone, Copy, Debug)]
 pub struct WhoamiStage;
-
-// === impl Whoami ===
 
 impl Stage for WhoamiStage {
     fn plugin(&self) -> &'static str {
@@ -58,7 +56,7 @@ impl Stage for WhoamiStage {
     }
 }
 
-/// `_udp.` or `_tcp.` and the query name, unless that is too long.
+/// Returns `qname` prefixed with `_udp` or `_tcp`, or `None` if that is too long.
 fn service_name(qname: &Name, transport: Transport) -> Option<Name> {
     let label: &[u8] = match transport {
         Transport::Udp => b"\x04_udp",

@@ -1,4 +1,4 @@
-//! Responses about local names.
+//! Writing of responses for local names.
 
 use portolan_proto::Ede;
 use portolan_proto::EdnsReply;
@@ -15,50 +15,48 @@ use portolan_proto::Section;
 
 use crate::local::LocalLayer;
 
-/// Largest UDP query this server takes, and largest UDP response without `bufsize`, in octets:
-/// what passes every path without fragments (RFC 9715 §3.2).
+/// The UDP payload size that this server advertises, and the largest UDP response without
+/// `bufsize`, in octets. It avoids fragmentation on any path (RFC 9715 §3.2).
 pub(crate) const UDP_PAYLOAD: u16 = 1232;
 
-/// Where the flags stand in a message (RFC 1035 §4.1.1).
+/// The position of the flags in a message (RFC 1035 §4.1.1).
 pub(crate) const FLAGS_RANGE: std::ops::Range<usize> = 2..4;
 
-/// The limit of a response that is cut last.
+/// The size limit for a response that is truncated later, after post-processing.
 pub(crate) const NO_SIZE_LIMIT: usize = u16::MAX as usize;
 
-/// What a response has beyond its records.
+/// The parameters of a response other than its records: size limit, RA flag and EDNS options.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ResponseParams<'a> {
-    /// Most octets of the response.
+    /// The maximum size of the response, in octets.
     pub(crate) limit: usize,
-    /// Whether names are resolved elsewhere, too.
+    /// Whether to set the RA flag.
     pub(crate) recursion_available: bool,
-    /// Idle time of the connection in units of 100 ms, if the client asked.
+    /// The connection's idle timeout in units of 100 ms, if the client sent the keepalive option.
     pub(crate) tcp_keepalive: Option<u16>,
-    /// Extended error.
+    /// The extended DNS error, with its text.
     pub(crate) ede: Option<(Ede, &'a str)>,
-    /// Name of the server, if the client asked.
+    /// The server identifier, if the client sent the NSID option.
     pub(crate) nsid: Option<&'a [u8]>,
     /// Whether the CO flag is echoed.
     pub(crate) compact_ok: bool,
 }
 
-/// The start of a negative answer's SOA.
+/// The values for the synthetic SOA record in a negative response for a local name.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct NegativeSoaParams {
-    /// Octets of the absent name before the apex.
+    /// The offset of the zone apex within the absent name, in octets.
     pub(crate) apex_offset: u16,
-    /// Octets of the apex.
+    /// The length of the zone apex, in octets.
     pub(crate) apex_length: usize,
-    /// Version of the table.
+    /// The serial of the record table.
     pub(crate) serial: u32,
-    /// Seconds for which absence may be believed.
+    /// The negative-caching TTL, in seconds.
     pub(crate) ttl: u32,
 }
 
-// === impl Frame ===
-
 impl<'a> ResponseParams<'a> {
-    /// The same with an extended error.
+    /// Returns these parameters with an extended DNS error.
     pub(crate) fn with_ede(self, ede: Ede, text: &'a str) -> Self {
         Self {
             ede: Some((ede, text)),
@@ -66,12 +64,12 @@ impl<'a> ResponseParams<'a> {
         }
     }
 
-    /// The same with an extended error, if there is one.
+    /// Returns these parameters with `ede` as the extended DNS error, or unchanged if it is `None`.
     pub(crate) fn with_optional_ede(self, ede: Option<&'a (Ede, impl AsRef<str>)>) -> Self {
         ede.map_or(self, |(ede, text)| self.with_ede(*ede, text.as_ref()))
     }
 
-    /// What the OPT says.
+    /// Returns the contents of the response's OPT record.
     pub(crate) fn edns(&self) -> EdnsReply<'a> {
         EdnsReply {
             udp_payload: UDP_PAYLOAD,
@@ -82,7 +80,7 @@ impl<'a> ResponseParams<'a> {
         }
     }
 
-    /// Head of a response.
+    /// Returns the response header with the given code and AA flag.
     pub(crate) fn head(&self, rcode: Rcode, authoritative: bool) -> ResponseHeader {
         ResponseHeader {
             authoritative,
@@ -92,12 +90,10 @@ impl<'a> ResponseParams<'a> {
     }
 }
 
-// === impl Negative ===
-
 impl NegativeSoaParams {
-    /// What a layer says about a name that is absent. The SOA is owned by the
-    /// zone; in the root zone by the name itself, so that the answer covers
-    /// just that name.
+    /// Computes the SOA values for a name that is absent from `layer`. The SOA's owner is the
+    /// layer's zone, or in the root zone the name itself, so that the response covers only that
+    /// name.
     pub(crate) fn for_name(absent: &Qname, layer: &LocalLayer, serial: u32) -> Self {
         let length = absent.as_wire().len();
         let zone = layer
@@ -115,7 +111,7 @@ impl NegativeSoaParams {
         }
     }
 
-    /// The SOA; the absent name stands at `name`.
+    /// Builds the SOA record, given the offset `name` of the absent name in the message.
     pub(crate) fn soa(self, name: u16) -> NegativeSoa {
         NegativeSoa {
             apex: name.saturating_add(self.apex_offset),
@@ -126,7 +122,7 @@ impl NegativeSoaParams {
     }
 }
 
-/// Cuts a response that was written whole to what the client takes.
+/// Truncates a complete response in `out` to the client's size limit.
 pub(crate) fn truncate_to_limit(
     out: &mut Vec<u8>,
     query: &Query<'_>,
@@ -139,7 +135,7 @@ pub(crate) fn truncate_to_limit(
     let edns = params.edns();
     match Message::parse(std::mem::take(out)) {
         Ok(message) => ResponseWriter::relay(out, query, head, &message, params.limit, &edns),
-        // We have written it: it can be read.
+        // Unreachable: this server wrote the message, so it parses.
         Err(_) => {
             let mut writer = ResponseWriter::new(out, query, head, params.limit, &edns);
             writer.truncate();
@@ -159,8 +155,8 @@ pub(crate) fn positive(
 ) {
     let edns = params.edns();
     let head = params.head(Rcode::NOERROR, true);
-    // Aliases may take the place of the address that they lead to: which fit is
-    // seen when all are there.
+    // With CNAMEs, write everything first and truncate afterwards, because only then is it known
+    // which records fit.
     let limit = if chain.is_empty() {
         params.limit
     } else {
@@ -177,8 +173,8 @@ pub(crate) fn positive(
     truncate_to_limit(out, query, params, head);
 }
 
-/// Writes CNAMEs, each owned by the target of the one before. Gives where the
-/// last target stands, unless a CNAME did not fit.
+/// Writes CNAMEs, each owned by the target of the previous one. Returns the offset of the last
+/// target, or `None` if a CNAME did not fit.
 pub(crate) fn write_chain(writer: &mut ResponseWriter<'_>, chain: &[RrsetRef<'_>]) -> Option<u16> {
     let mut owner = ResponseWriter::QNAME;
     for set in chain {
@@ -187,9 +183,8 @@ pub(crate) fn write_chain(writer: &mut ResponseWriter<'_>, chain: &[RrsetRef<'_>
     Some(owner)
 }
 
-/// Writes a NODATA or NXDOMAIN answer about a local name, after the CNAMEs
-/// that lead to it. The SOA is about the last name, the one that is absent
-/// (RFC 2308 §2).
+/// Writes a NODATA or NXDOMAIN response for a local name, after the CNAMEs that lead to it. The SOA
+/// belongs to the last name, which is the absent one (RFC 2308 §2).
 pub(crate) fn negative(
     out: &mut Vec<u8>,
     query: &Query<'_>,
@@ -231,7 +226,7 @@ pub(crate) fn any(out: &mut Vec<u8>, query: &Query<'_>, params: &ResponseParams<
     writer.finish(query, Rcode::NOERROR, &edns);
 }
 
-/// Puts other flags into a message.
+/// Overwrites the header flags of a message.
 pub(crate) fn write_flags(message: &mut [u8], flags: Flags) {
     if let Some(octets) = message.get_mut(FLAGS_RANGE) {
         octets.copy_from_slice(&flags.0.to_be_bytes());

@@ -1,4 +1,4 @@
-//! Answers from zones.
+//! The stage that answers from zones.
 
 use std::sync::Arc;
 
@@ -32,41 +32,39 @@ use crate::Stage;
 use crate::StageResult;
 use crate::clock::signature_time;
 
-/// Answers from zones, which may change while it does.
+/// A stage that answers from a set of zones, which may be updated while it serves them.
 #[derive(Debug)]
 pub struct ZoneStage {
-    /// The directive that the zones are of.
+    /// The directive that the zones belong to.
     plugin: &'static str,
-    /// What chooses among the addresses of pools.
+    /// The filter that selects among the addresses of pools.
     selector: Option<Arc<dyn ResponseFilter>>,
-    /// The zones.
     zones: ServedZones,
-    /// By apex, which names that do not exist go on.
+    /// For each zone apex, the nonexistent names that fall through.
     fallthrough: Vec<(Name, Fallthrough)>,
-    /// What it takes to sign, if any of the zones is signed here.
+    /// The resources for online signing, if any zone is signed here.
     signing: Option<ZoneSigning>,
     /// Whether answers come with the NS records of their zone.
     adds_name_servers: bool,
 }
 
-/// What it takes to answer from zones that are signed here.
+/// The queue, settings and metrics that a zone stage needs for online DNSSEC signing.
 #[derive(Debug)]
 pub struct ZoneSigning {
-    /// Where signatures are made.
+    /// The queue of the signing thread.
     pub queue: SigningQueue,
-    /// The networks that the block tells clients apart by, if it does.
+    /// The networks by which the block selects addresses for clients, if it does.
     pub networks: Option<ClientNetworks>,
-    /// Counts RRsets whose signatures were kept.
+    /// Counts RRsets whose signatures were cached.
     pub hits: IntCounter,
-    /// Counts RRsets whose signatures were not.
+    /// Counts RRsets whose signatures were not cached.
     pub misses: IntCounter,
 }
 
-// === impl ZoneStage ===
-
 impl ZoneStage {
-    /// Answers from `zones` for a directive. `fallthrough` says for an apex which names
-    /// that do not exist there go on to the next stage; the first for an apex counts.
+    /// Creates a stage that answers from `zones` for the directive `plugin`. `fallthrough` lists,
+    /// for each apex, the nonexistent names that go on to the next stage. The first entry for an
+    /// apex applies.
     pub fn new(
         plugin: &'static str,
         zones: ServedZones,
@@ -91,15 +89,15 @@ impl ZoneStage {
         }
     }
 
-    /// The same with what it takes to sign.
+    /// Sets the resources for online signing.
     #[must_use]
     pub fn with_signing(self, signing: Option<ZoneSigning>) -> Self {
         Self { signing, ..self }
     }
 
-    /// Whether a name goes on that a response denies.
+    /// Returns whether the name that `reply` denies falls through to the next stage.
     fn falls_through(&self, reply: &DecodedReply, request: &DnsRequest<'_>) -> bool {
-        // A denial has the SOA of its zone (RFC 2308 §3).
+        // A negative response contains the SOA of its zone (RFC 2308 §3).
         let mut records = reply.records.iter();
         let soa = records.find(|record| record.rtype == Rtype::SOA);
         let mut fallthrough = self.fallthrough.iter();
@@ -107,7 +105,7 @@ impl ZoneStage {
         found.is_some_and(|(_, fallthrough)| fallthrough.covers(&request.query.qname))
     }
 
-    /// The same with what chooses among the addresses of pools.
+    /// Sets the filter that selects among the addresses of pools.
     #[must_use]
     pub fn with_selector(self, selector: Option<Arc<dyn ResponseFilter>>) -> Self {
         Self { selector, ..self }
@@ -141,7 +139,7 @@ impl Stage for ZoneStage {
         let qname = query.qname.to_name();
         let mut answer = zones.answer(&qname, query.qtype, query.dnssec_ok());
         if let (Some(selector), Some(answer)) = (&self.selector, &mut answer) {
-            // What is signed is chosen among the addresses that the client may get.
+            // In a signed zone, select only among the addresses that the client may get.
             if let Some(networks) = self.signing.as_ref().and_then(|it| it.networks.as_ref()) {
                 networks.retain_for_client(request.client.ip(), &mut answer.reply);
             }
@@ -174,7 +172,7 @@ impl Stage for ZoneStage {
             LookupOutcome::InvalidType => {
                 return StageResult::Reply(reply, Some((Ede::INVALID_QUERY_TYPE, String::new())));
             }
-            // The name that an alias leads to may be one of another stage.
+            // Another stage may have the CNAME's target.
             LookupOutcome::Denied { .. } if let Some(target) = missing_target(&reply) => {
                 (target, ChaseKind::Alias)
             }
@@ -199,10 +197,9 @@ impl Stage for ZoneStage {
     }
 }
 
-// === impl ZoneSigning ===
-
 impl ZoneSigning {
-    /// Adds the signatures to a response, or gives what is said in its place.
+    /// Adds the signatures to `reply`. If some are missing or signing fails, returns the result to
+    /// use instead.
     fn sign(
         &self,
         reply: &mut DecodedReply,
@@ -229,8 +226,8 @@ impl ZoneSigning {
     }
 }
 
-/// Gives an answer the company that it has from CoreDNS: no additional data but addresses, and the
-/// NS records of its zone (RFC 1034 §6.2) if they cannot cause truncation.
+/// Completes an answer as CoreDNS does: removes additional records of the queried type, and adds
+/// the zone's NS records (RFC 1034 §6.2) if they cannot cause truncation.
 fn add_name_servers(
     reply: &mut DecodedReply,
     query: &Query<'_>,
@@ -238,7 +235,8 @@ fn add_name_servers(
 ) {
     let records = &mut reply.records;
     records.retain(|it| it.section != Section::Additional || it.rtype != query.qtype);
-    // DS records may be of the zone above, and ANY has one short record (RFC 8482 §4.2).
+    // DS records may belong to the parent zone, and an ANY response should have one short record
+    // (RFC 8482 §4.2).
     if matches!(query.qtype, Rtype::NS | Rtype::DS | Rtype::ANY) {
         return;
     }
@@ -250,8 +248,8 @@ fn add_name_servers(
     }
 }
 
-/// The name that aliases in a response lead to, if the zone lacks it. One that is signed
-/// has nothing but its own names.
+/// Returns the target of the last CNAME in an NXDOMAIN response. Returns `None` for a signed
+/// response, because a signed zone has only its own names.
 fn missing_target(reply: &DecodedReply) -> Option<Name> {
     let is_signed = reply.records.iter().any(|r| r.rtype == Rtype::RRSIG);
     if is_signed || reply.rcode != Rcode::NXDOMAIN {
@@ -267,5 +265,6 @@ fn missing_target(reply: &DecodedReply) -> Option<Name> {
     Name::from_wire(&last.rdata).ok()
 }
 
-/// Octets for question and records that every client takes: 512 less the header and an OPT.
+/// The space for the question and records that every client accepts: 512 octets minus the header
+/// and an OPT record.
 const GUARANTEED_SPACE: usize = 512 - HEADER_LEN - 11;

@@ -1,8 +1,7 @@
-//! An ordinary query is answered without an allocation, from the datagram to
-//! the datagram, whatever the listener, the family and the answer: about local
-//! names, and from the cache.
+//! Checks that a simple query is answered without allocating, from receiving to sending, for every
+//! kind of listener, address family and answer, both for local names and from the cache.
 //!
-//! The counts are those of the whole process: no other test may be here.
+//! Allocations are counted for the whole process, so this file must contain no other test.
 
 use std::alloc::System;
 use std::collections::BTreeMap;
@@ -51,7 +50,6 @@ use stats_alloc::StatsAlloc;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// Counts.
 #[global_allocator]
 static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
 
@@ -88,11 +86,11 @@ fn a_simple_query_allocates_nothing() {
         let ip = ip.unwrap_or_else(|| IpAddr::from([127, 0, 0, 2]));
         let client = client(ip, port);
         for (what, message, records) in queries() {
-            // The first of a kind may open a counter.
+            // Warm up: the first query of a kind may create a metric.
             for _ in 0..3 {
                 exchange(&client, &message, records);
             }
-            // What the upstream was asked for may still be tidied up.
+            // Cleanup after an upstream query may still allocate, so try several times.
             let mut seen = Vec::new();
             let is_none = (0..5).any(|_| {
                 let region = Region::new(ALLOCATOR);
@@ -111,7 +109,7 @@ fn a_simple_query_allocates_nothing() {
     assert!(runtime.block_on(server.shut_down(Duration::from_secs(5))));
 }
 
-/// Kinds of ordinary queries, and how many records each is answered with.
+/// Returns each kind of simple query, with its expected number of answer records.
 fn queries() -> Vec<(&'static str, Vec<u8>, u8)> {
     let opt = [0, 0, 41, 4, 208, 0, 0, 128, 0, 0, 12, 0, 10, 0, 8];
     let opt = [&opt[..], &[7; 8]].concat();
@@ -133,14 +131,14 @@ fn queries() -> Vec<(&'static str, Vec<u8>, u8)> {
     ]
 }
 
-/// A query for a name in wire form, with an OPT if there is one.
+/// Builds a query for a name in wire form, with the record `opt` appended if it is not empty.
 fn query(qname: &[u8], qtype: u8, opt: &[u8]) -> Vec<u8> {
     let additional = u8::from(!opt.is_empty());
     let header = [0, 7, 1, 0, 0, 1, 0, 0, 0, 0, 0, additional];
     [&header[..], qname, &[0, qtype, 0, 1], opt].concat()
 }
 
-/// Asks and hears so many records.
+/// Sends a query and asserts that the response has `records` answer records.
 fn exchange(client: &UdpSocket, message: &[u8], records: u8) {
     let mut buffer = [0; 1232];
     client.send(message).expect("the query is sent");
@@ -165,7 +163,6 @@ fn client(ip: IpAddr, port: u16) -> UdpSocket {
     socket
 }
 
-/// Where to listen.
 fn listener(ip: Option<IpAddr>, port: u16) -> ListenAddr {
     ListenAddr {
         ip,
@@ -175,7 +172,7 @@ fn listener(ip: Option<IpAddr>, port: u16) -> ListenAddr {
     }
 }
 
-/// A resolver with a cache that asks one upstream.
+/// Builds a caching resolver with one upstream.
 async fn resolver(upstream: &FakeUpstream) -> Resolver {
     let families = portolan_forward::ForwardFamilies::register(&Registry::new())
         .expect("the registry is empty");
@@ -190,7 +187,8 @@ async fn resolver(upstream: &FakeUpstream) -> Resolver {
     Resolver::new(Some(cache), vec![stanza], &context)
 }
 
-/// One block for all names, with metrics: those of one zone are local.
+/// Builds the routing for one block with metrics, which serves the zone `test` locally and forwards
+/// other names.
 fn routing(families: &Families, resolver: &Resolver, port: u16) -> ListenerRouting {
     let layer = LocalLayer {
         layer: LAYER,
@@ -243,5 +241,4 @@ fn table() -> Arc<RecordTable> {
     table
 }
 
-/// The only layer.
 const LAYER: LayerId = LayerId(0);

@@ -1,10 +1,8 @@
-//! What a look-up, a change, a build and a name cost, at four sizes of the
-//! table.
+//! Benchmarks of lookup, update and build time and of memory per name, at four table sizes.
 //!
-//! Plain and quick: the best of some rounds, in one thread. Memory is the
-//! growth of the resident set while the table is filled as hosts files fill
-//! it, what the builder keeps included. A batch is of 32 names that are found
-//! together.
+//! Each result is the best of several single-threaded rounds. Memory is the growth of the resident
+//! set, including the builder's own data, while the table is filled the way hosts files fill it. A
+//! batch is 32 names that are looked up together.
 
 use std::collections::BTreeMap;
 use std::hint::black_box;
@@ -44,8 +42,7 @@ fn main() {
         "build ms",
     ];
     println!("{}", columns.map(|column| format!("{column:>12}")).concat());
-    // All tables are kept until the end, so that the memory of one is not
-    // taken for the next.
+    // All tables are kept until the end, so that the next one cannot reuse freed memory.
     let mut filled: BTreeMap<u32, FilledTable> =
         SIZES.iter().map(|&size| (size, fill(size))).collect();
     for (size, filled) in &mut filled {
@@ -72,15 +69,13 @@ fn main() {
     }
 }
 
-/// A table with names.
+/// A populated table with its builder and build statistics.
 struct FilledTable {
-    /// The table.
     table: Arc<RecordTable>,
-    /// Its builder.
     builder: TableBuilder,
-    /// Memory for each name.
+    /// The memory used per name, in bytes.
     bytes_per_name: f64,
-    /// Milliseconds that the names took, published by the thousand.
+    /// The build time in milliseconds, with one publish per thousand names.
     build: f64,
 }
 
@@ -121,7 +116,7 @@ fn fill(size: u32) -> FilledTable {
     }
 }
 
-/// Nanoseconds of one lookup.
+/// Measures one lookup, in nanoseconds.
 fn lookup(filled: &FilledTable, qnames: &[Name], is_expected: fn(&LayerLookup<'_>) -> bool) -> f64 {
     let snapshot = filled.table.load();
     best_of_rounds(|| {
@@ -134,7 +129,7 @@ fn lookup(filled: &FilledTable, qnames: &[Name], is_expected: fn(&LayerLookup<'_
     })
 }
 
-/// Nanoseconds of one lookup among those of a batch.
+/// Measures one lookup within a batch, in nanoseconds.
 fn batch(filled: &FilledTable, qnames: &[Name]) -> f64 {
     let snapshot = filled.table.load();
     best_of_rounds(|| {
@@ -158,7 +153,7 @@ fn batch(filled: &FilledTable, qnames: &[Name]) -> f64 {
     })
 }
 
-/// Nanoseconds of taking the current snapshot and giving it back.
+/// Measures loading and releasing the current snapshot, in nanoseconds.
 fn load(filled: &FilledTable) -> f64 {
     best_of_rounds(|| {
         let start = now();
@@ -169,7 +164,7 @@ fn load(filled: &FilledTable) -> f64 {
     })
 }
 
-/// Microseconds of a container that comes or goes, until readers see it.
+/// Measures adding or removing a container until readers see it, in microseconds.
 fn change(filled: &mut FilledTable) -> f64 {
     best_of_rounds(|| {
         let start = now();
@@ -191,14 +186,14 @@ fn change(filled: &mut FilledTable) -> f64 {
     })
 }
 
-/// The least of some measurements: what else the machine does only adds.
+/// Returns the minimum of several measurements, since other load on the machine only adds time.
 fn best_of_rounds(measure: impl FnMut() -> f64) -> f64 {
     std::iter::repeat_with(measure)
         .take(ROUNDS)
         .fold(f64::INFINITY, f64::min)
 }
 
-/// Names in an order that has nothing to do with the table's.
+/// Generates names in an order unrelated to the table's layout.
 fn shuffled(size: u32, name: impl Fn(u32) -> Name) -> Vec<Name> {
     // 7919 is prime and no divisor of the sizes: each number comes once.
     (0..size)
@@ -206,22 +201,19 @@ fn shuffled(size: u32, name: impl Fn(u32) -> Name) -> Vec<Name> {
         .collect()
 }
 
-/// The name of a host.
 fn host(number: u32) -> Name {
     name(&format!("host{number:06}.example.org"))
 }
 
-/// The name of a container, which no host has.
+/// Returns a container name that differs from all host names.
 fn container(number: u32) -> Name {
     name(&format!("web{number}.example.org"))
 }
 
-/// A name from text.
 fn name(text: &str) -> Name {
     text.parse().expect("the names here are names")
 }
 
-/// A row with an address.
 fn address(owner: Name, number: u32) -> RecordRow {
     RecordRow {
         owner,
@@ -230,17 +222,15 @@ fn address(owner: Name, number: u32) -> RecordRow {
     }
 }
 
-/// Whether a lookup found addresses.
 fn is_answer(found: &LayerLookup<'_>) -> bool {
     matches!(found, LayerLookup::Answer(_))
 }
 
-/// Whether a lookup found nothing.
 fn is_unknown(found: &LayerLookup<'_>) -> bool {
     matches!(found, LayerLookup::Unknown)
 }
 
-/// Memory in use, in KiB.
+/// Returns the resident set size in KiB.
 fn resident() -> u32 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     status
@@ -251,18 +241,16 @@ fn resident() -> u32 {
         .unwrap_or(0)
 }
 
-/// The time.
 #[expect(clippy::disallowed_methods, reason = "a benchmark reads the clock")]
 fn now() -> Instant {
     Instant::now()
 }
 
-/// A span of time in nanoseconds.
 fn nanoseconds(span: Duration) -> f64 {
     span.as_secs_f64() * 1e9
 }
 
-/// A count to divide by.
+/// Converts a count to a divisor.
 fn per(count: usize) -> f64 {
     f64::from(u32::try_from(count).unwrap_or(u32::MAX))
 }
@@ -270,7 +258,6 @@ fn per(count: usize) -> f64 {
 /// The layer of all names.
 const LAYER: LayerId = LayerId(0);
 
-/// Names in the tables.
 const SIZES: [u32; 4] = [1_000, 10_000, 100_000, 1_000_000];
 
 /// Lookups in one round.

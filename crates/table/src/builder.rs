@@ -1,15 +1,13 @@
-//! The only writer of the table.
+//! The single writer of the record table.
 //!
-//! The builder works on a draft: the shards of the snapshot published last,
-//! and those that changed since. Publishing writes all changes since the last
-//! time at once and swaps the draft in: an owner of which many sources say
-//! something, as of the address of a host with many containers, is written once
-//! and not once for each. What a source asserts is compared with what it did
-//! before; only the records of owners that differ are written anew, and those
-//! of the names above them that begin or cease to exist.
+//! The builder works on a draft, which shares unchanged shards with the last published snapshot.
+//! Publishing writes all pending changes at once and swaps the draft in, so an owner that many
+//! sources assert, such as the address of a host with many containers, is written only once. Each
+//! source's rows are compared with its previous ones. Only the owners that differ are rewritten,
+//! along with their ancestors that begin or cease to exist.
 //!
-//! Who asserts what stands in the shards, beside the records. Of a source no
-//! more is kept than where its owners belong.
+//! The source of each row is stored in the shards, next to the records. For each source the builder
+//! keeps only the hash slots of its owners.
 
 mod layer;
 mod sources;
@@ -43,35 +41,30 @@ use crate::snapshot::LayerLookupParams;
 use layer::LayerState;
 use sources::SourceRegistry;
 
-/// The only writer of a [`Table`].
+/// The single writer of a [`RecordTable`], which applies changes from sources and publishes
+/// snapshots.
 pub struct TableBuilder {
-    /// Where snapshots are published.
     table: Arc<RecordTable>,
     /// The snapshot published last.
     current: Arc<TableSnapshot>,
-    /// The snapshot to be published next, but for its layers.
+    /// The next snapshot, except for its layers.
     draft: TableSnapshot,
     /// The shards of `draft` that were written since `current`.
     written: BTreeSet<u16>,
-    /// Earlier snapshots that a reader held when they were replaced, oldest
-    /// first. What frees a large snapshot is not to be a query.
+    /// Replaced snapshots that a reader still held, oldest first. They are kept here so that no
+    /// query has to free a large snapshot.
     retired: Vec<Arc<TableSnapshot>>,
-    /// The layers.
     layers: BTreeMap<LayerId, LayerState>,
-    /// The sources.
     sources: SourceRegistry,
-    /// What sources assert from now on, until it is published.
+    /// The new rows of each changed source, until they are published.
     pending: BTreeMap<LayerId, BTreeMap<RecordSource, PackedRows>>,
-    /// The names that came or went last.
+    /// The most recently added and removed names.
     change_log: ChangeLog<NameChange>,
-    /// How many names there are.
     name_counts: NameCounts,
 }
 
-// === impl Builder ===
-
 impl TableBuilder {
-    /// The builder of a table that has none yet.
+    /// Creates the builder for a table. A table must have only one.
     pub fn new(table: Arc<RecordTable>) -> Self {
         let current = table.load_full();
         Self {
@@ -88,7 +81,7 @@ impl TableBuilder {
         }
     }
 
-    /// Adds a layer, or changes the options of one that is there.
+    /// Adds a layer, or updates the options of an existing one.
     pub fn add_layer(&mut self, id: LayerId, options: LayerOptions) {
         self.layers
             .entry(id)
@@ -105,11 +98,10 @@ impl TableBuilder {
         self.layers.remove(&id);
     }
 
-    /// Takes over what a source asserts from now on. Visible once published.
+    /// Replaces all rows of a source. The change becomes visible when it is published.
     ///
-    /// A change to a layer that is not there is dropped, and the result is
-    /// false: what a removed layer's source still had to say must not come
-    /// back.
+    /// Returns `false` and drops the change if the layer does not exist, so that late updates
+    /// cannot bring back a removed layer.
     pub fn apply(&mut self, change: SourceChange) -> bool {
         let is_known = self.layers.contains_key(&change.layer);
         if is_known {
@@ -119,8 +111,8 @@ impl TableBuilder {
         is_known
     }
 
-    /// Makes all changes applied so far visible, in one step. False if they
-    /// amount to nothing; then the snapshot stays.
+    /// Atomically makes all applied changes visible. Returns `false`, and keeps the current
+    /// snapshot, if they have no effect.
     pub fn publish(&mut self) -> bool {
         self.write_pending();
         let written = std::mem::take(&mut self.written);
@@ -143,8 +135,8 @@ impl TableBuilder {
         is_changed
     }
 
-    /// Frees earlier snapshots that no reader holds any more. Publishing does
-    /// so too; call it some time after a large change.
+    /// Frees replaced snapshots that no reader holds any more. Publishing does this too; call it
+    /// some time after a large change.
     pub fn reclaim(&mut self) {
         self.retired
             .retain(|snapshot| Arc::strong_count(snapshot) > 1);
@@ -153,24 +145,25 @@ impl TableBuilder {
         }
     }
 
-    /// The names that came or went since this was asked last, oldest first; the last
-    /// [`MAX_TURNOVER`](crate::MAX_TURNOVER) of them.
+    /// Takes the names that were added or removed since the last call, oldest first. Only the last
+    /// [`MAX_NAME_CHANGES`](crate::MAX_TURNOVER) are kept.
     pub fn take_name_changes(&mut self) -> impl Iterator<Item = NameChange> + use<> {
         std::mem::take(&mut self.change_log).into_iter()
     }
 
-    /// How many names there are, as published last.
+    /// Returns the name counts as of the last publish.
     pub fn name_counts(&self) -> &NameCounts {
         &self.name_counts
     }
 
-    /// All that sources say, as published last.
+    /// Returns a listing of all rows and their sources as of the last publish.
     pub fn listing(&self) -> RowListing {
-        // Not `current`: that stays when another source takes over the same records.
+        // Use the draft, because `current` is not replaced when another source takes over the same
+        // records.
         RowListing::new(self.draft.draft(), self.sources.all())
     }
 
-    /// The claims to a name in all layers.
+    /// Returns the claims to a name in all layers.
     pub(crate) fn claims(&self, name: &Name) -> RowClaims<'_> {
         let hash_slot = self.draft.hash_slot(name.as_wire());
         let shard = self.draft.shard(hash_slot.shard);
@@ -178,19 +171,18 @@ impl TableBuilder {
         at.map_or_else(|_| RowClaims::new(), |at| claims_at(shard, at))
     }
 
-    /// A source by number.
     pub(crate) fn source(&self, number: u32) -> Option<&RecordSource> {
         self.sources.source(number)
     }
 
-    /// All rows of a name, by layer and value, as published last. Rows of a
-    /// wildcard are told of the wildcard's own
-    /// name.
+    /// Returns all rows of a name as of the last publish, by layer and value. A wildcard's rows are
+    /// listed under the wildcard's own name.
     pub fn explain(&self, name: &Name) -> Vec<RowExplanation> {
         explain(&self.claims(name), |number| self.source(number))
     }
 
-    /// How large the table is, as published last. Costs nothing that grows with it.
+    /// Returns the size of the table as of the last publish. The cost does not grow with the number
+    /// of names.
     pub fn stats(&self) -> TableStats {
         let layers = self.layers.iter().map(|(&id, layer)| layer.stats(id));
         let layers: Vec<LayerStats> = layers.collect();
@@ -204,8 +196,8 @@ impl TableBuilder {
     }
 }
 
-/// Most earlier snapshots that are kept for readers. Beyond, the reader that
-/// lets go of one frees it.
+/// Maximum number of replaced snapshots that are kept. Beyond it, the last reader of a snapshot
+/// frees it.
 const MAX_RETIRED: usize = 64;
 
 #[cfg(test)]

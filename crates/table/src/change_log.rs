@@ -1,4 +1,4 @@
-//! Names that came and went.
+//! A bounded log of the names that were added and removed.
 
 use std::collections::VecDeque;
 use std::collections::vec_deque::IntoIter;
@@ -8,30 +8,27 @@ use portolan_proto::Name;
 use crate::LayerId;
 use crate::RecordSource;
 
-/// A name that a layer has from now on, or has no more.
+/// The addition or removal of a name in one layer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NameChange {
-    /// The name.
+    /// The name that was added or removed.
     pub name: Name,
-    /// The layer.
+    /// The layer that changed.
     pub layer: LayerId,
-    /// Who asserts it, or did so last.
+    /// The source that added the name, or that last provided it.
     pub source: RecordSource,
-    /// Whether it came.
+    /// Whether the name was added rather than removed.
     pub is_added: bool,
 }
 
-/// How many changes are remembered: the last ones.
+/// Maximum number of name changes that are remembered. Older ones are dropped.
 pub const MAX_NAME_CHANGES: usize = 1_024;
 
-/// The last [`MAX_TURNOVER`] of some changes.
+/// A ring buffer of the last [`MAX_NAME_CHANGES`] changes.
 #[derive(Debug)]
 pub(crate) struct ChangeLog<T>(VecDeque<T>);
 
-// === impl Turnover ===
-
 impl<T> ChangeLog<T> {
-    /// Adds a change.
     pub(crate) fn add(&mut self, change: T) {
         if self.0.len() >= MAX_NAME_CHANGES {
             self.0.pop_front();

@@ -1,8 +1,8 @@
-//! What is known of the rows of a name beside its RRsets.
+//! Per-row provenance: which source asserts which row of a name.
 //!
-//! Mostly one source asserts all that a name has, and says of it what the
-//! RRsets say: then its number is kept and nothing else. What is shared,
-//! hidden or of different TTLs is kept row by row.
+//! Usually one source asserts all rows of a name and they match the RRsets exactly; then only that
+//! source's number is stored. Rows that are shared, hidden or have different TTLs are stored
+//! individually.
 
 use portolan_proto::Name;
 use portolan_proto::Rdata;
@@ -19,41 +19,37 @@ use crate::shard::EntrySlice;
 use crate::shard::Provenance;
 use crate::shard::ShardView;
 
-/// A row of a name and who asserts it. Claims are ordered by layer and value.
+/// One row of a name together with the source that asserts it. Claims are ordered by layer and
+/// value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct RowClaim<'a> {
-    /// Layer of the source.
     pub(crate) layer: LayerId,
-    /// Type of the value.
     pub(crate) kind: RowType,
     /// The value in wire form.
     pub(crate) value: &'a [u8],
     /// Number of the source.
     pub(crate) source: u32,
-    /// The TTL the source gives it, with the mark of a record on standby.
+    /// The TTL from the source, including the standby and down flags.
     pub(crate) ttl: u32,
 }
 
-/// Claims of one owner, mostly few.
+/// The claims to one owner name, which are usually few.
 pub(crate) type RowClaims<'a> = SmallVec<[RowClaim<'a>; 4]>;
 
-/// How much a record counts. Of the records of an owner, those of the first rank are answered.
+/// The priority of a row. Only an owner's rows with the best rank are served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum RowPriority {
-    /// It has no mark.
+    /// A normal row.
     Active,
-    /// It fails its health check.
+    /// The row fails its health check.
     Down,
-    /// Its container does not run.
+    /// The row's container is not running.
     Standby,
-    /// It only makes its name exist.
+    /// The row only makes its name exist.
     Placeholder,
 }
 
-// === impl Claim ===
-
 impl<'a> RowClaim<'a> {
-    /// The value.
     pub(crate) fn rdata(&self) -> Option<Rdata> {
         let name = || Name::from_wire(self.value).ok();
         match self.kind {
@@ -64,7 +60,7 @@ impl<'a> RowClaim<'a> {
         }
     }
 
-    /// How much the record counts.
+    /// Returns the row's priority, derived from the flags in its TTL.
     pub(crate) fn rank(&self) -> RowPriority {
         if self.ttl & STANDBY == 0 {
             RowPriority::Active
@@ -77,12 +73,12 @@ impl<'a> RowClaim<'a> {
         }
     }
 
-    /// The TTL alone.
+    /// Returns the TTL without its flags.
     pub(crate) fn seconds(&self) -> u32 {
         seconds(self.ttl)
     }
 
-    /// Appends the claim to others.
+    /// Appends the encoded claim to `out`.
     fn write_to(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(&self.layer.0.to_le_bytes());
         out.push(self.kind.octet());
@@ -92,7 +88,7 @@ impl<'a> RowClaim<'a> {
         out.extend_from_slice(self.value);
     }
 
-    /// Reads the first of some claims.
+    /// Decodes the first claim and returns it with the remaining octets.
     fn split(octets: &'a [u8]) -> Option<(Self, &'a [u8])> {
         let (fixed, rest) = octets.split_first_chunk::<12>()?;
         let [l0, l1, kind, s0, s1, s2, s3, t0, t1, t2, t3, length] = *fixed;
@@ -108,7 +104,7 @@ impl<'a> RowClaim<'a> {
     }
 }
 
-/// The claims to a record, by layer and value.
+/// Returns the claims to the record at index `at`, sorted by layer and value.
 pub(crate) fn claims_at(shard: ShardView<'_>, at: usize) -> RowClaims<'_> {
     match shard.provenance(at) {
         Provenance::NoSource => RowClaims::new(),
@@ -125,7 +121,7 @@ pub(crate) fn claims_at(shard: ShardView<'_>, at: usize) -> RowClaims<'_> {
     }
 }
 
-/// What a source asserts that asserts what the entries say.
+/// Derives the claims of a sole source from the RRsets in `run`.
 fn implied_claims(run: EntrySlice<'_>, source: u32) -> RowClaims<'_> {
     run.of_kind(EntryKind::Own)
         .filter_map(|entry| Some((RowType::from_rtype(entry.rrset.rtype())?, entry)))
@@ -141,8 +137,8 @@ fn implied_claims(run: EntrySlice<'_>, source: u32) -> RowClaims<'_> {
         .collect()
 }
 
-/// The shortest way to keep the claims to a record, which are sorted, beside
-/// its entries.
+/// Encodes a record's sorted claims in the most compact form. Returns the provenance and the chunk,
+/// which is empty unless rows are stored individually.
 pub(crate) fn encode_provenance(claims: &[RowClaim<'_>], entries: &[u8]) -> (Provenance, Vec<u8>) {
     let Some(first) = claims.first() else {
         return (Provenance::NoSource, Vec::new());
@@ -159,7 +155,7 @@ pub(crate) fn encode_provenance(claims: &[RowClaim<'_>], entries: &[u8]) -> (Pro
     (Provenance::PerRow, chunk)
 }
 
-/// Rows of one owner, each of the source of that number, as sorted claims.
+/// Converts the rows of one owner, each paired with its source number, to sorted claims.
 pub(crate) fn claims_of<'a>(
     rows: impl Iterator<Item = (u32, PackedRow<'a>)>,
     layer: LayerId,

@@ -1,23 +1,23 @@
-//! How many names there are and where they come from, counted as they change.
+//! Incrementally maintained counts of names, in total and by origin.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::RecordSource;
 
-/// How many names there are and where they come from. Reverse names do not count: people
-/// think of them as addresses.
+/// The number of names in the table, in total and by origin. Reverse names are excluded, because
+/// users think of them as addresses.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NameCounts {
-    /// Names; one that several sources or layers have counts once.
+    /// The number of distinct names across all sources and layers.
     pub names: usize,
-    /// Names by origin; a name counts once for each source that has it.
+    /// The number of names by origin. A name is counted once for each source that provides it.
     pub origins: BTreeMap<SourceGroup, usize>,
-    /// Rises whenever rows change, even if the answers stay the same.
+    /// A counter that increases whenever rows change, even if the answers stay the same.
     pub revision: u64,
 }
 
-/// A group of sources that people think of as one.
+/// A group of sources that is shown to users as one, such as all containers of a Docker endpoint.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SourceGroup {
     /// The containers of a Docker endpoint.
@@ -26,18 +26,16 @@ pub enum SourceGroup {
     Member(Arc<str>),
     /// A hosts file, by path.
     HostsFile(Arc<str>),
-    /// A file of Traefik's, by path.
+    /// A Traefik configuration file, by path.
     TraefikFile(Arc<str>),
     /// The objects of a Kubernetes cluster, by the name of its context.
     Kubernetes(Arc<str>),
-    /// The configuration.
+    /// Records and pools that are defined in the configuration.
     Inline,
 }
 
-// === impl Census ===
-
 impl NameCounts {
-    /// Notes that a source had `before` names, and has `now`.
+    /// Updates the count for a source whose number of names changed from `before` to `now`.
     pub(crate) fn recount(&mut self, source: &RecordSource, before: usize, now: usize) {
         let origin = SourceGroup::from_source(source);
         let names = self.origins.remove(&origin).unwrap_or(0) + now - before;
@@ -47,10 +45,8 @@ impl NameCounts {
     }
 }
 
-// === impl Origin ===
-
 impl SourceGroup {
-    /// The group that a source belongs to.
+    /// Returns the group that a source belongs to.
     pub(crate) fn from_source(source: &RecordSource) -> Self {
         match source {
             RecordSource::Container { member, .. } | RecordSource::Service { member, .. } => {
@@ -65,7 +61,7 @@ impl SourceGroup {
     }
 }
 
-/// Whether a name in wire form stands for an address. One below `home.arpa` does not.
+/// Returns whether a name in wire form is below `in-addr.arpa` or `ip6.arpa`.
 pub fn is_reverse(name: &[u8]) -> bool {
     name.ends_with(b"\x07in-addr\x04arpa\0") || name.ends_with(b"\x03ip6\x04arpa\0")
 }

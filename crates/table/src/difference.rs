@@ -1,4 +1,5 @@
-//! Which names differ between two snapshots, for whoever keeps something made of them.
+//! Listing of the names that differ between two snapshots, for updating data derived from the
+//! table.
 
 use portolan_proto::RrsetRef;
 
@@ -9,15 +10,13 @@ use crate::shard::EntryKind;
 use crate::shard::ShardEntry;
 use crate::shard::ShardView;
 
-// === impl Snapshot ===
-
 impl TableSnapshot {
-    /// Gives `visit` the names that have other records of their own than they had in an
-    /// earlier snapshot of the same table, or in none; in lower-case wire form and no
-    /// particular order.
+    /// Calls `visit` with each name whose own records differ from those in `before`, an earlier
+    /// snapshot of the same table; `None` compares with an empty table. Names are in lower-case
+    /// wire form and in no particular order.
     ///
-    /// Shards that did not change are shared, so that this costs as much as what lies
-    /// between the two, and nobody has to note changes.
+    /// Unchanged shards are shared between snapshots, so the cost is proportional to the changes
+    /// and no change log is needed.
     pub fn changes_since(&self, before: Option<&Self>, mut visit: impl FnMut(&[u8])) {
         for number in self.shards_since(before) {
             let old = before.map_or_else(|| ShardView::new(&[]), |before| before.shard(number));
@@ -42,16 +41,14 @@ impl TableSnapshot {
     }
 }
 
-// === impl Holdings ===
-
 impl<'s> NameEntries<'s> {
-    /// The RRsets that a layer has for the name itself, and not for a wildcard above it.
+    /// Iterates over the name's own RRsets in a layer, excluding wildcard matches.
     pub fn rrsets(self, layer: LayerId) -> impl Iterator<Item = RrsetRef<'s>> {
         let own = self.own().filter(move |entry| entry.layer == layer);
         own.map(|entry| entry.rrset)
     }
 
-    /// What all layers have for the name itself.
+    /// Iterates over the name's own entries in all layers.
     fn own(self) -> impl Iterator<Item = ShardEntry<'s>> {
         self.0.of_kind(EntryKind::Own)
     }
@@ -109,7 +106,7 @@ mod tests {
         let first = set_rows(0, "many", &many);
         assert_eq!(changes(&first, None).len(), 200);
         assert_eq!(changes(&first, Some(&first)), [""; 0]);
-        // A name above that exists by those below it has no records.
+        // An empty non-terminal has no records, so it is not reported.
         let second = set_rows(
             0,
             "one",

@@ -1,4 +1,4 @@
-//! Where the values of a name come from.
+//! Explanations of where a name's rows come from and why some are hidden.
 
 use std::fmt;
 
@@ -7,41 +7,39 @@ use portolan_proto::Rdata;
 use crate::LayerId;
 use crate::RecordSource;
 
-/// One row of a name, who asserts it, and whether it is answered.
+/// One row of a name, with its source and whether it is served.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RowExplanation {
     /// Layer of the source.
     pub layer: LayerId,
-    /// Who asserts the row.
+    /// The source that asserts the row.
     pub source: RecordSource,
-    /// Its type and value.
+    /// The row's type and value.
     pub rdata: Rdata,
-    /// The TTL the source gives it.
+    /// The TTL from the source, in seconds.
     pub ttl: u32,
-    /// Why the value is not answered, if it is not. That an earlier layer has
-    /// the name is not told here: the order of layers is the caller's.
+    /// The reason that the row is not served, if any. Shadowing by an earlier layer is not reported
+    /// here, because the caller determines the order of layers.
     pub hidden: Option<HiddenReason>,
 }
 
-/// Why a row is in no RRset.
+/// The reason that a row is hidden, that is, not part of any RRset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum HiddenReason {
-    /// A CNAME, and the name has addresses or other data in the same layer.
+    /// The row is a CNAME, and the name has other data in the same layer.
     CnameBesideOtherData,
-    /// A CNAME that is not the smallest of several.
+    /// The name has several CNAMEs, and only the smallest is served.
     SeveralCnames,
-    /// The RRset has [`MAX_VALUES`](crate::MAX_VALUES) smaller values.
+    /// The RRset already contains [`MAX_VALUES`](crate::MAX_VALUES) smaller values.
     RrsetFull,
-    /// It is on standby, and another source has the name.
+    /// The row is on standby, and another source provides the name.
     Standby,
-    /// It fails its health check, and another address of the name does not.
+    /// The row fails its health check, and the name has a healthy address.
     Down,
-    /// It only makes a name exist that has no address.
+    /// The row is a placeholder that keeps a name without an address in existence.
     NoAddress,
 }
-
-// === impl Reason ===
 
 impl fmt::Display for HiddenReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -22,10 +22,11 @@ const MAX_DOMAINS: usize = 2_048;
 /// The number of fingerprints in a bucket, which fills one cache line.
 const WAYS: usize = 16;
 
-/// The recent names of one layer. All names are in lower-case wire form.
+/// The recently removed names of one layer, and the parents of its names. All names are in
+/// lower-case wire form.
 ///
-/// The builder is the only writer, and readers take no lock. A name is added before the snapshot
-/// without it is published, so no query finds it in neither place.
+/// The builder is the only writer, and readers take no lock. A removed name is recorded here before
+/// the snapshot without it is published, so a query always finds it in one of the two.
 #[derive(Default)]
 pub struct NameHistory {
     removed: RecentNameSet<MAX_NAMES>,
@@ -44,8 +45,6 @@ struct RecentNameSet<const N: usize> {
     /// Each bucket is ordered newest first. Zero marks a free slot.
     buckets: OnceLock<Box<[[AtomicU32; WAYS]]>>,
 }
-
-// === impl History ===
 
 impl NameHistory {
     /// Returns whether the layer has recently lost this name, or a wildcard that covered it.
@@ -77,8 +76,6 @@ impl NameHistory {
         }
     }
 }
-
-// === impl RecentSet ===
 
 impl<const N: usize> RecentNameSet<N> {
     #[inline]

@@ -1,13 +1,12 @@
-//! The record table: rows, layers, snapshots, lookup.
+//! The table of local records: rows, layers, snapshots and lookup.
 //!
-//! A source asserts [`Row`]s; the [`Builder`], the only writer, merges the
-//! rows of all sources and publishes a [`Snapshot`]; readers load it from the
-//! [`Table`] and look names up. A snapshot never changes, so a reader sees all
-//! of a change or nothing of it, and takes no lock.
+//! A source asserts [`RecordRow`]s. The [`TableBuilder`], the only writer, merges the rows of all
+//! sources and publishes a [`TableSnapshot`]. Readers load it from the [`RecordTable`] and look
+//! names up. A snapshot is immutable, so a reader takes no lock and sees each change either
+//! completely or not at all.
 //!
-//! The crate knows no clock, no task and no socket. When to publish, in which
-//! order layers answer, and how a chain of CNAMEs is followed ([`MAX_CHAIN`])
-//! are up to its callers.
+//! The crate reads no clock, spawns no task and does no I/O. Callers decide when to publish, in
+//! which order layers answer, and how a CNAME chain is followed ([`MAX_CHAIN`]).
 
 #![forbid(unsafe_code)]
 

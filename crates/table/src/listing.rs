@@ -1,4 +1,4 @@
-//! All that sources say, for people who want to see it.
+//! Listing of all rows and their sources, for the console and the API.
 
 use std::fmt;
 use std::sync::Arc;
@@ -13,41 +13,37 @@ use crate::claim::RowClaims;
 use crate::claim::claims_at;
 use crate::merge::hidden_reasons;
 
-/// Sources and their layers, by number.
+/// The layer and description of each source, indexed by source number. Free numbers are `None`.
 pub(crate) type SourcesByNumber = Box<[Option<Arc<(LayerId, RecordSource)>>]>;
 
-/// All that sources say at one moment. It is looked at without holding up the builder.
+/// A point-in-time listing of all rows and their sources, which can be read without blocking the
+/// builder.
 pub struct RowListing {
     /// The rows, with numbers for their sources.
     snapshot: TableSnapshot,
-    /// The sources by number.
     sources: SourcesByNumber,
 }
 
-/// The rows of one name in a survey. They are read only if somebody asks.
+/// The rows of one name in a listing. They are decoded only on demand.
 pub struct NameRows<'s> {
-    /// The survey.
     listing: &'s RowListing,
     /// The rows, with numbers for their sources.
     claims: RowClaims<'s>,
 }
 
-// === impl Survey ===
-
 impl RowListing {
-    /// What a snapshot has of these sources.
     pub(crate) fn new(snapshot: TableSnapshot, sources: SourcesByNumber) -> Self {
         Self { snapshot, sources }
     }
 
-    /// The sources by number; none where a number is free.
+    /// Iterates over the sources in order of their number, with `None` for a free number.
     pub fn sources(&self) -> impl Iterator<Item = Option<&RecordSource>> {
         self.sources
             .iter()
             .map(|slot| slot.as_ref().map(|key| &key.1))
     }
 
-    /// Shows the names that sources have, in wire form and in no order, with their rows.
+    /// Calls `visit` with each name that has rows, in wire form and in no particular order.
     pub fn for_each(&self, mut visit: impl FnMut(&[u8], &NameRows<'_>)) {
         for shard in self.snapshot.shards() {
             for at in 0..shard.count() {
@@ -74,21 +70,19 @@ impl fmt::Debug for RowListing {
     }
 }
 
-// === impl Surveyed ===
-
 impl NameRows<'_> {
-    /// How many rows there are.
+    /// Returns the number of rows.
     pub fn count(&self) -> usize {
         self.claims.len()
     }
 
-    /// The number of the source and the value of each row.
+    /// Iterates over the source number and value of each row.
     pub fn values(&self) -> impl Iterator<Item = (usize, Rdata)> {
         let claims = self.claims.iter();
         claims.filter_map(|claim| Some((usize::try_from(claim.source).ok()?, claim.rdata()?)))
     }
 
-    /// The rows in full, in the order of their [`values`](Self::values).
+    /// Returns an explanation of each row, in the order of [`values`](Self::values).
     pub fn explain(&self) -> Vec<RowExplanation> {
         let source = |number: u32| {
             let slot = self.listing.sources.get(usize::try_from(number).ok()?)?;
@@ -98,7 +92,8 @@ impl NameRows<'_> {
     }
 }
 
-/// Claims to one owner, which are sorted, for people. `source` finds a source by number.
+/// Converts the sorted claims to one owner into explanations. `source` looks up a source by its
+/// number.
 pub(crate) fn explain<'s>(
     claims: &RowClaims<'_>,
     source: impl Fn(u32) -> Option<&'s RecordSource>,

@@ -1,4 +1,4 @@
-//! What a snapshot says about a name.
+//! Name lookup in a snapshot, including wildcard matching.
 
 use std::net::IpAddr;
 
@@ -14,42 +14,38 @@ use crate::shard::EntryKind;
 use crate::shard::EntrySlice;
 use crate::wire;
 
-/// What one layer says about a name and a type.
+/// The result of looking up a name and type in one layer.
 ///
-/// The RRset of a wildcard is given as it is: the owner to be written is the
-/// query name in any case (RFC 4592 §3.3.3).
+/// A wildcard's RRset is returned as is: the owner to write is always the query name (RFC 4592
+/// §3.3.3).
 ///
-/// Unlike in a zone (RFC 4592 §2.2.2), an empty non-terminal does not block a wildcard. Sources
-/// are independent of each other, so a container named `api.shop.example` must not take
-/// `shop.example` away from a proxy that has `*.example`.
+/// Unlike in a zone (RFC 4592 §2.2.2), an empty non-terminal does not block a wildcard. Sources are
+/// independent of each other, so a container named `api.shop.example` must not take `shop.example`
+/// away from a proxy that serves `*.example`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LayerLookup<'a> {
-    /// The RRset that was asked for.
+    /// The RRset of the requested type.
     Answer(RrsetRef<'a>),
-    /// The name is an alias, and its CNAME was not what was asked for: the
-    /// lookup goes on at [`RrsetRef::target`], at most [`MAX_CHAIN`] times.
+    /// The name is an alias and another type was requested. The lookup continues at
+    /// [`RrsetRef::target`], at most [`MAX_CHAIN`] times.
     Cname(RrsetRef<'a>),
-    /// The name exists and the type was ANY, for an answer as RFC 8482 has it.
+    /// The name exists and the type was ANY, which is answered as in RFC 8482.
     Any,
     /// The name exists and has no RRset of the type.
     NoData,
     /// The name has no records and no wildcard matches it, but there are names below it.
     EmptyNonTerminal,
-    /// The layer does not have the name.
+    /// The layer does not contain the name.
     Unknown,
 }
 
-// === impl Holdings ===
-
 impl NameEntries<'_> {
-    /// Whether a layer has records of the name itself, and not of a wildcard above it.
+    /// Returns whether the name has its own records in a layer, excluding wildcard matches.
     pub fn has(&self, layer: LayerId) -> bool {
         let mut entries = self.0.entries();
         entries.any(|entry| entry.layer == layer && entry.kind == EntryKind::Own)
     }
 }
-
-// === impl Snapshot ===
 
 impl TableSnapshot {
     /// Looks a name up in one layer. `qname` is in lower-case wire form.
@@ -63,7 +59,7 @@ impl TableSnapshot {
         self.lookup_in(self.find(qname), layer, qname, qtype)
     }
 
-    /// Looks a name up in one layer, what it holds being known.
+    /// Looks a name up in one layer, given its entries from `find` or `find_all`.
     #[inline]
     pub fn lookup_in<'s>(
         &'s self,
@@ -77,7 +73,7 @@ impl TableSnapshot {
             if entry.layer < layer {
                 continue;
             }
-            // What the wildcard below the name holds is not the name's.
+            // Entries of the child wildcard do not belong to the name itself.
             if entry.layer > layer || entry.kind == EntryKind::Wildcard {
                 break;
             }
@@ -119,7 +115,7 @@ impl TableSnapshot {
         addresses
     }
 
-    /// What a wildcard says about a name that has no records of its own.
+    /// Looks for a wildcard that matches a name without records of its own.
     #[inline(never)]
     fn synthesize(&self, layer: LayerId, qname: &[u8], qtype: Rtype) -> LayerLookup<'_> {
         let mut exists = LayerLookup::Unknown;
@@ -160,10 +156,10 @@ impl TableSnapshot {
             .unwrap_or_default()
     }
 
-    /// The nearest ancestor that exists, and its entries (RFC 4592 §3.3.1).
+    /// Returns the nearest ancestor that exists, and its entries (RFC 4592 §3.3.1).
     ///
-    /// Whatever is above a name that exists exists too, so that halving finds
-    /// it: a query name of 127 labels costs eight probes.
+    /// Every ancestor of an existing name exists too, so binary search finds it: a query name of
+    /// 127 labels costs eight probes.
     fn nearest_existing<'n>(&self, layer: LayerId, name: &'n [u8]) -> (&'n [u8], EntrySlice<'_>) {
         let mut starts = [0u8; MAX_NAME / 2];
         let mut count = 0;
@@ -194,20 +190,20 @@ fn address(rdata: &[u8]) -> Option<IpAddr> {
         .ok()
 }
 
-/// What one RRset of an owner says about a type.
+/// Returns the lookup result for `qtype`, given one RRset of the owner.
 #[inline]
 fn answer(rrset: RrsetRef<'_>, qtype: Rtype) -> LayerLookup<'_> {
     match rrset.rtype() {
         rtype if rtype == qtype => LayerLookup::Answer(rrset),
-        // RFC 1034 §3.6.2: a CNAME stands alone and restarts the query, unless
-        // CNAME or ANY is what was asked for.
+        // RFC 1034 §3.6.2: a CNAME stands alone and restarts the query, unless the query is for
+        // CNAME or ANY.
         _ if qtype == Rtype::ANY => LayerLookup::Any,
         Rtype::CNAME => LayerLookup::Cname(rrset),
         _ => LayerLookup::NoData,
     }
 }
 
-/// Most CNAMEs that one answer follows. A loop ends here.
+/// Maximum number of CNAMEs that one answer follows, which also ends loops.
 pub const MAX_CHAIN: usize = 8;
 
 #[cfg(test)]

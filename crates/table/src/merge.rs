@@ -1,4 +1,4 @@
-//! From the rows of several sources to the RRsets of one owner.
+//! Merging of the rows of several sources into the RRsets of one owner.
 
 use portolan_proto::MAX_NAME;
 use portolan_proto::Rrset;
@@ -14,10 +14,9 @@ use crate::row_type::RowType;
 use crate::shard::EntryKind;
 use crate::shard::write_entry;
 
-/// Merges the claims to one owner in one layer, which are sorted by value: an
-/// RRset is the union of the values of all sources, smallest value first. The
-/// RRsets are appended to `entries`. Gives how many claims are in none of
-/// them.
+/// Merges the claims to one owner in one layer and appends the RRsets to `entries`. The claims must
+/// be sorted by value. Each RRset is the union of all sources' values, smallest first. Returns the
+/// number of hidden claims.
 pub(crate) fn merge(claims: &[RowClaim<'_>], layer: LayerId, entries: &mut Vec<u8>) -> usize {
     let verdicts = hidden_reasons(claims);
     let visible: RowClaims<'_> = claims
@@ -42,8 +41,8 @@ pub(crate) fn merge(claims: &[RowClaim<'_>], layer: LayerId, entries: &mut Vec<u
     claims.len() - visible.len()
 }
 
-/// Says of each claim to one owner in one layer why it is hidden, if it is.
-/// The claims are sorted by value.
+/// Returns, for each claim to one owner in one layer, the reason that it is hidden, or `None` if it
+/// is served. The claims must be sorted by value.
 pub(crate) fn hidden_reasons(claims: &[RowClaim<'_>]) -> SmallVec<[Option<HiddenReason>; 4]> {
     let is_cname = |claim: &RowClaim<'_>| claim.kind == RowType::Cname;
     let best = claims
@@ -71,8 +70,8 @@ pub(crate) fn hidden_reasons(claims: &[RowClaim<'_>]) -> SmallVec<[Option<Hidden
         }
         before = Some(claim);
         verdicts.push(match is_cname(claim) {
-            // RFC 2181 §10.1: nothing stands beside a CNAME. An address is
-            // worth more than an alias.
+            // RFC 2181 §10.1: a CNAME cannot coexist with other data. An address takes precedence
+            // over an alias.
             true if has_other_data => Some(HiddenReason::CnameBesideOtherData),
             true if values > 1 => Some(HiddenReason::SeveralCnames),
             false if values > MAX_VALUES => Some(HiddenReason::RrsetFull),
@@ -84,8 +83,8 @@ pub(crate) fn hidden_reasons(claims: &[RowClaim<'_>]) -> SmallVec<[Option<Hidden
 
 /// Encodes claims of one owner and type, sorted by value.
 fn encode(claims: &[RowClaim<'_>], records: &mut Vec<u8>) {
-    // RFC 2181 §5.2: the TTLs of an RRset are the same; the smallest holds for
-    // whoever asserts a value.
+    // RFC 2181 §5.2: all records of an RRset have the same TTL. The smallest one satisfies every
+    // source.
     let ttl = claims.iter().map(RowClaim::seconds).min().unwrap_or(0);
     for same in claims.chunk_by(|left, right| left.value == right.value) {
         if let Some(claim) = same.first() {
@@ -94,9 +93,9 @@ fn encode(claims: &[RowClaim<'_>], records: &mut Vec<u8>) {
     }
 }
 
-/// Most values of one RRset. More do not help a client, and an answer has to
-/// fit a message.
+/// Maximum number of values in one RRset. More would not help a client, and an answer has to fit
+/// into a message.
 pub const MAX_VALUES: usize = 128;
 
-// Type, class, TTL, length, and a name at most: no RRset has to be cut.
+// A record is at most type, class, TTL, length and a name, so no RRset is ever truncated.
 const _: () = assert!(MAX_VALUES * (10 + MAX_NAME) <= Rrset::MAX_WIRE);

@@ -1,8 +1,8 @@
-//! Rows as octets.
+//! A compact byte encoding of rows.
 //!
-//! What a source says waits like this until it is written. A hosts file has a
-//! row for each name and one back, all at once: each takes half of what a
-//! [`Row`] takes, and none of them a piece of memory of its own.
+//! A source's rows are held in this form until they are written. A hosts file delivers a forward
+//! and a reverse row for every name at once; packed, each needs half the memory of a [`RecordRow`]
+//! and no allocation of its own.
 
 use portolan_proto::Name;
 use portolan_proto::Rdata;
@@ -10,33 +10,28 @@ use portolan_proto::Rdata;
 use crate::RecordRow;
 use crate::row_type::RowType;
 
-/// Rows, one behind the other: length of the owner u8, length of the value u8,
-/// type u8, TTL u32, owner, value.
+/// A source's rows, encoded consecutively in one buffer: owner length u8, value length u8, type u8,
+/// TTL u32, owner, value.
 #[derive(Debug, Default)]
 pub(crate) struct PackedRows {
-    /// How many there are.
     count: usize,
-    /// The rows.
     octets: Box<[u8]>,
 }
 
-/// One row, as it stands. The order is that of owners, then of claims.
+/// A borrowed view of one packed row. Rows sort by owner, then in the same order as claims.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct PackedRow<'a> {
-    /// Who the record belongs to.
+    /// The owner name in wire form.
     pub(crate) owner: &'a [u8],
-    /// Type of the value.
     pub(crate) kind: RowType,
     /// The value in wire form.
     pub(crate) value: &'a [u8],
-    /// Its TTL in seconds.
+    /// The TTL in seconds, including the standby and down flags.
     pub(crate) ttl: u32,
 }
 
-// === impl Packed ===
-
 impl PackedRows {
-    /// Takes rows over.
+    /// Encodes the given rows.
     pub(crate) fn new(rows: &[RecordRow]) -> Self {
         let length =
             |row: &RecordRow| ROW_HEADER_LEN + row.owner.as_wire().len() + value_length(&row.rdata);
@@ -55,17 +50,15 @@ impl PackedRows {
         }
     }
 
-    /// How many there are.
     pub(crate) fn len(&self) -> usize {
         self.count
     }
 
-    /// Whether there is none.
     pub(crate) fn is_empty(&self) -> bool {
         self.count == 0
     }
 
-    /// The rows, each with the place where it begins.
+    /// Iterates over the rows with their offsets.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (u32, PackedRow<'_>)> {
         let mut at = 0;
         std::iter::from_fn(move || {
@@ -76,7 +69,7 @@ impl PackedRows {
         })
     }
 
-    /// The row that begins at a place.
+    /// Decodes the row at offset `at`.
     pub(crate) fn row(&self, at: u32) -> Option<PackedRow<'_>> {
         let octets = self.octets.get(usize::try_from(at).ok()?..)?;
         let ([owner, value, kind, t0, t1, t2, t3], rest) =
@@ -91,16 +84,14 @@ impl PackedRows {
     }
 }
 
-// === impl PackedRow ===
-
 impl PackedRow<'_> {
-    /// Whether two rows say the same but for the TTL.
+    /// Returns whether two rows are equal except for their TTL.
     pub(crate) fn eq_ignoring_ttl(&self, other: &Self) -> bool {
         (self.owner, self.kind, self.value) == (other.owner, other.kind, other.value)
     }
 }
 
-/// Octets of a value.
+/// Returns the length of a value in wire form.
 fn value_length(value: &Rdata) -> usize {
     match value {
         Rdata::A(_) => 4,
@@ -109,12 +100,12 @@ fn value_length(value: &Rdata) -> usize {
     }
 }
 
-/// The length of a name or an address.
+/// Converts the length of a name or address to `u8`.
 fn short(length: usize) -> u8 {
     u8::try_from(length).expect("an address or a name is short")
 }
 
-/// Octets of a row before its owner.
+/// Length of a row's fixed fields, which precede its owner.
 const ROW_HEADER_LEN: usize = 7;
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! What sources assert.
+//! The input to the table: rows, their sources and batches of changes.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -10,40 +10,41 @@ use std::sync::Arc;
 use portolan_proto::Name;
 use portolan_proto::Rdata;
 
-/// One record that a source asserts.
+/// One DNS record that a source contributes to the table.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RecordRow {
-    /// Who the record belongs to; a first label `*` makes it a wildcard.
+    /// The owner name. A first label `*` makes it a wildcard.
     pub owner: Name,
-    /// Its type and value.
+    /// The record's type and value.
     pub rdata: Rdata,
-    /// Its TTL in seconds, 0..=2147483647; see [`Row::standby`] for more.
+    /// The TTL in seconds, 0..=2147483647. Higher values encode flags; see [`RecordRow::standby`].
     pub ttl: u32,
 }
 
-/// A group of sources that answers for its names before the next group is
-/// looked at: one `hosts`, `docker-cluster` or `traefik-externals` directive.
+/// The ID of a layer: the sources of one `hosts`, `docker-cluster` or `traefik-externals`
+/// directive, which answer for their names before the next layer is consulted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct LayerId(pub u16);
 
-/// How a layer reads its names.
+/// The lookup options of a layer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LayerOptions {
-    /// How far a wildcard reaches.
+    /// The number of labels that a wildcard matches.
     pub wildcard_depth: WildcardDepth,
 }
 
-/// How far a wildcard reaches below its parent.
+/// The number of labels that a wildcard matches below its parent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum WildcardDepth {
     /// Any number of labels (RFC 4592).
     #[default]
     Any,
-    /// Exactly one label, as the `hosts` directive of CoreDNS has it.
+    /// Exactly one label, as in the `hosts` plugin of CoreDNS.
     One,
 }
 
-/// Who asserts a row. A source alone changes or withdraws its rows.
+/// The origin of a set of rows, such as a container or a hosts file. Only a source itself can
+/// change or withdraw its rows.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum RecordSource {
@@ -64,71 +65,70 @@ pub enum RecordSource {
     },
     /// A container.
     Container {
-        /// Cluster member or Docker endpoint that sees it.
+        /// The cluster member or Docker endpoint that reports the container.
         member: Arc<str>,
-        /// Its id.
+        /// The container ID.
         id: Arc<str>,
-        /// Its name, for people.
+        /// The container name, for display.
         name: Arc<str>,
     },
     /// A service of Docker Swarm.
     Service {
-        /// Cluster member or Docker endpoint that sees it.
+        /// The cluster member or Docker endpoint that reports the service.
         member: Arc<str>,
-        /// Its id.
+        /// The service ID.
         id: Arc<str>,
-        /// Its name, for people.
+        /// The service name, for display.
         name: Arc<str>,
     },
     /// A source of another member of the cluster.
     Remote {
-        /// The member, by process: two may have one name.
+        /// The ID of the member's process, because two members may share a name.
         member: Arc<str>,
         /// Number that the member gave the source.
         key: u64,
-        /// What the source is, and at which member.
+        /// A description of the source and its member, for display.
         caption: SourceCaption,
     },
 }
 
-/// Words for people beside what tells sources apart: all are equal, so that a
-/// source that is described in other words is still the same.
+/// The display text of a remote source. All captions compare equal, so that a source keeps its
+/// identity when its description changes.
 #[derive(Clone, Debug)]
 pub struct SourceCaption(pub Arc<str>);
 
-/// A source's rows from now on: everything it asserted before is replaced.
+/// The complete new set of rows of one source, which replaces all its previous rows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SourceChange {
     /// Layer of the source.
     pub layer: LayerId,
-    /// The source.
+    /// The source whose rows are replaced.
     pub source: RecordSource,
-    /// All its rows; none withdraws the source.
+    /// All rows of the source. An empty list withdraws the source.
     pub rows: Vec<RecordRow>,
 }
 
-/// Changes that become visible together.
+/// A set of source changes that become visible atomically.
 #[derive(Default)]
 pub struct ChangeBatch {
-    /// The changes.
+    /// The changes, in the order in which they are applied.
     pub changes: Vec<SourceChange>,
     /// Called once the changes are visible to every query that begins
     /// afterwards.
     pub published: Option<Box<dyn FnOnce() + Send>>,
 }
 
-// === impl Row ===
-
 impl RecordRow {
-    /// The record as one that counts only while no other source of the layer
-    /// has a record of its owner that is not on standby.
+    /// Marks the row as standby: it is served only while no other source in the layer has an active
+    /// row for its owner.
     #[must_use]
     pub fn standby(self) -> Self {
         let ttl = seconds(self.ttl).min(DOWN - 1) | STANDBY;
         Self { ttl, ..self }
     }
 
-    /// The record as one that fails its health check: on standby, but before others that are.
+    /// Marks the row as failing its health check. It is then on standby, but preferred over other
+    /// standby rows.
     #[must_use]
     pub fn down(self) -> Self {
         let row = self.standby();
@@ -138,7 +138,7 @@ impl RecordRow {
         }
     }
 
-    /// The record without such a mark.
+    /// Removes the standby and down flags.
     #[must_use]
     pub fn unmarked(self) -> Self {
         Self {
@@ -147,9 +147,9 @@ impl RecordRow {
         }
     }
 
-    /// What makes a name exist while it has no address: 0.0.0.0 on standby, which is never
-    /// answered. A name that has nothing else gets a HINFO record, so that it exists in zone
-    /// transfers and NSEC chains as well.
+    /// Creates a row that keeps a name in existence while it has no address: 0.0.0.0 on standby,
+    /// which is never served. A name with nothing else gets a HINFO record, so that it also exists
+    /// in zone transfers and NSEC chains.
     pub fn placeholder(owner: Name) -> Self {
         Self {
             owner,
@@ -158,23 +158,21 @@ impl RecordRow {
         }
     }
 
-    /// Whether it is on standby, for whatever reason.
+    /// Returns whether the row is on standby, which includes down rows and placeholders.
     pub fn is_standby(&self) -> bool {
         self.ttl & STANDBY != 0
     }
 
-    /// Whether it fails its health check.
+    /// Returns whether the row is marked as failing its health check.
     pub fn is_down(&self) -> bool {
         self.is_standby() && self.ttl & DOWN != 0
     }
 
-    /// Whether it is a [placeholder](Self::placeholder).
+    /// Returns whether the row is a [placeholder](Self::placeholder).
     pub fn is_placeholder(&self) -> bool {
         self.is_standby() && self.rdata == Rdata::A(Ipv4Addr::UNSPECIFIED)
     }
 }
-
-// === impl Source ===
 
 impl fmt::Display for RecordSource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -196,8 +194,6 @@ impl fmt::Display for RecordSource {
         }
     }
 }
-
-// === impl Caption ===
 
 impl PartialEq for SourceCaption {
     fn eq(&self, _other: &Self) -> bool {
@@ -223,8 +219,6 @@ impl Ord for SourceCaption {
     }
 }
 
-// === impl Batch ===
-
 impl fmt::Debug for ChangeBatch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Batch")
@@ -233,15 +227,15 @@ impl fmt::Debug for ChangeBatch {
     }
 }
 
-/// Marks a record on standby in its TTL, which has 31 bits (RFC 2181 §8). So
-/// it passes through everything that carries records, other members of a
-/// cluster included; those that do not know it leave out the record.
+/// The TTL bit that marks a standby row; real TTLs use only 31 bits (RFC 2181 §8). The flag thus
+/// passes through everything that carries records, including the cluster protocol. Members that do
+/// not know it omit the record.
 pub(crate) const STANDBY: u32 = 1 << 31;
 
-/// Beside [`STANDBY`], marks a record that fails its health check.
+/// The TTL bit that, together with [`STANDBY`], marks a row that fails its health check.
 pub(crate) const DOWN: u32 = 1 << 30;
 
-/// A TTL without its marks.
+/// Strips the standby and down flags from a TTL.
 pub(crate) fn seconds(ttl: u32) -> u32 {
     if ttl & STANDBY == 0 {
         ttl

@@ -1,25 +1,18 @@
-//! The types that the table holds.
+//! The record types that the table can store.
 
 use portolan_proto::Rdata;
 use portolan_proto::Rtype;
 
-/// Type of a value that sources can assert, in one octet.
+/// The record type of a row, stored in one octet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum RowType {
-    /// IPv4 addresses.
     A,
-    /// IPv6 addresses.
     Aaaa,
-    /// The canonical name of an alias.
     Cname,
-    /// Names of an address.
     Ptr,
 }
 
-// === impl Kind ===
-
 impl RowType {
-    /// The type.
     pub(crate) fn rtype(self) -> Rtype {
         match self {
             Self::A => Rtype::A,
@@ -29,7 +22,7 @@ impl RowType {
         }
     }
 
-    /// Of a type, if sources can assert it.
+    /// Converts a DNS type, or returns `None` if the table cannot store it.
     pub(crate) fn from_rtype(rtype: Rtype) -> Option<Self> {
         match rtype {
             Rtype::A => Some(Self::A),
@@ -40,7 +33,6 @@ impl RowType {
         }
     }
 
-    /// Of a value.
     pub(crate) fn from_rdata(value: &Rdata) -> Self {
         match value {
             Rdata::A(_) => Self::A,
@@ -50,7 +42,6 @@ impl RowType {
         }
     }
 
-    /// As an octet.
     pub(crate) fn octet(self) -> u8 {
         match self {
             Self::A => 0,
@@ -60,7 +51,7 @@ impl RowType {
         }
     }
 
-    /// From an octet; `None` if it stands for no type.
+    /// Decodes a stored octet, or returns `None` if it is invalid.
     pub(crate) fn read(octet: u8) -> Option<Self> {
         match octet {
             0 => Some(Self::A),

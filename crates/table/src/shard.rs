@@ -1,24 +1,22 @@
-//! The names of one shard, in one run of octets.
+//! The binary format of a shard, which stores its names in one contiguous buffer.
 //!
 //! ```text
 //! count u32, end of the records u32
-//! index      count times: tag u16, where the record begins u32
-//! records    count times: owner, then entries
-//! words      count times: who asserts the record, u32
-//! chunks     one for each record whose word is TOLD: length u32, claims
+//! index       count times: tag u16, offset of the record u32
+//! records     count times: owner, then entries
+//! provenance  count times: the source of the record, u32
+//! chunks      one for each record with provenance PER_ROW: length u32, claims
 //! ```
 //!
-//! Numbers are little-endian. Records are sorted by tag, a part of the owner's
-//! hash, and owner. A look-up reads the index and one record, both of which are
-//! mostly in one cache line or two; words and chunks are the builder's.
+//! Numbers are little-endian. Records are sorted by tag (a part of the owner's hash) and owner. A
+//! lookup reads the index and one record, each usually within one or two cache lines. Only the
+//! builder reads provenance and chunks.
 //!
-//! An entry is one RRset of the owner in one layer, or the mark of an empty
-//! non-terminal: layer u16, slot u8, length u16, records in wire form. Entries
-//! are sorted by layer and slot. The entries of one layer are a run: what the
-//! owner holds itself, then what the wildcard right below it holds, so that
-//! whoever finds the closest encloser has found the source of synthesis too
-//! (RFC 4592 §3.3.1). A name exists in a layer exactly if its run there is not
-//! empty, and the first entry of a run is never a wildcard's.
+//! An entry is one RRset of the owner in one layer, or the marker of an empty non-terminal: layer
+//! u16, kind u8, length u16, records in wire form. Entries are sorted by layer and kind. Within a
+//! layer, the owner's own RRsets come first, then those of the wildcard directly below it, so that
+//! finding the closest encloser also finds the source of synthesis (RFC 4592 §3.3.1). A name exists
+//! in a layer exactly if it has entries there, and its first entry is never a wildcard's.
 
 mod edit;
 
@@ -29,26 +27,24 @@ use portolan_proto::are_equal;
 
 use crate::LayerId;
 
-/// The names of one shard.
+/// A read-only view of one encoded shard of the record table.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct ShardView<'a>(&'a [u8]);
 
-/// What a name holds in all layers, or in one: entries, one behind the other.
+/// The consecutive encoded entries of one name, in all layers or in one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct EntrySlice<'a>(&'a [u8]);
 
-/// One RRset, or the mark of an empty non-terminal.
+/// One RRset of a name in one layer, or the marker of an empty non-terminal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ShardEntry<'a> {
-    /// Layer.
     pub(crate) layer: LayerId,
-    /// What the entry is to its owner.
     pub(crate) kind: EntryKind,
-    /// The RRset; without records in [`Slot::Empty`].
+    /// The RRset, which has no records for [`EntryKind::Empty`].
     pub(crate) rrset: RrsetRef<'a>,
 }
 
-/// What an entry is to its owner. The order is that within a run.
+/// The relation of an entry to its owner name. Within a layer, entries are sorted in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum EntryKind {
     /// The owner exists and holds no RRset: an empty non-terminal
@@ -60,39 +56,36 @@ pub(crate) enum EntryKind {
     Wildcard,
 }
 
-/// Who asserts a record.
+/// The compact record of which sources assert a name's rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Provenance {
-    /// Nobody: the name only lies above others.
+    /// No source: the name exists only as an ancestor of others.
     NoSource,
-    /// One source alone, in one layer, and all it says is what the entries
-    /// say.
+    /// One source in one layer, whose rows match the entries exactly.
     SingleSource(u32),
-    /// The record's chunk tells.
+    /// The sources are stored for each row in the record's chunk.
     PerRow,
 }
 
-// === impl Shard ===
-
 impl<'a> ShardView<'a> {
-    /// Reads a shard; no octets are a shard without names.
+    /// Wraps an encoded shard. An empty slice is a shard without names.
     pub(crate) fn new(octets: &'a [u8]) -> Self {
         Self(octets)
     }
 
-    /// What a name holds in all layers.
+    /// Returns a name's entries in all layers, which are empty if it is absent.
     #[inline]
     pub(crate) fn find(self, tag: u16, owner: &[u8]) -> EntrySlice<'a> {
         self.find_from(self.first(tag), tag, owner)
     }
 
-    /// Where the records of a tag begin, or would.
+    /// Returns the index of the first record with `tag`, or its insertion point.
     #[inline]
     pub(crate) fn first(self, tag: u16) -> usize {
         first_of(self.index(), tag)
     }
 
-    /// What a name holds in all layers, if its record stands at `at` or behind.
+    /// Returns a name's entries in all layers, searching from index `at` on.
     #[inline]
     pub(crate) fn find_from(self, mut at: usize, tag: u16, owner: &[u8]) -> EntrySlice<'a> {
         while let Some(record) = self.of_tag_at(at, tag) {
@@ -104,7 +97,7 @@ impl<'a> ShardView<'a> {
         EntrySlice::default()
     }
 
-    /// The record that stands somewhere, if it is one of a tag.
+    /// Returns the record at index `at` if it has the given tag.
     #[inline]
     pub(crate) fn of_tag_at(self, at: usize, tag: u16) -> Option<&'a [u8]> {
         let index = self.index();
@@ -113,7 +106,7 @@ impl<'a> ShardView<'a> {
         self.0.get(offset_of(slot)..end)
     }
 
-    /// Where a record stands, or would.
+    /// Returns the index of a name's record, or `Err` with its insertion point.
     pub(crate) fn position(self, tag: u16, owner: &[u8]) -> Result<usize, usize> {
         let index = self.index();
         let mut at = first_of(index, tag);
@@ -127,31 +120,31 @@ impl<'a> ShardView<'a> {
         Err(at)
     }
 
-    /// Where the records of a tag stand.
+    /// Iterates over the indices of the records with `tag`.
     pub(crate) fn of_tag(self, tag: u16) -> impl Iterator<Item = usize> {
         let index = self.index();
         let first = first_of(index, tag);
         (first..index.len()).take_while(move |&at| index.get(at).is_some_and(|s| tag_of(s) == tag))
     }
 
-    /// The owner of a record.
+    /// Returns the owner of the record at index `at`.
     pub(crate) fn owner(self, at: usize) -> &'a [u8] {
         let record = self.record(at);
         let length = record.first().copied().map_or(0, usize::from);
         record.get(1..1 + length).unwrap_or_default()
     }
 
-    /// The owners, each with the place of its record.
+    /// Iterates over the owners with the indices of their records.
     pub(crate) fn owners(self) -> impl Iterator<Item = (usize, &'a [u8])> {
         (0..self.count()).map(move |at| (at, self.owner(at)))
     }
 
-    /// The sort key of a record.
+    /// Returns the tag of the record at index `at`.
     pub(crate) fn tag(self, at: usize) -> u16 {
         self.index().get(at).map_or(0, tag_of)
     }
 
-    /// What the owner of a record holds in all layers.
+    /// Returns the entries of the record at index `at`, in all layers.
     #[inline]
     pub(crate) fn entries_at(self, at: usize) -> EntrySlice<'a> {
         let record = self.record(at);
@@ -159,14 +152,15 @@ impl<'a> ShardView<'a> {
         EntrySlice(record.get(1 + length..).unwrap_or_default())
     }
 
-    /// Who asserts a record.
+    /// Returns the provenance of the record at index `at`.
     pub(crate) fn provenance(self, at: usize) -> Provenance {
         self.provenances()
             .get(at)
             .map_or(Provenance::NoSource, |word| read_provenance(*word))
     }
 
-    /// What the chunk of a record says; nothing if it has none.
+    /// Returns the encoded claims of the record at index `at`, which are empty unless stored per
+    /// row.
     pub(crate) fn chunk(self, at: usize) -> &'a [u8] {
         if self.provenance(at) != Provenance::PerRow {
             return &[];
@@ -180,28 +174,27 @@ impl<'a> ShardView<'a> {
             .unwrap_or_default()
     }
 
-    /// All that look-ups read, and so all that readers can tell apart.
+    /// Returns the part of the shard that lookups read, without provenance and chunks.
     pub(crate) fn served(self) -> &'a [u8] {
         self.0.get(..self.end()).unwrap_or_default()
     }
 
-    /// Reads the head, to have it in the cache of the processor.
+    /// Reads the first byte, to prefetch the header into the CPU cache.
     #[inline]
     pub(crate) fn touch_head(self) -> u8 {
         self.0.first().copied().unwrap_or(0)
     }
 
-    /// How many records there are.
+    /// Returns the number of records.
     pub(crate) fn count(self) -> usize {
         self.head()[0]
     }
 
-    /// Where the records end.
+    /// Returns the offset just past the records.
     fn end(self) -> usize {
         self.head()[1]
     }
 
-    /// The head.
     #[inline]
     fn head(self) -> [usize; 2] {
         match self.0.first_chunk::<HEADER_LEN>() {
@@ -212,7 +205,6 @@ impl<'a> ShardView<'a> {
         }
     }
 
-    /// The index.
     #[inline]
     fn index(self) -> &'a [[u8; INDEX_SLOT_LEN]] {
         let octets = self
@@ -221,7 +213,7 @@ impl<'a> ShardView<'a> {
         octets.unwrap_or_default().as_chunks().0
     }
 
-    /// One record: its owner and entries.
+    /// Returns the encoded record at index `at`: its owner and entries.
     #[inline]
     fn record(self, at: usize) -> &'a [u8] {
         let index = self.index();
@@ -232,34 +224,29 @@ impl<'a> ShardView<'a> {
         self.0.get(start..end).unwrap_or_default()
     }
 
-    /// The words.
     fn provenances(self) -> &'a [[u8; U32_LEN]] {
         let end = self.end();
         let octets = self.0.get(end..end + U32_LEN * self.count());
         octets.unwrap_or_default().as_chunks().0
     }
 
-    /// The chunks.
     fn chunks(self) -> &'a [u8] {
         let start = self.end() + U32_LEN * self.count();
         self.0.get(start..).unwrap_or_default()
     }
 }
 
-// === impl Run ===
-
 impl<'a> EntrySlice<'a> {
-    /// Takes entries, one behind the other.
+    /// Wraps consecutive encoded entries.
     pub(crate) fn new(entries: &'a [u8]) -> Self {
         Self(entries)
     }
 
-    /// The entries, one behind the other.
     pub(crate) fn as_octets(self) -> &'a [u8] {
         self.0
     }
 
-    /// The entries of one layer.
+    /// Returns the entries of one layer.
     #[inline]
     pub(crate) fn of_layer(self, layer: LayerId) -> Self {
         let mut start = self.0;
@@ -277,7 +264,7 @@ impl<'a> EntrySlice<'a> {
         Self(start.get(..end).unwrap_or_default())
     }
 
-    /// All entries, with those of one layer replaced by `run`.
+    /// Returns a copy of all entries, with those of one layer replaced by `run`.
     pub(crate) fn with_layer(self, layer: LayerId, run: &[u8]) -> Vec<u8> {
         let replaced = self.of_layer(layer).0.len();
         let mut before = 0;
@@ -291,13 +278,11 @@ impl<'a> EntrySlice<'a> {
         [before, run, after].concat()
     }
 
-    /// Whether there is no entry.
     #[inline]
     pub(crate) fn is_empty(self) -> bool {
         self.0.is_empty()
     }
 
-    /// The entries.
     #[inline]
     pub(crate) fn entries(self) -> impl Iterator<Item = ShardEntry<'a>> {
         let mut rest = self.0;
@@ -313,17 +298,14 @@ impl<'a> EntrySlice<'a> {
         })
     }
 
-    /// The entries of one slot.
+    /// Iterates over the entries of one kind.
     #[inline]
     pub(crate) fn of_kind(self, kind: EntryKind) -> impl Iterator<Item = ShardEntry<'a>> {
         self.entries().filter(move |entry| entry.kind == kind)
     }
 }
 
-// === impl Slot ===
-
 impl EntryKind {
-    /// From an octet.
     #[inline]
     fn read(octet: u8) -> Self {
         match octet {
@@ -333,7 +315,6 @@ impl EntryKind {
         }
     }
 
-    /// As an octet.
     fn octet(self) -> u8 {
         match self {
             Self::Empty => 0,
@@ -343,10 +324,7 @@ impl EntryKind {
     }
 }
 
-// === impl Word ===
-
 impl Provenance {
-    /// As octets.
     fn octets(self) -> [u8; U32_LEN] {
         match self {
             Self::NoSource => NO_SOURCE,
@@ -357,7 +335,7 @@ impl Provenance {
     }
 }
 
-/// What a record says that its owner holds, if that is who is asked for.
+/// Returns a record's entries if its owner is `owner`.
 #[inline]
 pub(crate) fn entries_if_owner<'a>(record: &'a [u8], owner: &[u8]) -> Option<EntrySlice<'a>> {
     let (length, rest) = record.split_first()?;
@@ -365,14 +343,14 @@ pub(crate) fn entries_if_owner<'a>(record: &'a [u8], owner: &[u8]) -> Option<Ent
     are_equal(found, owner).then_some(EntrySlice(entries))
 }
 
-/// Reads a record, or most of it, to have it in the cache of the processor.
+/// Reads the start of a record, to prefetch it into the CPU cache.
 #[inline]
 pub(crate) fn touch(record: &[u8]) -> u8 {
     let last = record.get(CACHE_LINE - 1).or_else(|| record.last());
     record.first().unwrap_or(&0) ^ last.unwrap_or(&0)
 }
 
-/// Appends an entry to others; `write` appends its RRset.
+/// Appends an entry to `entries`. `write` appends its RRset.
 pub(crate) fn write_entry(
     entries: &mut Vec<u8>,
     layer: LayerId,
@@ -389,10 +367,8 @@ pub(crate) fn write_entry(
     }
 }
 
-/// Chunks, one behind the other.
+/// An iterator over a shard's length-prefixed chunks of claims.
 struct ClaimChunkIter<'a>(&'a [u8]);
-
-// === impl Chunks ===
 
 impl<'a> Iterator for ClaimChunkIter<'a> {
     type Item = &'a [u8];
@@ -405,7 +381,7 @@ impl<'a> Iterator for ClaimChunkIter<'a> {
     }
 }
 
-/// Layer and octets of the first of some entries.
+/// Returns the layer and total length of the first entry.
 #[inline]
 fn head(entries: &[u8]) -> Option<(LayerId, usize)> {
     let [a0, a1, _, l0, l1] = *entries.first_chunk::<ENTRY_HEADER_LEN>()?;
@@ -416,16 +392,16 @@ fn head(entries: &[u8]) -> Option<(LayerId, usize)> {
     ))
 }
 
-/// Where a tag is in an index if tags are spread perfectly.
+/// Returns the index that a tag would have if tags were spread perfectly.
 #[inline]
 fn expected(tag: u16, count: usize) -> usize {
     (usize::from(tag) * count) >> u16::BITS
 }
 
-/// Where the records of a tag begin in the index, or would.
+/// Returns the index of the first record with `tag`, or its insertion point.
 ///
-/// Tags are spread evenly, so that one is found near where it would stand if
-/// they were spread perfectly; halving would touch more of the index.
+/// Tags are spread evenly, so a linear search from the interpolated position touches less of the
+/// index than a binary search.
 #[inline]
 fn first_of(index: &[[u8; INDEX_SLOT_LEN]], tag: u16) -> usize {
     let mut at = expected(tag, index.len());
@@ -439,27 +415,25 @@ fn first_of(index: &[[u8; INDEX_SLOT_LEN]], tag: u16) -> usize {
     at
 }
 
-/// The tag in a slot of the index.
+/// Returns the tag of an index slot.
 #[inline]
 fn tag_of(slot: &[u8; INDEX_SLOT_LEN]) -> u16 {
     let [t0, t1, ..] = *slot;
     u16::from_le_bytes([t0, t1])
 }
 
-/// Where the record of a slot of the index begins.
+/// Returns the record offset of an index slot.
 #[inline]
 fn offset_of(slot: &[u8; INDEX_SLOT_LEN]) -> usize {
     let [_, _, offset @ ..] = *slot;
     number(offset)
 }
 
-/// A number.
 #[inline]
 fn number(octets: [u8; U32_LEN]) -> usize {
     usize::try_from(u32::from_le_bytes(octets)).unwrap_or(usize::MAX)
 }
 
-/// A word.
 fn read_provenance(octets: [u8; U32_LEN]) -> Provenance {
     match u32::from_le_bytes(octets) {
         NO_SOURCE => Provenance::NoSource,
@@ -468,25 +442,22 @@ fn read_provenance(octets: [u8; U32_LEN]) -> Provenance {
     }
 }
 
-/// Octets before the index.
+/// Length of the shard header, which precedes the index.
 const HEADER_LEN: usize = 8;
 
-/// Octets of a slot of the index.
 const INDEX_SLOT_LEN: usize = 6;
 
-/// Octets of a word.
 const U32_LEN: usize = 4;
 
-/// Octets of an entry before its RRset.
+/// Length of an entry's fixed fields, which precede its RRset.
 const ENTRY_HEADER_LEN: usize = 5;
 
-/// The word of a record that nobody asserts.
+/// The encoding of `Provenance::NoSource`.
 const NO_SOURCE: u32 = u32::MAX;
 
-/// The word of a record that has a chunk.
+/// The encoding of `Provenance::PerRow`.
 const PER_ROW: u32 = u32::MAX - 1;
 
-/// Octets that come from memory together.
 const CACHE_LINE: usize = 64;
 
 #[cfg(test)]

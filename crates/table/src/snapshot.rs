@@ -1,9 +1,8 @@
-//! The table at one moment.
+//! Immutable snapshots of the table.
 //!
-//! Names are spread by a keyed hash over [`GROUPS`] groups of [`BLOCKS`] blocks
-//! of [`SHARDS`] shards. A change copies the shards it touches, the blocks and
-//! groups they stand in and the list of groups; everything else is shared with
-//! the snapshot before.
+//! Names are spread by a keyed hash over [`GROUPS`] groups of [`BLOCKS`] blocks of [`SHARDS`]
+//! shards. A change copies only the shards that it touches, their blocks and groups, and the list
+//! of groups. Everything else is shared with the previous snapshot.
 
 use std::hash::BuildHasher as _;
 use std::hash::Hasher as _;
@@ -20,34 +19,31 @@ use crate::shard::ShardView;
 use crate::shard::entries_if_owner;
 use crate::shard::touch;
 
-/// The table at one moment. It never changes.
+/// An immutable state of the record table, which queries read without a lock.
 pub struct TableSnapshot {
-    /// Rises with each snapshot.
+    /// Incremented with each snapshot.
     serial: u32,
-    /// Keyed, because names come from the network: nobody outside can choose
-    /// names that fall into one shard.
+    /// Keyed, so that a remote client cannot choose names that fall into one shard.
     hasher: RandomState,
     /// The layers, by id.
     layers: Box<[LayerLookupParams]>,
-    /// The history of each layer, in the same order. Later snapshots go on adding to them.
+    /// The history of each layer, in the order of `layers`. It is shared with later snapshots and
+    /// keeps changing.
     histories: Box<[Arc<NameHistory>]>,
-    /// The shards.
     groups: [Arc<ShardGroup>; GROUPS],
 }
 
-/// How a layer is read.
+/// The lookup parameters of one layer in a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct LayerLookupParams {
-    /// Its id.
     pub(crate) id: LayerId,
-    /// How far its wildcards reach.
     pub(crate) wildcard_depth: WildcardDepth,
     /// The wire length of the shortest name with a wildcard below it, if there are wildcards. The
     /// search for a wildcard skips shorter names.
     pub(crate) shortest_wildcard_parent: Option<usize>,
 }
 
-/// Where a name belongs, in every snapshot of one table.
+/// The shard and tag that a name hashes to, which are the same in every snapshot of a table.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct HashSlot {
     /// Number of the shard.
@@ -56,32 +52,30 @@ pub(crate) struct HashSlot {
     pub(crate) tag: u16,
 }
 
-/// What a name holds in all layers of a snapshot; at first, nothing.
+/// The entries of one name in all layers of a snapshot. The default is empty.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct NameEntries<'s>(pub(crate) EntrySlice<'s>);
 
-/// Where a name is looked for.
+/// The progress of one name's lookup within a batched search.
 #[derive(Clone, Copy, Default)]
 struct LookupCursor<'s> {
-    /// Its shard.
     shard: ShardView<'s>,
-    /// Its sort key within the shard.
+    /// The name's sort key within the shard.
     tag: u16,
-    /// Where the records with that key begin.
+    /// The index of the first record with that tag.
     first: usize,
-    /// The first of them.
+    /// The record at `first`, if it has that tag.
     record: Option<&'s [u8]>,
 }
 
-/// Some of the blocks.
+/// The top level of a snapshot's copy-on-write tree: an array of shard blocks.
 #[derive(Clone)]
 struct ShardGroup([Arc<ShardBlock>; BLOCKS]);
 
-/// Some of the shards; an empty shard is none.
+/// The bottom level of a snapshot's copy-on-write tree: an array of shards, with `None` for an
+/// empty one.
 #[derive(Clone)]
 struct ShardBlock([Option<Arc<[u8]>>; SHARDS]);
-
-// === impl Snapshot ===
 
 impl TableSnapshot {
     /// A snapshot without names and layers.
@@ -97,8 +91,8 @@ impl TableSnapshot {
         }
     }
 
-    /// Number of the snapshot, for the SOA: 1 before anything was published,
-    /// one more with each snapshot, modulo 2^32 (RFC 1982).
+    /// Returns the serial for the SOA. It is 1 before the first publish and increases by one with
+    /// each snapshot, modulo 2^32 (RFC 1982).
     pub fn serial(&self) -> u32 {
         self.serial
     }
@@ -110,7 +104,7 @@ impl TableSnapshot {
         self.histories.get(index.ok()?).map(Arc::as_ref)
     }
 
-    /// Where a name belongs. The name is in lower-case wire form.
+    /// Hashes a name, in lower-case wire form, to its shard and tag.
     #[inline]
     pub(crate) fn hash_slot(&self, name: &[u8]) -> HashSlot {
         let mut hasher = self.hasher.build_hasher();
@@ -122,18 +116,17 @@ impl TableSnapshot {
         }
     }
 
-    /// What a name holds. The name is in lower-case wire form.
+    /// Returns the entries of a name in all layers. The name must be in lower-case wire form.
     #[inline]
     pub fn find(&self, name: &[u8]) -> NameEntries<'_> {
         let hash_slot = self.hash_slot(name);
         NameEntries(self.shard(hash_slot.shard).find(hash_slot.tag, name))
     }
 
-    /// What each of some names holds.
+    /// Finds the entries of several names and stores them in `found`.
     ///
-    /// In a large table each name is waited for, twice: memory is slow. Here
-    /// the names are waited for together, because nothing depends on what was
-    /// read for another.
+    /// In a large table each lookup waits for two cache misses. This function overlaps the misses
+    /// of all names, because no read depends on that of another name.
     pub fn find_all<'s>(&'s self, names: &[&[u8]], found: &mut [NameEntries<'s>]) {
         if let ([name], [found, ..]) = (names, &mut *found) {
             *found = self.find(name);
@@ -141,8 +134,8 @@ impl TableSnapshot {
         }
         let found = found.chunks_mut(MAX_LOOKUP_BATCH);
         for (names, found) in names.chunks(MAX_LOOKUP_BATCH).zip(found) {
-            // Each loop does one thing: the less there is between two reads, the
-            // more of them are under way at once.
+            // Each loop does one step for all names: the less work between two reads, the more of
+            // them are in flight at once.
             let mut hash_slots = [HashSlot::default(); MAX_LOOKUP_BATCH];
             for (hash_slot, name) in hash_slots.iter_mut().zip(names) {
                 *hash_slot = self.hash_slot(name);
@@ -175,8 +168,7 @@ impl TableSnapshot {
         }
     }
 
-    /// The same as [`Snapshot::empty`] but for the shards, which are those of
-    /// `self`; what the builder works on.
+    /// Returns the builder's working copy, which shares the shards of `self` but has no layers.
     pub(crate) fn draft(&self) -> Self {
         Self {
             serial: self.serial,
@@ -187,7 +179,7 @@ impl TableSnapshot {
         }
     }
 
-    /// The snapshot that follows this one, with the shards of a draft.
+    /// Returns the successor of this snapshot, with the shards of `draft`.
     pub(crate) fn next(
         &self,
         draft: &Self,
@@ -203,24 +195,22 @@ impl TableSnapshot {
         }
     }
 
-    /// What a name holds in a layer; nothing if it does not exist there.
+    /// Returns a name's entries in one layer, which are empty if it does not exist there.
     #[inline]
     pub(crate) fn layer_entries(&self, layer: LayerId, name: &[u8]) -> EntrySlice<'_> {
         self.find(name).0.of_layer(layer)
     }
 
-    /// A shard.
     #[inline]
     pub(crate) fn shard(&self, number: u16) -> ShardView<'_> {
         ShardView::new(self.octets(number).map_or(&[], |octets| octets))
     }
 
-    /// All shards.
     pub(crate) fn shards(&self) -> impl Iterator<Item = ShardView<'_>> {
         (0..TOTAL_SHARDS).map(|number| self.shard(number))
     }
 
-    /// The octets of a shard, unless it is empty.
+    /// Returns the encoded shard, or `None` if it is empty.
     #[inline]
     pub(crate) fn octets(&self, number: u16) -> Option<&Arc<[u8]>> {
         let [group, block, shard] = indices(number);
@@ -228,8 +218,8 @@ impl TableSnapshot {
         block.0.get(shard)?.as_ref()
     }
 
-    /// The shards that are not those of an earlier snapshot. Whole groups and blocks that
-    /// are shared cost one look.
+    /// Returns the numbers of the shards that differ from an earlier snapshot. A shared group or
+    /// block is skipped with one pointer comparison.
     pub(crate) fn shards_since(&self, before: Option<&Self>) -> Vec<u16> {
         let mut apart = Vec::new();
         for (number, group) in (0_usize..).zip(&self.groups) {
@@ -253,7 +243,6 @@ impl TableSnapshot {
         apart
     }
 
-    /// Replaces a shard.
     pub(crate) fn replace(&mut self, number: u16, octets: Option<Arc<[u8]>>) {
         let [group, block, shard] = indices(number);
         let entry = self
@@ -265,12 +254,11 @@ impl TableSnapshot {
         *entry = octets;
     }
 
-    /// The layers, by id.
     pub(crate) fn layers(&self) -> &[LayerLookupParams] {
         &self.layers
     }
 
-    /// How to read a layer that has wildcards.
+    /// Returns a layer's lookup parameters, or `None` if it has no wildcards.
     pub(crate) fn wildcards_of(&self, layer: LayerId) -> Option<LayerLookupParams> {
         self.layers
             .iter()
@@ -279,13 +267,13 @@ impl TableSnapshot {
             .filter(|view| view.shortest_wildcard_parent.is_some())
     }
 
-    /// How many shards two snapshots do not share.
+    /// Counts the shards that two snapshots do not share.
     #[cfg(test)]
     pub(crate) fn shards_apart(&self, other: &Self) -> usize {
         self.shards_since(Some(other)).len()
     }
 
-    /// How many groups and blocks two snapshots do not share.
+    /// Counts the groups and blocks that two snapshots do not share.
     #[cfg(test)]
     pub(crate) fn blocks_apart(&self, other: &Self) -> (usize, usize) {
         let groups = self.groups.iter().zip(&other.groups);
@@ -296,7 +284,7 @@ impl TableSnapshot {
     }
 }
 
-/// Whether two snapshots share something.
+/// Returns whether both are the same allocation, or both `None`.
 fn is_shared<T: ?Sized>(one: Option<&Arc<T>>, other: Option<&Arc<T>>) -> bool {
     match (one, other) {
         (None, None) => true,
@@ -305,7 +293,7 @@ fn is_shared<T: ?Sized>(one: Option<&Arc<T>>, other: Option<&Arc<T>>) -> bool {
     }
 }
 
-/// Group, block within it and shard within that.
+/// Splits a shard number into the indices of its group, block and shard.
 #[inline]
 fn indices(number: u16) -> [usize; 3] {
     let number = usize::from(number);
@@ -313,19 +301,18 @@ fn indices(number: u16) -> [usize; 3] {
     [block / BLOCKS, block % BLOCKS, number % SHARDS]
 }
 
-/// Groups in a snapshot.
+/// The number of groups in a snapshot.
 const GROUPS: usize = 16;
 
-/// Blocks in a group.
+/// The number of blocks in a group.
 const BLOCKS: usize = 16;
 
-/// Shards in a block.
+/// The number of shards in a block.
 const SHARDS: usize = 16;
 
-/// Shards in a snapshot.
 const TOTAL_SHARDS: u16 = 4096;
 
 const _: () = assert!(GROUPS * BLOCKS * SHARDS == TOTAL_SHARDS as usize);
 
-/// Names that are waited for together at most.
+/// Maximum number of names whose lookups are interleaved.
 const MAX_LOOKUP_BATCH: usize = 32;

@@ -1,33 +1,33 @@
-//! How large the table is.
+//! Size statistics of the table.
 
 use crate::LayerId;
 
-/// How large the table is, for metrics.
+/// Size statistics of the whole record table, for metrics.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TableStats {
-    /// Owner names; one that several layers have is counted in each.
+    /// The number of owner names. A name in several layers is counted once per layer.
     pub names: usize,
-    /// Rows of all sources.
+    /// The number of rows of all sources.
     pub rows: usize,
-    /// Rows that are in no RRset.
+    /// The number of rows that are not in any RRset.
     pub hidden: usize,
-    /// Sources that assert something.
+    /// The number of sources that have rows.
     pub sources: usize,
-    /// The same by layer.
+    /// The statistics of each layer.
     pub layers: Vec<LayerStats>,
 }
 
-/// How large one layer is.
+/// Size statistics of one layer of the record table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LayerStats {
-    /// The layer.
+    /// The ID of the layer.
     pub layer: LayerId,
-    /// Owner names.
+    /// The number of owner names.
     pub names: usize,
-    /// How many of them are reverse names.
+    /// The number of owner names that are reverse names.
     pub reverse_names: usize,
-    /// Rows of all sources.
+    /// The number of rows of all sources in the layer.
     pub rows: usize,
-    /// Rows that are in no RRset.
+    /// The number of rows that are not in any RRset.
     pub hidden: usize,
 }

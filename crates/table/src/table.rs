@@ -1,4 +1,4 @@
-//! Where readers find the current snapshot.
+//! The atomic pointer to the current snapshot.
 
 use std::sync::Arc;
 
@@ -7,37 +7,35 @@ use arc_swap::Guard;
 
 use crate::TableSnapshot;
 
-/// The current snapshot, shared by the one [`Builder`](crate::Builder) and all
-/// readers.
+/// The table of local records: an atomic pointer to the current snapshot, shared by one
+/// [`TableBuilder`](crate::Builder) and all readers.
 pub struct RecordTable {
     /// The snapshot that queries are answered from.
     current: ArcSwap<TableSnapshot>,
 }
 
-/// A snapshot on loan: cheap to take, to be given back within one query.
+/// A cheap, short-lived borrow of the current snapshot, which should be dropped within one query.
 pub type SnapshotGuard = Guard<Arc<TableSnapshot>>;
 
-// === impl Table ===
-
 impl RecordTable {
-    /// A table without names.
+    /// Creates an empty table.
     pub fn new() -> Self {
         Self {
             current: ArcSwap::from_pointee(TableSnapshot::empty()),
         }
     }
 
-    /// The current snapshot, without a lock and without waiting.
+    /// Returns the current snapshot, without locking or waiting.
     pub fn load(&self) -> SnapshotGuard {
         self.current.load()
     }
 
-    /// The current snapshot, to be kept for longer than one query.
+    /// Returns an owned reference to the current snapshot, for use beyond one query.
     pub fn load_full(&self) -> Arc<TableSnapshot> {
         self.current.load_full()
     }
 
-    /// Makes a snapshot the current one and gives back the one before.
+    /// Installs a new snapshot and returns the previous one.
     pub(crate) fn swap(&self, snapshot: Arc<TableSnapshot>) -> Arc<TableSnapshot> {
         self.current.swap(snapshot)
     }

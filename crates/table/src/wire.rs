@@ -1,6 +1,6 @@
-//! Walking up a name in wire form.
+//! Traversal of the ancestors of a name in wire form.
 
-/// The name without its first label; the root, and what is no name, has none.
+/// Returns the name without its first label, or `None` for the root or a malformed name.
 pub(crate) fn parent(name: &[u8]) -> Option<&[u8]> {
     let length = usize::from(*name.first()?);
     if length == 0 {
@@ -9,7 +9,7 @@ pub(crate) fn parent(name: &[u8]) -> Option<&[u8]> {
     name.get(1 + length..).filter(|rest| !rest.is_empty())
 }
 
-/// The names above a name, nearest first, root last.
+/// Iterates over the ancestors of a name, from its parent to the root.
 pub(crate) fn ancestors(name: &[u8]) -> impl Iterator<Item = &[u8]> {
     std::iter::successors(parent(name), |above| parent(above))
 }

@@ -1,8 +1,9 @@
-//! What the size of a zone costs: to load it, to keep it, and to change one name of it,
-//! with a thousand names and with a million.
+//! Measures load time, memory use and the time to change one name, for zones with a thousand and a
+//! million names.
 //!
-//! The two zones are changed in turns, so that the ratio holds however fast the machine
-//! is. Each change is that of a container: a name that the zone's file lacks comes or goes.
+//! The two zones are changed alternately, so that the ratio does not depend on the speed of the
+//! machine. Each change imitates a container: it adds or removes a name that is not in the zone
+//! file.
 
 use std::alloc::System;
 use std::collections::BTreeMap;
@@ -20,20 +21,16 @@ use portolan_zone::Zone;
 use stats_alloc::INSTRUMENTED_SYSTEM;
 use stats_alloc::StatsAlloc;
 
-/// Counts what is allocated.
 #[global_allocator]
 static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
 
-/// The sizes that are compared.
 const SIZES: [u32; 2] = [1_000, 1_000_000];
 
-/// So many changes are timed together.
+/// The number of changes that are timed together.
 const CHANGES_PER_ROUND: u32 = 200;
 
-/// So often.
 const ROUNDS: u32 = 50;
 
-/// Prints the measurements.
 #[expect(
     clippy::print_stdout,
     reason = "a benchmark reports on standard output"
@@ -81,7 +78,7 @@ fn main() {
     );
 }
 
-/// A zone file with so many records.
+/// Generates a zone file with `size` records.
 fn zone_file(size: u32) -> Vec<u8> {
     let mut text = "$TTL 300\n@ SOA ns a 1 2 3 4 60\n@ NS ns\n".to_owned();
     for number in 2..size {
@@ -91,7 +88,6 @@ fn zone_file(size: u32) -> Vec<u8> {
     text.into_bytes()
 }
 
-/// Reads a zone file.
 fn load(octets: Vec<u8>) -> Zone {
     let source = InputFile {
         name: "db".into(),
@@ -102,7 +98,8 @@ fn load(octets: Vec<u8>) -> Zone {
     loaded.expect("a zone").zone
 }
 
-/// A name somewhere in a zone, and what a container says of it: every other time nothing.
+/// Returns a pseudo-random name in the zone and a container's claims for it, which are empty for
+/// odd values of `number`.
 fn nth_change(size: u32, number: u32) -> (Name, StageClaims) {
     let index = (number / 2).wrapping_mul(2_654_435_761) % size;
     let name = format!("host{index}-app.example.org").parse();
@@ -115,7 +112,7 @@ fn nth_change(size: u32, number: u32) -> (Name, StageClaims) {
     (name.expect("a name"), claims)
 }
 
-/// Octets that are allocated now.
+/// Returns the number of bytes that are currently allocated.
 fn allocated_bytes() -> f64 {
     let stats = ALLOCATOR.stats();
     to_f64(
@@ -125,12 +122,10 @@ fn allocated_bytes() -> f64 {
     )
 }
 
-/// A number of octets as a number that can be divided.
 fn to_f64(octets: usize) -> f64 {
     f64::from(u32::try_from(octets).unwrap_or(u32::MAX))
 }
 
-/// The time.
 #[expect(clippy::disallowed_methods, reason = "a benchmark reads the clock")]
 fn now() -> Instant {
     Instant::now()

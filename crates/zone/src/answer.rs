@@ -1,4 +1,4 @@
-//! What a zone answers (RFC 1034 §4.3.2, RFC 4592, RFC 6672).
+//! Builds authoritative answers from a zone (RFC 1034 §4.3.2, RFC 4592, RFC 6672).
 
 mod nsec3;
 mod signed;
@@ -30,110 +30,98 @@ use crate::tree::NameSearchResult;
 use crate::tree::ZoneNode;
 use crate::zone::to_record;
 
-/// A question of class IN.
+/// A query of class IN to be answered from a zone.
 #[derive(Clone, Copy)]
 pub struct ZoneQuery<'q> {
-    /// Its name.
+    /// The queried name.
     pub qname: &'q Name,
-    /// Its type.
+    /// The queried type.
     pub qtype: Rtype,
-    /// Whether signatures are wanted (DO, RFC 3225 §3).
+    /// Whether the client requests signatures (the DO bit, RFC 3225 §3).
     pub dnssec_ok: bool,
-    /// Whether another zone of this server is closer to a name than this one: aliases
-    /// that lead there leave the zone.
+    /// Returns whether another zone of this server is a closer match for a name. A CNAME chain that
+    /// reaches such a name leaves this zone.
     pub has_closer_zone: &'q dyn Fn(&Name) -> bool,
 }
 
-/// What a zone says to a question.
+/// The result of answering a query from a zone.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ZoneAnswer {
-    /// The response, fit to be sent once it is signed.
+    /// The response, complete except for the signatures of `unsigned`.
     pub reply: DecodedReply,
-    /// How the search ended, and what may be done beyond the zone.
+    /// The outcome of the lookup, which determines how the caller may continue outside the zone.
     pub outcome: LookupOutcome,
     /// The RRsets of the response that get their signatures from
     /// [`add_signatures`](crate::dnssec::add_signatures), in the order of its records.
     pub unsigned: Vec<UnsignedRrset>,
 }
 
-/// How the search for a name ended.
+/// The outcome of looking up a name in a zone.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum LookupOutcome {
-    /// With the records asked for, or with YXDOMAIN below a DNAME.
+    /// The reply contains the requested records, or is YXDOMAIN below a DNAME.
     Found,
-    /// The name, or the one that it is an alias of, has no such records, or does not
-    /// exist. `passes` tells whether `fallthrough` sends the question on to the next
-    /// stage: the name does not exist, has nothing but names below it, or is the apex.
+    /// The name, or the target of its CNAME chain, does not exist or has no records of the type.
     Denied {
-        /// Whether the question may go on.
+        /// Whether `fallthrough` may pass the query to the next stage. This is the case if the name
+        /// does not exist, is an empty non-terminal or is the apex.
         passes: bool,
     },
-    /// The name does not exist, and a compact denial says so. The reply is NXDOMAIN, which only
-    /// clients may get that set the CO flag (RFC 9824 §5.1).
+    /// The name does not exist, and the reply contains a compact denial. Its code is NXDOMAIN,
+    /// which may only be sent to clients that set the CO flag (RFC 9824 §5.1).
     CompactDenial,
-    /// Nobody may ask for this type; the reply is FORMERR (RFC 9824 §3.5).
+    /// The type is not allowed in queries; the reply is FORMERR (RFC 9824 §3.5).
     InvalidType,
-    /// At a zone cut: the reply names its servers. Who may use `forward` gets the
-    /// answer itself. Glue that does not fit sets TC (RFC 9471 §3.1).
+    /// The name is at or below a zone cut, and the reply is a referral. Clients that may use
+    /// `forward` get the final answer instead. Glue that does not fit sets TC (RFC 9471 §3.1).
     Referral {
-        /// The name to ask about below the cut: that of the question, or the end of its
-        /// aliases.
+        /// The name to resolve below the cut: the queried name, or the end of its CNAME chain.
         target: Name,
     },
-    /// The reply has aliases that lead to this name outside of the zone.
+    /// The reply contains a CNAME chain that leaves the zone.
     Outside {
-        /// The name to go on with.
+        /// The name to resolve next.
         target: Name,
     },
-    /// Aliases lead in a circle, or there are too many; the reply is SERVFAIL.
+    /// The CNAME chain loops or is too long; the reply is SERVFAIL.
     Loop,
-    /// The zone is not there; the reply is SERVFAIL.
+    /// The zone cannot be served; the reply is SERVFAIL.
     Absent(Unavailable),
 }
 
-/// A search under way.
+/// The state of one lookup in a zone, including the response built so far.
 struct AnswerBuilder<'z> {
-    /// The zone.
     zone: &'z Zone,
-    /// The records of its apex.
     apex_node: Option<&'z ZoneNode>,
-    /// Type of the question.
     qtype: Rtype,
-    /// Whether signatures are wanted and there.
+    /// Whether the client requests signatures and the zone can provide them.
     is_signed: bool,
-    /// Whether there are NSEC records to prove a denial with.
+    /// Whether the client requests signatures and NSEC records are available to prove denials.
     has_proofs: bool,
     /// The NSEC3 records to prove a denial with. They take precedence over NSEC records.
     nsec3: Option<&'z Nsec3Chain>,
-    /// What signs the answer, if the zone is signed here and signatures are wanted.
+    /// The zone's signer, if the zone is signed by this server and the client requests signatures.
     signer: Option<&'z Arc<Signer>>,
-    /// Whether NSEC records are made for each question.
+    /// Whether NSEC records are synthesized for each query (compact denial, RFC 9824).
     is_compact: bool,
-    /// The RRsets that are to be signed.
     unsigned: Vec<UnsignedRrset>,
-    /// Whether another zone is closer to a name.
     has_closer_zone: &'z dyn Fn(&Name) -> bool,
-    /// Octets that may still be added beside the answer.
+    /// The number of bytes that may still be added to the additional section.
     additional_budget: usize,
-    /// The response so far.
     reply: DecodedReply,
 }
 
-/// What a step of the search gives.
+/// The result of looking up one name of a CNAME chain.
 enum LookupStep {
-    /// The search is over.
     Done(LookupOutcome),
-    /// An alias leads on.
+    /// The lookup continues at this CNAME target.
     Alias(Name),
 }
 
-// === impl Zone ===
-
 impl Zone {
-    /// Answers a question; `None` if its name is not within the zone. DS at the apex
-    /// is a matter of the zone above (RFC 4035 §3.1.4.1): ask that one first, if it is
-    /// served here.
+    /// Answers a query, or returns `None` if its name is outside the zone. DS at the apex belongs
+    /// to the parent zone (RFC 4035 §3.1.4.1), so query the parent first if this server has it.
     pub fn answer(&self, question: ZoneQuery<'_>) -> Option<ZoneAnswer> {
         let key = NameKey::from_name(question.qname, self.apex())?;
         let apex_node = self.tree().node(&[]);
@@ -181,10 +169,8 @@ impl Zone {
     }
 }
 
-// === impl Search ===
-
 impl AnswerBuilder<'_> {
-    /// Follows aliases to their end.
+    /// Looks up `name` and follows its CNAME chain within the zone.
     fn run(&mut self, mut name: Name, mut key: NameKey) -> LookupOutcome {
         for _ in 0..=MAX_ALIASES {
             name = match self.step(name, &key) {
@@ -199,7 +185,7 @@ impl AnswerBuilder<'_> {
         LookupOutcome::Loop
     }
 
-    /// Looks one name up.
+    /// Looks up one name without following its CNAME.
     fn step(&mut self, name: Name, key: &NameKey) -> LookupStep {
         if let Some(step) = self.answer_from_ancestor(&name, key) {
             return step;
@@ -244,7 +230,8 @@ impl AnswerBuilder<'_> {
         }
     }
 
-    /// Answers from above a name: by a zone cut, or a DNAME.
+    /// Answers with a referral or a DNAME substitution if a zone cut or a DNAME covers `name`.
+    /// Returns `None` otherwise.
     fn answer_from_ancestor(&mut self, name: &Name, key: &NameKey) -> Option<LookupStep> {
         if !self.zone.has_cuts() {
             return None;
@@ -256,7 +243,8 @@ impl AnswerBuilder<'_> {
             let Some(node) = tree.node(above) else {
                 continue;
             };
-            // RFC 4035 §3.1.4.1, §2.3: DS and the NSEC beside it are of this side of the cut.
+            // RFC 4035 §3.1.4.1, §2.3: DS and the NSEC at a delegation belong to the parent side of
+            // the cut.
             let is_parental = match self.qtype {
                 Rtype::DS => is_here,
                 Rtype::NSEC => is_here && node.has(Rtype::NSEC),
@@ -275,7 +263,7 @@ impl AnswerBuilder<'_> {
         None
     }
 
-    /// Answers with the records of a name, or of the wildcard that it has them from.
+    /// Answers from `node`, which is either the node of `name` or the wildcard that matches it.
     fn answer_from_node(&mut self, name: Name, node: &ZoneNode, is_apex: bool) -> LookupStep {
         if self.qtype == Rtype::RRSIG && self.zone.signer().is_some() {
             self.add_all_signatures(&name, node);
@@ -286,7 +274,7 @@ impl AnswerBuilder<'_> {
             if self.is_signed
                 && let Some(set) = sets.find(|set| set.rtype() != Rtype::RRSIG)
             {
-                // RFC 8482 §4.1: a HINFO record that is made up would not validate.
+                // RFC 8482 §4.1: a synthesized HINFO record would not validate.
                 self.add(Section::Answer, &name, node, set.borrowed());
             } else {
                 // RFC 8482 §4.2.
@@ -311,7 +299,7 @@ impl AnswerBuilder<'_> {
         self.finish_negative(Rcode::NOERROR, is_apex)
     }
 
-    /// Puts the end of a name in the place that a DNAME says (RFC 6672 §2.2).
+    /// Applies a DNAME substitution to `name` and adds the synthesized CNAME (RFC 6672 §2.2).
     fn apply_dname(&mut self, name: &Name, node: &ZoneNode, set: RrsetRef<'_>) -> LookupStep {
         let owner = node.key.to_name(self.zone.apex());
         self.add(Section::Answer, &owner, node, set);
@@ -334,7 +322,7 @@ impl AnswerBuilder<'_> {
         LookupStep::Alias(target)
     }
 
-    /// Names the servers of the zone below a cut.
+    /// Adds a referral: the NS records of a delegation, the DS records or their denial, and glue.
     fn add_referral(&mut self, node: &ZoneNode, servers: RrsetRef<'_>) {
         let owner = node.key.to_name(self.zone.apex());
         if self.reply.records.is_empty() {
@@ -347,7 +335,8 @@ impl AnswerBuilder<'_> {
                 None => self.deny_at(&owner, node),
             }
         }
-        // Glue below the cut first: without it nobody gets there (RFC 9471 §2).
+        // In-domain glue comes first, because the child zone is unreachable without it (RFC 9471
+        // §2).
         let targets = || {
             servers
                 .rdata()
@@ -362,7 +351,8 @@ impl AnswerBuilder<'_> {
         }
     }
 
-    /// Ends with a denial. A name behind aliases is denied for good.
+    /// Finishes with a negative answer and adds the SOA. A name that was reached through a CNAME
+    /// never falls through.
     fn finish_negative(&mut self, rcode: Rcode, may_fall_through: bool) -> LookupStep {
         let is_first = self
             .reply
@@ -373,7 +363,7 @@ impl AnswerBuilder<'_> {
         self.reply.rcode = rcode;
         let (zone, top) = (self.zone, self.apex_node);
         if let Some((node, set)) = top.and_then(|node| Some((node, node.set(Rtype::SOA)?))) {
-            // RFC 2308 §3: absence is believed as long as the lesser of both says.
+            // RFC 2308 §3: the negative TTL is the lesser of the SOA's TTL and its MINIMUM.
             let ttl = set.ttl().min(zone.soa().minimum);
             let start = self.reply.records.len();
             self.add(Section::Authority, zone.apex(), node, set);
@@ -386,8 +376,8 @@ impl AnswerBuilder<'_> {
         })
     }
 
-    /// Proves that a name lacks a type, where the zone is signed (RFC 4035 §3.1.3.1). `node` has
-    /// its records.
+    /// Adds the proof that `name` lacks the queried type, if the zone is signed (RFC 4035
+    /// §3.1.3.1). `node` holds the records of `name`.
     fn deny_at(&mut self, name: &Name, node: &ZoneNode) {
         if let Some(chain) = self.nsec3 {
             // The records may be those of a wildcard.
@@ -400,14 +390,15 @@ impl AnswerBuilder<'_> {
         }
     }
 
-    /// Proves the gap behind a name, where the zone is signed (RFC 4035 §3.1.3.2).
+    /// Adds the NSEC that covers the gap after the node `before`, if the zone is signed (RFC 4035
+    /// §3.1.3.2).
     fn deny_after(&mut self, before: Option<&ZoneNode>) {
         let Some(before) = before.filter(|_| self.has_proofs) else {
             return;
         };
         let (zone, is_linked) = (self.zone, |node: &&ZoneNode| node.has(Rtype::NSEC));
-        // Names below a cut have no NSEC, and may be many. Only in a zone that was signed
-        // elsewhere can others lack it.
+        // Names below a cut have no NSEC, and there may be many of them. Other names can lack one
+        // only in a zone that was signed elsewhere.
         let linked = Some(before)
             .filter(is_linked)
             .or_else(|| cut_above(zone, &before.key).filter(is_linked))
@@ -417,7 +408,6 @@ impl AnswerBuilder<'_> {
         }
     }
 
-    /// Adds the NSEC of a name.
     fn add_nsec(&mut self, node: &ZoneNode) {
         if let Some(set) = node.set(Rtype::NSEC) {
             let owner = node.key.to_name(self.zone.apex());
@@ -443,7 +433,7 @@ impl AnswerBuilder<'_> {
             let Some(Ok(target)) = name.map(Name::from_wire) else {
                 continue;
             };
-            // RFC 9460 §2.5.2: the root stands for the owner.
+            // RFC 9460 §2.5.2: the target "." means the owner name.
             let target = if is_service && target.is_root() {
                 owner
             } else {
@@ -457,13 +447,12 @@ impl AnswerBuilder<'_> {
         }
     }
 
-    /// Adds the addresses of a name of the zone.
     fn add_addresses_of(&mut self, name: &Name) {
         self.add_additional(name, Rtype::A);
         self.add_additional(name, Rtype::AAAA);
     }
 
-    /// Adds what a name of the zone has of a type.
+    /// Adds an RRset to the additional section, if it exists and fits the remaining budget.
     fn add_additional(&mut self, name: &Name, rtype: Rtype) {
         let zone = self.zone;
         let node =
@@ -477,7 +466,7 @@ impl AnswerBuilder<'_> {
         }
     }
 
-    /// Adds an RRset, and what signs it.
+    /// Adds an RRset and its signatures, unless the reply already contains it.
     fn add(&mut self, section: Section, owner: &Name, node: &ZoneNode, set: RrsetRef<'_>) {
         let is_duplicate =
             |record: &ReplyRecord| record.rtype == set.rtype() && record.owner == *owner;
@@ -500,7 +489,7 @@ impl AnswerBuilder<'_> {
         }
     }
 
-    /// Adds a record: type, TTL and data.
+    /// Adds one record, given as type, TTL and RDATA.
     fn push(&mut self, section: Section, owner: &Name, record: (Rtype, u32, Vec<u8>)) {
         let (rtype, ttl, rdata) = record;
         self.reply.records.push(ReplyRecord {
@@ -514,17 +503,18 @@ impl AnswerBuilder<'_> {
     }
 }
 
-/// Most records of a set whose targets get their addresses added. No message has room
-/// for more.
+/// The maximum number of records per RRset whose targets get addresses in the additional section.
+/// No message has room for more.
 const MAX_TARGETS: usize = 64;
 
-/// Most octets that are added beside the answer: with the largest RRset they fit a message.
+/// The maximum size of the additional section, which leaves room for the largest RRset in one
+/// message.
 const MAX_ADDITIONAL_BYTES: usize = 8 * 1024;
 
-/// Records of a signed denial: the SOA, two NSEC records, and a signature of each.
+/// The number of records in a signed denial: the SOA, two NSEC records, and a signature for each.
 const SIGNED_DENIAL_RECORDS: usize = 6;
 
-/// Most aliases that are followed within the zone.
+/// The maximum number of CNAMEs that are followed within the zone.
 const MAX_ALIASES: usize = 16;
 
 #[cfg(test)]

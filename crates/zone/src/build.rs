@@ -1,4 +1,4 @@
-//! Records to the names of a zone.
+//! Groups parsed records into the nodes of a zone.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -17,7 +17,8 @@ use crate::master::ParsedZone;
 use crate::master::WarningKind;
 use crate::tree::ZoneNode;
 
-/// The names of a zone in order. Takes the records.
+/// Builds the nodes of a zone in canonical order, consuming the parsed records. Fails if the apex
+/// has no SOA.
 pub(crate) fn build_nodes(
     apex: &Name,
     records: &mut ParsedZone,
@@ -40,11 +41,11 @@ pub(crate) fn build_nodes(
     Ok(nodes)
 }
 
-/// Records with the keys of their owners.
+/// Pairs each record with the key of its owner, and drops records outside the zone.
 fn with_keys(apex: &Name, records: Vec<ParsedRecord>) -> Vec<(NameKey, ParsedRecord)> {
     let mut last: Option<(Name, NameKey)> = None;
     let keyed = records.into_iter().filter_map(|record| {
-        // The records of one name stand together in most files.
+        // In most files the records of one name are adjacent.
         let known = last.take().filter(|(name, _)| *name == record.owner);
         let (name, key) = match known {
             Some(known) => known,
@@ -59,7 +60,8 @@ fn with_keys(apex: &Name, records: Vec<ParsedRecord>) -> Vec<(NameKey, ParsedRec
     keyed.collect()
 }
 
-/// A name from its records, which stand in the order of their types.
+/// Builds a node from the records of one name, which must be sorted by type. Returns `None` if no
+/// record is usable.
 fn build_node(keyed: &[(NameKey, ParsedRecord)], parsed: &mut ParsedZone) -> Option<Arc<ZoneNode>> {
     let (key, _) = keyed.first()?;
     let is_apex = key.octets().is_empty();
@@ -86,7 +88,7 @@ fn build_node(keyed: &[(NameKey, ParsedRecord)], parsed: &mut ParsedZone) -> Opt
         else {
             continue;
         };
-        // One at the apex is no alias by the rule; people have it all the same.
+        // A CNAME at the apex violates the standard, but is common enough to be tolerated.
         let warning = if *rtype == Rtype::SOA && !is_apex {
             WarningKind::SoaBelowApex(owner.clone())
         } else if alias.is_some() && !is_apex && !is_allowed_with_cname(*rtype) {
@@ -101,14 +103,15 @@ fn build_node(keyed: &[(NameKey, ParsedRecord)], parsed: &mut ParsedZone) -> Opt
     (!sets.is_empty()).then(|| Arc::new(ZoneNode { key, sets }))
 }
 
-/// An RRset from its records.
+/// Builds an RRset from records of one name and type. Skips duplicates, and skips excess records
+/// with a warning.
 fn build_rrset(records: &[(NameKey, ParsedRecord)], parsed: &mut ParsedZone) -> Option<Rrset> {
     let (_, first) = records.first()?;
     let (owner, rtype) = (&first.owner, first.rtype);
     let mut seen: BTreeSet<Vec<u8>> = BTreeSet::new();
     let mut octets = Vec::new();
     for (_, record) in records {
-        // RFC 2181 §5: an RRset has no doubles.
+        // RFC 2181 §5: an RRset contains no duplicates.
         if records.len() > 1 && !seen.insert(fields::canonical(rtype, &record.rdata)) {
             continue;
         }
@@ -118,7 +121,8 @@ fn build_rrset(records: &[(NameKey, ParsedRecord)], parsed: &mut ParsedZone) -> 
         } else if !is_first && octets.len() + record.rdata.len() > Rrset::MAX_WIRE {
             WarningKind::RrsetTooLarge(owner.clone(), rtype)
         } else {
-            // RFC 2181 §5.2: an RRset has one TTL. Signatures have that of what they sign.
+            // RFC 2181 §5.2: an RRset has one TTL. Each signature has the TTL of the RRset that it
+            // covers.
             let is_other = record.ttl != first.ttl && rtype != Rtype::RRSIG;
             let ttl = if is_other { first.ttl } else { record.ttl };
             Rrset::write_record(&mut octets, rtype, ttl, &record.rdata);
@@ -135,8 +139,8 @@ fn build_rrset(records: &[(NameKey, ParsedRecord)], parsed: &mut ParsedZone) -> 
     Some(RrsetRef::from_wire(&octets).to_rrset())
 }
 
-/// Whether these RRsets may stand together at a name, as they do where a zone is built
-/// from its records.
+/// Returns whether these RRsets may coexist at one name, by the rules that apply when a zone is
+/// built from records.
 pub(crate) fn is_valid_node(key: &NameKey, sets: &[Rrset]) -> bool {
     let is_apex = key.octets().is_empty();
     let is_alias = !is_apex && sets.iter().any(|set| set.rtype() == Rtype::CNAME);
@@ -149,16 +153,17 @@ pub(crate) fn is_valid_node(key: &NameKey, sets: &[Rrset]) -> bool {
     has_soa == is_apex && sets.iter().all(may_stand)
 }
 
-/// Whether an alias may have a type beside it, itself among them (RFC 2181 §10.1,
-/// RFC 4035 §2.5).
+/// Returns whether a type is allowed at a name that has a CNAME, including CNAME itself (RFC 2181
+/// §10.1, RFC 4035 §2.5).
 fn is_allowed_with_cname(rtype: Rtype) -> bool {
     matches!(rtype, Rtype::CNAME | Rtype::RRSIG | Rtype::NSEC | KEY)
 }
 
-/// Whether a name has one record of a type at most (RFC 1035 §3.6.2, RFC 6672 §2.4).
+/// Returns whether a name may have at most one record of this type (RFC 1035 §3.6.2, RFC 6672
+/// §2.4).
 fn is_singleton_type(rtype: Rtype) -> bool {
     matches!(rtype, Rtype::SOA | Rtype::CNAME | Rtype::DNAME)
 }
 
-/// KEY (RFC 2535), which an alias may have beside it.
+/// The KEY type (RFC 2535), which may coexist with a CNAME.
 const KEY: Rtype = Rtype(25);

@@ -1,4 +1,5 @@
-//! What differs between two versions of a zone, for incremental transfers (RFC 1995).
+//! Computes and applies the difference between two versions of a zone, for incremental transfers
+//! (RFC 1995).
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -21,13 +22,13 @@ use crate::tree::NodeChange;
 use crate::tree::ZoneNode;
 use crate::zone::to_record;
 
-/// What one version of a zone lacks of the next one, and the other way round. Both lists
-/// begin with the SOA of their version (RFC 1995 §4).
+/// The records removed and added between two versions of a zone. Each list begins with the SOA of
+/// its version (RFC 1995 §4).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ZoneDiff {
-    /// Records that are gone.
+    /// The records that only the old version contains.
     pub removed: Vec<ReplyRecord>,
-    /// Records that are new.
+    /// The records that only the new version contains.
     pub added: Vec<ReplyRecord>,
 }
 
@@ -35,11 +36,9 @@ pub struct ZoneDiff {
 /// the search for duplicates early, which takes quadratic time.
 const MAX_RRSET_RECORDS: usize = Rrset::MAX_WIRE / 10;
 
-// === impl Difference ===
-
 impl ZoneDiff {
-    /// What leads from one version to another one; `None` if that is more than `most`
-    /// records: a whole transfer is better then.
+    /// Computes the difference from `old` to `new`. Returns `None` if it exceeds `max_records`, in
+    /// which case a full transfer is cheaper.
     pub fn between(old: &Zone, new: &Zone, max_records: usize) -> Option<Self> {
         let mut difference = Self::default();
         let apex = new.apex();
@@ -59,7 +58,8 @@ impl ZoneDiff {
             }
         });
         for records in [&mut difference.removed, &mut difference.added] {
-            // The apex is the first name, but its types are in order.
+            // The apex is the first name, but its RRsets are sorted by type, so the SOA may not be
+            // first.
             if let Some(at) = records.iter().position(|record| record.rtype == Rtype::SOA) {
                 let soa = records.remove(at);
                 records.insert(0, soa);
@@ -68,9 +68,11 @@ impl ZoneDiff {
         flow.is_continue().then_some(difference)
     }
 
-    /// The version that this leads to; `None` if the zone lacks what is removed or has
-    /// what is added: then this is about another version. `None` as well if a record is
-    /// not sound, or may not stand beside the others of its name.
+    /// Applies the difference and returns the new version of the zone.
+    ///
+    /// Returns `None` if the zone lacks a removed record or already contains an added one, which
+    /// means that the difference is for another version. Also returns `None` if a record is
+    /// malformed or may not coexist with the other records of its name.
     pub fn apply(&self, zone: &Zone) -> Option<Zone> {
         let is_valid = |record: &ReplyRecord| {
             // RFC 2181 §8: a TTL has 31 bits.
@@ -119,8 +121,8 @@ impl ZoneDiff {
     }
 }
 
-/// Whether all records have one TTL (RFC 2181 §5.2). Signatures may have several, but no two
-/// of them differ in nothing else.
+/// Returns whether all records have one TTL (RFC 2181 §5.2). RRSIG records may have different TTLs,
+/// but no two of them may differ in the TTL alone.
 fn has_consistent_ttls(set: &Rrset) -> bool {
     if set.rtype() == Rtype::RRSIG {
         let mut seen = BTreeSet::new();
@@ -131,7 +133,8 @@ fn has_consistent_ttls(set: &Rrset) -> bool {
     records.all(|record| RrsetRef::from_wire(record).ttl() == set.ttl())
 }
 
-/// Whether two records of an RRset are one: names in them may differ in case (RFC 4343).
+/// Returns whether two wire-format records are equal, ignoring the case of names in their RDATA
+/// (RFC 4343).
 fn is_same_record(one: &[u8], other: &[u8]) -> bool {
     let canonical = |record: &[u8]| {
         let (fixed, rdata) = record.split_first_chunk::<10>()?;
@@ -141,17 +144,16 @@ fn is_same_record(one: &[u8], other: &[u8]) -> bool {
     one == other || one.eq_ignore_ascii_case(other) && canonical(one) == canonical(other)
 }
 
-/// Records with a mark.
 fn tagged(records: &[ReplyRecord], tag: bool) -> impl Iterator<Item = (bool, &ReplyRecord)> {
     records.iter().map(move |record| (tag, record))
 }
 
-/// The records of a set, each for itself.
+/// Returns each record of an RRset separately, in wire format.
 fn wire_records(set: &Rrset) -> Vec<Vec<u8>> {
     set.rotated(0).map(<[u8]>::to_vec).collect()
 }
 
-/// Appends the records that `others` lacks.
+/// Appends to `out` the records of `sets` that are not in `others`.
 fn push_missing(owner: &Name, sets: &[Rrset], others: &[Rrset], out: &mut Vec<ReplyRecord>) {
     for set in sets {
         let other = others.iter().find(|other| other.rtype() == set.rtype());
@@ -168,7 +170,7 @@ mod tests {
     use super::*;
     use crate::InputFile;
 
-    /// A zone with these records beside its SOA.
+    /// Builds a zone with a SOA and the given records.
     fn zone(serial: u32, records: &str) -> Zone {
         let source = InputFile {
             name: "db".into(),
@@ -180,7 +182,7 @@ mod tests {
             .zone
     }
 
-    /// All records, in an order that does not depend on that of the file.
+    /// Returns all records, in an order that does not depend on the file.
     fn all(zone: &Zone) -> BTreeSet<(Name, Vec<u8>)> {
         let sets = zone.rrsets();
         let all = sets.flat_map(|(owner, set)| {
@@ -192,7 +194,6 @@ mod tests {
         all.collect()
     }
 
-    /// Owner and type of each record.
     fn labels(records: &[ReplyRecord]) -> Vec<String> {
         let shown = records.iter().map(|r| format!("{} {}", r.owner, r.rtype));
         shown.collect()
@@ -210,7 +211,7 @@ mod tests {
         assert_eq!(labels(&difference.added), added);
         assert_eq!(ZoneDiff::between(&old, &new, 5), None);
         assert!(difference.apply(&new).is_none());
-        // The names in a record may come in another case, a text may not.
+        // Names in RDATA are compared without case, but text is not.
         let mut uppercased = difference;
         uppercased.removed[1].rdata.make_ascii_uppercase();
         assert!(uppercased.apply(&old).is_some());
@@ -236,7 +237,7 @@ mod tests {
         assert!(malformed.apply(&old).is_some());
         malformed.added[1].rdata.pop();
         assert!(malformed.apply(&old).is_none());
-        // A zone without a SOA is none.
+        // A zone must keep its SOA.
         let mut headless = soa(2);
         headless.added.clear();
         assert!(headless.apply(&old).is_none());

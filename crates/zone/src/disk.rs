@@ -1,4 +1,4 @@
-//! Master files on disk: the one place of the crate that reads them. It blocks.
+//! Reads master files from disk. This is the only file I/O in the crate, and it blocks.
 
 use std::io;
 use std::io::Read as _;
@@ -8,15 +8,15 @@ use std::path::PathBuf;
 use crate::InputFile;
 use crate::MAX_OCTETS;
 
-/// Reads a file. What is no ordinary file, such as a pipe, is refused, for it may never
+/// Reads a zone file. Anything but a regular file, such as a pipe, is refused because it may never
 /// end.
 ///
 /// # Errors
 ///
-/// Why it cannot be read.
+/// Fails if the path is not a regular file or cannot be read.
 pub fn open(path: &Path) -> io::Result<InputFile> {
     let file = portolan_text::file::open(path)?;
-    // One octet more than allowed, so that the reader sees that it is too large.
+    // Read one octet more than allowed, so that the parser detects an oversized file.
     let mut octets = Vec::new();
     file.take(MAX_OCTETS as u64 + 1).read_to_end(&mut octets)?;
     Ok(InputFile {
@@ -25,17 +25,17 @@ pub fn open(path: &Path) -> io::Result<InputFile> {
     })
 }
 
-/// Gives a file that another one includes. Its path is relative to that one.
+/// Reads the file of an `$INCLUDE` directive. `path` is relative to the including file `from`.
 ///
 /// # Errors
 ///
-/// Path and reason, if it cannot be read.
+/// Returns a message with the path and the cause if the file cannot be read.
 pub fn include(from: &str, path: &str) -> Result<InputFile, String> {
     let path = include_path(from, path);
     open(&path).map_err(|error| format!("{}: {error}", path.display()))
 }
 
-/// The path of a file that another one includes.
+/// Resolves `path` relative to the directory of the including file `from`.
 pub fn include_path(from: &str, path: &str) -> PathBuf {
     let directory = Path::new(from).parent().unwrap_or_else(|| Path::new(""));
     directory.join(path)

@@ -1,13 +1,13 @@
-//! Zones that are signed here (RFC 4034, RFC 4035).
+//! Online DNSSEC signing of zones (RFC 4034, RFC 4035).
 //!
-//! A [`Signer`] has the keys of a zone as their times are now. [`Chained`] adds these keys and
-//! the NSEC chain to the zone, which takes no cryptography: queries see a change at once.
-//! Signatures are made when they are first needed, and kept in a [`SignatureCache`] by what
-//! they cover. So a part of an RRset that some client gets is signed once, like a whole one.
-//! [`add_signatures`] only reads that cache, and says what is missing. [`Signed`] is a version
-//! with all signatures, for secondaries.
+//! A [`Signer`] holds the keys of a zone in their current timing state. [`ChainedZone`] adds these
+//! keys and the NSEC chain to the zone. This needs no cryptography, so queries see a change at
+//! once. Signatures are created on first use and stored in a [`SignatureCache`], keyed by the data
+//! that they cover. A subset of an RRset that is sent to some client is therefore signed once, like
+//! a whole RRset. [`add_signatures`] only reads that cache and reports the missing signatures.
+//! [`SignedZone`] is a version with all signatures, for secondaries.
 //!
-//! Times are seconds since 1970, and are arguments.
+//! Times are passed as arguments, in seconds since the Unix epoch.
 
 mod cache;
 mod canonical;

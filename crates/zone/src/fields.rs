@@ -1,28 +1,28 @@
-//! What the data of each type of record consists of.
+//! The RDATA layout of each record type.
 //!
-//! One table serves the reader of master files, the check of data that is given as
-//! octets, and the canonical form of signatures.
+//! One table serves the master file parser, the validation of wire-format RDATA, and the canonical
+//! form for signatures.
 
 use portolan_proto::Rtype;
 
-/// One part of the data of a record.
+/// The kind of one field in the RDATA of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RdataField {
-    /// A number of one octet.
+    /// An 8-bit number.
     Byte,
-    /// A number of two octets.
+    /// A 16-bit number.
     Short,
-    /// A number of four octets.
+    /// A 32-bit number.
     Long,
-    /// Seconds in four octets; with units in text.
+    /// A 32-bit duration in seconds, which may have units in text form.
     Time,
-    /// A date in four octets.
+    /// A 32-bit timestamp.
     Date,
-    /// A type of records.
+    /// A record type.
     Rtype,
-    /// The algorithm of a key.
+    /// A DNSSEC algorithm number.
     Algorithm,
-    /// The kind of a certificate.
+    /// The certificate type of a CERT record.
     Certificate,
     /// The scheme of a DSYNC record.
     Scheme,
@@ -34,31 +34,31 @@ pub(crate) enum RdataField {
     V6,
     /// A character string (RFC 1035 §3.3).
     Text,
-    /// One character string or none.
+    /// An optional character string.
     OptionalText,
-    /// Character strings up to the end, at least one.
+    /// One or more character strings, up to the end of the RDATA.
     Texts,
-    /// Text up to the end, without a length.
+    /// Text without a length prefix, up to the end of the RDATA.
     LongText,
-    /// Octets up to the end, in hexadecimal digits.
+    /// The remaining octets, written in hexadecimal.
     Hex,
-    /// Octets up to the end, in base 64.
+    /// The remaining octets, written in Base64.
     Base64,
-    /// Octets with their length, in hexadecimal digits; `-` is none.
+    /// Length-prefixed octets, written in hexadecimal, or as `-` if empty.
     Salt,
-    /// Octets with their length, in base 32.
+    /// Length-prefixed octets, written in Base32.
     Hash,
-    /// Types of records up to the end, as a bitmap (RFC 4034 §4.1.2).
+    /// A type bitmap, up to the end of the RDATA (RFC 4034 §4.1.2).
     Types,
-    /// So many octets, in hexadecimal digits with `-` or `:` between them.
+    /// A fixed number of octets, written as hexadecimal groups separated by `-` or `:`.
     Digits(usize),
-    /// Parameters of a service up to the end (RFC 9460 §2.2).
+    /// SVCB parameters, up to the end of the RDATA (RFC 9460 §2.2).
     Parameters,
-    /// A form of its own, up to the end.
+    /// A type-specific format, up to the end of the RDATA.
     Special,
 }
 
-/// The parts of the data of a type; `None` if only its octets are known.
+/// Returns the RDATA fields of a type, or `None` if its layout is unknown.
 pub(crate) fn fields(rtype: Rtype) -> Option<&'static [RdataField]> {
     use RdataField as F;
     Some(match rtype.0 {
@@ -134,7 +134,7 @@ pub(crate) fn fields(rtype: Rtype) -> Option<&'static [RdataField]> {
     })
 }
 
-/// Whether octets can be the data of a type.
+/// Returns whether `rdata` matches the layout of `rtype`. Any RDATA is valid for an unknown type.
 pub(crate) fn matches_layout(rtype: Rtype, rdata: &[u8]) -> bool {
     let Some(fields) = fields(rtype) else {
         return true;
@@ -146,7 +146,7 @@ pub(crate) fn matches_layout(rtype: Rtype, rdata: &[u8]) -> bool {
     rest.is_some_and(<[u8]>::is_empty)
 }
 
-/// The data with its names in lower case: two records are one if this is equal
+/// Returns the RDATA with its names in lowercase. Two records are duplicates if this form is equal
 /// (RFC 4034 §6.2, RFC 6840 §5.1).
 pub(crate) fn canonical(rtype: Rtype, rdata: &[u8]) -> Vec<u8> {
     let mut octets = Vec::with_capacity(rdata.len());
@@ -161,7 +161,8 @@ pub(crate) fn canonical(rtype: Rtype, rdata: &[u8]) -> Vec<u8> {
     octets
 }
 
-/// The data in its parts. What is not as the type has it is one part at the end.
+/// Splits RDATA into its fields. Any remainder that does not match the layout is returned as a
+/// final `Special` field.
 pub(crate) fn parts(rtype: Rtype, rdata: &[u8]) -> impl Iterator<Item = (RdataField, &[u8])> {
     let mut fields = fields(rtype).unwrap_or_default().iter();
     let mut rest = rdata;
@@ -183,7 +184,8 @@ pub(crate) fn parts(rtype: Rtype, rdata: &[u8]) -> impl Iterator<Item = (RdataFi
     })
 }
 
-/// What follows a field that octets begin with; `None` if they do not.
+/// Skips one field at the start of `octets` and returns the rest, or `None` if the field is
+/// malformed.
 fn skip_field(field: RdataField, octets: &[u8]) -> Option<&[u8]> {
     match field {
         RdataField::Byte | RdataField::Algorithm | RdataField::Scheme => octets.get(1..),
@@ -211,13 +213,14 @@ fn skip_field(field: RdataField, octets: &[u8]) -> Option<&[u8]> {
     }
 }
 
-/// What follows a character string.
+/// Skips a character string and returns the rest.
 fn skip_character_string(octets: &[u8]) -> Option<&[u8]> {
     let (length, rest) = octets.split_first()?;
     rest.get(usize::from(*length)..)
 }
 
-/// Octets of the uncompressed name that octets begin with.
+/// Returns the length of the uncompressed name at the start of `octets`, or `None` if it is
+/// malformed.
 pub(crate) fn name_length(octets: &[u8]) -> Option<usize> {
     let mut at = 0;
     loop {

@@ -1,4 +1,4 @@
-//! What a zone was before, for incremental transfers (RFC 1995).
+//! The change history of a zone, for incremental transfers (RFC 1995).
 
 use std::sync::Arc;
 
@@ -6,30 +6,27 @@ use crate::Zone;
 use crate::ZoneDiff;
 use crate::is_newer;
 
-/// A zone and what led to it. Immutable: a change makes another one.
+/// The current version of a zone and its recent changes. It is immutable: a change produces a new
+/// journal.
 #[derive(Clone, Debug)]
 pub struct Journal {
-    /// The zone as it is now.
     zone: Arc<Zone>,
-    /// How many records it has.
+    /// The number of records in `zone`.
     record_count: usize,
-    /// The last changes, the oldest first. Each ends where the next one begins.
+    /// The most recent changes, oldest first. Each ends at the version where the next one begins.
     steps: Vec<JournalEntry>,
 }
 
-/// What led from one version to the next.
+/// The change from one version of a zone to the next.
 #[derive(Clone, Debug)]
 struct JournalEntry {
-    /// Serial of the version before.
+    /// The serial of the older version.
     from: u32,
-    /// What changed.
     difference: Arc<ZoneDiff>,
 }
 
-// === impl Journal ===
-
 impl Journal {
-    /// Begins with a zone.
+    /// Creates a journal without any history.
     pub fn new(zone: Arc<Zone>) -> Self {
         Self {
             record_count: zone.record_count(),
@@ -38,18 +35,19 @@ impl Journal {
         }
     }
 
-    /// The zone as it is now.
+    /// Returns the current version of the zone.
     pub fn zone(&self) -> &Arc<Zone> {
         &self.zone
     }
 
-    /// The journal after a change. It forgets what is older than [`MAX_STEPS`] changes,
-    /// or than as many records as the zone has: whoever has so old a copy gets all of it.
+    /// Returns a journal with `zone` as its new version. Old changes are dropped once there are
+    /// more than [`MAX_JOURNAL_ENTRIES`] of them or they contain more records than the zone; a
+    /// secondary that is further behind gets a full transfer.
     #[must_use]
     pub fn with_version(&self, zone: Arc<Zone>) -> Self {
         let (from, to) = (self.zone.soa().serial, zone.soa().serial);
         let record_budget = self.record_count.max(MIN_RECORD_BUDGET);
-        // A serial that fell, or stayed, tells no secondary that there is something new.
+        // Secondaries do not detect a change unless the serial increases.
         let difference = is_newer(to, from)
             .then(|| ZoneDiff::between(&self.zone, &zone, record_budget))
             .flatten();
@@ -81,8 +79,8 @@ impl Journal {
         }
     }
 
-    /// What leads from a version to the zone as it is now, the oldest change first;
-    /// `None` if that is not known any more.
+    /// Returns the changes from the version `serial` to the current one, oldest first, or `None` if
+    /// the journal does not contain that version's changes.
     pub fn since(&self, serial: u32) -> Option<Vec<Arc<ZoneDiff>>> {
         let at = self.steps.iter().position(|step| step.from == serial)?;
         let steps = self.steps.get(at..).unwrap_or_default().iter();
@@ -90,10 +88,10 @@ impl Journal {
     }
 }
 
-/// Changes of a zone that are remembered.
+/// The maximum number of changes in a journal.
 pub const MAX_JOURNAL_ENTRIES: usize = 1000;
 
-/// Records of changes that are remembered for the smallest zone.
+/// The number of changed records that a journal may hold even if the zone is smaller.
 const MIN_RECORD_BUDGET: usize = 1000;
 
 #[cfg(test)]
@@ -101,7 +99,7 @@ mod tests {
     use super::*;
     use crate::InputFile;
 
-    /// A zone with so many addresses, the first of which is `first`.
+    /// Builds a zone with `count` address records whose last octet is `first`.
     fn zone(serial: u32, first: u8, count: usize) -> Arc<Zone> {
         let addresses = (0..count).map(|n| format!("a{n} A 192.0.2.{first}\n"));
         let text = format!("$TTL 60\n@ SOA a b {serial} 2 3 4 5\n");
@@ -114,7 +112,7 @@ mod tests {
         Arc::new(loaded.unwrap().zone)
     }
 
-    /// A journal that has seen these versions.
+    /// Builds a journal from consecutive versions.
     fn journal(versions: &[Arc<Zone>]) -> Journal {
         let (first, others) = versions.split_first().unwrap();
         let first = Journal::new(Arc::clone(first));
@@ -158,7 +156,7 @@ mod tests {
 
     #[test]
     fn the_history_is_no_longer_than_the_zone() {
-        // A change has both SOAs and two addresses.
+        // Each change contains both SOAs and two addresses.
         let changes = |count: u32| {
             let versions = (1..=count + 1).map(|serial| zone(serial, u8::from(serial % 2 == 0), 2));
             journal(&versions.collect::<Vec<_>>())
@@ -167,7 +165,7 @@ mod tests {
         assert!(changes(room).since(1).is_some());
         assert!(changes(room + 1).since(1).is_none());
         assert!(changes(room + 1).since(2).is_some());
-        // One that is larger than all that is remembered leaves nothing.
+        // A single change that exceeds the budget clears the history.
         assert!(
             journal(&[zone(1, 1, 600), zone(2, 2, 600)])
                 .since(1)

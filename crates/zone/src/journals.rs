@@ -1,4 +1,4 @@
-//! The journals of zones that are served together.
+//! The journals of a set of zones.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,19 +9,19 @@ use crate::Journal;
 use crate::Zone;
 use crate::ZoneMap;
 
-/// Journals by apex. Immutable while they are read, and cheap to clone for a change.
+/// The journals of a set of zones, by apex. Cloning is cheap, so an update can work on a copy while
+/// readers use the original.
 #[derive(Clone, Debug, Default)]
 pub struct JournalSet(BTreeMap<Name, Arc<Journal>>);
 
-// === impl Journals ===
-
 impl JournalSet {
-    /// The journal of a zone.
+    /// Returns the journal of the zone `apex`.
     pub fn get(&self, apex: &Name) -> Option<&Arc<Journal>> {
         self.0.get(apex)
     }
 
-    /// Takes the zones as they are now. Gives those that are new, or another version.
+    /// Brings the journals up to date with `zones`. Returns the zones that are new or whose serial
+    /// has changed.
     pub fn update(&mut self, zones: &ZoneMap) -> Vec<Arc<Zone>> {
         self.0.retain(|apex, _| zones.zone(apex).is_some());
         let mut changed = Vec::new();
@@ -32,7 +32,7 @@ impl JournalSet {
                 None => Journal::new(Arc::clone(zone)),
             };
             let known = self.0.insert(zone.apex().clone(), Arc::new(journal));
-            // The same zone may have been read again.
+            // The zone may have been reloaded without changes.
             if known.is_none_or(|known| known.zone().soa().serial != zone.soa().serial) {
                 changed.push(Arc::clone(zone));
             }
@@ -46,7 +46,7 @@ mod tests {
     use super::*;
     use crate::InputFile;
 
-    /// A zone with nothing but a SOA.
+    /// Builds a zone that contains only a SOA.
     fn zone(apex: &str, serial: u32) -> Arc<Zone> {
         let source = InputFile {
             name: "db".into(),

@@ -7,23 +7,22 @@ use std::sync::Arc;
 use portolan_proto::MAX_NAME;
 use portolan_proto::Name;
 
-/// A name below an apex. Octets of keys compare as the names do in canonical order,
-/// and a name below another one begins with the key of that one.
+/// A name relative to a zone's apex, encoded so that bytewise order equals canonical DNS order. The
+/// key of a name is a prefix of the keys of its descendants.
 ///
-/// The labels stand in reverse, the one next to the apex first, each with a zero behind
-/// it. The octets 0 and 1 of a label are written as 1 1 and 1 2.
+/// The labels are stored in reverse, starting next to the apex, and each is terminated by a zero.
+/// The octets 0 and 1 within a label are escaped as 1 1 and 1 2.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct NameKey(Arc<[u8]>);
 
-// === impl Key ===
-
 impl NameKey {
-    /// The key of a name; `None` if it is not within `apex`.
+    /// Encodes `name`, or returns `None` if it is not within `apex`.
     pub(crate) fn from_name(name: &Name, apex: &Name) -> Option<Self> {
         if !name.is_within(apex) {
             return None;
         }
-        // It is written from its end, so that the first label comes last. Each octet may take two.
+        // The buffer is filled from the end, so that the first label comes last. Escaping may
+        // double each octet.
         let (mut octets, mut start) = ([0; 2 * MAX_NAME], 2 * MAX_NAME);
         let mut prepend = |part: &[u8]| {
             start = start.checked_sub(part.len())?;
@@ -48,17 +47,16 @@ impl NameKey {
         Some(Self(octets.get(start..)?.into()))
     }
 
-    /// The octets.
     pub(crate) fn octets(&self) -> &[u8] {
         &self.0
     }
 
-    /// The name, below `apex`.
+    /// Decodes the key into an absolute name below `apex`.
     pub(crate) fn to_name(&self, apex: &Name) -> Name {
         self.name_below(apex).unwrap_or_else(|| apex.clone())
     }
 
-    /// The name, unless it is the apex or too long.
+    /// Decodes the key, or returns `None` if it is the apex or the name would be too long.
     fn name_below(&self, apex: &Name) -> Option<Name> {
         let labels = self.0.strip_suffix(&[0])?;
         let (mut wire, mut end) = ([0; MAX_NAME], 0);
@@ -79,12 +77,13 @@ impl NameKey {
         Name::from_wire(wire).ok()
     }
 
-    /// Whether the first label of the name is an asterisk.
+    /// Returns whether the first label of the name is an asterisk.
     pub(crate) fn is_wildcard(&self) -> bool {
         matches!(*self.0, [b'*', 0] | [.., 0, b'*', 0])
     }
 
-    /// The keys of the names from below the apex down to this one.
+    /// Returns the keys of the name's ancestors below the apex, from the top down, followed by this
+    /// key.
     pub(crate) fn path(&self) -> impl Iterator<Item = &[u8]> {
         let ends = self.0.iter().enumerate().filter(|(_, octet)| **octet == 0);
         ends.filter_map(|(end, _)| self.0.get(..=end))
@@ -103,13 +102,12 @@ impl fmt::Debug for NameKey {
     }
 }
 
-/// The key of the wildcard next below a name.
+/// Returns the key of the wildcard directly below the key `above`.
 pub(crate) fn wildcard(above: &[u8]) -> Vec<u8> {
     [above, b"*\0"].concat()
 }
 
-/// Octets of the last name that two keys have in common above them, or that is one of
-/// them.
+/// Returns the key length of the closest common ancestor of two keys, which may be one of them.
 pub(crate) fn common_ancestor_len(one: &[u8], other: &[u8]) -> usize {
     let equal = one.iter().zip(other).take_while(|(a, b)| a == b);
     let mut length = 0;
@@ -127,7 +125,7 @@ mod tests {
 
     #[test]
     fn keys_sort_in_canonical_order() {
-        // RFC 4034 §6.1 has this list.
+        // The example list of RFC 4034 §6.1.
         let names: [&[u8]; 9] = [
             b"\x07example\0",
             b"\x01a\x07example\0",

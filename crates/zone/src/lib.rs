@@ -1,11 +1,12 @@
-//! Zones: what master files say, in canonical order, and what it answers.
+//! Authoritative zones: parsing master files, storing records in canonical order, and answering
+//! queries.
 //!
-//! [`Zone::read`] takes a master file whole or says where it is wrong. A [`Zone`] is
-//! immutable: whoever serves it swaps a pointer. [`Zones::answer`] says what a question
-//! gets, and what is left to do elsewhere: to follow an alias, to ask below a zone cut,
-//! or to pass the question on.
+//! [`Zone::read`] either loads a whole master file or reports the position of an error. A [`Zone`]
+//! is immutable, so a server updates it by swapping a pointer. [`ZoneMap::answer`] returns the
+//! response to a query and what remains for the caller to do: follow a CNAME, resolve a name below
+//! a zone cut, or pass the query on.
 //!
-//! The crate opens no socket and starts no task. Only [`disk`] reads files.
+//! The crate opens no sockets and starts no tasks. Only [`disk`] reads files.
 
 #![forbid(unsafe_code)]
 

@@ -1,8 +1,7 @@
-//! Master files (RFC 1035 §5), with what BIND adds to them: `$TTL`, `$GENERATE`,
-//! units in times.
+//! Parses master files (RFC 1035 §5) with the BIND extensions `$TTL`, `$GENERATE` and time units.
 //!
-//! A file is taken whole or not at all. What it includes is handed in by whoever
-//! calls; nothing here reads a disk.
+//! A file is accepted as a whole or not at all. The caller supplies included files; this module
+//! does no I/O.
 
 mod cursor;
 mod data;
@@ -38,86 +37,80 @@ use mnemonic::class_of;
 use crate::digest;
 use crate::fields;
 
-/// A file as it is on disk.
+/// The path and raw contents of a zone file or key file.
 #[derive(Clone, Debug)]
 pub struct InputFile {
-    /// Its path, for messages and for what it includes.
+    /// The file's path, used in messages and to resolve `$INCLUDE` paths.
     pub name: Arc<str>,
-    /// Its octets, in any encoding that editors write.
+    /// The raw contents, in any encoding that editors commonly write.
     pub octets: Vec<u8>,
 }
 
-/// Gives the file that another one includes: the name of that one, and the path that
-/// stands there.
+/// A callback that loads the file of an `$INCLUDE` directive, given the name of the including file
+/// and the path as written.
 pub type IncludeLoader<'i> = dyn FnMut(&str, &str) -> Result<InputFile, String> + 'i;
 
-/// One record of a file.
+/// One record parsed from a master file or received in a transfer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ParsedRecord {
-    /// Owner.
     pub(crate) owner: Name,
-    /// Type.
     pub(crate) rtype: Rtype,
-    /// TTL in seconds.
     pub(crate) ttl: u32,
-    /// Data in wire form.
+    /// The RDATA in wire format.
     pub(crate) rdata: Box<[u8]>,
-    /// Index of the file, and the line.
+    /// The index of the file and the line number.
     pub(crate) position: (u16, u32),
 }
 
-/// What the files of a zone say.
+/// The records and warnings collected from the files of a zone.
 #[derive(Debug, Default)]
 pub(crate) struct ParsedZone {
-    /// The records, in order.
+    /// The records in file order.
     pub(crate) records: Vec<ParsedRecord>,
-    /// The files, that of the zone first.
+    /// The names of the files, starting with the main zone file.
     pub(crate) files: Vec<Arc<str>>,
-    /// What is left out or changed; the first [`MAX_WARNINGS`].
+    /// The first [`MAX_WARNINGS`] warnings about skipped or corrected records.
     pub(crate) warnings: Vec<ZoneWarning>,
-    /// The place of the first SOA record that was moved to the apex.
+    /// The position of the first SOA record that was moved to the apex.
     moved_soa: Option<(u16, u32)>,
-    /// The owner and the place of the first SOA record that belongs to another name.
+    /// The owner and position of the first SOA record whose owner is not the apex.
     foreign_soa: Option<(Name, (u16, u32))>,
 }
 
-/// Reads the files of one zone.
+/// The parser for the master files of one zone.
 struct MasterFileParser<'r, 'i> {
-    /// Apex of the zone.
     apex: &'r Name,
-    /// Gives files to include.
     include: &'r mut IncludeLoader<'i>,
-    /// Octets read so far.
+    /// The number of bytes read so far, over all files.
     octets: usize,
-    /// TTL of records without one, from `$TTL`.
+    /// The TTL of records that have none, from `$TTL`.
     default_ttl: Option<u32>,
-    /// TTL that was written last.
+    /// The most recent explicit TTL.
     last_ttl: Option<u32>,
-    /// Records read so far, those outside of the zone included.
+    /// The number of records read so far, including those outside the zone.
     count: usize,
-    /// How many records at the beginning wait for the SOA to have a TTL.
+    /// The number of leading records that have no TTL yet and will take it from the SOA.
     without_ttl: usize,
-    /// Result so far.
     parsed: ParsedZone,
 }
 
-/// What holds within one file.
+/// The parser state that is local to one file.
 #[derive(Clone, Debug)]
 struct FileScope {
-    /// What follows names without a final dot, in wire form.
+    /// The origin that is appended to relative names, in wire format.
     origin: Vec<u8>,
-    /// Owner of the record before.
+    /// The owner of the previous record.
     owner: Option<Name>,
-    /// Index of the file.
+    /// The index of the file in `ParsedZone::files`.
     file: u16,
-    /// How many files include it.
+    /// The `$INCLUDE` nesting depth.
     depth: usize,
 }
 
-/// What is wrong, and where.
+/// A parse error with its position in the current file.
 type PositionedError = (TextPosition, ParseErrorKind);
 
-/// Reads the files of the zone `apex`.
+/// Parses the master file of the zone `apex` and the files that it includes.
 pub(crate) fn read(
     apex: &Name,
     source: InputFile,
@@ -144,7 +137,7 @@ pub(crate) fn read(
     Ok(reader.parsed)
 }
 
-/// Takes records that come in wire form.
+/// Validates and collects records in wire format, such as those of a zone transfer.
 pub(crate) fn from_wire_records(
     apex: &Name,
     records: impl Iterator<Item = ReplyRecord>,
@@ -185,7 +178,8 @@ pub(crate) fn from_wire_records(
     Ok(parsed)
 }
 
-/// Whether octets can be a record of a type.
+/// Returns whether a record may be stored in a zone: its type is not a meta type, and its RDATA is
+/// well formed and would not break transfers.
 pub(crate) fn is_valid_record(rtype: Rtype, rdata: &[u8]) -> bool {
     let is_left_out = digest::breaks_transfers(rtype) && digest::check(rtype, rdata).is_err();
     !is_meta(rtype) && is_well_formed(rtype, rdata) && !is_left_out
@@ -195,10 +189,8 @@ fn is_well_formed(rtype: Rtype, rdata: &[u8]) -> bool {
     rdata.len() <= usize::from(u16::MAX) && fields::matches_layout(rtype, rdata)
 }
 
-// === impl Records ===
-
 impl ParsedZone {
-    /// Adds a record to the zone `apex`, or warns that it is left out.
+    /// Adds a record to the zone `apex`, or skips it with a warning.
     fn add(&mut self, apex: &Name, record: ParsedRecord) {
         let position = record.position;
         let kind = if !record.owner.is_within(apex) {
@@ -217,7 +209,7 @@ impl ParsedZone {
         self.warn(Some(position), kind);
     }
 
-    /// Notes what looks like a mistake.
+    /// Records a warning, unless there are already too many.
     pub(crate) fn warn(&mut self, position: Option<(u16, u32)>, kind: WarningKind) {
         if self.warnings.len() < MAX_WARNINGS {
             let position = position.and_then(|(file, line)| {
@@ -229,10 +221,8 @@ impl ParsedZone {
     }
 }
 
-// === impl Reader ===
-
 impl MasterFileParser<'_, '_> {
-    /// Reads a file and what it includes.
+    /// Parses a file and the files that it includes.
     fn parse_file(&mut self, source: InputFile, mut scope: FileScope) -> Result<(), ParseError> {
         let InputFile { name, octets } = source;
         self.octets = self.octets.saturating_add(octets.len());
@@ -261,7 +251,8 @@ impl MasterFileParser<'_, '_> {
         Ok(())
     }
 
-    /// The file that an entry includes, and what holds in it.
+    /// Loads the file of an `$INCLUDE` entry and returns it with its scope. Returns `Ok(None)` for
+    /// any other entry.
     fn load_include(
         &mut self,
         entry: &MasterEntry<'_>,
@@ -300,7 +291,7 @@ impl MasterFileParser<'_, '_> {
         Ok(Some((source, inner)))
     }
 
-    /// Reads an entry that is in one piece.
+    /// Parses a record, or any directive other than `$INCLUDE`.
     fn parse_entry(
         &mut self,
         entry: &MasterEntry<'_>,
@@ -324,7 +315,7 @@ impl MasterFileParser<'_, '_> {
         } else if first.is("$GENERATE") {
             return self.generate(first.position, rest, scope);
         } else if !first.is("$DATE") {
-            // BIND writes `$DATE` into what it dumps.
+            // BIND writes `$DATE` into its dumps.
             return Err((
                 first.position,
                 ParseErrorKind::UnknownDirective(first.excerpt()),
@@ -336,7 +327,6 @@ impl MasterFileParser<'_, '_> {
         }
     }
 
-    /// Reads a record.
     fn parse_record(
         &mut self,
         entry: &MasterEntry<'_>,
@@ -380,7 +370,7 @@ impl MasterFileParser<'_, '_> {
                 self.parsed.moved_soa.get_or_insert(position);
                 owner = self.apex.clone();
                 scope.owner = Some(owner.clone());
-                // Names of several labels in the data lack their final dot as well.
+                // Multi-label names in the RDATA then lack their final dot as well.
                 if rest.iter().take(2).all(|name| name.text.contains(&b'.')) {
                     origin = name::ROOT;
                 }
@@ -414,7 +404,8 @@ impl MasterFileParser<'_, '_> {
         Ok(())
     }
 
-    /// Reads what stands before the data: TTL and class in any order, and the type.
+    /// Parses the optional TTL and class, in either order. Returns the TTL, the type token and the
+    /// RDATA tokens.
     fn parse_header<'e, 't>(
         &mut self,
         start: TextPosition,
@@ -442,14 +433,14 @@ impl MasterFileParser<'_, '_> {
         }
     }
 
-    /// Warns of a name that seems to lack its final dot. `wire` ends with that name.
+    /// Warns about a name that seems to lack its final dot. `wire` ends with that name.
     fn warn_missing_final_dot(&mut self, token: &Token<'_>, wire: &[u8], scope: &FileScope) {
         let apex = self.apex.as_wire();
         let labels = apex.strip_suffix(&[0]).unwrap_or(apex);
         let is_doubled = wire
             .strip_suffix(apex)
             .is_some_and(|it| it.ends_with(labels));
-        // A single label may well be that of the zone, as in `home.home`.
+        // A single label may legitimately repeat the zone's name, as in `home.home`.
         let has_labels = |text: &str| text.contains('.') && !text.ends_with('.');
         if is_doubled && !self.apex.is_root() && has_labels(token.ascii()) {
             let kind = WarningKind::DoubledOrigin(self.apex.clone());
@@ -458,7 +449,6 @@ impl MasterFileParser<'_, '_> {
         }
     }
 
-    /// Reads a TTL.
     fn parse_ttl(&mut self, token: &Token<'_>, scope: &FileScope) -> Result<u32, PositionedError> {
         let to_error = || ParseErrorKind::Expected("a TTL such as 300 or 1h", token.excerpt());
         let ttl = time::seconds(token.ascii()).ok_or_else(|| (token.position, to_error()))?;
@@ -473,8 +463,8 @@ impl MasterFileParser<'_, '_> {
         Ok(ttl)
     }
 
-    /// The TTL of a record: its own, that of `$TTL`, the last one that was written
-    /// (RFC 1035 §5.1), or, where there is none at all, MINIMUM of the SOA.
+    /// Returns the TTL of a record: its own, else that of `$TTL`, else the last explicit one (RFC
+    /// 1035 §5.1), else the MINIMUM of the SOA.
     fn effective_ttl(&mut self, ttl: Option<u32>, rtype: Rtype, rdata: &[u8]) -> u32 {
         self.last_ttl = ttl.or(self.last_ttl);
         let known = ttl.or(self.default_ttl).or(self.last_ttl);
@@ -496,7 +486,7 @@ impl MasterFileParser<'_, '_> {
         known.or(minimum).unwrap_or(0)
     }
 
-    /// Makes records that differ by a number.
+    /// Expands a `$GENERATE` directive into records.
     fn generate(
         &mut self,
         at: TextPosition,
@@ -515,7 +505,8 @@ impl MasterFileParser<'_, '_> {
         }
         let is_head =
             |t: &&Token<'_>| time::seconds(t.ascii()).is_some() || class_of(t.ascii()).is_some();
-        // As BIND has it, one text in quotes is all the data, however many values it has.
+        // As in BIND, a single quoted string is the whole RDATA, even if it contains several
+        // fields.
         let is_one = rest.len() == rest.iter().take_while(is_head).count() + 2;
         let mut line = Vec::new();
         let written: usize = tokens.iter().map(|token| token.text.len()).sum();
@@ -552,7 +543,7 @@ impl MasterFileParser<'_, '_> {
     }
 }
 
-/// A name in wire form, with its origin.
+/// Parses a name into wire format, appending the origin if it is relative.
 fn absolute(token: &Token<'_>, scope: &FileScope) -> Result<Vec<u8>, PositionedError> {
     let mut wire = Vec::new();
     let read = name::read_name(token, &scope.origin, &mut wire);
@@ -560,12 +551,12 @@ fn absolute(token: &Token<'_>, scope: &FileScope) -> Result<Vec<u8>, PositionedE
     Ok(wire)
 }
 
-/// Whether a type exists in messages only (RFC 6895 §3.1).
+/// Returns whether a type occurs only in messages, never in zones (RFC 6895 §3.1).
 fn is_meta(rtype: Rtype) -> bool {
     matches!(rtype.0, 0 | 41 | 128..=255)
 }
 
-/// The column of an octet, in characters from 1 on.
+/// Returns the 1-based column, in characters, of the byte offset `at`.
 fn column(text: &[u8], at: usize) -> usize {
     let before = text.get(..at).unwrap_or(text);
     let line = before.rsplit(|octet| *octet == b'\n').next();
@@ -574,22 +565,23 @@ fn column(text: &[u8], at: usize) -> usize {
         .count()
 }
 
-/// The place of a record that is in no file.
+/// The position of a record that does not come from a file.
 const NO_POSITION: (u16, u32) = (u16::MAX, 0);
 
-/// How deep files may include one another.
+/// The maximum nesting depth of `$INCLUDE`.
 pub const MAX_DEPTH: usize = 7;
 
-/// Most files of one zone.
+/// The maximum number of files per zone.
 pub const MAX_FILES: usize = 1_000;
 
-/// Most records of one zone.
+/// The maximum number of records per zone.
 pub const MAX_RECORDS: usize = 1_000_000;
 
-/// Most octets of the files of one zone, with the lines that `$GENERATE` makes.
+/// The maximum total size of a zone's files in bytes, including the lines that `$GENERATE`
+/// produces.
 pub const MAX_OCTETS: usize = 256 << 20;
 
-/// Most warnings that are told about one zone.
+/// The maximum number of warnings reported per zone.
 pub const MAX_WARNINGS: usize = 100;
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! The NSEC3 chain of a zone that was signed elsewhere (RFC 5155).
 //!
-//! The tree of a zone contains its NSEC3 records like all others, so transfers, journals and stored
-//! copies need not know of them. Answers need them apart from the other names.
+//! The tree of a zone stores NSEC3 records like any others, so transfers, journals and stored
+//! secondary zones need no special handling. Answering queries needs a separate index of them.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use ring::digest::{Context, SHA1_FOR_LEGACY_USE_ONLY};
 
 use crate::tree::{NameSearchResult, NameTree, NodeChange, ZoneNode};
 
-/// The most additional iterations with which names are hashed.
+/// The maximum number of additional iterations with which names are hashed.
 ///
 /// Validators do not verify proofs with more, and treat them as insecure (RFC 9276 §3.2).
 pub const MAX_NSEC3_ITERATIONS: u16 = 150;
@@ -41,7 +41,7 @@ pub(crate) struct Nsec3Chain {
     names: NameTree,
 }
 
-/// The NSEC3 record that proves something about a name.
+/// The NSEC3 record that matches or covers the hash of a name.
 #[derive(Clone, Copy)]
 pub(crate) struct Nsec3Proof<'z> {
     pub(crate) node: &'z ZoneNode,
@@ -54,8 +54,6 @@ struct Nsec3Parameters {
     iterations: u16,
     salt: Box<[u8]>,
 }
-
-// === impl Nsec3Chain ===
 
 impl Nsec3Chain {
     /// Indexes the names of a zone, or returns `None` if its apex has no usable NSEC3PARAM record.
@@ -131,8 +129,6 @@ impl Nsec3Chain {
         Some(Nsec3Proof { node, is_match })
     }
 }
-
-// === impl Parameters ===
 
 impl Nsec3Parameters {
     /// Chooses the cheapest of the chains that the apex lists (RFC 5155 §7.3).

@@ -1,8 +1,8 @@
-//! Names of other stages within a zone.
+//! Merges the names of other stages into a zone.
 //!
-//! A zone's file stands in a row with the stages of its server block. Each RRset is
-//! decided by itself: the first stage that has it gives it. So a container that is
-//! labelled with the apex adds addresses and hides no MX.
+//! The zone file has a position among the stages of its server block. Each RRset is decided
+//! separately: the first stage that has it provides it. A container that is labelled with the apex
+//! therefore adds addresses without hiding the MX records.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,46 +17,44 @@ use crate::tree::NameTree;
 use crate::tree::NodeChange;
 use crate::tree::ZoneNode;
 
-/// What the stages of a block have for a name, each stage for itself, in their order.
-/// A stage that lacks the name may be left out.
+/// The RRsets that the other stages of a block provide for one name, with one list per stage, in
+/// stage order. Stages that lack the name may be omitted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StageClaims {
-    /// Stages before the zone's file, such as `hosts`.
+    /// The RRsets of stages that run before the zone file, such as `hosts`.
     pub before: Vec<Vec<Rrset>>,
-    /// Stages behind it, such as `docker-cluster`.
+    /// The RRsets of stages that run after the zone file, such as `docker-cluster`.
     pub after: Vec<Vec<Rrset>>,
 }
 
 /// A zone with the names of other stages merged in.
 #[derive(Clone, Debug)]
 pub struct MergedZone {
-    /// The zone without them.
+    /// The zone as loaded from its file.
     base: Zone,
-    /// The zone with them.
+    /// The zone including the names of other stages.
     zone: Zone,
 }
 
-// === impl Merged ===
-
 impl MergedZone {
-    /// Begins with a zone as its file has it.
+    /// Wraps a zone to which no names have been added yet.
     pub fn new(base: Zone) -> Self {
         let zone = base.clone();
         Self { base, zone }
     }
 
-    /// The zone with all names.
+    /// Returns the zone including the names of other stages.
     pub fn zone(&self) -> &Zone {
         &self.zone
     }
 
-    /// The zone after names have changed, and those of them that are hidden: of all that
-    /// stages say about such a name nothing is served. That is so outside of the zone, at
-    /// or below a zone cut, below a DNAME, where the file has the same types itself, and
-    /// for all names if the zone was signed elsewhere.
+    /// Applies changed claims. Returns the new zone and the hidden names, for which none of the
+    /// claimed records are served. A name is hidden if it is outside the zone, at or below a zone
+    /// cut, or below a DNAME, if the file has the same types itself, or if the zone was signed
+    /// elsewhere.
     ///
-    /// `claims` has all that stages say about each of these names now; nothing takes
-    /// the name back to what the file says.
+    /// `claims` must contain all current claims for each changed name. Empty claims restore the
+    /// name to its records in the file.
     #[must_use]
     pub fn with_claims(&self, claims: &BTreeMap<Name, StageClaims>) -> (Self, Vec<Name>) {
         let mut hidden = Vec::new();
@@ -91,14 +89,14 @@ impl MergedZone {
             .is_some_and(|(key, _)| key.octets().is_empty());
         let mut zone = self.zone.with_changes(&changes);
         if has_apex {
-            // The file's SOA has taken its place again, with the serial of the file.
+            // Rebuilding the apex restored the file's SOA, and with it the file's serial.
             zone = zone.with_serial(self.zone.soa().serial);
         }
         let base = self.base.clone();
         (Self { base, zone }, hidden)
     }
 
-    /// The same with another serial.
+    /// Returns a copy with another serial.
     #[must_use]
     pub fn with_serial(&self, serial: u32) -> Self {
         Self {
@@ -108,16 +106,14 @@ impl MergedZone {
     }
 }
 
-// === impl Claims ===
-
 impl StageClaims {
-    /// Whether no stage has a record of the name.
+    /// Returns whether no stage has a record for the name.
     fn is_empty(&self) -> bool {
         self.before.iter().chain(&self.after).all(Vec::is_empty)
     }
 }
 
-/// The RRsets of a name, by type: `own` are those of the zone's file.
+/// Merges the RRsets of the zone file (`own`) with those of the other stages, sorted by type.
 fn merge(own: &[Rrset], claims: &StageClaims, is_apex: bool) -> Vec<Rrset> {
     let before = claims.before.iter().map(|sets| (&sets[..], false));
     let after = claims.after.iter().map(|sets| (&sets[..], false));
@@ -131,8 +127,8 @@ fn merge(own: &[Rrset], claims: &StageClaims, is_apex: bool) -> Vec<Rrset> {
         if sets.is_empty() {
             continue;
         }
-        // The first stage that has the name says whether it is an alias. The apex has a
-        // SOA, whatever stands beside it.
+        // The first stage that has the name decides whether it is an alias. The apex never is,
+        // because it must keep its SOA.
         let has_alias = sets.iter().any(|set| set.rtype() == Rtype::CNAME);
         if *is_alias.get_or_insert(has_alias && !is_apex) {
             if merged.is_empty() {
@@ -140,9 +136,9 @@ fn merge(own: &[Rrset], claims: &StageClaims, is_apex: bool) -> Vec<Rrset> {
             }
             break;
         }
-        // A and AAAA count as one: a name has the addresses of one stage.
+        // A and AAAA are treated as one type: all addresses of a name come from one stage.
         let has_address = is_withheld || ADDRESSES.iter().any(|rtype| merged.contains_key(rtype));
-        // By HINFO a stage says that the name has no address for now.
+        // A stage uses HINFO to signal that the name currently has no address.
         is_withheld |= !is_own && sets.iter().any(|set| set.rtype() == Rtype::HINFO);
         for set in sets {
             let rtype = set.rtype();
@@ -155,7 +151,8 @@ fn merge(own: &[Rrset], claims: &StageClaims, is_apex: bool) -> Vec<Rrset> {
     merged.into_values().collect()
 }
 
-/// Whether a stage may give a type: what makes a zone is its operator's word.
+/// Returns whether another stage may provide a type. Types that define the structure or the signing
+/// of a zone come only from the zone file.
 fn is_claimable(rtype: Rtype, is_apex: bool) -> bool {
     let makes_zone = [
         Rtype::SOA,
@@ -169,7 +166,7 @@ fn is_claimable(rtype: Rtype, is_apex: bool) -> bool {
     is_claimable && (rtype != Rtype::CNAME || !is_apex)
 }
 
-/// Whether another zone has the name, or a DNAME moves it away.
+/// Returns whether a name is at or below a delegation, or below a DNAME.
 fn is_below_cut(tree: &NameTree, key: &NameKey) -> bool {
     let is_moved = |above: &[u8]| tree.node(above).is_some_and(|node| node.has(Rtype::DNAME));
     let mut path = key.path();
@@ -180,7 +177,7 @@ fn is_below_cut(tree: &NameTree, key: &NameKey) -> bool {
         })
 }
 
-/// Types that count as one.
+/// The address types, which are merged as a unit.
 const ADDRESSES: [Rtype; 2] = [Rtype::A, Rtype::AAAA];
 
 #[cfg(test)]
@@ -190,12 +187,11 @@ mod tests {
     use super::*;
     use crate::InputFile;
 
-    /// What the file of `example.org` has.
+    /// The zone file of `example.org`.
     const FILE: &str = "$TTL 300\n@ SOA ns a 1 2 3 4 60\n@ NS ns\n@ MX 1 mail\nns A 192.0.2.1\n\
         www A 192.0.2.2\nalias CNAME www\ntext TXT x\nsub NS ns.sub\nns.sub A 192.0.2.3\nold DNAME new\n\
         *.w A 192.0.2.4\n";
 
-    /// A zone from a file.
     fn zone(text: &str) -> Zone {
         let source = InputFile {
             name: "db".into(),
@@ -207,7 +203,7 @@ mod tests {
             .zone
     }
 
-    /// RRsets from `A 192.0.2.1` and the like, apart by commas.
+    /// Parses comma-separated RRsets such as `A 192.0.2.1`.
     fn sets(text: &str) -> Vec<Rrset> {
         let sets = text.split(", ").map(|set| {
             let (rtype, value) = set.split_once(' ').unwrap();
@@ -220,7 +216,7 @@ mod tests {
         sets.collect()
     }
 
-    /// The types of a name and its TTLs: 300 from the file, 60 from a stage.
+    /// Formats the types and TTLs of a name. A TTL of 300 comes from the file, and 60 from a stage.
     fn types_and_ttls(zone: &Zone, name: &Name) -> String {
         let node = NameKey::from_name(name, zone.apex())
             .and_then(|key| zone.tree().node(key.octets()).cloned());
@@ -239,11 +235,11 @@ mod tests {
             ("@", "", "A 192.0.2.9", "A:60 NS:300 SOA:300 MX:300"),
             ("@", "", "CNAME a.example", "NS:300 SOA:300 MX:300"),
             ("www", "", "A 192.0.2.9", "A:300"),
-            // A and AAAA count as one.
+            // A and AAAA are treated as one type.
             ("www", "", "AAAA 2001:db8::9", "A:300"),
             ("www", "AAAA 2001:db8::9", "", "AAAA:60"),
             ("text", "", "A 192.0.2.9", "A:60 TXT:300"),
-            // The first that has the name says whether it is an alias.
+            // The first stage that has the name decides whether it is an alias.
             ("text", "", "CNAME a.example", "TXT:300"),
             ("text", "CNAME a.example", "", "CNAME:60"),
             ("alias", "", "A 192.0.2.9", "CNAME:300"),

@@ -1,27 +1,24 @@
 //! The keys of the parameters of SVCB and HTTPS records (RFC 9460 §14.3).
 
-/// The name of a key: a known one, or `key` and the number.
+/// Returns the name of a key, or the form `key123` if it has none.
 pub(crate) fn name_of(key: u16) -> String {
     let known = KEYS.iter().find(|(_, known)| *known == key);
     known.map_or_else(|| format!("key{key}"), |(name, _)| (*name).to_owned())
 }
 
-/// Keys that a client must understand.
+/// The parameter that lists the keys that a client must support.
 pub(crate) const MANDATORY: u16 = 0;
-/// Protocols of the application.
+/// The parameter that lists the supported application protocols.
 pub(crate) const ALPN: u16 = 1;
-/// The protocol that every client speaks is not there.
+/// The parameter that states that the default protocol is not supported.
 pub(crate) const NO_DEFAULT_ALPN: u16 = 2;
-/// Port.
 pub(crate) const PORT: u16 = 3;
-/// IPv4 addresses.
 pub(crate) const IPV4HINT: u16 = 4;
-/// How to encrypt the client's first message.
+/// The parameter with the Encrypted Client Hello configuration.
 pub(crate) const ECH: u16 = 5;
-/// IPv6 addresses.
 pub(crate) const IPV6HINT: u16 = 6;
 
-/// Groups of keys that TLS may agree on.
+/// The parameter that lists the supported TLS key exchange groups.
 pub(crate) const GROUPS: u16 = 9;
 
 /// Names of the keys (IANA, Service Parameter Keys).

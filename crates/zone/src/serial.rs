@@ -1,49 +1,50 @@
-//! Serial numbers of zones (RFC 1982), and how members of a cluster agree on them.
+//! Serial numbers of zones (RFC 1982), and how the members of a cluster agree on them.
 //!
-//! A secondary may ask any member, and takes what has a higher serial than its own copy:
-//! as a whole, or as what changed since that serial (RFC 1995). So one serial must never
-//! stand for two contents, even if members do not hear each other, and members with one
-//! content must end with one serial.
+//! A secondary may query any member, and transfers the zone if the serial is higher than its own:
+//! either in full, or as the changes since its serial (RFC 1995). So one serial must never identify
+//! two contents, even while members cannot reach each other, and members with the same content must
+//! converge on one serial.
 //!
-//! For the first, members number new contents from different [`Row`]s.
-//! For the second, they tell each other the serial
-//! and a digest of the content, and whoever has that content takes the higher serial over.
-//! All this is decided here, without a clock or a network.
+//! For the first goal, each member numbers new contents from its own [`SerialStripe`]. For the
+//! second, members announce their serial and a digest of the content, and a member with the same
+//! content adopts the higher serial. This module makes these decisions without a clock or a
+//! network.
 
-/// The serial of a zone at one member.
+/// One member's state for choosing the serial of a zone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SerialState {
-    /// The serial in effect.
+    /// The current serial.
     serial: u32,
-    /// Digest of the content in effect.
+    /// The digest of the current content.
     content: u64,
-    /// The highest serial that anybody has told, or the own one.
+    /// The highest serial known, whether announced by a member, seen on a secondary or our own.
     highest: u32,
-    /// The content it stands for; nothing if that is not known.
+    /// The digest of the content that `highest` identifies, or `None` if it is unknown or
+    /// ambiguous.
     highest_content: Option<u64>,
-    /// The serials that this member gives.
+    /// The stripe from which this member issues serials. It differs from `assigned` after a
+    /// collision.
     stripe: SerialStripe,
-    /// The row that it was told to use.
+    /// The stripe that was last passed to `set_stripe`.
     assigned: SerialStripe,
-    /// The last one that it gave.
+    /// The last serial that this member issued.
     issued: u32,
-    /// The content that it gave that one to.
+    /// The digest of the content for which `issued` was issued.
     issued_content: u64,
 }
 
-/// The serials that one member gives to new contents.
+/// The subset of serial numbers that one cluster member may issue, so that members do not issue the
+/// same serial for different contents.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SerialStripe {
-    /// All: it is alone.
+    /// Every serial, for a server without a cluster.
     All,
-    /// Every [`ROWS`]th, from this one on.
+    /// The serials that leave this remainder when divided by [`STRIPE_COUNT`].
     Every(u8),
 }
 
-// === impl Serials ===
-
 impl SerialState {
-    /// Begins with a serial for a content.
+    /// Creates the state for a zone with the given serial and content digest.
     pub fn new(serial: u32, content: u64) -> Self {
         Self {
             serial,
@@ -57,26 +58,26 @@ impl SerialState {
         }
     }
 
-    /// The serial in effect.
+    /// Returns the current serial.
     pub fn serial(&self) -> u32 {
         self.serial
     }
 
-    /// Digest of the content in effect.
+    /// Returns the digest of the current content.
     pub fn content(&self) -> u64 {
         self.content
     }
 
-    /// Gives serials of a row from now on, unless it was told so before: it may have left this
-    /// row to another member.
+    /// Assigns the stripe for new serials. Repeating the previous assignment has no effect, because
+    /// this member may have moved to another stripe after a collision.
     pub fn set_stripe(&mut self, stripe: SerialStripe) {
         if std::mem::replace(&mut self.assigned, stripe) != stripe {
             self.stripe = stripe;
         }
     }
 
-    /// The content has changed. `least` is what the serial should be at least, if it can:
-    /// that of the file, or the time in seconds. Gives the new serial.
+    /// Records a new content digest and returns the serial for it. A newly issued serial is at
+    /// least `floor`, which is the serial of the file or the time in seconds.
     pub fn change(&mut self, content: u64, floor: u32) -> u32 {
         if content == self.content {
             return self.serial;
@@ -92,8 +93,9 @@ impl SerialState {
         self.issue(next)
     }
 
-    /// The zone is as its operator has it, in its file or at its primary, and has this
-    /// serial there. Gives the one in effect.
+    /// Records content that comes unmodified from the zone's file or primary, where it has
+    /// `serial`. That serial is kept if it is newer than all conflicting ones. Returns the
+    /// resulting serial.
     pub fn adopt(&mut self, content: u64, serial: u32) -> u32 {
         let known = match content == self.content {
             true => self.serial,
@@ -106,11 +108,11 @@ impl SerialState {
         self.set(serial)
     }
 
-    /// Another member has told its serial and content. Gives the new serial, if this
-    /// member takes it over.
+    /// Handles another member's announcement of its serial and content digest. Returns this
+    /// member's new serial if it changes.
     pub fn on_peer_version(&mut self, serial: u32, content: u64) -> Option<u32> {
-        // Only another member can have given a later serial of this row, or the last one for
-        // something else.
+        // A later serial of our stripe, or our last serial with other content, means that another
+        // member uses the same stripe.
         let is_own = (serial, content) == (self.issued, self.issued_content);
         let is_foreign = !is_own && content != self.content && !is_newer(self.issued, serial);
         if is_foreign && self.stripe != SerialStripe::All && self.stripe.next(serial) == serial {
@@ -122,7 +124,8 @@ impl SerialState {
         } else if serial == self.highest && self.highest_content != Some(content) {
             self.highest_content = None;
             if serial == self.serial {
-                // A secondary cannot know which content its copy has.
+                // The serial is ambiguous: a secondary cannot know which of the two contents it
+                // has.
                 return Some(self.issue(increment(serial)));
             }
         }
@@ -130,9 +133,9 @@ impl SerialState {
         is_better.then(|| self.set(serial))
     }
 
-    /// A secondary has a copy with this serial, and nobody knows its content any more:
-    /// after a restart, or when the member that told the highest serial is gone. Gives
-    /// the new serial, if there has to be one.
+    /// Moves past a serial that a secondary has and whose content is unknown, as after a restart or
+    /// when the member that announced the highest serial has left. Returns the new serial if one
+    /// was needed.
     pub fn surpass(&mut self, serial: u32) -> Option<u32> {
         if is_newer(serial, self.highest) {
             self.highest = serial;
@@ -142,14 +145,14 @@ impl SerialState {
         (!is_above).then(|| self.issue(increment(self.highest)))
     }
 
-    /// Numbers the content in effect: from `least` on, with a serial of the own row.
+    /// Issues the first serial of our stripe at or after `floor` for the current content.
     fn issue(&mut self, floor: u32) -> u32 {
         self.issued = self.stripe.next(floor);
         self.issued_content = self.content;
         self.set(self.issued)
     }
 
-    /// Takes a serial for the content in effect.
+    /// Makes `serial` the serial of the current content.
     fn set(&mut self, serial: u32) -> u32 {
         self.serial = serial;
         if !is_newer(self.highest, serial) {
@@ -160,15 +163,13 @@ impl SerialState {
     }
 }
 
-// === impl Row ===
-
 impl SerialStripe {
-    /// The row of a member, given a number that is its own, such as a digest of its id.
+    /// Derives a member's stripe from a number that identifies it, such as a digest of its ID.
     pub fn from_id(number: u64) -> Self {
         Self::Every(u8::try_from(number % u64::from(STRIPE_COUNT)).unwrap_or_default())
     }
 
-    /// The first serial of the row from `least` on.
+    /// Returns the first nonzero serial of the stripe at or after `floor`.
     fn next(self, floor: u32) -> u32 {
         let serial = match self {
             Self::All => floor,
@@ -177,7 +178,7 @@ impl SerialStripe {
                 floor.wrapping_add(ahead)
             }
         };
-        // Some take zero for none.
+        // Some servers treat serial zero as unset.
         match (serial, self) {
             (0, Self::All) => 1,
             (0, Self::Every(_)) => u32::from(STRIPE_COUNT),
@@ -185,7 +186,8 @@ impl SerialStripe {
         }
     }
 
-    /// Another row, which somebody with another `content` would not choose as well.
+    /// Returns a different stripe after a collision. It depends on `content`, so that the other
+    /// member is unlikely to choose the same one.
     fn other(self, content: u64) -> Self {
         match self {
             Self::All => Self::All,
@@ -196,17 +198,16 @@ impl SerialStripe {
     }
 }
 
-/// Whether a serial comes after another one (RFC 1982 §3.2).
+/// Returns whether `serial` is later than `other` in serial number arithmetic (RFC 1982 §3.2).
 pub fn is_newer(serial: u32, other: u32) -> bool {
     (1..1 << 31).contains(&serial.wrapping_sub(other))
 }
 
-/// The next serial.
 fn increment(serial: u32) -> u32 {
     serial.wrapping_add(1)
 }
 
-/// How many rows there are. It divides 2^32, so that rows go on where serials begin anew.
+/// The number of stripes. It divides 2^32, so stripes stay aligned when serials wrap around.
 const STRIPE_COUNT: u8 = 64;
 
 #[cfg(test)]
@@ -286,31 +287,30 @@ mod tests {
     /// A step of the simulation.
     #[derive(Clone, Debug)]
     enum SimulationStep {
-        /// A member sees another content.
+        /// A member's content changes.
         Change(usize, u64),
-        /// One member hears what another one has now. Those that are cut off from each
-        /// other have none of these between them.
+        /// The first member announces its version to the second. Partitioned members have no such
+        /// steps between them.
         Announce(usize, usize),
-        /// The secondary asks a member and transfers what is newer.
+        /// The secondary polls a member and transfers the zone if it is newer.
         Poll(usize),
-        /// A member starts anew, and asks the secondary for its serial, or cannot.
+        /// A member restarts. The flag is whether it can query the secondary's serial.
         Restart(usize, bool),
     }
 
-    /// A member: its serials, and the versions that its journal has.
+    /// A simulated cluster member, with its serial state and the versions in its journal.
     #[derive(Clone, Debug)]
     struct SimulatedMember {
-        /// The serials.
         serials: SerialState,
-        /// Contents by serial.
+        /// The content digest of each serial.
         versions: BTreeMap<u32, u64>,
     }
 
-    /// What a secondary has: serial and content.
+    /// The serial and content digest of the zone on a secondary.
     type SecondaryVersion = (u32, u64);
 
     impl SimulatedMember {
-        /// One that starts at some time, as the one with this number.
+        /// Starts the member with the ID `number` at `time`.
         fn start(number: u64, content: u64, time: u32) -> Self {
             let mut serials = SerialState::new(time, !content);
             serials.set_stripe(SerialStripe::from_id(number));
@@ -321,18 +321,18 @@ mod tests {
             member
         }
 
-        /// Notes the version in effect.
+        /// Records the current version in the journal.
         fn record_version(&mut self) {
             self.versions
                 .insert(self.serials.serial(), self.serials.content());
         }
 
-        /// Hands over to a secondary what changed since its serial, or all.
+        /// Simulates an incremental or full transfer to a secondary that is behind.
         fn transfer(&self, secondary: &mut SecondaryVersion) {
             if !is_newer(self.serials.serial(), secondary.0) {
                 return;
             }
-            // Changes are put on top of what the secondary has.
+            // An incremental transfer is applied on top of the secondary's content.
             if let Some(content) = self.versions.get(&secondary.0) {
                 assert_eq!(
                     *content, secondary.1,
@@ -344,7 +344,7 @@ mod tests {
         }
     }
 
-    /// Any step of so many members.
+    /// Generates an arbitrary step for a cluster of `members` members.
     fn step(members: usize) -> impl Strategy<Value = SimulationStep> {
         prop_oneof![
             3 => (0..members, 0..4_u64).prop_map(|(member, content)| SimulationStep::Change(member, content)),
@@ -390,7 +390,8 @@ mod tests {
                     }
                 }
             }
-            // In the end all see the same, and tell it to all, and one asks the secondary.
+            // Finally, all members get the same content and announce it to each other, and one
+            // queries the secondary.
             for member in &mut members {
                 member.serials.change(last, 0);
                 member.record_version();

@@ -1,4 +1,4 @@
-//! A zone as a master file (RFC 1035 §5), for whoever keeps it on disk.
+//! Writes a zone as a master file (RFC 1035 §5), for storing it on disk.
 
 use std::io;
 use std::io::Write;
@@ -13,16 +13,16 @@ use crate::value::generic;
 use crate::value::name;
 
 impl Zone {
-    /// Writes all records, the SOA first, one a line: absolute names, TTL, class, type and
-    /// data. Data without an obvious text is written in octets (RFC 3597 §5).
+    /// Writes all records, one per line and the SOA first, with absolute name, TTL, class, type and
+    /// RDATA. RDATA without an unambiguous text form is written in the generic form (RFC 3597 §5).
     ///
     /// # Errors
     ///
-    /// What `out` says.
+    /// Fails if writing to `out` fails.
     pub fn write_text(&self, out: &mut impl Write) -> io::Result<()> {
         let soa = self.rrset(self.apex(), Rtype::SOA);
         let soa = soa.map(|soa| (self.apex().clone(), soa));
-        // There is no other one.
+        // The only SOA is the one at the apex.
         let others = self.rrsets().filter(|(_, set)| set.rtype() != Rtype::SOA);
         for (owner, set) in soa.into_iter().chain(others) {
             let (owner, rtype) = (name(owner.as_wire()), set.rtype());
@@ -36,9 +36,10 @@ impl Zone {
     }
 }
 
-/// Type and data of a record.
+/// Formats the type and RDATA of a record.
 fn type_and_rdata(rtype: Rtype, rdata: &[u8]) -> String {
-    // A type that only newer readers know, and one without data, are octets for all.
+    // Types without a common mnemonic, and empty RDATA, use the generic form, which every parser
+    // accepts.
     match format_fields(rtype, rdata, exact_word).filter(|_| rtype.mnemonic().is_some()) {
         Some(words) => format!("{rtype} {words}"),
         None => format!("TYPE{} {}", rtype.0, generic(rdata)),
@@ -50,7 +51,6 @@ mod tests {
     use super::*;
     use crate::InputFile;
 
-    /// The zone `example.org` of a text.
     fn zone(text: &[u8]) -> Zone {
         let source = InputFile {
             name: "db".into(),

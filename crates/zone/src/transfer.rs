@@ -1,4 +1,4 @@
-//! Transfers of zones: the messages that a secondary gets, and what it makes of them.
+//! Encodes and decodes the messages of zone transfers (AXFR and IXFR).
 
 mod incoming;
 mod outgoing;
@@ -16,7 +16,8 @@ pub use incoming::TransferProgress;
 pub use outgoing::TransferContent;
 pub use outgoing::TransferEncoder;
 
-/// The serial that an answer gives a zone; `None` if its sender does not have that.
+/// Returns the serial of the zone `apex` from a SOA response, or `None` if it is not an
+/// authoritative answer with that SOA.
 pub fn serial_of(message: &Message, apex: &Name) -> Option<u32> {
     let is_own = message.rcode() == Rcode::NOERROR && message.flags().has(Flags::AUTHORITATIVE);
     let mut answers = message.records().filter(|record| {
@@ -25,7 +26,7 @@ pub fn serial_of(message: &Message, apex: &Name) -> Option<u32> {
             && record.owner().as_ref() == Some(apex)
     });
     let soa = answers.next().filter(|_| is_own)?;
-    // Behind the serial are four more numbers (RFC 1035 §3.3.13).
+    // The serial is followed by four more 32-bit fields (RFC 1035 §3.3.13).
     let serial = soa.rdata().last_chunk::<20>()?.first_chunk()?;
     Some(u32::from_be_bytes(*serial))
 }

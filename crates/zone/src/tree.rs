@@ -1,13 +1,13 @@
-//! The names of a zone in canonical order, immutable.
+//! A persistent B-tree of the names of a zone, in canonical order.
 //!
-//! Names stand in leaves, and these in branches, each of at most [`MOST`]. A changed name
-//! costs a new leaf and new branches above it, however many names there are; all else is
-//! shared with the tree before. What lies between names (empty non-terminals, the closest
-//! encloser, the name before a gap) follows from the order and is not stored.
+//! Names are stored in leaves, and leaves in branches, each with at most [`MAX_FANOUT`] children.
+//! Changing a name copies one leaf and the branches above it; everything else is shared with the
+//! previous tree. Empty non-terminals, closest enclosers and the predecessor of a missing name
+//! follow from the order and are not stored.
 //!
-//! In a large tree each look at another place is one that no cache has. So leaves and
-//! branches have the beginnings of keys ([`Head`]) beside them, and what is about to be
-//! shared is looked at together ([`warm`]).
+//! In a large tree, nearly every pointer that is followed is a CPU cache miss. Leaves and branches
+//! therefore store key prefixes ([`KeyPrefix`]) inline, and reference counts are prefetched before
+//! they are incremented ([`prefetch`]).
 
 use std::cmp::Ordering;
 use std::hint::black_box;
@@ -22,109 +22,93 @@ use smallvec::SmallVec;
 use crate::key;
 use crate::key::NameKey;
 
-/// A name that has records.
+/// A name of a zone, with its RRsets.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ZoneNode {
-    /// Its place in the order.
     pub(crate) key: NameKey,
-    /// Its RRsets by type; at least one. Signatures are RRsets of their own.
-    /// Most names have one, which then takes no allocation.
+    /// The RRsets, sorted by type; there is at least one. Signatures form their own RRset. Most
+    /// names have a single RRset, which is stored inline.
     pub(crate) sets: SmallVec<[Rrset; 1]>,
 }
 
-/// The names in canonical order.
+/// An immutable B-tree of the names of a zone, in canonical order.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct NameTree {
     /// The branches of the highest level.
     top: Arc<[Subtree]>,
 }
 
-/// A part of a tree, which has at least one name. Branches side by side are of one
-/// height.
+/// A non-empty subtree of a `NameTree`. Siblings have the same height.
 #[derive(Clone, Debug)]
 struct Subtree {
-    /// The beginning of the key of its last name.
+    /// The key prefix of the last name in the subtree.
     last: KeyPrefix,
-    /// What it has.
     children: SubtreeChildren,
 }
 
-/// What a branch has.
+/// The children of a subtree: either names or lower subtrees.
 #[derive(Clone, Debug)]
 enum SubtreeChildren {
-    /// Names.
     Leaf(Arc<[LeafEntry]>),
-    /// Branches of the next lower level.
     Inner(Arc<[Subtree]>),
 }
 
-/// A name in a leaf.
+/// A name in a leaf of the tree, with its key prefix for fast comparison.
 #[derive(Clone, Debug)]
 pub(crate) struct LeafEntry {
-    /// The beginning of its key.
     prefix: KeyPrefix,
-    /// The name.
     pub(crate) node: Arc<ZoneNode>,
 }
 
-/// The first octets of a key, with zeros behind a shorter one. Heads that differ compare as
-/// their keys do.
+/// The first 16 bytes of a key, padded with zeros. Prefixes that differ compare like their keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct KeyPrefix([u64; 2]);
 
-/// A way through a tree, in order.
+/// An in-order iterator over a tree that can skip whole subtrees.
 struct TreeCursor<'t> {
-    /// What is left of each level, the highest first.
+    /// The unvisited subtrees of each level, highest level first.
     levels: Vec<&'t [Subtree]>,
-    /// What is left of a leaf.
+    /// The unvisited entries of the current leaf.
     leaf: &'t [LeafEntry],
 }
 
-/// A way back through a tree, from some name on.
+/// An iterator over the names of a tree in reverse order, starting before a given key.
 struct ReverseTreeCursor<'t>(TreeCursor<'t>);
 
-/// What comes next on a way.
+/// The next item of a `TreeCursor`: a name, or a subtree that has not been entered.
 #[derive(Clone, Copy)]
 enum CursorItem<'t> {
-    /// A name.
     Node(&'t LeafEntry),
-    /// A part that nobody has entered.
     Branch(&'t Subtree),
 }
 
-/// Where a name is, or would be.
+/// The result of searching a zone's tree for a name.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum NameSearchResult<'t> {
-    /// It has records.
+    /// The name has records.
     Node(&'t ZoneNode),
-    /// Names below it have some: it is an empty non-terminal.
+    /// The name is an empty non-terminal: only names below it have records.
     EmptyNonTerminal,
-    /// It does not exist; the octets of the key of its closest encloser.
+    /// The name does not exist. Contains the key length of its closest encloser.
     Missing(usize),
 }
 
-/// A name that changes: its new records, or none.
+/// A change to one name: its new node, or `None` to remove it.
 pub(crate) type NodeChange = (NameKey, Option<Arc<ZoneNode>>);
 
-// === impl Node ===
-
 impl ZoneNode {
-    /// The RRset of a type.
     pub(crate) fn set(&self, rtype: Rtype) -> Option<RrsetRef<'_>> {
         let at = self.sets.binary_search_by_key(&rtype, Rrset::rtype).ok()?;
         self.sets.get(at).map(Rrset::borrowed)
     }
 
-    /// Whether there is an RRset of a type.
     pub(crate) fn has(&self, rtype: Rtype) -> bool {
         self.set(rtype).is_some()
     }
 }
 
-// === impl Tree ===
-
 impl NameTree {
-    /// Takes names that stand in order, none twice.
+    /// Builds a tree from nodes that are sorted and free of duplicates.
     pub(crate) fn from_sorted(nodes: &[Arc<ZoneNode>]) -> Self {
         debug_assert!(nodes.is_sorted_by(|a, b| a.key < b.key));
         let leaves = nodes.chunks(MAX_FANOUT / 2);
@@ -135,7 +119,7 @@ impl NameTree {
         Self::from_subtrees(leaves.collect())
     }
 
-    /// Puts branches above others until there are few enough.
+    /// Builds a tree by adding levels above `top` until the highest level is small enough.
     fn from_subtrees(mut top: Vec<Subtree>) -> Self {
         while top.len() > MAX_FANOUT {
             let inner = top.chunks(MAX_FANOUT / 2);
@@ -144,9 +128,9 @@ impl NameTree {
         Self { top: top.into() }
     }
 
-    /// The records of a name.
+    /// Returns the node with exactly this key.
     pub(crate) fn node(&self, key: &[u8]) -> Option<&ZoneNode> {
-        // Each answer looks at the apex, which comes first.
+        // Fast path for the apex, which is the first name and is needed for every answer.
         if key.is_empty() {
             let first = self.top.first()?.first_node();
             return first.filter(|node| node.key.octets().is_empty());
@@ -156,12 +140,12 @@ impl NameTree {
         found.map(|entry| &*entry.node)
     }
 
-    /// Where a name is.
+    /// Searches for a name, and classifies it if it has no records.
     pub(crate) fn search(&self, key: &[u8]) -> NameSearchResult<'_> {
         self.locate(key).0
     }
 
-    /// Where a name is and, if it has no records, the nearest name before it.
+    /// Searches for a name. If it has no records, also returns the nearest name before it.
     pub(crate) fn locate(&self, key: &[u8]) -> (NameSearchResult<'_>, Option<&ZoneNode>) {
         let (mut level, mut passed, prefix) = (&self.top[..], None, KeyPrefix::from_key(key));
         let names: &[LeafEntry] = loop {
@@ -185,7 +169,7 @@ impl NameTree {
         if next.is_some_and(|node| node.key.octets().starts_with(key)) {
             return (NameSearchResult::EmptyNonTerminal, before);
         }
-        // Of all names, the neighbors have the most labels in common with it.
+        // The two neighbors share the most labels with the missing name.
         let octets = |node: Option<&'_ ZoneNode>| {
             node.map_or(0, |n| key::common_ancestor_len(n.key.octets(), key))
         };
@@ -195,12 +179,12 @@ impl NameTree {
         )
     }
 
-    /// The last name in the order.
+    /// Returns the last name in canonical order.
     pub(crate) fn last(&self) -> Option<&ZoneNode> {
         Some(&self.top.last()?.last_entry()?.node)
     }
 
-    /// The names before `key`, the nearest one first.
+    /// Returns the names before `key`, nearest first.
     pub(crate) fn before(&self, key: &[u8]) -> impl Iterator<Item = &ZoneNode> {
         let (mut levels, mut level) = (Vec::new(), &self.top[..]);
         let prefix = KeyPrefix::from_key(key);
@@ -220,12 +204,13 @@ impl NameTree {
         }
     }
 
-    /// All names in order.
+    /// Returns all names in canonical order.
     pub(crate) fn nodes(&self) -> impl Iterator<Item = &Arc<ZoneNode>> {
         self.cursor().map(|entry| &entry.node)
     }
 
-    /// The next few names from `key` on: the rest of a leaf. None if there is none.
+    /// Returns the entries from `key` to the end of its leaf. The slice is empty if no name is at
+    /// or after `key`.
     pub(crate) fn leaf_from(&self, key: &[u8]) -> &[LeafEntry] {
         let (mut level, prefix) = (&self.top[..], KeyPrefix::from_key(key));
         loop {
@@ -241,7 +226,6 @@ impl NameTree {
         }
     }
 
-    /// A way through all names.
     fn cursor(&self) -> TreeCursor<'_> {
         TreeCursor {
             levels: vec![&self.top],
@@ -249,8 +233,8 @@ impl NameTree {
         }
     }
 
-    /// The names that two trees do not share, those of parts that they share left out.
-    /// `visit` sees what was there and what is there.
+    /// Calls `visit` with the old and the new node of each name that differs between two trees.
+    /// Shared subtrees are skipped.
     pub(crate) fn compare<'t, B>(
         &'t self,
         newer: &'t Self,
@@ -265,7 +249,8 @@ impl NameTree {
                 (None, Some(_)) => Ordering::Greater,
                 (Some(was), Some(is)) => was.first_key().cmp(&is.first_key()),
             };
-            // What begins later stays whole until it has its turn.
+            // Advance only the side that comes first, so that the other side's subtree stays whole
+            // and may still be skipped.
             let (was, is) = (was.filter(|_| order.is_le()), is.filter(|_| order.is_ge()));
             let height = |step: Option<CursorItem<'_>>| step.map_or(0, CursorItem::height);
             let (old_height, new_height) = (height(was), height(is));
@@ -291,7 +276,7 @@ impl NameTree {
         }
     }
 
-    /// The tree after changes, which stand in order, none of them twice.
+    /// Returns the tree with `changes` applied. They must be sorted and free of duplicates.
     pub(crate) fn with_changes(&self, changes: &[NodeChange]) -> Self {
         debug_assert!(changes.is_sorted_by(|a, b| a.0 < b.0));
         let mut top = apply_changes(&self.top, changes);
@@ -304,10 +289,8 @@ impl NameTree {
     }
 }
 
-// === impl Branch ===
-
 impl Subtree {
-    /// Names as a branch; nothing if there are none.
+    /// Creates a leaf, or returns `None` if `names` is empty.
     fn leaf(names: impl Into<Arc<[LeafEntry]>>) -> Option<Self> {
         let names = names.into();
         let last = names.last()?.prefix;
@@ -315,7 +298,7 @@ impl Subtree {
         Some(Self { last, children })
     }
 
-    /// Branches below one more; nothing if there are none.
+    /// Creates an inner subtree, or returns `None` if `branches` is empty.
     fn inner(branches: impl Into<Arc<[Self]>>) -> Option<Self> {
         let branches = branches.into();
         let last = branches.last()?.last;
@@ -323,18 +306,16 @@ impl Subtree {
         Some(Self { last, children })
     }
 
-    /// Whether all its names stand before a key, which begins with `head`.
+    /// Returns whether all names in the subtree sort before `key`. `prefix` is the prefix of `key`.
     fn is_before(&self, prefix: KeyPrefix, key: &[u8]) -> bool {
         let is_before = || self.last_key().is_some_and(|last| last < key);
         self.last < prefix || self.last == prefix && is_before()
     }
 
-    /// The key of its first name.
     fn first_key(&self) -> Option<&[u8]> {
         self.first_node().map(|node| node.key.octets())
     }
 
-    /// Its first name.
     fn first_node(&self) -> Option<&ZoneNode> {
         match &self.children {
             SubtreeChildren::Leaf(names) => names.first().map(|entry| &*entry.node),
@@ -342,12 +323,10 @@ impl Subtree {
         }
     }
 
-    /// The key of its last name.
     fn last_key(&self) -> Option<&[u8]> {
         self.last_entry().map(|entry| entry.node.key.octets())
     }
 
-    /// Its last name.
     fn last_entry(&self) -> Option<&LeafEntry> {
         match &self.children {
             SubtreeChildren::Leaf(names) => names.last(),
@@ -355,7 +334,6 @@ impl Subtree {
         }
     }
 
-    /// How many levels it has.
     fn height(&self) -> usize {
         match &self.children {
             SubtreeChildren::Leaf(_) => 1,
@@ -363,7 +341,6 @@ impl Subtree {
         }
     }
 
-    /// How many share what it has.
     fn strong_count(&self) -> usize {
         match &self.children {
             SubtreeChildren::Leaf(names) => Arc::strong_count(names),
@@ -372,25 +349,19 @@ impl Subtree {
     }
 }
 
-// === impl Entry ===
-
 impl LeafEntry {
-    /// A name as it stands in a leaf.
     fn new(node: Arc<ZoneNode>) -> Self {
         let prefix = KeyPrefix::from_key(node.key.octets());
         Self { prefix, node }
     }
 
-    /// Whether it stands before a key, which begins with `head`.
+    /// Returns whether the entry sorts before `key`. `prefix` is the prefix of `key`.
     fn is_before(&self, prefix: KeyPrefix, key: &[u8]) -> bool {
         self.prefix < prefix || self.prefix == prefix && self.node.key.octets() < key
     }
 }
 
-// === impl Head ===
-
 impl KeyPrefix {
-    /// That of a key.
     fn from_key(key: &[u8]) -> Self {
         let mut octets = [0; 16];
         for (octet, own) in octets.iter_mut().zip(key) {
@@ -403,10 +374,7 @@ impl KeyPrefix {
     }
 }
 
-// === impl Walk ===
-
 impl<'t> TreeCursor<'t> {
-    /// What comes next.
     fn peek(&mut self) -> Option<CursorItem<'t>> {
         if let Some(entry) = self.leaf.first() {
             return Some(CursorItem::Node(entry));
@@ -418,7 +386,6 @@ impl<'t> TreeCursor<'t> {
         level.first().map(CursorItem::Branch)
     }
 
-    /// Leaves out what comes next.
     fn skip_item(&mut self) {
         if let Some((_, rest)) = self.leaf.split_first() {
             self.leaf = rest;
@@ -427,7 +394,7 @@ impl<'t> TreeCursor<'t> {
         }
     }
 
-    /// Goes into the branch that comes next.
+    /// Descends into the next item if it is a subtree.
     fn enter(&mut self) {
         if let Some(CursorItem::Branch(branch)) = self.peek() {
             self.skip_item();
@@ -455,8 +422,6 @@ impl<'t> Iterator for TreeCursor<'t> {
     }
 }
 
-// === impl Backward ===
-
 impl<'t> Iterator for ReverseTreeCursor<'t> {
     type Item = &'t ZoneNode;
 
@@ -481,10 +446,7 @@ impl<'t> Iterator for ReverseTreeCursor<'t> {
     }
 }
 
-// === impl Step ===
-
 impl CursorItem<'_> {
-    /// The key of the first name.
     fn first_key(&self) -> Option<&[u8]> {
         match self {
             Self::Node(entry) => Some(entry.node.key.octets()),
@@ -492,7 +454,7 @@ impl CursorItem<'_> {
         }
     }
 
-    /// How many levels are to be entered before names come.
+    /// Returns the number of levels above the names, which is 0 for a name.
     fn height(self) -> usize {
         match self {
             Self::Node(_) => 0,
@@ -500,7 +462,7 @@ impl CursorItem<'_> {
         }
     }
 
-    /// Whether two trees share it.
+    /// Returns whether both items are the same allocation, shared by two trees.
     fn is_same(self, other: Self) -> bool {
         match (self, other) {
             (Self::Node(one), Self::Node(other)) => Arc::ptr_eq(&one.node, &other.node),
@@ -518,7 +480,7 @@ impl CursorItem<'_> {
     }
 }
 
-/// Branches of one level after changes.
+/// Applies `changes` to the subtrees of one level and returns the new subtrees.
 fn apply_changes(branches: &[Subtree], mut changes: &[NodeChange]) -> Vec<Subtree> {
     prefetch(branches.iter().map(Subtree::strong_count));
     let mut rest = branches;
@@ -526,7 +488,7 @@ fn apply_changes(branches: &[Subtree], mut changes: &[NodeChange]) -> Vec<Subtre
     while let Some((first, _)) = changes.first() {
         let key = first.octets();
         let prefix = KeyPrefix::from_key(key);
-        // What comes behind the last name of all belongs to the last branch.
+        // Keys after the last name go into the last subtree.
         let at = rest.partition_point(|branch| branch.is_before(prefix, key));
         let (before, here) = rest.split_at(at.min(rest.len().saturating_sub(1)));
         out.extend_from_slice(before);
@@ -550,13 +512,13 @@ fn apply_changes(branches: &[Subtree], mut changes: &[NodeChange]) -> Vec<Subtre
     out
 }
 
-/// Reads the counters of what is about to be shared. Reads overlap; to raise a counter that
-/// no cache has holds up the next one.
+/// Loads reference counts into the CPU cache before they are incremented. Plain reads overlap,
+/// whereas an atomic increment that misses the cache stalls the next one.
 fn prefetch(counters: impl Iterator<Item = usize>) {
     black_box(counters.fold(0, usize::wrapping_add));
 }
 
-/// The names of a leaf after changes.
+/// Applies `changes` to the entries of a leaf.
 fn merge(names: &[LeafEntry], changes: &[NodeChange]) -> Vec<LeafEntry> {
     prefetch(names.iter().map(|entry| Arc::strong_count(&entry.node)));
     let mut merged = Vec::with_capacity(names.len() + changes.len());
@@ -574,8 +536,8 @@ fn merge(names: &[LeafEntry], changes: &[NodeChange]) -> Vec<LeafEntry> {
     merged
 }
 
-/// Appends names as one leaf, or as several if there are too many. Few join those before
-/// them, so that names that go leave no small leaves.
+/// Appends `names` as one leaf, or as several if there are too many. A small leaf is merged into
+/// the previous one, so that removals do not leave many tiny leaves.
 fn push_leaves(mut names: Vec<LeafEntry>, out: &mut Vec<Subtree>) {
     if let Some(SubtreeChildren::Leaf(last)) = out.last().map(|branch| &branch.children)
         && last.len() + names.len() <= MAX_FANOUT / 2
@@ -590,7 +552,7 @@ fn push_leaves(mut names: Vec<LeafEntry>, out: &mut Vec<Subtree>) {
     }
 }
 
-/// Appends branches below one more, or below several if there are too many.
+/// Appends `branches` under one new parent, or under several if there are too many.
 fn push_inner(branches: Vec<Subtree>, out: &mut Vec<Subtree>) {
     if branches.len() <= MAX_FANOUT {
         out.extend(Subtree::inner(branches));
@@ -599,7 +561,7 @@ fn push_inner(branches: Vec<Subtree>, out: &mut Vec<Subtree>) {
     }
 }
 
-/// Most names of a leaf, and most branches below another.
+/// The maximum number of names in a leaf, and of children of an inner subtree.
 const MAX_FANOUT: usize = 32;
 
 #[cfg(test)]

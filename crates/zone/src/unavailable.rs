@@ -1,20 +1,19 @@
-//! Zones that cannot be served.
+//! The reasons why a zone cannot be served.
 
 use portolan_proto::Ede;
 
-/// Why a zone that should be served is not.
+/// The reason why a configured zone cannot be served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unavailable {
-    /// It was never read: its file is missing or wrong, its primary silent.
+    /// The zone has never been loaded: its file is missing or invalid, or its primary does not
+    /// respond.
     NotReady,
-    /// It was not confirmed by its primary for too long (RFC 1035 §3.3.13).
+    /// The zone has expired because its primary was unreachable for too long (RFC 1035 §3.3.13).
     Expired,
 }
 
-// === impl Absence ===
-
 impl From<Unavailable> for Ede {
-    /// The extended error that tells the reason (RFC 8914 §4.15, §4.25).
+    /// Returns the matching extended DNS error (RFC 8914 §4.15, §4.25).
     fn from(reason: Unavailable) -> Self {
         match reason {
             Unavailable::NotReady => Self::NOT_READY,

@@ -1,4 +1,4 @@
-//! The data of a record as text: its presentation format (RFC 9499 §5).
+//! Formats RDATA in presentation format (RFC 9499 §5).
 
 use std::net::Ipv4Addr;
 use std::net::Ipv6Addr;
@@ -15,8 +15,8 @@ use crate::fields;
 use crate::fields::RdataField;
 use crate::parameters;
 
-/// The data of a record for people, as `dig` shows it. What has no such text here is shown as
-/// octets (RFC 3597 §5).
+/// Formats RDATA for display, as `dig` does. RDATA without a supported text form is shown in the
+/// generic form (RFC 3597 §5).
 pub fn value_text(rtype: Rtype, rdata: &[u8]) -> String {
     let word = |field, part: &[u8]| match (field, part) {
         // RFC 8659 §4.1.1: a tag has no quotes.
@@ -26,7 +26,8 @@ pub fn value_text(rtype: Rtype, rdata: &[u8]) -> String {
     format_fields(rtype, rdata, word).unwrap_or_else(|| generic(rdata))
 }
 
-/// The text of each part; `None` if one has none, or there are none.
+/// Formats each field with `word` and joins the results. Returns `None` if a field has no text form
+/// or the result is empty.
 pub(crate) fn format_fields(
     rtype: Rtype,
     rdata: &[u8],
@@ -38,7 +39,8 @@ pub(crate) fn format_fields(
     (!words.is_empty()).then(|| words.join(" "))
 }
 
-/// The text of a part, if every reader makes the same octets of it, whatever they are.
+/// Formats a field whose text form every parser converts back to the same octets. Returns `None`
+/// for other fields.
 pub(crate) fn exact_word(field: RdataField, part: &[u8]) -> Option<String> {
     Some(match field {
         RdataField::Byte | RdataField::Short | RdataField::Long | RdataField::Time => {
@@ -55,13 +57,13 @@ pub(crate) fn exact_word(field: RdataField, part: &[u8]) -> Option<String> {
     })
 }
 
-/// Data as octets (RFC 3597 §5).
+/// Formats RDATA in the generic `\#` form (RFC 3597 §5).
 pub(crate) fn generic(rdata: &[u8]) -> String {
     let text = format!("\\# {} {}", rdata.len(), HEXLOWER.encode(rdata));
     text.trim_end().to_owned()
 }
 
-/// An absolute name in wire form, in its own case.
+/// Formats a wire-format name as an absolute name, preserving its case.
 pub(crate) fn name(wire: &[u8]) -> String {
     let (mut text, mut rest) = (String::new(), wire);
     while let Some((length @ 1.., tail)) = rest.split_first() {
@@ -84,7 +86,7 @@ pub(crate) fn name(wire: &[u8]) -> String {
     }
 }
 
-/// The text of a part that has no exact one.
+/// Formats, for display only, a field that `exact_word` does not support.
 fn readable_word(field: RdataField, part: &[u8]) -> Option<String> {
     Some(match field {
         RdataField::Algorithm | RdataField::Certificate | RdataField::Scheme => {
@@ -108,7 +110,7 @@ fn readable_word(field: RdataField, part: &[u8]) -> Option<String> {
     })
 }
 
-/// The types of a bitmap (RFC 4034 §4.1.2).
+/// Formats the types of a type bitmap (RFC 4034 §4.1.2).
 fn types(mut bitmap: &[u8]) -> Option<String> {
     let mut types = Vec::new();
     while !bitmap.is_empty() {
@@ -125,7 +127,7 @@ fn types(mut bitmap: &[u8]) -> Option<String> {
     Some(types.join(" "))
 }
 
-/// The parameters of a service (RFC 9460 §2.1).
+/// Formats SVCB parameters (RFC 9460 §2.1).
 fn service_parameters(mut octets: &[u8]) -> Option<String> {
     let mut words = Vec::new();
     while !octets.is_empty() {
@@ -141,7 +143,7 @@ fn service_parameters(mut octets: &[u8]) -> Option<String> {
     Some(words.join(" "))
 }
 
-/// The value of one parameter.
+/// Formats the value of one SVCB parameter.
 fn parameter(key: u16, value: &[u8]) -> Option<String> {
     let list = |size: usize, word: &dyn Fn(&[u8]) -> Option<String>| {
         let words = value.chunks(size).map(word);
@@ -162,13 +164,13 @@ fn parameter(key: u16, value: &[u8]) -> Option<String> {
     }
 }
 
-/// A number in network order.
+/// Decodes a big-endian number.
 fn number(octets: &[u8]) -> u64 {
     let append = |number, octet: &u8| number << 8 | u64::from(*octet);
     octets.iter().fold(0, append)
 }
 
-/// Character strings without their lengths.
+/// Splits length-prefixed character strings. Returns `None` if the last one is truncated.
 fn strings(mut octets: &[u8]) -> Option<Vec<&[u8]>> {
     let mut strings = Vec::new();
     while let Some((length, rest)) = octets.split_first() {
@@ -179,12 +181,11 @@ fn strings(mut octets: &[u8]) -> Option<Vec<&[u8]>> {
     Some(strings)
 }
 
-/// Octets in quotes.
 fn quoted(octets: &[u8]) -> String {
     format!("\"{}\"", escaped(octets))
 }
 
-/// Octets as they stand between quotes (RFC 1035 §5.1).
+/// Escapes octets for use in a quoted string (RFC 1035 §5.1).
 fn escaped(octets: &[u8]) -> String {
     let escaped = octets.iter().map(|octet| match octet {
         b'"' | b'\\' => format!("\\{}", char::from(*octet)),

@@ -1,4 +1,4 @@
-//! A zone: its names, whole and immutable.
+//! The immutable `Zone` type.
 
 use std::fmt;
 use std::sync::Arc;
@@ -27,60 +27,57 @@ use crate::tree::NameTree;
 use crate::tree::NodeChange;
 use crate::tree::ZoneNode;
 
-/// All records of a zone at one time. A change makes another zone, which shares with
-/// this one what stays.
+/// An immutable snapshot of all records of a zone. A change creates a new zone that shares the
+/// unchanged parts.
 #[derive(Clone)]
 pub struct Zone {
-    /// The name that all others are below.
     apex: Name,
-    /// The names that have records.
     tree: NameTree,
     /// An index of the same names, if the apex has NSEC3 parameters.
     nsec3: Option<Nsec3Chain>,
-    /// Whether a name may be below a zone cut or a DNAME.
+    /// Whether the zone may contain a delegation or a DNAME.
     has_cuts: bool,
-    /// How many records there are.
+    /// The number of records.
     records: usize,
-    /// The sum of the digests of all records.
+    /// The wrapping sum of the digests of all records.
     digest: u64,
-    /// What signs its answers, if it is signed here.
+    /// The signer, if this server signs the zone.
     signer: Option<Arc<Signer>>,
 }
 
-/// A zone that was read.
+/// A successfully loaded zone, with its warnings and source files.
 #[derive(Debug)]
 pub struct LoadedZone {
-    /// The zone.
+    /// The loaded zone.
     pub zone: Zone,
-    /// What was left out or changed.
+    /// The warnings about skipped or corrected records.
     pub warnings: Vec<ZoneWarning>,
-    /// The files it was read from, its own first: those to watch.
+    /// The files that were read and should be watched, starting with the main zone file.
     pub files: Vec<Arc<str>>,
 }
 
-/// The numbers of a SOA record (RFC 1035 §3.3.13).
+/// The serial and timer fields of a SOA record (RFC 1035 §3.3.13).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SoaTimes {
-    /// Version of the zone.
+    /// The version number of the zone.
     pub serial: u32,
-    /// Seconds after which a secondary asks for a newer one.
+    /// The interval at which a secondary checks for a newer version, in seconds.
     pub refresh: u32,
-    /// Seconds after which it asks again if that failed.
+    /// The delay before a secondary retries a failed check, in seconds.
     pub retry: u32,
-    /// Seconds after which it gives the zone up.
+    /// The time without a successful check after which a secondary stops serving the zone, in
+    /// seconds.
     pub expire: u32,
-    /// Seconds for which absence is believed (RFC 2308 §4).
+    /// The TTL of negative answers, in seconds (RFC 2308 §4).
     pub minimum: u32,
 }
 
-// === impl Zone ===
-
 impl Zone {
-    /// Reads a zone from its master file. `include` gives the files that it includes.
+    /// Parses a zone from its master file. `include` loads the files of `$INCLUDE` directives.
     ///
     /// # Errors
     ///
-    /// The first mistake; a file is taken whole or not at all.
+    /// Returns the first error. A file is accepted as a whole or not at all.
     pub fn read(
         apex: &Name,
         file: InputFile,
@@ -95,12 +92,12 @@ impl Zone {
         })
     }
 
-    /// Makes a zone of records, as a transfer brings them. Those of another class are left
-    /// out.
+    /// Builds a zone from wire-format records, such as those of a transfer. Records of classes
+    /// other than IN are skipped.
     ///
     /// # Errors
     ///
-    /// There is no SOA, or a record is not sound.
+    /// Fails if there is no SOA, a record is invalid, or there are too many records.
     pub fn from_records(
         apex: &Name,
         records: impl IntoIterator<Item = ReplyRecord>,
@@ -117,7 +114,6 @@ impl Zone {
         })
     }
 
-    /// The zone with these names.
     fn from_tree(apex: Name, tree: NameTree) -> Self {
         let (records, digest) = tree.nodes().fold((0, 0_u64), |(records, sum), node| {
             let (more, digest) = count_and_digest(node);
@@ -135,18 +131,18 @@ impl Zone {
         }
     }
 
-    /// The name that all others are below.
+    /// Returns the name at the top of the zone.
     pub fn apex(&self) -> &Name {
         &self.apex
     }
 
-    /// The RRset of a name and type, whatever stands above it.
+    /// Returns the RRset of a name and type, ignoring zone cuts and DNAMEs above it.
     pub fn rrset(&self, owner: &Name, rtype: Rtype) -> Option<RrsetRef<'_>> {
         let key = NameKey::from_name(owner, &self.apex)?;
         self.tree.node(key.octets())?.set(rtype)
     }
 
-    /// All RRsets with their owners, in canonical order, the SOA not first.
+    /// Returns all RRsets with their owners, in canonical order. The SOA is not necessarily first.
     pub fn rrsets(&self) -> impl Iterator<Item = (Name, RrsetRef<'_>)> {
         self.tree.nodes().flat_map(|node| {
             let owner = node.key.to_name(&self.apex);
@@ -155,18 +151,18 @@ impl Zone {
         })
     }
 
-    /// How many records there are.
+    /// Returns the number of records in the zone.
     pub fn record_count(&self) -> usize {
         self.records
     }
 
-    /// A digest of the content: equal for zones that differ in nothing but their serial
-    /// and the order of their records.
+    /// Returns a digest of the content. It does not depend on the serial or on the order of
+    /// records.
     pub fn digest(&self) -> u64 {
         self.digest
     }
 
-    /// The numbers of the SOA.
+    /// Returns the serial and timers of the zone's SOA record.
     pub fn soa(&self) -> SoaTimes {
         let set = self.rrset(&self.apex, Rtype::SOA);
         let rdata = set.and_then(|set| set.rdata().next());
@@ -185,7 +181,7 @@ impl Zone {
         }
     }
 
-    /// The zone with another serial.
+    /// Returns a copy of the zone with another serial.
     #[must_use]
     pub fn with_serial(&self, serial: u32) -> Self {
         let top = self.tree.node(&[]).map(|node| {
@@ -199,12 +195,13 @@ impl Zone {
         self.with_changes(top.as_slice())
     }
 
-    /// What signs its answers, if it is signed here.
+    /// Returns the signer, if this server signs the zone.
     pub fn signer(&self) -> Option<&Arc<Signer>> {
         self.signer.as_ref()
     }
 
-    /// Whether it has signatures or NSEC3 parameters of its own.
+    /// Returns whether the zone was signed elsewhere, that is, whether its apex has RRSIG or
+    /// NSEC3PARAM records.
     pub fn is_presigned(&self) -> bool {
         let top = self.tree.node(&[]);
         top.is_some_and(|node| node.has(Rtype::RRSIG) || node.has(Rtype::NSEC3PARAM))
@@ -225,27 +222,25 @@ impl Zone {
         }
     }
 
-    /// Returns the index of its NSEC3 records.
+    /// Returns the index of the zone's NSEC3 records.
     pub(crate) fn nsec3(&self) -> Option<&Nsec3Chain> {
         self.nsec3.as_ref()
     }
 
-    /// The zone with another signer.
     pub(crate) fn with_signer(self, signer: Option<Arc<Signer>>) -> Self {
         Self { signer, ..self }
     }
 
-    /// The names.
     pub(crate) fn tree(&self) -> &NameTree {
         &self.tree
     }
 
-    /// Whether a name may be below a zone cut or a DNAME.
+    /// Returns whether the zone may contain a delegation or a DNAME.
     pub(crate) fn has_cuts(&self) -> bool {
         self.has_cuts
     }
 
-    /// The zone after changes, which stand in order.
+    /// Returns the zone with `changes` applied. They must be sorted by key.
     pub(crate) fn with_changes(&self, changes: &[NodeChange]) -> Self {
         let (mut records, mut digest) = (self.records, self.digest);
         for (key, node) in changes {
@@ -261,7 +256,7 @@ impl Zone {
         let tree = self.tree.with_changes(changes);
         Self {
             apex: self.apex.clone(),
-            // A cut that went leaves nothing but a look too many.
+            // The flag is never cleared: a removed cut only costs an unnecessary lookup.
             has_cuts: self.has_cuts || changed.any(|node| is_cut(node)),
             nsec3: match &self.nsec3 {
                 Some(chain) => chain.updated(&tree, changes),
@@ -284,7 +279,7 @@ impl fmt::Debug for Zone {
     }
 }
 
-/// How many records a name has, and the sum of their digests. The serial is left out.
+/// Returns the number of records of a node and the sum of their digests, ignoring the SOA serial.
 fn count_and_digest(node: &ZoneNode) -> (usize, u64) {
     let mut figures = (0, 0_u64);
     for set in &node.sets {
@@ -297,9 +292,9 @@ fn count_and_digest(node: &ZoneNode) -> (usize, u64) {
     figures
 }
 
-/// A digest of one record.
+/// Computes the digest of one record.
 fn digest(owner: &[u8], record: &[u8]) -> u64 {
-    // The key of a name tells where it ends: its length keeps it apart from the record.
+    // The length prefix separates the owner's key from the record.
     let length = owner.len().to_be_bytes();
     let hash = Sha256::new().chain_update(length).chain_update(owner);
     let hash = hash.chain_update(record).finalize();
@@ -307,17 +302,17 @@ fn digest(owner: &[u8], record: &[u8]) -> u64 {
         .map_or(0, |octets| u64::from_be_bytes(*octets))
 }
 
-/// The serial that the data of a SOA has.
+/// Extracts the serial from the RDATA of a SOA record.
 pub(crate) fn serial_of(rdata: &[u8]) -> Option<u32> {
-    // Behind the serial are four more numbers (RFC 1035 §3.3.13).
+    // The serial is followed by four more 32-bit fields (RFC 1035 §3.3.13).
     let serial = rdata.last_chunk::<20>()?.first_chunk()?;
     Some(u32::from_be_bytes(*serial))
 }
 
-/// A SOA with another serial.
+/// Returns a copy of a SOA RRset with another serial.
 fn renumbered(soa: &Rrset, serial: u32) -> Rrset {
     let mut octets = soa.borrowed().as_wire().to_vec();
-    // Behind the serial are four more numbers (RFC 1035 §3.3.13).
+    // The serial is followed by four more 32-bit fields (RFC 1035 §3.3.13).
     let number = octets
         .last_chunk_mut::<20>()
         .and_then(|numbers| numbers.first_chunk_mut());
@@ -327,7 +322,7 @@ fn renumbered(soa: &Rrset, serial: u32) -> Rrset {
     RrsetRef::from_wire(&octets).to_rrset()
 }
 
-/// A record from what an RRset has of it: type, class, TTL, length, data.
+/// Converts a record as stored in an RRset (type, class, TTL, length, RDATA) to a `ReplyRecord`.
 pub(crate) fn to_record(section: Section, owner: &Name, record: &[u8]) -> Option<ReplyRecord> {
     let (fixed, rdata) = record.split_first_chunk::<10>()?;
     let [t0, t1, c0, c1, ttl @ .., _, _] = *fixed;
@@ -341,7 +336,8 @@ pub(crate) fn to_record(section: Section, owner: &Name, record: &[u8]) -> Option
     })
 }
 
-/// Whether names below this one are not answered from the zone.
+/// Returns whether `node` is a delegation or has a DNAME, so that the names below it are not
+/// answered from the zone.
 pub(crate) fn is_cut(node: &ZoneNode) -> bool {
     let is_apex = node.key.octets().is_empty();
     node.has(Rtype::DNAME) || !is_apex && node.has(Rtype::NS)
@@ -351,7 +347,6 @@ pub(crate) fn is_cut(node: &ZoneNode) -> bool {
 mod tests {
     use super::*;
 
-    /// The zone `example.org` from its file.
     fn zone(text: &str) -> Zone {
         let source = InputFile {
             name: "db".into(),
@@ -363,7 +358,6 @@ mod tests {
             .zone
     }
 
-    /// A small zone.
     const ZONE: &str = "$TTL 60\n@ SOA a b 1 2 3 4 5\n@ NS a\na A 192.0.2.1\na A 192.0.2.2\n";
 
     #[test]

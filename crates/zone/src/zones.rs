@@ -1,4 +1,4 @@
-//! The zones that are served together.
+//! A set of zones that are served together.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,26 +17,25 @@ use crate::ZoneAnswer;
 use crate::ZoneQuery;
 use crate::zone::to_record;
 
-/// Zones by apex. Immutable while it is served, and cheap to clone for a change.
+/// A set of zones, by apex. Cloning is cheap, so an update can work on a copy while the original is
+/// being served.
 #[derive(Clone, Debug, Default)]
 pub struct ZoneMap {
-    /// Each zone, or why it is not there.
+    /// Each zone, or the reason why it is unavailable.
     by_apex: BTreeMap<Name, Result<Arc<Zone>, Unavailable>>,
-    /// Why the latest text of a zone was not taken.
+    /// The error that caused the latest version of a zone to be rejected.
     load_errors: BTreeMap<Name, String>,
     /// The serials in the zones' files, which may be lower than those of the zones.
     file_serials: BTreeMap<Name, u32>,
 }
 
-// === impl Zones ===
-
 impl ZoneMap {
-    /// Puts a zone in the place of what its apex had.
+    /// Inserts or replaces the zone `apex`.
     pub fn insert(&mut self, apex: Name, zone: Result<Arc<Zone>, Unavailable>) {
         self.by_apex.insert(apex, zone);
     }
 
-    /// Adds the zones of other ones whose apex has none here.
+    /// Adds the zones of `others` whose apex is not in this set.
     pub fn join(&mut self, others: &Self) {
         for (apex, zone) in &others.by_apex {
             let own = self.by_apex.entry(apex.clone());
@@ -44,12 +43,12 @@ impl ZoneMap {
         }
     }
 
-    /// Notes why the latest text of a zone was not taken.
+    /// Records the error that caused the latest version of a zone to be rejected.
     pub fn set_load_error(&mut self, apex: Name, error: String) {
         self.load_errors.insert(apex, error);
     }
 
-    /// Why the latest text of a zone was not taken.
+    /// Returns the error that caused the latest version of a zone to be rejected, if any.
     pub fn load_error(&self, apex: &Name) -> Option<&str> {
         self.load_errors.get(apex).map(String::as_str)
     }
@@ -64,34 +63,35 @@ impl ZoneMap {
         self.file_serials.get(apex).copied()
     }
 
-    /// Serves an apex no more.
+    /// Removes the zone `apex`.
     pub fn remove(&mut self, apex: &Name) {
         self.by_apex.remove(apex);
     }
 
-    /// The zone of an apex.
+    /// Returns the zone `apex`, or `None` if it is unknown or unavailable.
     pub fn zone(&self, apex: &Name) -> Option<&Arc<Zone>> {
         self.by_apex.get(apex)?.as_ref().ok()
     }
 
-    /// Why the zone of an apex is not there.
+    /// Returns the reason why the zone `apex` is unavailable, or `None` if it is available or
+    /// unknown.
     pub fn unavailable_reason(&self, apex: &Name) -> Option<Unavailable> {
         self.by_apex.get(apex)?.as_ref().err().copied()
     }
 
-    /// All apexes, and their zones or why they are not there.
+    /// Returns each apex with its zone, or with the reason why the zone is unavailable.
     pub fn iter(&self) -> impl Iterator<Item = (&Name, Result<&Arc<Zone>, Unavailable>)> {
         let zones = self.by_apex.iter();
         zones.map(|(apex, zone)| (apex, zone.as_ref().map_err(|reason| *reason)))
     }
 
-    /// The apex of the zone that a name is in, the longest.
+    /// Returns the apex of the closest zone that contains `name`.
     pub fn apex_of(&self, name: &Name) -> Option<&Name> {
         self.at_or_above(name.clone()).map(|(apex, _)| apex)
     }
 
-    /// Answers a question from the closest zone and follows aliases from one zone into
-    /// another; `None` if no zone has the name.
+    /// Answers a query from the closest zone, following CNAMEs from one zone into another. Returns
+    /// `None` if no zone contains the name.
     pub fn answer(&self, qname: &Name, qtype: Rtype, dnssec_ok: bool) -> Option<ZoneAnswer> {
         let mut name = qname.clone();
         let mut before: Option<DecodedReply> = None;
@@ -134,7 +134,8 @@ impl ZoneMap {
                 return Some(servfail(outcome));
             }
             if let (Some(_), LookupOutcome::Denied { passes }) = (&before, &mut outcome) {
-                // The question itself has an answer: its alias.
+                // The queried name itself has an answer, its CNAME, so the query must not fall
+                // through.
                 *passes = false;
             }
             let reply = match before.take() {
@@ -170,8 +171,8 @@ impl ZoneMap {
         })
     }
 
-    /// The zone that a name is in, the one with the longest apex. The DS records of an
-    /// apex are in the zone above it, if that is here (RFC 4035 §3.1.4.1).
+    /// Returns the zone that answers for a name and type. The DS records of an apex come from the
+    /// parent zone, if it is in the set (RFC 4035 §3.1.4.1).
     fn closest(
         &self,
         name: &Name,
@@ -185,7 +186,7 @@ impl ZoneMap {
         Some(closest)
     }
 
-    /// The longest apex that a name has at or above it.
+    /// Returns the zone with the longest apex at or above `name`.
     fn at_or_above(&self, mut name: Name) -> Option<(&Name, &Result<Arc<Zone>, Unavailable>)> {
         loop {
             if let Some(found) = self.by_apex.get_key_value(&name) {
@@ -196,7 +197,6 @@ impl ZoneMap {
     }
 }
 
-/// A failure.
 fn servfail(outcome: LookupOutcome) -> ZoneAnswer {
     let reply = DecodedReply {
         rcode: Rcode::SERVFAIL,
@@ -209,7 +209,7 @@ fn servfail(outcome: LookupOutcome) -> ZoneAnswer {
     }
 }
 
-/// Most zones that the aliases of one question may lead through.
+/// The maximum number of zones that the CNAME chain of one query may pass through.
 const MAX_ZONE_HOPS: usize = 8;
 
 #[cfg(test)]
@@ -220,7 +220,7 @@ mod tests {
     use super::*;
     use crate::InputFile;
 
-    /// Zones from their files, without what all have.
+    /// Builds zones from pairs of apex and records, adding a SOA to each.
     fn zones(files: &[(&str, &str)]) -> ZoneMap {
         let mut zones = ZoneMap::default();
         for (apex, text) in files {
@@ -235,7 +235,8 @@ mod tests {
         zones
     }
 
-    /// The code, the end, and the owners and types of the records.
+    /// Answers a query and formats the response code, the outcome, and the owner and type of each
+    /// record.
     fn query(zones: &ZoneMap, name: &str, qtype: Rtype) -> String {
         let Some(ZoneAnswer { reply, outcome, .. }) =
             zones.answer(&name.parse().unwrap(), qtype, false)
@@ -296,7 +297,7 @@ mod tests {
                 Rtype::A,
                 "aa NOERROR Outside { target: a.net. } out.org.CNAME",
             ),
-            // The zone above has the DS records of an apex.
+            // The DS records of an apex come from the parent zone.
             (
                 "lab.example.org",
                 Rtype::DS,

@@ -1,4 +1,5 @@
-//! What kept signatures cost. The allocator counts for the process, so this test has its own.
+//! Counts the allocations of answers with cached signatures. The allocator counts for the whole
+//! process, so this test has its own binary.
 
 #![cfg(test)]
 
@@ -38,7 +39,7 @@ fn a_signed_answer_allocates_only_its_extra_records_and_one_list() {
     }
 }
 
-/// The allocations of an answer beyond one for each record.
+/// Returns the number of allocations of an answer, beyond one per record.
 fn overhead(zone: &Zone, question: ZoneQuery<'_>) -> usize {
     let region = Region::new(ALLOCATOR);
     let mut answer = zone.answer(question).unwrap();
@@ -49,7 +50,6 @@ fn overhead(zone: &Zone, question: ZoneQuery<'_>) -> usize {
     change.allocations + change.reallocations - answer.reply.records.len()
 }
 
-/// The signed zone.
 fn chained(is_compact: bool) -> ChainedZone {
     let source = |text: &str| InputFile {
         name: "file".into(),
@@ -72,11 +72,10 @@ fn chained(is_compact: bool) -> ChainedZone {
     ChainedZone::new(&loaded.zone, &Arc::new(signer), None)
 }
 
-/// Counts allocations.
 #[global_allocator]
 static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
 
-/// The zone file. Its serial looks like a capital.
+/// The zone file. Its serial, 65, is the ASCII code of an uppercase letter.
 const ZONE: &str = "$TTL 60
 @ SOA a b 65 2 3 60 60
 one A 192.0.2.1
@@ -85,11 +84,11 @@ $GENERATE 1-20 many A 192.0.2.$
 *.w A 192.0.2.1
 ";
 
-/// The public file of a key that was made for these tests.
+/// The `.key` file of a key that was generated for these tests.
 const PUBLIC: &str =
     "example.org. IN DNSKEY 257 3 15 1L5cGo2pq/HxszB51+uCPY2EXEZyeobUdhiuMWPdXV8=\n";
 
-/// Its private file.
+/// The `.private` file of the test key.
 const PRIVATE: &str = "Private-key-format: v1.3
 Algorithm: 15 (ED25519)
 PrivateKey: 3T46FA56RLbSoU6agcbEPv/06VT+YM84T5C6bKRIHuY=

@@ -1,4 +1,4 @@
-//! Tests of feeds and those who listen to them.
+//! Tests of feeds and their listeners.
 
 use std::time::Duration;
 
@@ -70,7 +70,7 @@ fn a_late_listener_receives_the_current_state() {
         take_changes(&late),
         [("a".to_owned(), 1), ("c".to_owned(), 1)]
     );
-    // From then on it is told like the others.
+    // From now on it receives changes like any other listener.
     feed.apply(&[change("a", 0)]);
     assert_eq!(take_changes(&late), [("a".to_owned(), 0)]);
 }
@@ -107,12 +107,11 @@ async fn listeners_are_notified_of_local_sources_only() {
     assert_eq!(take_changes(&listener), [("a".to_owned(), 1)]);
 }
 
-/// A listener that nobody has to wake.
 fn listen(feed: &SourceFeed) -> FeedSubscription {
     feed.subscribe(Arc::default())
 }
 
-/// What a listener is told: the sources, and how many rows each has.
+/// Takes the listener's pending changes and returns each source with its number of rows.
 fn take_changes(listener: &FeedSubscription) -> Vec<(String, usize)> {
     let told = listener.take().into_iter();
     told.map(|(source, rows)| match source {
@@ -122,7 +121,7 @@ fn take_changes(listener: &FeedSubscription) -> Vec<(String, usize)> {
     .collect()
 }
 
-/// A source that has so many rows from now on.
+/// Builds a change that sets the source `path` to `count` rows.
 fn change(path: &str, count: u32) -> SourceChange {
     let row = |ttl| RecordRow {
         owner: "a.example".parse().unwrap(),

@@ -1,119 +1,115 @@
-//! Settings of a cache.
+//! The configuration of the response cache.
 
 use std::time::Duration;
 
 use portolan_proto::Name;
 
-/// Settings of a cache.
+/// The configuration of a response cache.
 #[derive(Clone, Debug, PartialEq)]
 pub struct CacheConfig {
-    /// Names at or below these are kept. Default: the root.
+    /// The zones whose names are cached. Default: the root.
     pub zones: Vec<Name>,
-    /// Of the positive answers. Default: 9,984 entries, 3600 s at most, 5 s at
-    /// least.
+    /// The limits for positive answers. Default: 9,984 entries, with TTLs from 5 s to 3600 s.
     pub success: CacheStoreConfig,
-    /// Of the negative answers. Default: 9,984 entries, 1800 s at most, 5 s
-    /// at least.
+    /// The limits for negative answers. Default: 9,984 entries, with TTLs from 5 s to 1800 s.
     pub denial: CacheStoreConfig,
-    /// Most octets that all entries take together. Default: 840 for each
-    /// entry of the capacities, 16 MiB for those by default. Each half has
-    /// the share that its capacity has.
+    /// The memory limit for all entries, in octets. Default: 840 per entry of capacity, which is 16
+    /// MiB for the default capacities. It is split between the stores in proportion to their
+    /// capacities.
     pub max_size: Option<u64>,
-    /// Refresh of popular entries before they expire. Default: none.
+    /// The refreshing of popular entries before they expire. Default: disabled.
     pub prefetch: Option<PrefetchConfig>,
-    /// Use of expired entries. Default: none.
+    /// The serving of expired entries. Default: disabled.
     pub serve_stale: Option<ServeStaleConfig>,
-    /// How long SERVFAIL is kept, up to 5 min; 0 is not at all. Default: 5 s.
+    /// The time for which SERVFAIL is cached, up to 5 min; 0 disables it. Default: 5 s.
     pub servfail: Duration,
-    /// Names at or below these have no positive entries.
+    /// The zones for which positive answers are not cached.
     pub disable_success: Vec<Name>,
-    /// Names at or below these have no negative entries.
+    /// The zones for which negative answers are not cached.
     pub disable_denial: Vec<Name>,
-    /// Whether TTLs stay as they were when kept. Default: no, they count down.
+    /// Whether cached answers keep their original TTLs instead of counting down. Default: false.
     pub keepttl: bool,
 }
 
-/// Bounds of one half of a cache.
+/// The capacity and TTL limits of the cache's positive or negative store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CacheStoreConfig {
-    /// Most entries.
+    /// Maximum number of entries.
     pub capacity: usize,
-    /// Longest time that an entry is kept, in seconds.
+    /// Maximum lifetime of an entry, in seconds.
     pub max_ttl: u32,
-    /// Shortest time, in seconds. A TTL of 0 stays 0, and is not kept.
+    /// Minimum lifetime of an entry, in seconds. A TTL of 0 is not raised, and such a response is
+    /// not cached.
     pub min_ttl: u32,
 }
 
-/// Bounds of the store of one half.
+/// The limits on the entry count and memory of one cache store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct StoreLimits {
-    /// Entries.
     pub(super) entries: u64,
-    /// Octets that they take.
     pub(super) octets: u64,
 }
 
-/// Which entries are refreshed before they expire.
+/// The criteria for refreshing a popular cache entry before it expires.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PrefetchConfig {
-    /// Those asked for this often,
+    /// The number of hits that make an entry popular.
     pub amount: u32,
-    /// never this long apart; default 1 min,
+    /// The gap between hits that resets the hit count. Default: 1 min.
     pub duration: Duration,
-    /// once this share of their TTL is left; 10 to 90 %, default 10.
+    /// The remaining share of the TTL at which the entry is refreshed, from 10 to 90 %.
+    /// Default: 10.
     pub percentage: u8,
 }
 
-/// How expired entries are used (RFC 8767).
+/// The settings for serving expired cache entries (RFC 8767).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ServeStaleConfig {
-    /// For how long after they expired. Default: 1 h.
+    /// The time after expiry for which an entry may be served. Default: 1 h.
     pub duration: Duration,
-    /// At once, or if upstreams fail. Default: at once.
+    /// Whether a stale answer is served immediately or only if the upstreams fail. Default:
+    /// immediately.
     pub mode: StaleMode,
-    /// TTL of such an answer in seconds. Default: 1 while upstreams are asked,
-    /// 30 after they have failed.
+    /// The TTL of a stale answer, in seconds. Default: 1 during a refresh, and 30 after a failed
+    /// one.
     pub reply_ttl: Option<u32>,
-    /// How long after a failed refresh the next one may begin, up to 5 min.
-    /// Default: 0, with the next query.
+    /// The delay between a failed refresh and the next attempt, up to 5 min. Default: 0, so that
+    /// the next query retries.
     pub recheck: Duration,
-    /// Whether a positive entry goes before a negative one as long as it may be
-    /// served. Default: no.
+    /// Whether a positive entry takes precedence over a negative one for as long as it may be
+    /// served. Default: false.
     pub prefer_positive: bool,
 }
 
-/// When an expired entry is used.
+/// The condition under which an expired cache entry is served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StaleMode {
-    /// At once; upstreams are asked meanwhile.
+    /// The entry is served immediately and refreshed in the background.
     Immediate,
-    /// After upstreams failed, or had no answer in this time. 0 stands for
-    /// 1.8 s (RFC 8767 §5).
+    /// The entry is served only if the upstreams fail or do not answer within the timeout.
     Verify {
-        /// The time.
+        /// The time to wait for the upstreams. Zero means 1.8 s (RFC 8767 §5).
         timeout: Duration,
     },
 }
 
-/// Values of the labels that the metrics of a cache carry.
+/// The label values of a cache's metrics.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CacheLabels {
     /// The server, such as `dns://:54`.
     pub server: String,
     /// The zones, joined by commas.
     pub zones: String,
-    /// The view, or nothing.
+    /// The view's name, or an empty string.
     pub view: String,
 }
 
-/// Octets that an entry may take on average unless `max_size` says otherwise:
-/// twice what an address takes.
+/// The average memory per entry that the default `max_size` allows: twice the size of a typical
+/// address entry.
 const OCTETS_PER_ENTRY: u64 = 840;
 
-// === impl CacheConfig ===
-
 impl CacheConfig {
-    /// The bounds of both halves, positive and negative answers.
+    /// Returns the limits of the positive and the negative store.
     pub(super) fn bounds(&self) -> (StoreLimits, StoreLimits) {
         let capacity =
             |store: &CacheStoreConfig| u64::try_from(store.capacity.max(1)).unwrap_or(u64::MAX);
@@ -122,7 +118,7 @@ impl CacheConfig {
         let size = self
             .max_size
             .unwrap_or_else(|| both.saturating_mul(OCTETS_PER_ENTRY));
-        // In 128 bits nothing of this is out of range.
+        // The product cannot overflow 128 bits.
         let share = u128::from(size) * u128::from(success) / u128::from(both);
         let of_success = u64::try_from(share).unwrap_or(size);
         let bounds = |entries, octets| StoreLimits { entries, octets };
@@ -158,19 +154,15 @@ impl Default for CacheConfig {
     }
 }
 
-// === impl StoreConfig ===
-
 impl CacheStoreConfig {
-    /// A TTL that is within bounds.
+    /// Clamps a TTL to the configured range.
     pub(super) fn bound(&self, ttl: u32) -> u32 {
         ttl.max(self.min_ttl).min(self.max_ttl.max(self.min_ttl))
     }
 }
 
-// === impl Prefetch ===
-
 impl PrefetchConfig {
-    /// Entries asked for `amount` times, with the other defaults.
+    /// Creates the default settings for entries with at least `amount` hits.
     pub fn new(amount: u32) -> Self {
         Self {
             amount,
@@ -179,8 +171,6 @@ impl PrefetchConfig {
         }
     }
 }
-
-// === impl ServeStale ===
 
 impl Default for ServeStaleConfig {
     fn default() -> Self {

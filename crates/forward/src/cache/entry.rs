@@ -1,4 +1,4 @@
-//! One response in the cache.
+//! A single entry of the response cache.
 
 use std::sync::Mutex;
 use std::sync::MutexGuard;
@@ -14,44 +14,38 @@ use super::key::CacheKey;
 use super::memory::EntryMemoryGuard;
 use crate::metrics::StoreMetrics;
 
-/// A response and what is known about it.
+/// A cached response with its lifetime and usage statistics.
 #[derive(Debug)]
 pub(crate) struct CacheEntry {
     /// The response, without OPT.
     message: Message,
-    /// Whether it is positive, negative or a failure.
     kind: ResponseKind,
-    /// When the response came.
+    /// The time at which the response was received.
     stored: Instant,
-    /// For how long the response may be served, from then on.
+    /// The time for which the response is fresh, counted from `stored`.
     lifetime: Duration,
-    /// How the entry is used.
     usage: Mutex<EntryUsage>,
-    /// The memory that the entry takes, once it is in the cache.
+    /// The entry's memory accounting, set when it is inserted.
     memory: Option<EntryMemoryGuard>,
 }
 
-/// How an entry is used.
+/// The hit statistics and refresh state of a cache entry.
 #[derive(Debug, Default)]
 struct EntryUsage {
-    /// Hits without a long gap between them.
+    /// The number of hits since the last long gap.
     hits: u32,
-    /// The last hit.
     last_hit: Option<Instant>,
     /// Whether the entry is being refreshed.
     refreshing: bool,
-    /// Whether the last refresh that ended has failed.
+    /// Whether the last finished refresh failed.
     has_failed: bool,
-    /// When a refresh may begin, after one that failed or takes long.
+    /// The earliest time for the next refresh, after one that failed or is slow.
     not_before: Option<Instant>,
-    /// Whether a newer entry takes its place.
+    /// Whether a newer entry has replaced this one.
     replaced: bool,
 }
 
-// === impl Entry ===
-
 impl CacheEntry {
-    /// Keeps a response.
     pub(crate) fn new(
         mut message: Message,
         kind: ResponseKind,
@@ -69,38 +63,35 @@ impl CacheEntry {
         }
     }
 
-    /// For how long the response may be served in all.
     pub(crate) fn lifetime(&self) -> Duration {
         self.lifetime
     }
 
-    /// The response.
     pub(crate) fn message(&self) -> &Message {
         &self.message
     }
 
-    /// Whether it is positive, negative or a failure.
     pub(crate) fn kind(&self) -> ResponseKind {
         self.kind
     }
 
-    /// The TTL of the response when it came, in seconds.
+    /// Returns the entry's full lifetime, in seconds.
     pub(crate) fn ttl(&self) -> u32 {
         seconds(self.lifetime)
     }
 
-    /// Seconds until the entry expires, begun ones included; `None` if it has.
+    /// Returns the seconds until the entry expires, rounded up, or `None` if it has expired.
     pub(crate) fn remaining(&self, now: Instant) -> Option<u32> {
         let left = self.lifetime.checked_sub(self.since_stored(now))?;
         (!left.is_zero()).then(|| seconds(left))
     }
 
-    /// How long ago the entry has expired.
+    /// Returns the time since the entry expired.
     pub(crate) fn time_since_expiry(&self, now: Instant) -> Duration {
         self.since_stored(now).saturating_sub(self.lifetime)
     }
 
-    /// Counts the memory that it takes under a key, from now on.
+    /// Starts counting the memory of the entry and its key in `metrics`.
     pub(super) fn count_memory(&mut self, key: &CacheKey, metrics: &StoreMetrics) {
         let (key, message) = (key.as_octets().len(), self.message.heap_sizes());
         self.memory = Some(EntryMemoryGuard::new(
@@ -111,12 +102,12 @@ impl CacheEntry {
         ));
     }
 
-    /// Octets that the entry takes, once they are counted.
+    /// Returns the entry's memory use in octets, or 0 before it is counted.
     pub(super) fn octets(&self) -> u64 {
         self.memory.as_ref().map_or(0, EntryMemoryGuard::octets)
     }
 
-    /// Counts a hit. Says whether the entry is popular and near its end.
+    /// Counts a hit, and returns whether the entry is popular and close to expiry.
     pub(crate) fn wants_prefetch(
         &self,
         prefetch: &PrefetchConfig,
@@ -148,17 +139,17 @@ impl CacheEntry {
         usage.last_hit = last_hit;
     }
 
-    /// Whether another entry inherited from it.
+    /// Returns whether a newer entry has replaced this one.
     pub(super) fn is_replaced(&self) -> bool {
         self.usage().replaced
     }
 
-    /// Whether a refresh may begin now.
     pub(crate) fn may_refresh(&self, now: Instant) -> bool {
         self.usage().may_refresh(now)
     }
 
-    /// Begins a refresh, if none is at work and none has just failed.
+    /// Claims the refresh of the entry. Returns `false` if one is already running or has failed
+    /// recently.
     pub(crate) fn begin_refresh(&self, now: Instant) -> bool {
         let mut usage = self.usage();
         let begins = !usage.refreshing && usage.may_refresh(now);
@@ -166,7 +157,7 @@ impl CacheEntry {
         begins
     }
 
-    /// Ends a refresh. One that failed is not repeated for `recheck`.
+    /// Ends a refresh. After a failure, the next one has to wait for `recheck`.
     pub(crate) fn end_refresh(&self, success: bool, now: Instant, recheck: Duration) {
         let mut usage = self.usage();
         usage.refreshing = false;
@@ -174,13 +165,13 @@ impl CacheEntry {
         usage.not_before = (!success).then(|| now + recheck);
     }
 
-    /// Has no other refresh begin for `recheck`, while one takes long.
+    /// Blocks other refreshes for `recheck` while a slow one is running.
     pub(crate) fn postpone_refresh(&self, now: Instant, recheck: Duration) {
         self.usage().not_before = Some(now + recheck);
     }
 
-    /// The TTL of the answer once its time is up, in seconds: more after a
-    /// failure, so that clients need not come back at once.
+    /// Returns the TTL for a stale answer, in seconds. It is longer after a failed refresh, so that
+    /// clients do not retry immediately.
     pub(super) fn stale_ttl(&self) -> u32 {
         if self.usage().has_failed {
             STALE_TTL
@@ -189,21 +180,17 @@ impl CacheEntry {
         }
     }
 
-    /// Time since the response came.
     fn since_stored(&self, now: Instant) -> Duration {
         now.saturating_duration_since(self.stored)
     }
 
-    /// The usage.
     fn usage(&self) -> MutexGuard<'_, EntryUsage> {
         self.usage.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-// === impl Usage ===
-
 impl EntryUsage {
-    /// Whether the last failure is long enough ago.
+    /// Returns whether the delay after the last failed refresh has passed.
     fn may_refresh(&self, now: Instant) -> bool {
         self.not_before.is_none_or(|earliest| now >= earliest)
     }
@@ -212,11 +199,11 @@ impl EntryUsage {
 /// TTL of a stale answer after a failure, in seconds (RFC 8767 §4).
 const STALE_TTL: u32 = 30;
 
-/// TTL of a stale answer while a newer one is asked for, in seconds: more than 0
-/// (RFC 8767 §4), and soon over.
+/// TTL of a stale answer during a refresh, in seconds. It is short, but must be above 0 (RFC 8767
+/// §4).
 const REFRESHING_TTL: u32 = 1;
 
-/// Whole seconds, begun ones included.
+/// Converts a duration to whole seconds, rounding up.
 fn seconds(duration: Duration) -> u32 {
     let begun = u64::from(duration.subsec_nanos() > 0);
     u32::try_from(duration.as_secs().saturating_add(begun)).unwrap_or(u32::MAX)

@@ -1,35 +1,30 @@
-//! The key of an entry.
+//! The key under which a response is cached.
 
 use portolan_proto::MAX_NAME;
 use portolan_proto::Rtype;
 
 use crate::Question;
 
-/// Octets of the longest key: name, type, class and flags.
+/// Maximum length of a key without options: name, type, class and flags.
 const MAX_KEY: usize = MAX_NAME + 5;
 
-/// Name in lower case, type, class, DO and CD, in one run of octets on the
-/// stack. Where EDNS options go upstream they are part of it, behind the name.
+/// A cache key on the stack: the lower-case name, type, class, and DO and CD bits. EDNS options
+/// that are sent upstream are included after the name.
 ///
-/// DO and CD are part of the key because upstreams answer differently: with
-/// signatures, and without validation (RFC 6840 §5.9). Answers to one are
-/// not to be had by asking the other.
+/// DO and CD are part of the key because upstreams answer such queries differently: with
+/// signatures, and without validation (RFC 6840 §5.9). An answer to one kind of query must not be
+/// served for the other.
 pub(crate) struct CacheKey {
-    /// The octets.
     octets: [u8; MAX_KEY],
-    /// How many there are.
     length: usize,
-    /// What counts in their place, with options.
+    /// The whole key if it includes EDNS options; used instead of `octets`.
     with_options: Option<Box<[u8]>>,
 }
 
-/// Set among the flags of a key with options.
+/// The flag that marks a key with options.
 const HAS_OPTIONS: u8 = 4;
 
-// === impl Key ===
-
 impl CacheKey {
-    /// The key of a question.
     pub(crate) fn new(question: &Question) -> Self {
         let name = question.qname.as_wire();
         let [t0, t1] = question.qtype.0.to_be_bytes();
@@ -52,7 +47,7 @@ impl CacheKey {
         }
     }
 
-    /// The name in a key, in wire form, and the type.
+    /// Extracts the name, in wire form, and the type from a key's octets.
     pub(super) fn parts_of(octets: &[u8]) -> Option<(&[u8], Rtype)> {
         let (mut name, [t0, t1, .., flags]) = octets.split_last_chunk::<5>()?;
         if flags & HAS_OPTIONS != 0 {
@@ -61,7 +56,6 @@ impl CacheKey {
         Some((name, Rtype(u16::from_be_bytes([*t0, *t1]))))
     }
 
-    /// The octets.
     pub(crate) fn as_octets(&self) -> &[u8] {
         match &self.with_options {
             None => self.octets.get(..self.length).unwrap_or_default(),
@@ -70,7 +64,7 @@ impl CacheKey {
     }
 }
 
-/// Octets of the name in wire form that some octets begin with.
+/// Returns the length of the wire-form name at the start of `octets`.
 fn name_len(octets: &[u8]) -> Option<usize> {
     let mut at = 0;
     while let length @ 1.. = usize::from(*octets.get(at)?) {

@@ -1,4 +1,4 @@
-//! Whether a response is kept in the cache, as what, and for how long.
+//! Decides whether a response is cacheable, as which kind, and for how long.
 
 use portolan_proto::Flags;
 use portolan_proto::Message;
@@ -10,35 +10,35 @@ use portolan_proto::Section;
 
 use crate::Question;
 
-/// The kinds of responses that are kept.
+/// The kind of a cached response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ResponseKind {
-    /// There are records.
+    /// A positive answer.
     Success,
-    /// There is no such name, or no record of the type.
+    /// NXDOMAIN or NODATA.
     Denial,
     /// The upstream failed.
     Failure,
 }
 
-/// Most aliases in a row that are followed.
+/// Maximum length of a CNAME chain that is followed.
 const MAX_CHAIN: usize = 16;
 
-/// Whether a response is about a question.
+/// Returns whether the response's question section matches `question`.
 pub(crate) fn is_answer_to(message: &Message, question: &Question) -> bool {
     message.question() == Some((question.qname, question.qtype, question.qclass))
 }
 
-/// The kind of a response to a question; `None` if it is not to be kept.
-/// `epoch` is the time in seconds since 1970.
+/// Classifies a response, or returns `None` if it must not be cached. `epoch` is the time in
+/// seconds since 1970.
 pub(crate) fn kind(message: &Message, question: &Question, epoch: u32) -> Option<ResponseKind> {
-    // RFC 2181 §9: what is truncated is not to be kept.
+    // RFC 2181 §9: truncated responses must not be cached.
     if message.flags().has(Flags::TRUNCATED) || is_transfer(question.qtype) {
         return None;
     }
     match message.rcode() {
         Rcode::SERVFAIL | Rcode::NOTIMP => Some(ResponseKind::Failure),
-        // RFC 2308 §5: a negative answer without SOA is not kept.
+        // RFC 2308 §5: a negative answer without SOA is not cached.
         Rcode::NXDOMAIN => has_soa(message).then_some(ResponseKind::Denial),
         Rcode::NOERROR if answers(message, question) => {
             let expired = question.dnssec_ok && has_expired_signature(message, epoch);
@@ -49,14 +49,14 @@ pub(crate) fn kind(message: &Message, question: &Question, epoch: u32) -> Option
     }
 }
 
-/// Whether a response takes the place of an older one. Any other code is a failure
-/// to refresh it (RFC 8767 §4).
+/// Returns whether a response replaces an older one. Codes other than NOERROR and NXDOMAIN count as
+/// a failed refresh (RFC 8767 §4).
 pub(super) fn is_refresh(message: &Message) -> bool {
     matches!(message.rcode(), Rcode::NOERROR | Rcode::NXDOMAIN)
 }
 
-/// The TTL of a response: the least of its records. Of a negative one, not
-/// more than the last field of its SOA (RFC 2308 §5).
+/// Returns the lowest TTL in a response. For a negative response it is capped at the SOA's MINIMUM
+/// field (RFC 2308 §5).
 pub(crate) fn ttl(kind: ResponseKind, message: &Message) -> u32 {
     let least = message
         .records()
@@ -69,13 +69,12 @@ pub(crate) fn ttl(kind: ResponseKind, message: &Message) -> u32 {
     }
 }
 
-/// For how long the absence that a response tells of may be believed: the last
-/// field of its SOA.
+/// Returns the MINIMUM field of the response's SOA record, which limits negative caching.
 pub(crate) fn negative_ttl(message: &Message) -> Option<u32> {
     soa(message)?.soa_minimum()
 }
 
-/// Whether a type stands for a whole zone or for the message itself.
+/// Returns whether `qtype` is a zone transfer or a meta type.
 fn is_transfer(qtype: Rtype) -> bool {
     matches!(
         qtype,
@@ -83,8 +82,8 @@ fn is_transfer(qtype: Rtype) -> bool {
     )
 }
 
-/// Whether the answer section has records of the type at the end of the
-/// chain of aliases that begins with the name asked for.
+/// Returns whether the answer section has records of the queried type at the end of the CNAME chain
+/// from the query name.
 pub(super) fn answers(message: &Message, question: &Question) -> bool {
     let records = || section(message, Section::Answer);
     let is_wanted = |rtype| question.qtype == Rtype::ANY || rtype == question.qtype;
@@ -107,25 +106,22 @@ pub(super) fn answers(message: &Message, question: &Question) -> bool {
     false
 }
 
-/// Whether there is a SOA in the authority section.
 fn has_soa(message: &Message) -> bool {
     soa(message).is_some()
 }
 
-/// The SOA of the authority section.
 fn soa(message: &Message) -> Option<Record<'_>> {
     section(message, Section::Authority).find(|record| record.rtype == Rtype::SOA)
 }
 
-/// The records of a section.
 fn section(message: &Message, section: Section) -> impl Iterator<Item = Record<'_>> {
     message
         .records()
         .filter(move |record| record.section == section)
 }
 
-/// Whether a signature of the answer is past its time (RFC 4034 §3.1.5:
-/// serial number arithmetic).
+/// Returns whether a signature in the answer section has expired (RFC 4034 §3.1.5: serial number
+/// arithmetic).
 fn has_expired_signature(message: &Message, epoch: u32) -> bool {
     section(message, Section::Answer)
         .filter(|record| record.rtype == Rtype::RRSIG)

@@ -1,26 +1,23 @@
-//! The memory that an entry takes, and how it is counted.
+//! Memory accounting for cache entries.
 
 use prometheus::IntGauge;
 
 use crate::metrics::StoreMetrics;
 
-/// The memory of one entry. Counts in the metrics of its half until dropped: when
-/// the cache and all who were given the entry have let go of it.
+/// A guard that counts one entry's memory in the metrics of its store. It is dropped when the cache
+/// and all readers have released the entry.
 #[derive(Debug)]
 pub(super) struct EntryMemoryGuard {
-    /// Octets that the entry takes.
     octets: u64,
-    /// Octets that all entries take.
+    /// The gauge of the store's total size, in octets.
     size: IntGauge,
-    /// How many entries there are.
+    /// The gauge of the store's entry count.
     entries: IntGauge,
 }
 
-// === impl MemoryUse ===
-
 impl EntryMemoryGuard {
-    /// Counts what an entry of so many octets takes, with its key and the parts
-    /// of its message.
+    /// Estimates an entry's memory from the sizes of the struct, its key and the allocations of its
+    /// message, and adds it to `metrics`.
     pub(super) fn new(
         entry: usize,
         key: usize,
@@ -39,12 +36,10 @@ impl EntryMemoryGuard {
         memory
     }
 
-    /// Octets that the entry takes.
     pub(super) fn octets(&self) -> u64 {
         self.octets
     }
 
-    /// The octets, as metrics count them.
     fn gauge_value(&self) -> i64 {
         i64::try_from(self.octets).unwrap_or(i64::MAX)
     }
@@ -57,8 +52,8 @@ impl Drop for EntryMemoryGuard {
     }
 }
 
-/// Octets that the allocator takes to give `octets`: usual ones have a word
-/// before each piece and round up to two.
+/// Estimates the real size of an allocation: typical allocators add a one-word header and round up
+/// to two words.
 fn allocated(octets: usize) -> usize {
     match octets {
         0 => 0,
@@ -66,9 +61,9 @@ fn allocated(octets: usize) -> usize {
     }
 }
 
-/// Octets of the two counts of an [`Arc`](std::sync::Arc).
+/// The size of the two reference counts of an [`Arc`](std::sync::Arc).
 const ARC_OVERHEAD: usize = 2 * size_of::<usize>();
 
-/// Octets in the lists and tables of the store: for the entry itself, for the key
-/// that is remembered after it had to go, and for slots that are still free.
+/// The per-entry overhead in the store's lists and tables, in octets: the entry's slot, the key
+/// that is remembered after eviction, and unused slots.
 const SLOT_OVERHEAD: usize = 128;

@@ -1,23 +1,21 @@
-//! Which entries are to be forgotten.
+//! The selection of cache entries to flush.
 
 use portolan_proto::Name;
 use portolan_proto::Rtype;
 
-/// The names that a cache is to forget.
+/// A selector for the cache entries to flush.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FlushSelector {
-    /// The name.
+    /// The name to flush.
     pub name: Name,
-    /// Only this type of it; `None` for all.
+    /// The record type to flush, or `None` for all types.
     pub qtype: Option<Rtype>,
-    /// Whether the names below it are meant too.
+    /// Whether the names below `name` are flushed too.
     pub below: bool,
 }
 
-// === impl Names ===
-
 impl FlushSelector {
-    /// Whether the entry of a name, in wire form, and a type is one of them.
+    /// Returns whether the selector matches an entry with this name, in wire form, and type.
     pub(super) fn matches(&self, name: &[u8], qtype: Rtype) -> bool {
         let Ok(owner) = Name::from_wire(name) else {
             return false;

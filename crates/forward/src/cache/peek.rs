@@ -1,5 +1,5 @@
-//! Looking into the cache without leaving a trace there: nothing is counted, refreshed
-//! or kept longer for it.
+//! Cache inspection without side effects: it updates no metrics, starts no refresh and does not
+//! affect eviction.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -12,22 +12,19 @@ use super::store::CacheStore;
 use crate::ForwardAnswer;
 use crate::Question;
 
-/// An answer that the cache would give.
+/// The answer that the cache would serve for a question, as found by inspecting it.
 #[derive(Debug)]
 pub struct PeekedAnswer {
-    /// The answer.
+    /// The answer, with its TTLs adjusted.
     pub answer: ForwardAnswer,
-    /// For how many seconds it is kept; `None` if its time is up, and it is given all
-    /// the same.
+    /// The remaining lifetime in seconds, or `None` if the answer would be served stale.
     pub remaining: Option<u32>,
-    /// Whether it is that no upstream answered.
+    /// Whether the entry is a cached failure.
     pub is_failure: bool,
 }
 
-// === impl Cache ===
-
 impl ResponseCache {
-    /// What [`Cache::lookup`] would answer from, if it would.
+    /// Returns the answer that [`ResponseCache::lookup`] would serve, if any.
     pub(crate) fn peek(&self, question: &Question, now: Instant) -> Option<PeekedAnswer> {
         if !self.covers(&question.qname) {
             return None;

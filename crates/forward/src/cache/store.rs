@@ -1,9 +1,7 @@
-//! One half of a cache: entries by key, within bounds.
+//! A bounded map of cache entries; a cache has one for positive and one for negative answers.
 //!
-//! Which entry goes when there is no room is decided by quick-cache's kind of
-//! CLOCK-Pro: an entry that was never asked for again goes before one that
-//! was, so that a million names that are asked for once do not drive out the
-//! few that everybody asks for.
+//! Eviction follows quick-cache's variant of CLOCK-Pro: entries that were never hit are evicted
+//! before those that were, so that a million one-off names do not displace the few popular ones.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
@@ -21,42 +19,35 @@ use super::config::StoreLimits;
 use super::key::CacheKey;
 use crate::metrics::StoreMetrics;
 
-/// Entries by key. The number of entries and the octets they take are both
-/// bounded.
+/// A concurrent map of cache entries, bounded in both entry count and memory.
 #[derive(Debug)]
 pub(crate) struct CacheStore {
-    /// The entries.
     entries:
         sync::Cache<Box<[u8]>, Arc<CacheEntry>, EntryWeighter, DefaultHashBuilder, EvictionCounter>,
-    /// Metrics.
     metrics: StoreMetrics,
 }
 
-/// Weighs an entry by the octets it takes. Each weighs at least what it would
-/// if as many as may be shared all octets, so that one bound is for both.
+/// Weighs an entry by its memory use, but at least by the memory limit divided by the entry limit,
+/// so that one weight limit enforces both.
 #[derive(Clone, Debug)]
 struct EntryWeighter {
-    /// The least weight.
     min_weight: u64,
 }
 
-/// Octets that a shard has room for: several of the largest answers.
+/// The minimum capacity of a shard, in octets: enough for several of the largest answers.
 const MIN_SHARD_SIZE: u64 = 256 << 10;
 
-/// Most shards, each with a lock of its own.
+/// Maximum number of shards. Each has its own lock.
 const MAX_SHARDS: u64 = 16;
 
-/// Less than any entry takes.
+/// A lower bound on the memory of an entry, in octets.
 const SMALLEST_ENTRY: u64 = 256;
 
-/// Counts the entries that have to make room.
+/// A quick-cache lifecycle hook that counts evictions.
 #[derive(Clone, Debug)]
 struct EvictionCounter(StoreMetrics);
 
-// === impl Store ===
-
 impl CacheStore {
-    /// An empty store.
     pub(super) fn new(bounds: StoreLimits, metrics: StoreMetrics) -> Self {
         let min_weight = bounds.octets / bounds.entries.max(1);
         let weight = match min_weight {
@@ -83,17 +74,15 @@ impl CacheStore {
         }
     }
 
-    /// The entry under a key.
     pub(crate) fn get(&self, key: &CacheKey) -> Option<Arc<CacheEntry>> {
         self.entries.get(key.as_octets())
     }
 
-    /// The same, which does not count as a use of the entry.
+    /// Returns the entry for `key` without marking it as used.
     pub(crate) fn peek(&self, key: &CacheKey) -> Option<Arc<CacheEntry>> {
         self.entries.peek(key.as_octets())
     }
 
-    /// Puts an entry under a key.
     pub(crate) fn insert(&self, key: &CacheKey, mut entry: CacheEntry) {
         entry.count_memory(key, &self.metrics);
         if let Some(before) = self.entries.peek(key.as_octets()) {
@@ -102,12 +91,11 @@ impl CacheStore {
         self.entries.insert(key.as_octets().into(), Arc::new(entry));
     }
 
-    /// Drops the entry under a key.
     pub(crate) fn remove(&self, key: &CacheKey) {
         self.entries.remove(key.as_octets());
     }
 
-    /// Drops the entries of some names. Says how many those were.
+    /// Removes the entries that match `names`, and returns their number.
     pub(super) fn flush(&self, names: &FlushSelector) -> usize {
         let dropped = AtomicUsize::new(0);
         self.entries.retain(|key, _| {
@@ -119,19 +107,15 @@ impl CacheStore {
         dropped.into_inner()
     }
 
-    /// How many entries there are.
     #[cfg(test)]
     pub(crate) fn len(&self) -> usize {
         self.entries.len()
     }
 
-    /// The metrics.
     pub(crate) fn metrics(&self) -> &StoreMetrics {
         &self.metrics
     }
 }
-
-// === impl ByWeight ===
 
 impl Weighter<Box<[u8]>, Arc<CacheEntry>> for EntryWeighter {
     fn weight(&self, _key: &Box<[u8]>, entry: &Arc<CacheEntry>) -> u64 {
@@ -139,14 +123,11 @@ impl Weighter<Box<[u8]>, Arc<CacheEntry>> for EntryWeighter {
     }
 }
 
-// === impl CountEvictions ===
-
 impl Lifecycle<Box<[u8]>, Arc<CacheEntry>> for EvictionCounter {
     type RequestState = ();
 
     fn on_evict(&self, (): &mut (), _key: Box<[u8]>, entry: Arc<CacheEntry>) {
-        // Nor does one that a newer one of its own key takes the place of
-        // make room.
+        // Replacement by a newer entry with the same key is not an eviction.
         if !entry.is_replaced() {
             self.0.evictions.inc();
         }

@@ -130,7 +130,7 @@ fn an_unvalidated_answer_to_cd_is_not_served_from_the_cache() {
     let verified = || unverified().flags(Flags::AUTHENTIC_DATA);
     cache.store(&disabled, verified(), 1.0);
     assert!(cache.hit(&disabled, 1.0).is_some());
-    // That the upstream fails does not depend on that.
+    // Failures are cached regardless of validation.
     let failing = disabled.with_name(&"b.example".parse().unwrap());
     cache.store(&failing, reply(&failing).rcode(Rcode::SERVFAIL), 1.0);
     assert!(cache.hit(&failing, 1.0).is_some());
@@ -458,7 +458,7 @@ fn stale_answers_are_served_immediately_within_their_window() {
         panic!("a stale answer");
     };
     assert!(refresh.is_some(), "another refresh begins");
-    // RFC 8767 §4: whoever asks again will hear nothing better soon.
+    // RFC 8767 §4: a quick retry by the client would not get a better answer.
     assert_eq!(ttl(&cached.to_answer().message), 30);
     assert!(matches!(
         cache.lookup(&question, 60.0 + 3600.0),
@@ -656,7 +656,8 @@ fn prefer_positive_overrides_a_denial_within_the_stale_window() {
             cache.hit(&question, 130.0).unwrap().message.rcode(),
             expected
         );
-        // Nor does a denial that is not kept end it, but only another answer.
+        // An uncacheable denial does not remove the positive entry either; only another positive
+        // answer does.
         cache.store(&question, reply(&question).rcode(Rcode::NXDOMAIN), 131.0);
         assert_eq!(cache.hit(&question, 132.0).is_some(), prefer_positive);
         cache.store(&question, reply(&question).a([192, 0, 2, 2], 0), 133.0);
@@ -739,7 +740,7 @@ fn entries_are_bounded_and_evictions_counted() {
 #[test]
 fn the_memory_limit_includes_per_entry_overhead() {
     for (capacity, max_size, most) in [
-        // 840 octets for each entry of both halves, one of them not used.
+        // 840 octets per entry in both stores, one of which is unused.
         (1_024, None, 1_024 * 840),
         (9_984, Some(1 << 20), 1 << 19),
         (1_000_000, Some(1 << 20), 1 << 20),
@@ -788,7 +789,7 @@ fn one_off_names_do_not_evict_popular_ones() {
     for index in 0..50_000 {
         let once = question(&format!("n{index}.example"));
         cache.store(&once, reply(&once).a([192, 0, 2, 1], 3600), 1.0);
-        // Every popular name is asked for once while 1,000 others are.
+        // Each popular name is queried once per 1,000 other names.
         if index % 20 == 0 {
             let question = &popular[index / 20 % popular.len()];
             missed += u32::from(cache.hit(question, 1.0).is_none());
@@ -884,11 +885,11 @@ fn unknown_types_are_cached_unchanged() {
     );
 }
 
-/// A cache and a time from which seconds count.
+/// A cache under test, and the instant from which test times are counted.
 struct CacheFixture(Arc<ResponseCache>, Instant);
 
 impl CacheFixture {
-    /// An empty cache with the defaults, changed by `change`.
+    /// Creates an empty cache with the default configuration, modified by `change`.
     #[expect(clippy::disallowed_methods, reason = "a test needs some instant")]
     fn new(change: impl FnOnce(&mut CacheConfig)) -> Self {
         let mut config = CacheConfig::default();
@@ -901,12 +902,11 @@ impl CacheFixture {
         )
     }
 
-    /// A time.
     fn at(&self, seconds: f64) -> Instant {
         self.1 + Duration::from_secs_f64(seconds)
     }
 
-    /// Offers a response to the cache; gives it as the client sees it.
+    /// Offers a response to the cache, and returns it as the client would see it.
     fn store(&self, question: &Question, reply: ReplyBuilder, at: f64) -> Message {
         let mut message = Message::parse(reply.build()).unwrap();
         self.0
@@ -914,12 +914,10 @@ impl CacheFixture {
         message
     }
 
-    /// Looks up.
     fn lookup(&self, question: &Question, at: f64) -> CacheLookup {
         self.0.lookup(question, self.at(at))
     }
 
-    /// Drops all entries.
     fn flush_all(&self) {
         self.0.flush(&FlushSelector {
             name: Name::root(),
@@ -928,12 +926,11 @@ impl CacheFixture {
         });
     }
 
-    /// Entries of both halves.
+    /// Returns the number of entries in both stores.
     fn len(&self) -> usize {
         self.0.success.len() + self.0.denial.len()
     }
 
-    /// The answer, if there is one.
     fn hit(&self, question: &Question, at: f64) -> Option<ForwardAnswer> {
         match self.lookup(question, at) {
             CacheLookup::Hit { hit: cached, .. } => Some(cached.to_answer()),
@@ -942,17 +939,15 @@ impl CacheFixture {
     }
 }
 
-/// A question for an address.
 fn question(name: &str) -> Question {
     question_of(name, Rtype::A)
 }
 
-/// A question for a type.
 fn question_of(name: &str, qtype: Rtype) -> Question {
     Question::new(&name.parse().unwrap(), qtype, Class::IN)
 }
 
-/// An empty NOERROR to a question.
+/// Builds an empty NOERROR response to `question`.
 fn reply(question: &Question) -> ReplyBuilder {
     let mut wire = Vec::new();
     question.write_query(&mut wire, 7, Some(1232), UpstreamHop::Udp);
@@ -973,7 +968,7 @@ fn reply(question: &Question) -> ReplyBuilder {
     })
 }
 
-/// An address whose signature is past its time.
+/// Adds an address record with an expired signature.
 fn expired_signature(reply: ReplyBuilder) -> ReplyBuilder {
     let mut signature = vec![0, 1, 8, 2, 0, 0, 0, 60];
     signature.extend_from_slice(&(EPOCH - 1).to_be_bytes());
@@ -983,14 +978,13 @@ fn expired_signature(reply: ReplyBuilder) -> ReplyBuilder {
         .answer(Rtype::RRSIG, 60, &signature)
 }
 
-/// An answer of `count` strings of 255 octets.
+/// Builds an answer with `count` TXT strings of 255 octets.
 fn txt(question: &Question, count: usize) -> ReplyBuilder {
     (0..count).fold(reply(question), |reply, _| {
         reply.answer(Rtype::TXT, 60, &[255; 256])
     })
 }
 
-/// The TTL of the first record.
 fn ttl(message: &Message) -> u32 {
     message.records().next().unwrap().ttl
 }

@@ -1,10 +1,9 @@
-//! How a lane learns that answers have come.
+//! Detection of arrived responses in an inline forwarder.
 //!
-//! Where there is nothing to do but to wait for answers, an epoll tells. That has
-//! its price: the epoll is woken by everything that leaves a socket it watches,
-//! too. A thread that always has something to do reads the sockets in turn
-//! instead, for an upstream answers in order, or nearly. A query that a later one
-//! overtakes, or that has no answer after [`PROMPT`], is watched all the same.
+//! An otherwise idle thread waits on an epoll instance. That has a cost, because the epoll is also
+//! woken by every send on a watched socket. A busy thread instead reads the sockets in the order of
+//! sending, since an upstream responds nearly in order. A query that a later one overtakes, or that
+//! has no response after [`WATCH_DELAY`], is added to the epoll anyway.
 
 use std::hint::black_box;
 use std::os::fd::AsFd as _;
@@ -26,8 +25,7 @@ use super::InlineRequest;
 use super::upstream::SentQueryRef;
 
 impl<T: InlineRequest> InlineForwarder<T> {
-    /// Waits until there is something to read, from `socket` or from a socket of
-    /// the lane, or an answer is late.
+    /// Blocks until `socket` or an upstream socket is readable, or a response is late.
     pub(super) fn wait(&mut self, socket: BorrowedFd<'_>, each: &mut impl FnMut(T, InlineOutcome)) {
         self.watch_all(each);
         let Some(epoll) = &self.epoll else {
@@ -35,12 +33,12 @@ impl<T: InlineRequest> InlineForwarder<T> {
         };
         let wanted = |fd| PollFd::new(fd, PollFlags::POLLIN);
         let mut fds = [socket, epoll.0.as_fd()].map(wanted);
-        // A signal is as good as nothing.
+        // An interruption by a signal is treated like a timeout.
         let _: Result<_, _> = poll(&mut fds, self.timeout());
         self.busy = 0;
     }
 
-    /// Reads the answers that have come.
+    /// Reads all responses that have arrived.
     pub(super) fn read_all(&mut self, now: Instant, each: &mut impl FnMut(T, InlineOutcome)) {
         self.busy = self.busy.saturating_add(1);
         for index in 0..self.upstreams.len() {
@@ -56,8 +54,8 @@ impl<T: InlineRequest> InlineForwarder<T> {
         }
     }
 
-    /// Removes a socket from the epoll that had its answer after `taken`, if the
-    /// lane is busy and the upstream prompt.
+    /// Removes a socket from the epoll if the thread is busy and the response arrived quickly,
+    /// after `elapsed`.
     pub(super) fn unwatch(&mut self, key: usize, elapsed: Duration) {
         if self.busy > BUSY_POLLS
             && elapsed < WATCH_DELAY / 2
@@ -69,17 +67,17 @@ impl<T: InlineRequest> InlineForwarder<T> {
         }
     }
 
-    /// How long the lane has nothing to do if nothing arrives.
+    /// Returns the time to block if nothing arrives.
     fn timeout(&self) -> PollTimeout {
         let now = Instant::now();
         let due = self.upstreams.iter().filter_map(|state| state.sent.front());
         let least = due.map(|sent| sent.due.saturating_duration_since(now));
         let least = least.min().map_or(MAX_WAIT, |least| least.min(MAX_WAIT));
-        // Rounded up: not before the answer is late.
+        // Round up, so as not to wake before the response is late.
         u16::try_from(least.as_millis() + 1).map_or(PollTimeout::ZERO, PollTimeout::from)
     }
 
-    /// Has all sockets watched that wait for an answer.
+    /// Adds all sockets with a pending query to the epoll.
     fn watch_all(&mut self, each: &mut impl FnMut(T, InlineOutcome)) {
         for index in 0..self.upstreams.len() {
             while let Some(sent) = self.take_unwatched(index, 0) {
@@ -88,7 +86,7 @@ impl<T: InlineRequest> InlineForwarder<T> {
         }
     }
 
-    /// Has a socket watched that waits for an answer.
+    /// Adds a socket with a pending query to the epoll, or hands the query over if that fails.
     fn watch(&mut self, key: usize, each: &mut impl FnMut(T, InlineOutcome)) {
         let Some(socket) = self.sockets.get_mut(key) else {
             return;
@@ -103,14 +101,12 @@ impl<T: InlineRequest> InlineForwarder<T> {
         }
     }
 
-    /// Removes one of the queries to an upstream whose socket is not watched,
-    /// after so many others.
+    /// Removes the unwatched query at position `skip` from an upstream's queue.
     fn take_unwatched(&mut self, index: usize, skip: usize) -> Option<SentQueryRef> {
         self.upstreams.get_mut(index)?.unwatched.remove(skip)
     }
 
-    /// Reads the sockets to an upstream that are not watched, as far as answers
-    /// have come.
+    /// Reads an upstream's unwatched sockets in order, until several in a row are empty.
     fn read_unwatched(
         &mut self,
         index: usize,
@@ -122,8 +118,8 @@ impl<T: InlineRequest> InlineForwarder<T> {
             && let Some(sent) = self.take_unwatched(index, empty_reads)
         {
             if !sent.is_pending(&self.sockets) || self.read(sent.key, now, each) {
-                // The silent ones were overtaken, unless their answers came just
-                // now.
+                // The earlier queries were overtaken, unless their responses have only just
+                // arrived.
                 for _ in 0..std::mem::take(&mut empty_reads) {
                     if let Some(sent) = self.take_unwatched(index, 0)
                         && !self.read(sent.key, now, each)
@@ -140,14 +136,14 @@ impl<T: InlineRequest> InlineForwarder<T> {
         }
     }
 
-    /// Whether a socket waits for an answer that has taken [`PROMPT`].
+    /// Returns whether a socket's query has been waiting for at least [`WATCH_DELAY`].
     fn is_slow(&self, key: usize, now: Instant) -> bool {
         let pending = self.sockets.get(key).and_then(|socket| socket.pending);
         let pending = pending.and_then(|index| self.pending.get(index));
         pending.is_some_and(|pending| now.saturating_duration_since(pending.started) >= WATCH_DELAY)
     }
 
-    /// Reads the watched sockets that the epoll tells of.
+    /// Reads the watched sockets that the epoll reports as readable.
     fn read_watched(&mut self, now: Instant, each: &mut impl FnMut(T, InlineOutcome)) {
         let epoll = self.epoll.as_ref();
         let none = EpollTimeout::ZERO;
@@ -160,8 +156,8 @@ impl<T: InlineRequest> InlineForwarder<T> {
         }
     }
 
-    /// Fetches the sockets of the first events, and their questions, into the
-    /// caches of the processor, all at once instead of one after the other.
+    /// Prefetches the sockets of the first `count` events and their queries into the CPU cache, so
+    /// that the memory loads overlap.
     fn prefetch(&self, count: usize) {
         let events = self.events.iter().take(count);
         let sockets = events.filter_map(|event| self.sockets.get(socket_key(event)));
@@ -170,21 +166,19 @@ impl<T: InlineRequest> InlineForwarder<T> {
     }
 }
 
-/// The key of the socket that an event is about.
 fn socket_key(event: &EpollEvent) -> usize {
     usize::try_from(event.data()).unwrap_or(usize::MAX)
 }
 
-/// How long an answer may take before its socket is watched.
+/// The time without a response after which a socket is added to the epoll.
 const WATCH_DELAY: Duration = Duration::from_millis(2);
 
-/// Sockets to one upstream that are read in vain before the others are left for
-/// the next time.
+/// The number of empty sockets per upstream after which the rest are left for the next poll.
 const MAX_EMPTY_READS: usize = 4;
 
-/// Calls of [`Lane::poll`] without a wait, after which sockets are no longer
-/// watched.
+/// The number of consecutive non-blocking calls to [`InlineForwarder::poll`] after which sockets
+/// are removed from the epoll.
 const BUSY_POLLS: u32 = 16;
 
-/// Longest pause without a look at what there is to do.
+/// The longest time that one poll blocks.
 const MAX_WAIT: Duration = Duration::from_millis(100);

@@ -1,4 +1,4 @@
-//! The sockets of a lane.
+//! The upstream sockets of an inline forwarder.
 
 use slab::Slab;
 use tokio::time::Instant;
@@ -6,38 +6,34 @@ use tokio::time::Instant;
 use crate::upstream::udp::idle::ReusableSocket;
 use crate::upstream::udp::pool::ConnectedSocket;
 
-/// A socket of a lane. There are so many that each has left the caches of the
-/// processor when its turn comes: it has a cache line to itself.
+/// A connected UDP socket of an inline forwarder. There are so many that each has left the CPU
+/// cache by the time it is reused, so it is aligned to occupy exactly one cache line.
 #[derive(Debug)]
 #[repr(align(64))]
 pub(super) struct InlineSocket {
-    /// The socket.
     pub(super) connected: ConnectedSocket,
-    /// Tells the socket from another one that had its key.
+    /// A serial number that distinguishes this socket from earlier ones with the same slab key.
     pub(super) number: u64,
-    /// Index of the question whose answer it waits for.
+    /// The slab key of the query that is pending on the socket.
     pub(super) pending: Option<usize>,
-    /// Whether the epoll watches it.
+    /// Whether the socket is in the epoll set.
     pub(super) is_watched: bool,
 }
 
-/// Refers to an idle socket.
+/// A reference to an idle socket in the forwarder's slab.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct IdleSocketRef {
-    /// Key of the socket.
     pub(super) key: usize,
-    /// Number of the socket.
+    /// The socket's serial number.
     pub(super) number: u64,
-    /// When it was opened.
+    /// The time at which the socket was opened.
     pub(super) opened: Instant,
-    /// Queries that it was used for.
+    /// The number of queries sent on the socket.
     pub(super) uses: u32,
 }
 
-// === impl IdleSocket ===
-
 impl IdleSocketRef {
-    /// Whether the socket is still open.
+    /// Returns whether the socket is still open.
     pub(super) fn is_open(&self, sockets: &Slab<InlineSocket>) -> bool {
         let is_it = |socket: &InlineSocket| socket.number == self.number;
         sockets.get(self.key).is_some_and(is_it)

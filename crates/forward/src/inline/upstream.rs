@@ -1,4 +1,4 @@
-//! What a lane has for one upstream: idle sockets, and queries without an answer.
+//! An inline forwarder's state for one upstream: idle sockets and pending queries.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -12,43 +12,38 @@ use crate::metrics::LocalUpstreamMetrics;
 use crate::upstream::Upstream;
 use crate::upstream::udp::idle::IdleSockets;
 
-/// The sockets of a lane to one upstream, and its queries there.
+/// An inline forwarder's idle sockets and pending queries for one upstream.
 #[derive(Debug)]
 pub(super) struct InlineUpstream {
-    /// The upstream.
     pub(super) upstream: Arc<Upstream>,
-    /// Idle sockets, of which some are used again.
+    /// The idle sockets, some of which will be reused.
     pub(super) idle: IdleSockets<IdleSocketRef>,
-    /// How often those to the upstream had turned out to be of no use.
+    /// The upstream's socket invalidation count when it was last checked.
     pub(super) invalidations: u64,
-    /// Queries in the order in which they were sent. Some may have been answered.
-    /// A query that is late before earlier ones is handed over with these: the
-    /// times to one upstream differ little.
+    /// The queries in the order of sending, some of which may be answered already. A query that is
+    /// late before earlier ones is handed over with them, since deadlines for one upstream differ
+    /// little.
     pub(super) sent: VecDeque<SentQueryRef>,
-    /// Those of the queries, in the same order, whose socket the epoll does not
-    /// watch.
+    /// The subset of `sent` whose sockets are not in the epoll set, in order.
     pub(super) unwatched: VecDeque<SentQueryRef>,
-    /// What the lane has counted for the upstream.
+    /// The thread-local metric counts for the upstream.
     pub(super) tally: LocalUpstreamMetrics,
 }
 
-/// Refers to a query that was sent.
+/// A reference to a query that an inline forwarder has sent, with its deadline.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct SentQueryRef {
-    /// Key of the socket.
     pub(super) key: usize,
-    /// Number of the socket.
+    /// The socket's serial number.
     pub(super) number: u64,
-    /// Which query of the socket it is.
+    /// The socket's use count when the query was sent, which identifies the query.
     pub(super) uses: u32,
-    /// When the answer is late.
+    /// The time at which the response counts as late.
     pub(super) due: Instant,
 }
 
-// === impl LaneUpstream ===
-
 impl InlineUpstream {
-    /// Forgets the first queries as far as they have been answered.
+    /// Drops the answered queries from the front of the queue.
     pub(super) fn forget_answered(&mut self, sockets: &Slab<InlineSocket>) {
         let sent = &mut self.sent;
         while sent.front().is_some_and(|sent| !sent.is_pending(sockets)) {
@@ -56,13 +51,13 @@ impl InlineUpstream {
         }
     }
 
-    /// Removes the first query without an answer.
+    /// Removes the oldest pending query.
     pub(super) fn pop_waiting(&mut self, sockets: &Slab<InlineSocket>) -> Option<SentQueryRef> {
         self.forget_answered(sockets);
         self.sent.pop_front()
     }
 
-    /// Removes the first query without an answer, if that is late.
+    /// Removes the oldest pending query if its response is late.
     pub(super) fn pop_late(
         &mut self,
         sockets: &Slab<InlineSocket>,
@@ -73,10 +68,8 @@ impl InlineUpstream {
     }
 }
 
-// === impl QueryRef ===
-
 impl SentQueryRef {
-    /// Whether the query has no answer yet.
+    /// Returns whether the query is still pending.
     pub(super) fn is_pending(&self, sockets: &Slab<InlineSocket>) -> bool {
         sockets.get(self.key).is_some_and(|socket| {
             socket.number == self.number

@@ -1,4 +1,4 @@
-//! Metrics of caches.
+//! Metrics of the response caches.
 
 use prometheus::IntCounter;
 use prometheus::IntCounterVec;
@@ -10,38 +10,32 @@ use prometheus::Registry;
 use super::counters;
 use super::register_family;
 
-/// The families of the cache.
+/// The metric families that all response caches share.
 pub(super) struct CacheFamilies {
-    /// Entries held.
+    /// The number of entries.
     entries: IntGaugeVec,
-    /// Octets that they take.
+    /// The memory used by the entries, in octets.
     size: IntGaugeVec,
-    /// Answers from the cache.
     hits: IntCounterVec,
-    /// Entries that had to make room.
     evictions: IntCounterVec,
-    /// Questions put to the cache.
     requests: IntCounterVec,
-    /// Questions it had no answer to.
     misses: IntCounterVec,
     /// Refreshes before expiry.
     prefetches: IntCounterVec,
-    /// Responses not kept because they answer another question.
+    /// Responses not cached because they answer another question.
     drops: IntCounterVec,
     /// Answers from expired entries.
     stale: IntCounterVec,
 }
 
-/// Handles of one cache.
+/// The metric handles of one response cache.
 #[derive(Clone, Debug)]
 pub(crate) struct CacheMetrics {
-    /// Of the positive answers.
+    /// The metrics of the positive store.
     pub(crate) success: StoreMetrics,
-    /// Of the negative answers.
+    /// The metrics of the negative store.
     pub(crate) denial: StoreMetrics,
-    /// Questions.
     pub(crate) requests: IntCounter,
-    /// Questions without an answer.
     pub(crate) misses: IntCounter,
     /// Refreshes before expiry.
     pub(crate) prefetches: IntCounter,
@@ -51,23 +45,18 @@ pub(crate) struct CacheMetrics {
     pub(crate) stale: IntCounter,
 }
 
-/// Handles of one half of a cache.
+/// The metric handles of a cache's positive or negative store.
 #[derive(Clone, Debug)]
 pub(crate) struct StoreMetrics {
-    /// Entries held.
+    /// The number of entries.
     pub(crate) entries: IntGauge,
-    /// Octets that they take.
+    /// The memory used by the entries, in octets.
     pub(crate) size: IntGauge,
-    /// Answers.
     pub(crate) hits: IntCounter,
-    /// Entries that made room.
     pub(crate) evictions: IntCounter,
 }
 
-// === impl CacheFamilies ===
-
 impl CacheFamilies {
-    /// Registers the families.
     pub(super) fn register(registry: &Registry) -> prometheus::Result<Self> {
         let stores = ["server", "type", "zones", "view"];
         let whole = ["server", "zones", "view"];
@@ -108,7 +97,7 @@ impl CacheFamilies {
         })
     }
 
-    /// Handles of one cache.
+    /// Creates the metric handles for one cache.
     pub(super) fn handles(&self, server: &str, zones: &str, view: &str) -> CacheMetrics {
         let labels = [server, zones, view];
         let store = |kind| {

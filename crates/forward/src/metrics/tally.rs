@@ -1,4 +1,4 @@
-//! Counts of one thread for one upstream, until they are added to the metrics.
+//! Thread-local counts for one upstream, which are added to the metrics in batches.
 
 use std::time::Duration;
 
@@ -10,31 +10,27 @@ use prometheus::local::LocalIntCounter;
 
 use super::UpstreamMetrics;
 
-/// The counts of a lane for an upstream. This spares each query a dozen writes
-/// that other threads might wait for.
+/// An inline forwarder's thread-local counts for one upstream. They save each query a dozen writes
+/// to memory that other threads contend for.
 #[derive(Debug)]
 pub(crate) struct LocalUpstreamMetrics {
     /// Queries sent.
     requests: LocalIntCounter,
-    /// Answers on a socket that was used before, and on a new one.
+    /// Responses on a reused socket and on a new one.
     datagrams: [LocalIntCounter; 2],
     /// Answers, by response code.
     answers: Vec<(Rcode, LocalAnswerMetrics)>,
 }
 
-/// The counts of a lane for an upstream and a response code.
+/// An inline forwarder's thread-local counts for one upstream and response code.
 #[derive(Debug)]
 struct LocalAnswerMetrics {
-    /// Answers.
     responses: LocalIntCounter,
-    /// Time to an answer, under both names.
+    /// Response times, under the current and the legacy name.
     durations: [LocalHistogram; 2],
 }
 
-// === impl UpstreamTally ===
-
 impl LocalUpstreamMetrics {
-    /// Nothing yet.
     pub(crate) fn new(metrics: &UpstreamMetrics) -> Self {
         Self {
             requests: metrics.requests.local(),
@@ -43,12 +39,12 @@ impl LocalUpstreamMetrics {
         }
     }
 
-    /// Counts a query on its way.
+    /// Counts a query that was sent.
     pub(crate) fn sent(&self) {
         self.requests.inc();
     }
 
-    /// Counts an answer, and whether it came on a socket that was used before.
+    /// Counts a response, and whether its socket was reused.
     pub(crate) fn answered(
         &mut self,
         metrics: &UpstreamMetrics,
@@ -66,7 +62,7 @@ impl LocalUpstreamMetrics {
         }
     }
 
-    /// The tally of a code.
+    /// Returns the counts for a response code, creating them on first use.
     fn answers_with(
         &mut self,
         metrics: &UpstreamMetrics,

@@ -1,4 +1,4 @@
-//! Asks upstreams, and keeps what they say in the cache.
+//! Queries upstreams and stores their answers in the cache.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,40 +31,35 @@ use crate::cache::ResponseKind;
 use crate::special_use;
 use crate::stanza::race::LateAnswerHandler;
 
-/// How long upstreams may take when there is an expired answer to fall back
-/// on (RFC 8767 §5: the client response timer).
+/// The default time to wait for upstreams when a stale answer is available (RFC 8767 §5: the client
+/// response timer).
 const VERIFY_TIMEOUT: Duration = Duration::from_millis(1800);
 
-/// Asks upstreams about what the cache does not know.
+/// The shared part of a resolver, which queries the upstreams on a cache miss and caches the
+/// result.
 #[derive(Debug)]
 pub(super) struct UpstreamFetcher {
-    /// The cache in front of the stanzas.
     pub(super) cache: Option<Arc<ResponseCache>>,
-    /// Whom to ask, in order.
+    /// The `forward` stanzas, in the order in which they are tried.
     pub(super) stanzas: Vec<Arc<ForwardStanza>>,
-    /// Where refreshes run, and how many queries may wait.
+    /// The runtime for refreshes, and the limit on waiting queries.
     pub(super) context: ForwardContext,
-    /// The questions that are being asked.
+    /// The queries in flight, for deduplication.
     pub(super) in_flight: Arc<InFlightQueries>,
-    /// Detects forwarding loops.
     pub(super) loops: LoopDetector,
 }
 
-/// Keeps the answer to a question for the next client, once it comes.
+/// Caches an answer that arrives after the deadline, for the benefit of the next client.
 #[derive(Clone, Debug)]
 pub(super) struct LateAnswerSink {
-    /// Who keeps the answer.
     fetcher: Arc<UpstreamFetcher>,
-    /// The question.
     question: Arc<Question>,
-    /// Generation of the cache when the question was asked.
+    /// The cache's generation when the query was sent.
     generation: u64,
 }
 
-// === impl Fetcher ===
-
 impl UpstreamFetcher {
-    /// The first stanza for a name, from one on, and its position.
+    /// Returns the first stanza at or after index `from` that matches `qname`, with its index.
     pub(super) fn matching_stanza(
         &self,
         qname: &Qname,
@@ -77,8 +72,8 @@ impl UpstreamFetcher {
             .find(|(_, stanza)| stanza.claims(qname))
     }
 
-    /// The answer to a question about a special-use name, unless that is for the
-    /// upstreams.
+    /// Synthesizes the answer for a special-use name. Returns `None` for other names, and for those
+    /// that are to be forwarded.
     pub(super) fn special_use_answer(&self, question: &Question) -> Option<ForwardAnswer> {
         let zone = special_use::zone(&question.qname)?;
         let (_, stanza) = self.matching_stanza(&question.qname, 0)?;
@@ -88,15 +83,15 @@ impl UpstreamFetcher {
         special_use::answer(question, zone)
     }
 
-    /// Asks upstreams anew what an entry answers. Says whether their answer takes
-    /// its place.
+    /// Queries the upstreams again for a cache entry. Returns whether their answer replaced the
+    /// entry.
     pub(super) async fn refresh(self: &Arc<Self>, question: Question, entry: &CacheEntry) -> bool {
         let mut question = Arc::new(question);
         let mut result = self.fetch(&question, None).await;
         let truncated = result
             .as_ref()
             .is_ok_and(|answer| answer.message.flags().has(Flags::TRUNCATED));
-        // No client is there to ask again over TCP.
+        // There is no client that would retry over TCP.
         if truncated && question.transport == Transport::Udp {
             Arc::make_mut(&mut question).transport = Transport::Tcp;
             result = self.fetch(&question, None).await;
@@ -107,7 +102,7 @@ impl UpstreamFetcher {
         self.refreshes(entry, &question, &result)
     }
 
-    /// Whether the result of asking upstreams takes the place of an entry.
+    /// Returns whether the result of an upstream query replaces `entry`.
     pub(super) fn refreshes(
         &self,
         entry: &CacheEntry,
@@ -121,7 +116,7 @@ impl UpstreamFetcher {
             .is_some_and(|(cache, answer)| cache.refreshes(entry, question, &answer.message))
     }
 
-    /// How long after a failed refresh the next one may begin.
+    /// Returns the delay between a failed refresh and the next attempt.
     pub(super) fn recheck(&self) -> Duration {
         self.cache
             .as_ref()
@@ -129,7 +124,7 @@ impl UpstreamFetcher {
             .map_or(Duration::ZERO, |stale| stale.recheck)
     }
 
-    /// How long to wait for upstreams before an expired answer is used.
+    /// Returns the time to wait for upstreams before a stale answer is served.
     pub(super) fn verify_timeout(&self) -> Duration {
         let stale = self
             .cache
@@ -141,8 +136,8 @@ impl UpstreamFetcher {
         }
     }
 
-    /// Asks upstreams and keeps what comes of it, once for all who ask the same at
-    /// the same time. Without an asker, no client waits for the answer.
+    /// Queries the upstreams and caches the result. Identical concurrent queries share one upstream
+    /// query. `origin` is `None` if no client is waiting.
     pub(super) async fn fetch(
         self: &Arc<Self>,
         question: &Arc<Question>,
@@ -160,8 +155,8 @@ impl UpstreamFetcher {
         self.in_flight.join(question, loop_check_delay, start).await
     }
 
-    /// How long after its beginning a question is suspicious that this client asks
-    /// too.
+    /// Returns the age at which an in-flight query is checked for a forwarding loop, given that
+    /// `origin` sends the same query.
     fn loop_check_delay(&self, question: &Question, origin: Option<QueryOrigin>) -> Duration {
         let Some(origin) = origin else {
             return CLIENT_CHECK_DELAY;
@@ -179,21 +174,19 @@ impl UpstreamFetcher {
         }
     }
 
-    /// Generation of the cache, if there is one.
     pub(super) fn generation(&self) -> Option<u64> {
         self.cache.as_ref().map(|cache| cache.generation())
     }
 
-    /// Whether there is an expired answer to fall back on.
+    /// Returns whether there is a stale answer to fall back on.
     pub(super) fn has_stale(&self, question: &Question) -> bool {
         self.cache.as_ref().is_some_and(|cache| {
             cache.config().serve_stale.is_some() && cache.stale(question, clock()).is_some()
         })
     }
 
-    /// Keeps what comes of `asking`, which began in a `generation` of the cache.
-    /// Once `timer` tells that the question is suspicious, looks for a forwarding
-    /// loop.
+    /// Awaits `query` and caches its result, unless the cache has been flushed since `generation`.
+    /// Checks for a forwarding loop once `timer` fires.
     pub(super) async fn await_and_cache(
         &self,
         question: &Question,
@@ -218,7 +211,7 @@ impl UpstreamFetcher {
         outcome
     }
 
-    /// Keeps what an upstream has answered.
+    /// Caches an upstream's response.
     pub(super) fn cache_response(
         &self,
         question: &Question,
@@ -233,8 +226,8 @@ impl UpstreamFetcher {
         });
     }
 
-    /// Changes the cache for a question that began in a `generation` of the
-    /// cache.
+    /// Modifies the cache through the given closure, unless the cache has been flushed since the
+    /// query started in `generation`.
     fn update_cache(
         &self,
         question: &Question,
@@ -244,19 +237,18 @@ impl UpstreamFetcher {
         let Some(cache) = &self.cache else {
             return;
         };
-        // An answer that was on its way when names were to be forgotten may be
-        // old.
+        // An answer that was in flight during a flush may be outdated.
         if generation != Some(cache.generation()) {
             return;
         }
         keep(cache);
-        // The names may have been forgotten just before this was kept.
+        // A flush may have happened just before the entry was inserted.
         if generation != Some(cache.generation()) {
             cache.remove(question);
         }
     }
 
-    /// A permit for one more query to wait for upstreams.
+    /// Acquires a permit to wait for upstreams, or fails if the process-wide limit is reached.
     pub(super) fn permit(&self) -> Result<SemaphorePermit<'_>, ForwardError> {
         self.context.in_flight.try_acquire().map_err(|_| {
             self.context.families.rejected();
@@ -264,11 +256,10 @@ impl UpstreamFetcher {
         })
     }
 
-    /// Waits until a question has proved to go through a forwarding loop; for ever
-    /// if it does not.
+    /// Completes if the query is found to be in a forwarding loop, and never otherwise.
     async fn detect_loop(&self, question: &Question, timer: &LoopCheckTimer) {
         timer.wait().await;
-        // Boxed: the search is large, and few questions come so far.
+        // Boxed, because the future is large and few queries get this far.
         if let Ok(_permit) = self.context.loop_checks.try_acquire()
             && let Some((_, stanza)) = self.matching_stanza(&question.qname, 0)
             && let upstreams = stanza.upstreams_for(&question.qname)
@@ -279,15 +270,15 @@ impl UpstreamFetcher {
         std::future::pending::<()>().await;
     }
 
-    /// Asks the stanza that claims the name, and those that it leaves the
-    /// question to, in a `generation` of the cache.
+    /// Queries the first stanza that matches the name, and then those that it falls through to.
+    /// `generation` is the cache's generation at the start.
     async fn query_stanzas(
         self: &Arc<Self>,
         question: &Arc<Question>,
         generation: Option<u64>,
     ) -> FetchResult {
         let _permit = self.permit()?;
-        // For all stanzas together: clients wait no longer.
+        // One deadline for all stanzas, since clients do not wait any longer.
         let deadline = tokio::time::Instant::now() + TOTAL_BUDGET;
         let mut from = 0;
         let mut last_answer: Option<ForwardAnswer> = None;
@@ -300,16 +291,14 @@ impl UpstreamFetcher {
             last_answer = Some(exchange.answer);
             from = position + 1;
         }
-        // The last stanza has no other to leave the question to.
+        // The last stanza has nothing to fall through to.
         last_answer.ok_or_else(ForwardError::no_stanza)
     }
 }
 
-// === impl Late ===
-
 impl LateAnswerSink {
-    /// Keeps the answer to a question that is asked in a `generation` of the
-    /// cache. Without a cache there is nowhere to keep the answer.
+    /// Creates the sink for a query that started in `generation` of the cache. Returns `None` if
+    /// there is no cache.
     pub(super) fn new(
         fetcher: &Arc<UpstreamFetcher>,
         question: &Arc<Question>,
@@ -330,17 +319,17 @@ impl LateAnswerHandler for LateAnswerSink {
     }
 }
 
-/// The time, read from tokio so that tests can set it.
+/// Returns the current time from tokio's clock, so that tests can control it.
 pub(super) fn clock() -> Instant {
     tokio::time::Instant::now().into_std()
 }
 
-/// Seconds since 1970, for signatures.
+/// Returns the seconds since 1970, for checking signatures.
 #[expect(clippy::disallowed_methods, reason = "the shell reads the clock")]
 fn epoch() -> u32 {
     let since = SystemTime::now()
         .duration_since(SystemTime::UNIX_EPOCH)
         .unwrap_or_default();
-    // RFC 4034 §3.1.5: times of signatures wrap in 2106.
+    // RFC 4034 §3.1.5: signature times wrap around in 2106.
     u32::try_from(since.as_secs() & u64::from(u32::MAX)).unwrap_or(u32::MAX)
 }

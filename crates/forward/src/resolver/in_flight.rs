@@ -1,13 +1,12 @@
-//! The questions that are in flight: equal ones are asked once (singleflight).
+//! Deduplication of identical queries in flight (singleflight).
 //!
-//! Whoever asks what is being asked already waits for the same answer. That
-//! spares upstreams a flood when a popular name expires, and takes from a
-//! forger the many equal queries that one of many guesses would match
-//! (RFC 5452 §5, birthday attacks).
+//! A query that is already in flight is not sent again; its callers wait for the same answer. This
+//! spares upstreams a flood when a popular name expires, and denies an attacker the many identical
+//! queries that make a forged response likelier to match (RFC 5452 §5, birthday attacks).
 //!
-//! A question belongs to no client: it is asked for as long as anybody waits for
-//! the answer, and given up with the last one. Where a [`crate::Lane`] asks, the
-//! lane tells those who have asked the same, or hands the question over to them.
+//! A query belongs to no single client: it continues while any caller waits for the answer, and is
+//! cancelled with the last one. If an [`crate::InlineForwarder`] sent the query, it passes the
+//! answer to the other callers or hands the query over to them.
 
 use std::fmt;
 use std::hash::BuildHasher as _;
@@ -34,101 +33,92 @@ use crate::Question;
 use crate::Transport;
 use crate::resolver::loop_timer::LoopCheckTimer;
 
-/// What comes of a question.
+/// The result of querying the upstreams.
 pub(crate) type FetchResult = Result<ForwardAnswer, ForwardError>;
 
-/// All that shapes the query to an upstream, as octets.
+/// The key that identifies identical queries: everything that shapes the upstream query, as octets.
 type InFlightKey = SmallVec<[u8; 64]>;
 
-/// Asks one question, polled by those who wait for the answer.
+/// The future of one upstream query, polled by the callers that wait for its answer.
 type FetchFuture = BoxFuture<'static, FetchResult>;
 
-/// The questions in flight: no more than there are callers.
+/// The singleflight registry of upstream queries in flight. It has at most one entry per caller.
 #[derive(Default)]
 pub(crate) struct InFlightQueries {
-    /// The questions, by key.
     table: Mutex<InFlightTable>,
 }
 
-/// The part of [`InFlight`] under the lock. Nobody drops an [`Asking`] while
-/// holding the lock: with the last clone, the question is removed.
+/// The locked state of [`InFlightQueries`]. An [`FetchFuture`] must not be dropped while the lock
+/// is held, because dropping its last clone removes the entry.
 #[derive(Default)]
 struct InFlightTable {
-    /// Number of the latest entry.
+    /// The serial number of the latest entry.
     latest: u64,
-    /// Seeded by chance: names come from the network, and nobody is to provoke
-    /// collisions.
+    /// Randomly seeded, because names come from the network and could be chosen to collide.
     hasher: RandomState,
-    /// The questions. The index of one that has ended is used for the next one,
-    /// so that few cache lines are written to, again and again.
+    /// The queries in flight. The slab reuses freed indexes, so that the same few cache lines are
+    /// written repeatedly.
     entries: Slab<InFlightEntry>,
-    /// Indexes of the entries, by the hash of their key.
+    /// The indexes into `entries`, by the hash of their key.
     indexes: HashTable<usize>,
 }
 
-/// A question in flight.
+/// One upstream query in the singleflight table.
 struct InFlightEntry {
-    /// The question.
     key: InFlightKey,
-    /// Hash of the key.
     hash: u64,
-    /// Tells the entry from a later one for the same question.
+    /// A serial number that distinguishes this entry from later ones with the same key.
     number: u64,
-    /// Who asks.
     driver: QueryDriver,
 }
 
-/// Who asks a question.
+/// The party that drives an in-flight query to completion.
 enum QueryDriver {
-    /// All who wait for the answer, together.
+    /// A shared future that all waiting callers poll.
     Shared {
-        /// The future that they poll.
         future: WeakShared<FetchFuture>,
-        /// Tells when the question is suspicious.
+        /// Fires when the query should be checked for a forwarding loop.
         timer: Arc<LoopCheckTimer>,
     },
-    /// A lane.
+    /// An inline forwarder.
     Inline {
-        /// When the lane asked.
+        /// The time at which the query was sent.
         since: Instant,
-        /// Those who have asked the same since, if there are any.
+        /// The callers that have joined the query since, if any.
         followers: Option<Box<InlineFollowers>>,
     },
 }
 
-/// Those who wait for the answer to a question that a lane asks.
+/// The callers waiting for the answer to a query that an inline forwarder has sent.
 struct InlineFollowers {
-    /// Where they receive it.
+    /// One channel per caller.
     senders: Vec<oneshot::Sender<FetchResult>>,
-    /// Tells when the question is suspicious.
+    /// Fires when the query should be checked for a forwarding loop.
     timer: LoopCheckTimer,
 }
 
-/// What a client waits for whose question is in flight already.
+/// The handle on which a caller waits after joining a query in flight.
 enum JoinedQuery {
-    /// What all who ask the same poll together.
+    /// The shared future of the query.
     Shared(Shared<FetchFuture>),
-    /// What a lane sends.
+    /// The channel on which an inline forwarder sends the result.
     Inline(oneshot::Receiver<FetchResult>),
 }
 
-/// Removes a question when it has its answer, or is given up.
+/// A guard that removes a query from the in-flight table when it completes or is cancelled.
 #[derive(Debug)]
 pub(crate) struct InFlightGuard {
-    /// Where the question is.
     in_flight: Arc<InFlightQueries>,
-    /// Hash of the question.
+    /// The hash of the entry's key.
     hash: u64,
-    /// Number of the entry; 0 once it is removed.
+    /// The entry's serial number, or 0 once it has been removed.
     number: u64,
 }
 
-// === impl InFlight ===
-
 impl InFlightQueries {
-    /// Waits for the answer to a question that is in flight, or asks it. `ask`
-    /// gets the timer that tells when the question is suspicious; `suspicion` is
-    /// how long after the beginning that is for this client.
+    /// Joins an identical query in flight, or starts one with `start`, which receives the loop
+    /// check timer. `loop_check_delay` gives the query's age at which this caller wants it checked
+    /// for a loop.
     pub(crate) async fn join<A>(
         self: &Arc<Self>,
         question: &Question,
@@ -156,14 +146,15 @@ impl InFlightQueries {
             if let Ok(outcome) = receiver.await {
                 return outcome;
             }
-            // The lane has handed the question over, or given it up. Whoever was
-            // let down once does not rely on a lane again.
+            // The inline forwarder handed the query over or dropped it. A caller follows an inline
+            // forwarder only once.
             has_followed = true;
         };
         future.await
     }
 
-    /// Adds a question that a lane asks, unless it is in flight already.
+    /// Registers a query that an inline forwarder sends. Returns `None` if an identical one is
+    /// already in flight.
     pub(crate) fn begin_inline(
         self: &Arc<Self>,
         question: &Question,
@@ -198,7 +189,7 @@ impl InFlightQueries {
             }
         };
         drop(table);
-        // This may be the last clone, which is dropped without the lock.
+        // This may be the last clone, so it is dropped after the lock is released.
         if future.is_some() {
             return None;
         }
@@ -209,7 +200,6 @@ impl InFlightQueries {
         })
     }
 
-    /// The table.
     fn lock(&self) -> MutexGuard<'_, InFlightTable> {
         self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -223,10 +213,8 @@ impl fmt::Debug for InFlightQueries {
     }
 }
 
-// === impl Table ===
-
 impl InFlightTable {
-    /// Adds a question that is asked by those who wait for the answer.
+    /// Starts a query as a shared future and registers it.
     fn begin<A>(
         &mut self,
         in_flight: &Arc<InFlightQueries>,
@@ -245,7 +233,7 @@ impl InFlightTable {
             number,
         };
         let timer = Arc::new(timer);
-        // Not in a block that awaits it: that would have room for it twice.
+        // Not wrapped in an async block, which would store the future twice.
         let future = start(Arc::clone(&timer)).inspect(move |_| drop(guard));
         let shared = future.boxed().shared();
         if let Some(future) = shared.downgrade() {
@@ -263,19 +251,17 @@ impl InFlightTable {
         shared
     }
 
-    /// The hash of a question.
     fn hash(&self, key: &[u8]) -> u64 {
         self.hasher.hash_one(key)
     }
 
-    /// The entry with a key, if there is one.
     fn find(&mut self, hash: u64, key: &InFlightKey) -> Option<&mut InFlightEntry> {
         let is_it = |&index: &usize| self.entries.get(index).is_some_and(|it| it.key == *key);
         let index = self.indexes.find(hash, is_it).copied()?;
         self.entries.get_mut(index)
     }
 
-    /// Adds an entry whose key is new.
+    /// Inserts an entry whose key is not in the table.
     fn insert(&mut self, entry: InFlightEntry) {
         let hash = entry.hash;
         let index = self.entries.insert(entry);
@@ -283,13 +269,12 @@ impl InFlightTable {
         self.indexes.insert_unique(hash, index, hash_of);
     }
 
-    /// A number that no other entry has.
     fn next_number(&mut self) -> u64 {
         self.latest += 1;
         self.latest
     }
 
-    /// Removes the entry with a number, if it is there.
+    /// Removes the entry with this serial number, if it still exists.
     fn remove(&mut self, hash: u64, number: u64) -> Option<InFlightEntry> {
         let is_it = |&index: &usize| {
             let entry = self.entries.get(index);
@@ -300,11 +285,9 @@ impl InFlightTable {
     }
 }
 
-// === impl Entry ===
-
 impl InFlightEntry {
-    /// What a client who asks the same waits for, if anybody is still asking.
-    /// `suspicion` is how long after the beginning the question is suspicious.
+    /// Joins this query, or returns `None` if it has been abandoned. `loop_check_delay` gives the
+    /// query's age at which it is checked for a loop.
     fn join(&mut self, loop_check_delay: impl Fn() -> Duration) -> Option<JoinedQuery> {
         let (wait, timer) = match &mut self.driver {
             QueryDriver::Shared { future, timer } => {
@@ -322,10 +305,8 @@ impl InFlightEntry {
     }
 }
 
-// === impl Followers ===
-
 impl InlineFollowers {
-    /// No followers yet, of a question that is asked since then.
+    /// Creates an empty list for a query that was sent at `since`.
     fn since(since: Instant) -> Box<Self> {
         Box::new(Self {
             senders: Vec::new(),
@@ -334,10 +315,8 @@ impl InlineFollowers {
     }
 }
 
-// === impl InFlightGuard ===
-
 impl InFlightGuard {
-    /// Sends what came of the question to those who asked the same.
+    /// Sends the result to the callers that joined the query.
     pub(crate) fn complete(mut self, outcome: impl Fn() -> FetchResult) {
         if let Some(InFlightEntry { driver, .. }) = self.remove()
             && let QueryDriver::Inline { followers, .. } = driver
@@ -350,9 +329,8 @@ impl InFlightGuard {
         }
     }
 
-    /// Hands the question over to those who wait for the answer: from now on `ask`
-    /// asks it. Where somebody else has begun to ask the same, `ask` goes on by
-    /// itself.
+    /// Converts an inline query into a shared future, created by `start`, that its followers can
+    /// join. If another caller has since started the same query, the future runs on its own.
     pub(crate) async fn hand_over<A>(
         mut self,
         start: impl FnOnce(Arc<LoopCheckTimer>) -> A,
@@ -381,17 +359,16 @@ impl InFlightGuard {
         };
         match future {
             Ok((future, senders)) => {
-                // Without their senders, the followers come back and share it.
+                // Dropping the senders makes the followers retry and join the shared future.
                 drop(senders);
                 future.await
             }
-            // Boxed, as the other is: few come here, and the future of every query
-            // has room for it.
+            // Boxed like the shared future: this case is rare, and would otherwise enlarge the
+            // future of every query.
             Err(start) => start(Arc::default()).boxed().await,
         }
     }
 
-    /// Removes the question.
     fn remove(&mut self) -> Option<InFlightEntry> {
         let number = std::mem::take(&mut self.number);
         self.in_flight.lock().remove(self.hash, number)
@@ -407,7 +384,7 @@ impl Drop for InFlightGuard {
     }
 }
 
-/// All that shapes the query to an upstream.
+/// Builds the key from everything that shapes the upstream query.
 fn key(question: &Question) -> InFlightKey {
     let flags = [
         question.dnssec_ok,
@@ -525,17 +502,16 @@ mod tests {
         assert_eq!(key(&question("A.Example")), key(&base));
     }
 
-    /// For those that nobody listens to.
+    /// A loop check delay for callers where it does not matter.
     fn unused() -> Duration {
         Duration::ZERO
     }
 
-    /// A question for an address.
     fn question(name: &str) -> Question {
         Question::new(&name.parse().unwrap(), Rtype::A, Class::IN)
     }
 
-    /// An outcome that is told by its text.
+    /// Builds a result that can be recognized by its text.
     fn failure(text: &str) -> FetchResult {
         Err(ForwardError::unreachable(text.to_owned()))
     }

@@ -1,4 +1,4 @@
-//! A question that a lane asks, from the first query to its answer.
+//! The resolver's state for a query in an inline forwarder, from sending to the answer.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,46 +18,43 @@ use crate::resolver::loop_timer::LoopCheckTimer;
 use crate::stanza::FirstAttempt;
 use crate::upstream::udp::StartedExchange;
 
-/// What it takes to ask a question from a lane. The lane has the question.
+/// The resolver's state for a query that an inline forwarder sends. The forwarder itself holds the
+/// question.
 #[derive(Debug)]
 pub(crate) struct InlineQuery {
-    /// Who keeps the answer, or goes on asking.
+    /// Caches the answer, or continues the query after a handover.
     pub(super) fetcher: Arc<UpstreamFetcher>,
-    /// Removes the question from those in flight.
+    /// Removes the query from the in-flight table.
     pub(super) guard: InFlightGuard,
-    /// Whom to ask first.
+    /// The first attempt, which names the upstream.
     pub(crate) first: FirstAttempt,
-    /// Generation of the cache when the question was asked; `None` without a
-    /// cache.
+    /// The cache's generation when the query was sent, or `None` without a cache.
     pub(super) generation: Option<u64>,
 }
 
-/// A question that a [`crate::Lane`] has asked without an answer in time, or
-/// with one that is not the lane's to judge.
+/// A query that an [`crate::InlineForwarder`] has handed over to the query runtime, because its
+/// response was late or was not a final answer.
 #[derive(Debug)]
 pub struct UnfinishedQuery {
-    /// The question.
     question: Arc<Question>,
-    /// How the lane has asked it.
     inline_query: InlineQuery,
-    /// The exchange that the lane has begun.
+    /// The exchange that the inline forwarder started.
     exchange: Box<StartedExchange>,
 }
 
-/// What a lane makes of a datagram.
+/// An inline forwarder's classification of a received datagram.
 pub(crate) enum InlineVerdict {
-    /// The answer to the question.
+    /// A final answer to the query.
     Answer(Message),
-    /// Nothing: it is not to this question, or not a message.
+    /// A datagram that does not match the query or cannot be parsed.
     Stray,
-    /// A response that is not for a lane to judge.
+    /// A response that the query runtime has to handle.
     Other,
 }
 
-// === impl LaneQuery ===
-
 impl InlineQuery {
-    /// What a datagram is to the question, name, type and class, under an id.
+    /// Classifies a datagram with respect to the query with this `question` section and message
+    /// `id`.
     pub(crate) fn read(&self, question: &[u8], datagram: &[u8], id: u16) -> InlineVerdict {
         match question::read(question, datagram, id) {
             DatagramMatch::Answer(message) if self.first.is_final(message.rcode()) => {
@@ -68,7 +65,7 @@ impl InlineQuery {
         }
     }
 
-    /// Notes that the question was sent.
+    /// Records that the query was sent.
     pub(crate) fn sent(&self, question: &Question) {
         self.first.sent();
         if let Some(cache) = &self.fetcher.cache {
@@ -76,8 +73,8 @@ impl InlineQuery {
         }
     }
 
-    /// Takes the answer to the question, which came after `taken`. The cache keeps
-    /// both.
+    /// Handles the answer that arrived after `elapsed`: updates the upstream's statistics, caches
+    /// the answer and passes it to the followers.
     pub(crate) fn answered(
         self,
         question: impl FnOnce() -> Option<Question>,
@@ -103,7 +100,7 @@ impl InlineQuery {
         answer
     }
 
-    /// Hands the question over to the query runtime.
+    /// Hands the query over to the query runtime.
     pub(crate) fn hand_over(
         self,
         question: Question,
@@ -117,15 +114,12 @@ impl InlineQuery {
     }
 }
 
-// === impl Unfinished ===
-
 impl UnfinishedQuery {
-    /// Goes on asking, as [`crate::Resolver::resolve`] does.
+    /// Continues the query as [`crate::Resolver::resolve`] would.
     ///
     /// # Errors
     ///
-    /// [`Failure`] if nobody gave an answer, or too many queries are waiting
-    /// for one.
+    /// Returns a [`ForwardError`] if no upstream answered, or if too many queries are waiting.
     pub async fn finish(self) -> Result<ForwardAnswer, ForwardError> {
         let Self {
             question,

@@ -1,4 +1,4 @@
-//! When a question in flight is suspected of a forwarding loop.
+//! The timer that triggers the forwarding loop check for a query in flight.
 
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering;
@@ -7,24 +7,21 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-/// Tells when a question that several clients ask has taken suspiciously long:
-/// it may have gone through a forwarding loop and wait for itself
-/// ([`super::loops`]).
+/// A timer that fires when a query shared by several clients has taken suspiciously long: it may be
+/// waiting for itself in a forwarding loop ([`super::loops`]).
 #[derive(Debug)]
 pub(crate) struct LoopCheckTimer {
-    /// When the question was first asked.
+    /// The time at which the query was first sent.
     since: Instant,
-    /// Microseconds from then until the question is suspicious: the least that
-    /// one of the later clients calls for; [`u64::MAX`] while there is none.
+    /// The delay from `since` until the timer fires, in microseconds: the shortest that any joining
+    /// client requested, or [`u64::MAX`] if none has joined.
     micros: AtomicU64,
-    /// Notified when that has become less.
+    /// Notified when the delay is shortened.
     shortened: Notify,
 }
 
-// === impl LoopTimer ===
-
 impl LoopCheckTimer {
-    /// A timer for a question that one client asks since then.
+    /// Creates an unarmed timer for a query that was sent at `since`.
     pub(super) fn since(since: Instant) -> Self {
         Self {
             since,
@@ -33,7 +30,7 @@ impl LoopCheckTimer {
         }
     }
 
-    /// Waits until the question is suspicious.
+    /// Waits until the timer fires.
     pub(crate) async fn wait(&self) {
         loop {
             let shortened = self.shortened.notified();
@@ -51,7 +48,7 @@ impl LoopCheckTimer {
         }
     }
 
-    /// Makes the question suspicious so long after its beginning, if not before.
+    /// Makes the timer fire `delay` after the query's start, unless it already fires earlier.
     pub(super) fn shorten(&self, delay: Duration) {
         let micros = u64::try_from(delay.as_micros()).unwrap_or(u64::MAX - 1);
         if self.micros.fetch_min(micros, Ordering::Relaxed) > micros {
@@ -59,7 +56,8 @@ impl LoopCheckTimer {
         }
     }
 
-    /// How long after its beginning the question is suspicious.
+    /// Returns the delay from the query's start until the timer fires, or `None` if it is not
+    /// armed.
     pub(super) fn due(&self) -> Option<Duration> {
         let micros = self.micros.load(Ordering::Relaxed);
         (micros != u64::MAX).then_some(Duration::from_micros(micros))

@@ -1,22 +1,21 @@
-//! Detects forwarding loops: upstreams that ask this server what it asks them.
+//! Detects forwarding loops, in which an upstream sends this server's queries back to it.
 //!
-//! A question in a loop waits for itself: it comes back while it is being asked,
-//! and [`crate::resolver::in_flight`] has it wait for the answer that it is to
-//! bring. Many clients with one question look the same. To tell a loop from
-//! these, the server asks for a marker: a name that nobody can guess, just below
-//! the one in question. If the marker comes back too, there is a loop.
+//! A looping query waits for itself: it comes back while still in flight, and
+//! [`crate::resolver::in_flight`] makes it wait for its own answer. Many clients with the same
+//! query look just like that. To distinguish the two, the server queries a marker: an unguessable
+//! name just below the query name. If the marker comes back too, there is a loop.
 //!
-//! A marker costs another query to each upstream. So the server waits before it
-//! sends one, for a time that depends on who asks: nobody else sends from the
-//! server's own sockets, few upstreams ask what they are just being asked, and
-//! most of all others are clients.
+//! A marker costs an extra query to each upstream, so the server sends one only after a delay that
+//! depends on the source of the duplicate: only the server itself sends from its own sockets,
+//! upstreams rarely send the very query that they are processing, and most other sources are
+//! clients.
 //!
-//! Each resolver knows its own markers alone: a block that forwards to another
-//! block of the same server is no loop.
+//! Each resolver recognizes only its own markers, so a block that forwards to another block of the
+//! same server is not a loop.
 //!
-//! Upstreams repeat queries that fail, as dnsmasq does after SERVFAIL. Such a repetition must not
-//! enter the loop again. A marker is therefore recognized by its label, even after the check has
-//! ended, and a question that has looped fails at once for [`HOLD`].
+//! Upstreams retry failed queries, as dnsmasq does after SERVFAIL, and such a retry must not enter
+//! the loop again. A marker is therefore recognized by its label even after the check has ended,
+//! and a query that has looped fails immediately for [`HOLD_TIME`].
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher as _, RandomState};
@@ -43,80 +42,73 @@ use tokio::time::timeout_at;
 use crate::Question;
 use crate::upstream::Upstream;
 
-/// How long after its beginning a question is suspicious that an upstream asks
-/// too.
+/// The age at which a query is checked for a loop if an upstream sends the same query.
 pub(crate) const UPSTREAM_CHECK_DELAY: Duration = Duration::from_millis(250);
 
-/// How long after its beginning a question is suspicious that anybody else asks
-/// too, as it happens in a loop through a server with many addresses. Few answers
-/// take as long, and there is enough time left for a marker to come back.
+/// The age at which a query is checked for a loop if any other host sends the same query, as
+/// happens in a loop through a server with many addresses. Few answers take this long, and it
+/// leaves time for a marker to return.
 pub(crate) const CLIENT_CHECK_DELAY: Duration = Duration::from_millis(1500);
 
-/// How long a marker is waited for: about as long as the question itself still
-/// has.
+/// The time to wait for a marker to return, which is about the time that the query itself has left.
 const MARKER_TIMEOUT: Duration = Duration::from_millis(2500);
 
-/// How long the other upstreams are waited for once a marker has come back.
+/// The time to wait for the other upstreams once a marker has returned.
 const OTHER_UPSTREAMS_TIMEOUT: Duration = Duration::from_millis(1000);
 
-/// How long a question that has looped is not forwarded. This outlasts the attempts in flight.
+/// The time for which a query that has looped is not forwarded. It outlasts the attempts in flight.
 const HOLD_TIME: Duration = Duration::from_secs(5);
 
-/// The most questions that are held. Beyond it, a question is checked again each time.
+/// Maximum number of held queries. Beyond it, a query is checked again each time.
 const MAX_HELD: usize = 1024;
 
 /// The length of a marker's label: a random number and its keyed hash, both in hexadecimal.
 const LABEL_LENGTH: usize = 32;
 
-/// The markers that are out. Cloning shares them.
+/// Detects forwarding loops by sending marker queries, and blocks queries that have looped. Clones
+/// share their state.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LoopDetector {
-    /// The markers.
     inner: Arc<LoopDetectorState>,
 }
 
-/// What clones share.
 #[derive(Debug, Default)]
 struct LoopDetectorState {
     /// The key of the hash in the labels of markers.
     key: RandomState,
-    /// Whether `held` has entries. As a rule it has none, and then its lock is not taken.
+    /// Whether `held` has entries. It is usually empty, and then its lock is not taken.
     is_holding: AtomicBool,
-    /// The questions that have looped, and when each may be forwarded again.
+    /// The queries that have looped, and when each may be forwarded again.
     held: Mutex<HeldQueries>,
-    /// The markers.
+    /// The outstanding markers.
     sent: Mutex<PendingMarkers>,
 }
 
-/// Who asks a question, as far as that hints at a forwarding loop.
+/// The source and destination addresses of a query, which help to detect forwarding loops.
 #[derive(Clone, Copy, Debug)]
 pub struct QueryOrigin {
-    /// Where the query came from.
+    /// The address that the query came from.
     pub client: SocketAddr,
-    /// The address it was sent to.
+    /// The local address that the query was sent to.
     pub local: IpAddr,
 }
 
-/// Who waits for a marker, by its name in wire form.
+/// The outstanding markers by wire-form name, each with the notifier of its check.
 type PendingMarkers = HashMap<Box<[u8]>, Arc<Notify>>;
 
 type HeldQueries = HashMap<(Box<[u8]>, Rtype), Instant>;
 
-/// A name that comes back if there is a loop.
+/// An unguessable query name that returns to this server if there is a forwarding loop. It is
+/// unregistered on drop.
 struct LoopMarker {
-    /// All markers that are out.
     loops: LoopDetector,
-    /// The name.
     name: Name,
     /// Notified when the marker comes back.
     returned: Arc<Notify>,
 }
 
-// === impl Loops ===
-
 impl LoopDetector {
-    /// Makes a marker just below a name, or beside it where that would be too
-    /// long.
+    /// Creates a marker directly below `qname`, or below an ancestor if the name would be too long.
     fn new_marker(&self, qname: &Qname, nonce: u64) -> Option<LoopMarker> {
         let name = prepend_label(qname.as_wire(), &self.label(nonce))?;
         let returned = Arc::new(Notify::new());
@@ -129,8 +121,8 @@ impl LoopDetector {
         })
     }
 
-    /// Asks some upstreams for markers. There is a loop if one comes back, and no
-    /// upstream answers for its own.
+    /// Sends a marker query to each upstream. Returns `true` if a marker comes back and no upstream
+    /// answers its own.
     pub(super) async fn detect(&self, upstreams: &[Arc<Upstream>], question: &Question) -> bool {
         let started = Instant::now();
         let deadline = started + MARKER_TIMEOUT;
@@ -148,8 +140,8 @@ impl LoopDetector {
         };
         let mut checks: FuturesUnordered<_> = upstreams.iter().map(check).collect();
         let mut found = false;
-        // Once a marker has come back, silent upstreams are waited for no longer
-        // than answers usually take.
+        // Once a marker has come back, wait for silent upstreams only as long as answers usually
+        // take.
         let mut until = deadline;
         while let Ok(Some(seen)) = timeout_at(until, checks.next()).await {
             match seen {
@@ -167,8 +159,8 @@ impl LoopDetector {
         found
     }
 
-    /// Returns whether a question must not be forwarded, because it is for a marker or has just
-    /// looped. The check that waits for the marker is notified.
+    /// Returns whether a query must not be forwarded, because it is for a marker or has just
+    /// looped. Notifies the check that waits for the marker.
     pub(crate) fn intercepts(&self, question: &Question, now: Instant) -> bool {
         if !self.is_marker(&question.qname) {
             return self.is_held(question, now);
@@ -230,7 +222,6 @@ impl LoopDetector {
         result
     }
 
-    /// The names.
     fn lock(&self) -> MutexGuard<'_, PendingMarkers> {
         self.inner
             .sent
@@ -239,18 +230,14 @@ impl LoopDetector {
     }
 }
 
-// === impl Asker ===
-
 impl QueryOrigin {
-    /// Where it asks from, if that is not where it asks: what runs on this
-    /// host has one address with this server, and is mostly a client.
+    /// Returns the client's address, unless it equals the local address. In that case the sender
+    /// runs on this host and is usually a client.
     pub(crate) fn remote_address(&self) -> Option<IpAddr> {
         let client = self.client.ip().to_canonical();
         (client != self.local.to_canonical()).then_some(client)
     }
 }
-
-// === impl Marker ===
 
 impl Drop for LoopMarker {
     fn drop(&mut self) {
@@ -263,7 +250,7 @@ fn held_key(question: &Question) -> (Box<[u8]>, Rtype) {
     (question.qname.as_wire().into(), question.qtype)
 }
 
-/// Returns the label, followed by as much of a name as there is room for.
+/// Prepends `label` to a name, dropping leading labels until the result fits.
 fn prepend_label(mut wire: &[u8], label: &str) -> Option<Name> {
     while wire.len() + label.len() + 1 > MAX_NAME {
         let (length, rest) = wire.split_first()?;
@@ -314,7 +301,6 @@ mod tests {
         assert!(name.to_string().ends_with(".example."));
     }
 
-    /// A name that is asked for.
     fn qname(name: &str) -> Qname {
         Qname::from(&name.parse::<Name>().unwrap())
     }

@@ -1,5 +1,4 @@
-//! What would become of a question, for people who want to know it. Nothing is sent,
-//! counted or refreshed.
+//! Previews how a query would be forwarded, for diagnostics. Nothing is sent, counted or refreshed.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -11,19 +10,17 @@ use crate::PeekedAnswer;
 use crate::Question;
 use crate::UpstreamStatus;
 
-/// Who would be asked about a name now.
+/// The stanza and upstreams that a query would be forwarded to right now.
 #[derive(Clone, Debug)]
 pub struct ForwardPreview {
-    /// Which of the stanzas that is.
+    /// The index of the matching stanza.
     pub stanza: usize,
-    /// Its upstreams, in the order in which they would be asked.
+    /// The stanza's upstreams, in the order in which they would be tried.
     pub upstreams: Vec<UpstreamStatus>,
 }
 
-// === impl Resolver ===
-
 impl Resolver {
-    /// The same without a cache: it answers as if nothing were kept, and keeps nothing.
+    /// Returns a resolver with the same stanzas that neither reads nor writes a cache.
     #[must_use]
     pub fn without_cache(&self) -> Self {
         Self {
@@ -37,12 +34,12 @@ impl Resolver {
         }
     }
 
-    /// The answer that the cache would give.
+    /// Returns the answer that the cache would serve, without side effects.
     pub fn peek(&self, question: &Question, now: Instant) -> Option<PeekedAnswer> {
         self.fetcher.cache.as_ref()?.peek(question, now)
     }
 
-    /// Who would be asked now; `None` if no stanza is there for the name.
+    /// Returns the upstreams that would be tried now, or `None` if no stanza matches the name.
     pub fn preview(&self, question: &Question) -> Option<ForwardPreview> {
         let (stanza, forward) = self.fetcher.matching_stanza(&question.qname, 0)?;
         Some(ForwardPreview {

@@ -1,10 +1,10 @@
-//! Why a stanza cannot be built.
+//! Errors from building a `forward` stanza.
 
 use portolan_transport::CertificateError;
 
 use crate::MAX_UPSTREAMS;
 
-/// Why a stanza cannot be built.
+/// The reason why a `forward` stanza cannot be built.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StanzaBuildError {
@@ -14,13 +14,13 @@ pub enum StanzaBuildError {
     /// There are too many upstreams.
     #[error("more than {MAX_UPSTREAMS} TOs configured: {0}")]
     TooManyUpstreams(usize),
-    /// The name that an upstream has to prove is not valid.
+    /// An upstream's TLS server name is not valid.
     #[error("not a valid TLS server name: {0}")]
     ServerName(String),
     /// A certificate or key for TLS cannot be used.
     #[error("tls: {0}")]
     Tls(CertificateError),
-    /// There is nobody to vouch for upstreams.
+    /// No trusted CA certificates are available.
     #[error(
         "tls: this system has no certificate authorities: install ca-certificates, or specify a \
          CA file with 'tls'"
@@ -28,9 +28,7 @@ pub enum StanzaBuildError {
     NoAuthorities,
 }
 
-// === impl BuildError ===
-
-// Not by `#[from]`: the error would be told twice, in the text and as its cause.
+// Not `#[from]`, which would report the error twice: in the text and as its source.
 impl From<CertificateError> for StanzaBuildError {
     fn from(error: CertificateError) -> Self {
         Self::Tls(error)

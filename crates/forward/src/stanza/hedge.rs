@@ -1,17 +1,16 @@
-//! Limits hedging: second queries that a stanza sends because an upstream is slow.
+//! The budget for hedged queries, which a stanza sends to a second upstream when the first is slow.
 //!
-//! A second query is worth its while when the first is lost, and a waste when the
-//! answer to it is under way. Which it was shows later: when another upstream has
-//! answered, the slow attempt goes on in the background. If its answer comes, the
-//! second query was needless, and costs what [`SHARE`] queries earn; if not, the
-//! second query is free.
+//! A hedge is useful if the first query was lost, and wasted if its answer is on the way. That is
+//! only known later: after another upstream has answered, the slow attempt continues in the
+//! background. If its answer arrives, the hedge was unnecessary and costs the credit that
+//! [`QUERIES_PER_HEDGE`] queries earn; if not, the hedge is free.
 //!
-//! Some answers come so late that nobody waits for them to find out ([`GRACE`]):
-//! the second query counts as free, and is charged after all if they come.
+//! Some answers arrive too late to wait for ([`LOSS_GRACE`]): the hedge is refunded, and charged
+//! again if the answer does arrive.
 //!
-//! When nothing is saved, upstreams are given more time
-//! ([`crate::upstream::patience::Patience`]). A second query is never forbidden:
-//! under loss, each is needed. A stanza may therefore owe some.
+//! When the budget is used up, upstreams get more time
+//! ([`crate::upstream::hedge_delay::HedgeDelay`]). A hedge is never forbidden, because under packet
+//! loss every one is needed. The balance may therefore be negative.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicI32;
@@ -21,34 +20,31 @@ use std::time::Duration;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::sync::Semaphore;
 
-/// Queries that earn one second query: 5 %.
+/// The number of queries that earn one hedge, which allows a rate of 5 %.
 const QUERIES_PER_HEDGE: i32 = 20;
 
-/// Most second queries that can be saved up.
+/// Maximum number of hedges that can be saved up.
 const MAX_SAVED: i32 = 10;
 
-/// Most second queries that can be owed.
+/// Maximum number of hedges that can be owed.
 const MAX_OWED: i32 = 100;
 
-/// How long after its query was answered an attempt is held to be lost.
+/// The time after a query was answered at which its slow attempt is considered lost.
 pub(crate) const LOSS_GRACE: Duration = Duration::from_millis(250);
 
-/// Most queries whose slow attempts go on in the background.
+/// Maximum number of queries whose slow attempts continue in the background.
 const MAX_BACKGROUND: usize = 256;
 
-/// The second queries that one stanza has saved or owes.
+/// A token bucket that limits the share of a stanza's queries that are hedged.
 #[derive(Debug)]
 pub(crate) struct HedgeBudget {
-    /// What is saved, in queries; what is owed is negative.
+    /// The balance, in units of one query's credit. It is negative if hedges are owed.
     saved: AtomicI32,
-    /// A permit for each query whose slow attempts go on.
+    /// One permit for each query whose slow attempts continue in the background.
     background: Arc<Semaphore>,
 }
 
-// === impl Hedging ===
-
 impl HedgeBudget {
-    /// Nothing is saved yet.
     pub(crate) fn new() -> Self {
         Self {
             saved: AtomicI32::new(0),
@@ -56,39 +52,38 @@ impl HedgeBudget {
         }
     }
 
-    /// Counts a query, which earns its share.
+    /// Credits one query.
     pub(crate) fn count_query(&self) {
         self.change(1);
     }
 
-    /// Whether enough is saved for a second query.
+    /// Returns whether the balance covers a hedge.
     pub(crate) fn can_spend(&self) -> bool {
         self.saved.load(Ordering::Relaxed) >= QUERIES_PER_HEDGE
     }
 
-    /// Charges a second query.
+    /// Charges one hedge.
     pub(crate) fn spend(&self) {
         self.change(-QUERIES_PER_HEDGE);
     }
 
-    /// Gives back what so many second queries cost, as they were needed.
+    /// Refunds `count` hedges that turned out to be necessary.
     pub(crate) fn refund(&self, count: usize) {
         let count = i32::try_from(count).unwrap_or(MAX_OWED);
         self.change(count.saturating_mul(QUERIES_PER_HEDGE));
     }
 
-    /// A permit for slow attempts to go on in the background, if there is one
-    /// left.
+    /// Acquires a permit to continue slow attempts in the background, if one is free.
     pub(crate) fn background(&self) -> Option<OwnedSemaphorePermit> {
         Arc::clone(&self.background).try_acquire_owned().ok()
     }
 
-    /// Changes what is saved, within bounds.
+    /// Adjusts the balance, within its limits.
     fn change(&self, by: i32) {
         let changed = |saved: i32| {
             let bounds = (-QUERIES_PER_HEDGE * MAX_OWED, QUERIES_PER_HEDGE * MAX_SAVED);
             let changed = saved.saturating_add(by).clamp(bounds.0, bounds.1);
-            // Mostly all that may be is saved up.
+            // The balance is usually at its maximum, so the write can be skipped.
             (changed != saved).then_some(changed)
         };
         let _ = self

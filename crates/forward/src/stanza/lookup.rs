@@ -1,4 +1,4 @@
-//! Addresses of an upstream that is given by name.
+//! Resolution of upstreams that are configured by host name.
 
 use std::net::IpAddr;
 use std::net::Ipv4Addr;
@@ -25,7 +25,7 @@ use crate::upstream::udp;
 use crate::upstream::udp::UdpOptions;
 use crate::upstream::udp::pool::UdpSocketPool;
 
-/// How long one server may take.
+/// The timeout for one server.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The servers that can be queried for a host name, besides the system's resolver.
@@ -84,7 +84,7 @@ async fn query_upstream(upstream: &Upstream, name: &Name) -> Result<Vec<IpAddr>,
     combine(upstream.target().addr, v4, v6)
 }
 
-/// Asks one server for the addresses of both families. One family is enough.
+/// Queries one server for the addresses of both families. One family is enough.
 async fn query_server(server: SocketAddr, name: &Name) -> Result<Vec<IpAddr>, String> {
     let deadline = Instant::now() + TIMEOUT;
     let link = UpstreamEndpoints {
@@ -94,8 +94,7 @@ async fn query_server(server: SocketAddr, name: &Name) -> Result<Vec<IpAddr>, St
     let question = |qtype| Question::new(name, qtype, Class::IN);
     let (v4, v6) = (question(Rtype::A), question(Rtype::AAAA));
     let options = UdpOptions {
-        // Few hosts have more addresses than fit without, and not every server
-        // reads an OPT.
+        // Few hosts have more addresses than fit without EDNS, and not every server supports it.
         edns: false,
         exact_case: false,
         new_socket: true,
@@ -122,7 +121,7 @@ fn combine(
     }
 }
 
-/// The addresses in an answer.
+/// Extracts the addresses from a response's answer section.
 fn answer_addresses(message: &Message) -> Vec<IpAddr> {
     message
         .records()

@@ -1,4 +1,5 @@
-//! Starts the stanzas of a server block, and follows the files and host names of their upstreams.
+//! Starts the stanzas of a server block, and keeps the addresses from their files and host names up
+//! to date.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -18,13 +19,15 @@ use super::{ForwardStanza, monitor, upstreams};
 use crate::special_use;
 use crate::upstream::Upstream;
 
-/// How long the start waits for host names. Local names are not served in that time.
+/// The time that startup waits for host names to resolve. Local names are not served meanwhile.
 const START_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// How long a reload waits for new host names. The previous configuration serves in that time.
+/// The time that a reload waits for new host names to resolve. The previous configuration keeps
+/// serving meanwhile.
 const RELOAD_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// A stanza that has read its files, but has not looked up its host names.
+/// A `forward` stanza that has read its files, but has not resolved its host names or started its
+/// tasks.
 #[derive(Debug)]
 pub struct UnstartedStanza {
     pub(super) forward: Arc<ForwardStanza>,
@@ -104,7 +107,7 @@ impl FromIterator<Arc<ForwardStanza>> for PreviousStanzas {
 }
 
 impl MaintenanceTask {
-    /// Runs until the stanza is dropped. `done` is told when the first look-ups have ended.
+    /// Runs until the stanza is dropped. Drops `done` when the first lookups have finished.
     async fn run(mut self, done: oneshot::Sender<()>) {
         let mut done = Some(done);
         loop {
@@ -131,7 +134,8 @@ impl MaintenanceTask {
         }
     }
 
-    /// Hands the state of the origins to the stanza and the registry, and returns the upstreams.
+    /// Passes the state of the upstream sources to the stanza and the problem registry, and returns
+    /// the upstreams.
     fn publish(&self, forward: &ForwardStanza) -> Arc<Vec<Arc<Upstream>>> {
         let known = Arc::clone(forward.upstreams.load().all());
         let now = upstreams(
@@ -168,7 +172,7 @@ impl MaintenanceTask {
     }
 }
 
-/// Takes over what the stanzas before a reload have learned.
+/// Inherits the resolved addresses and the refused clients from the stanzas before a reload.
 fn inherit(
     forward: &ForwardStanza,
     origins: &mut [UpstreamSource],

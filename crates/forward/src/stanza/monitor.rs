@@ -21,7 +21,7 @@ use crate::upstream::Upstream;
 /// The time between two inspections while something fails.
 const INTERVAL: Duration = Duration::from_millis(400);
 
-/// The most zones of one stanza for which `no_upstream` is raised.
+/// Maximum number of zones per stanza for which `no_upstream` is raised.
 const MAX_ZONES: usize = 16;
 
 struct ProblemMonitor {

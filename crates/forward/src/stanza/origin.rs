@@ -1,4 +1,4 @@
-//! Where upstreams come from, and whether that has changed.
+//! The sources of a stanza's upstream addresses: fixed addresses, host names and files.
 
 use std::net::IpAddr;
 use std::net::SocketAddr;
@@ -26,33 +26,33 @@ use crate::upstream::target::UpstreamEncryption;
 use crate::upstream::target::UpstreamTarget;
 use crate::upstream::tls::TlsConnectors;
 
-/// Where upstreams come from, in the order of the settings.
+/// One configured source of upstream addresses.
 #[derive(Debug)]
 pub(crate) enum UpstreamSource {
-    /// A known address.
+    /// A fixed address.
     Fixed(UpstreamTarget),
-    /// A host name that is looked up now and then.
+    /// A host name that is resolved periodically.
     Host(UpstreamHost),
-    /// A file that is followed.
+    /// A file that is watched for changes.
     File(ResolvConfFile),
 }
 
-/// An upstream that is given by name.
+/// An upstream that is configured by host name, with the state of its resolution.
 #[derive(Debug)]
 pub(crate) struct UpstreamHost {
     name: String,
     port: u16,
     protection: UpstreamEncryption,
-    /// The addresses that the name had when it last had any.
+    /// The addresses from the last successful lookup.
     addrs: Vec<SocketAddr>,
-    /// Why the last look-up failed.
+    /// The error of the last lookup, if it failed.
     error: Option<String>,
-    /// When the name is looked up again.
+    /// The time of the next lookup.
     due: Instant,
     backoff: Backoff,
 }
 
-/// The addresses that a host name or a file has yielded.
+/// The addresses that a host name or a file has yielded, kept so that a reload can inherit them.
 #[derive(Debug)]
 pub(crate) enum SourceAddresses {
     /// A host name and the addresses that it resolved to.
@@ -61,19 +61,17 @@ pub(crate) enum SourceAddresses {
     File(PathBuf, Vec<SocketAddr>),
 }
 
-/// How often host names of upstreams are looked up.
+/// The interval at which the host names of upstreams are resolved.
 const LOOKUP_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The first delay before an origin without an address is tried again.
+/// The initial delay before a source without an address is tried again.
 const MIN_RETRY_DELAY: Duration = Duration::from_millis(250);
 
-/// The longest such delay.
+/// The maximum delay before a source without an address is tried again.
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(3);
 
-// === impl Origin ===
-
 impl UpstreamSource {
-    /// A host name that has not been looked up yet.
+    /// Creates a source for a host name that has not been resolved yet.
     fn host(name: &str, port: u16, protection: UpstreamEncryption) -> Self {
         Self::Host(UpstreamHost {
             name: name.to_owned(),
@@ -95,7 +93,8 @@ impl UpstreamSource {
         }
     }
 
-    /// Returns when the origin wants to be checked, if that may be sooner than usual.
+    /// Returns when the source should be checked next, if that may be sooner than the regular
+    /// interval.
     pub(crate) fn due(&self) -> Option<Instant> {
         match self {
             Self::Host(host) => Some(host.due),
@@ -111,7 +110,7 @@ impl UpstreamSource {
         matches!(self, Self::Host(host) if host.addrs.is_empty())
     }
 
-    /// Returns why the origin yields no address, if it has been tried.
+    /// Returns why the source yields no address, if it has been tried.
     pub(crate) fn outage(&self) -> Option<UpstreamOutage> {
         match self {
             Self::Host(host) if host.addrs.is_empty() => {
@@ -132,7 +131,8 @@ impl UpstreamSource {
         }
     }
 
-    /// Takes the addresses that the same host name or file had before a reload, if it has none.
+    /// Inherits the addresses that the same host name or file had before a reload, if it currently
+    /// has none.
     pub(crate) fn inherit(&mut self, snapshots: &[SourceAddresses]) {
         for snapshot in snapshots {
             match (&mut *self, snapshot) {
@@ -155,15 +155,13 @@ impl UpstreamSource {
     }
 }
 
-// === impl Host ===
-
 impl UpstreamHost {
-    /// Looks up the name. A name that has no address any more keeps those it had.
+    /// Resolves the name. If that yields no address, the previous ones are kept.
     async fn look_up(&mut self, servers: impl FnOnce(&Name) -> BootstrapServers) {
         let result = lookup::addresses(&self.name, servers).await;
         let found = result.iter().flatten();
         let found: Vec<_> = found.map(|ip| SocketAddr::new(*ip, self.port)).collect();
-        // Servers give the addresses in any order; only another set is a change.
+        // Servers return the addresses in any order; only a different set is a change.
         let is_same =
             found.len() == self.addrs.len() && found.iter().all(|it| self.addrs.contains(it));
         if !found.is_empty() && !is_same {
@@ -181,16 +179,14 @@ impl UpstreamHost {
     }
 }
 
-// === impl Snapshot ===
-
 impl SourceAddresses {
-    /// Returns whether this is a host name that has the address.
+    /// Returns whether this is a host name that resolved to `addr`.
     pub(crate) fn is_host_of(&self, addr: SocketAddr) -> bool {
         matches!(self, Self::Host(_, addrs) if addrs.contains(&addr))
     }
 }
 
-/// Raises and clears the problems of the origins of a stanza that forwards `zones`.
+/// Raises and clears the problems of the upstream sources of a stanza that forwards `zones`.
 pub(crate) fn report(origins: &[UpstreamSource], zones: &[Name], reporter: &ProblemReporter) {
     let scoped = |problem| problems::within(problem, zones);
     let hosts = origins.iter().filter(|it| it.awaits_look_up());
@@ -229,7 +225,7 @@ pub(crate) fn report(origins: &[UpstreamSource], zones: &[Name], reporter: &Prob
     reporter.replace(problems::BAD_UPSTREAM_LINES, lines);
 }
 
-/// Finds out where the upstreams come from.
+/// Builds the upstream sources from the configuration, reading files and TLS certificates.
 pub(crate) async fn origins(
     config: &ForwardConfig,
 ) -> Result<Vec<UpstreamSource>, StanzaBuildError> {
@@ -282,7 +278,7 @@ pub(crate) async fn origins(
     Ok(origins)
 }
 
-/// The targets of all origins, in order.
+/// Returns the targets of all sources, in order.
 pub(crate) fn targets(origins: &[UpstreamSource]) -> Vec<UpstreamTarget> {
     origins
         .iter()
@@ -347,7 +343,7 @@ mod tests {
         for (octet, expected) in [
             (2, "127.0.0.2:53"),
             (2, "127.0.0.2:53"),
-            // No address any more: those it had are kept.
+            // The name has no address any more, so the previous ones are kept.
             (0, "127.0.0.2:53"),
         ] {
             last.store(octet, Ordering::Relaxed);

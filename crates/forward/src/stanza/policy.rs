@@ -1,9 +1,8 @@
-//! Which upstream to ask next.
+//! Upstream selection: the order of the attempts for one query.
 //!
-//! A [`Plan`] is made for each query. It goes through the upstreams in the
-//! order of the policy, better standings before worse ones, and starts over
-//! until the attempts are used up. An upstream that gave an answer that was
-//! kept back is not asked again.
+//! Each query gets a [`AttemptPlan`]. It goes through the upstreams in the order of the policy,
+//! healthier ones first, and starts over until the attempts are used up. An upstream whose response
+//! triggered a failover is not tried again.
 
 use std::time::Duration;
 
@@ -15,59 +14,55 @@ use crate::MAX_UPSTREAMS;
 use crate::SelectionPolicy;
 use crate::upstream::health::HealthState;
 
-/// Most times one query is sent to one upstream on one transport
-/// (RFC 9520 §3.1: three).
+/// Maximum number of times that one query is sent to one upstream over one transport (RFC 9520
+/// §3.1).
 pub(crate) const MAX_SENDS: usize = 3;
 
-/// Times the upstreams are gone through: once more than that, over TCP. With 28 % of
-/// round trips lost, all six datagrams to two upstreams are lost once in 2,190 queries,
-/// and a connection repeats what is lost.
+/// The number of passes over the upstreams: `MAX_SENDS`, plus one over TCP. With 28 % of round
+/// trips lost, all six datagrams to two upstreams are lost once in 2,190 queries, whereas TCP
+/// retransmits.
 const ROUNDS: usize = MAX_SENDS + 1;
 
-/// What a plan knows of an upstream.
+/// The health and round-trip time of an upstream, as input for planning a query.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct UpstreamCandidate {
-    /// Whether it has failed lately.
     pub(crate) health_state: HealthState,
-    /// How long it takes to answer; `None` before its first answer.
+    /// The smoothed round-trip time, or `None` before the first response.
     pub(crate) round_trip: Option<Duration>,
 }
 
-/// The attempts of one query.
+/// The sequence of upstream attempts for one query, and its failure budget.
 #[derive(Clone, Debug)]
 pub(crate) struct AttemptPlan {
-    /// Upstreams by their index, in order.
+    /// The upstream indexes, in the order in which they are tried.
     order: UpstreamOrder,
-    /// Upstreams that are not asked again: a bit for each index.
+    /// A bit set of the upstreams that are not tried again.
     settled: u32,
-    /// Attempts taken from the plan, the skipped ones included.
+    /// The number of attempts consumed, including skipped ones.
     cursor: usize,
-    /// Attempts that failed.
+    /// The number of attempts that failed.
     failures: usize,
-    /// Most attempts that may fail.
+    /// Maximum number of attempts that may fail.
     max_failures: usize,
-    /// Whether an attempt has failed as soon as it is slow.
+    /// Whether a slow attempt counts as a failure.
     counts_slow: bool,
-    /// Whether every upstream is down.
     all_down: bool,
 }
 
-/// Indexes of upstreams, mostly of few.
+/// A short list of upstream indexes.
 type UpstreamOrder = SmallVec<[usize; 4]>;
 
-/// One attempt.
+/// One attempt to send a query to an upstream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PlannedAttempt {
     /// Index of the upstream.
     pub(crate) upstream: usize,
-    /// How often the query went through all upstreams before.
+    /// The number of earlier passes over all upstreams.
     pub(crate) round: u32,
 }
 
-// === impl Policy ===
-
 impl SelectionPolicy {
-    /// The order for one query. `turn` grows by one with each.
+    /// Returns the order of the upstreams for one query. `turn` increases by one with each query.
     fn order(
         self,
         candidates: &[UpstreamCandidate],
@@ -79,7 +74,7 @@ impl SelectionPolicy {
         match self {
             Self::Random => order.shuffle(rng),
             Self::Fastest if turn % EXPLORE_EVERY == EXPLORE_EVERY - 1 => order.shuffle(rng),
-            // An upstream that was never asked comes first.
+            // An upstream without a measurement comes first.
             Self::Fastest => order.sort_by_key(|&index| {
                 candidates
                     .get(index)
@@ -91,9 +86,8 @@ impl SelectionPolicy {
         order
     }
 
-    /// The place of a standing in the order. A fixed order is kept until a
-    /// probe says that it cannot be: those further back may not know the same
-    /// names.
+    /// Returns the sort key for a health state. A sequential order is kept until a probe fails,
+    /// because later upstreams may not know the same names.
     fn rank(self, health_state: Option<HealthState>) -> Option<HealthState> {
         match (self, health_state) {
             (Self::Sequential, Some(HealthState::Suspect)) => Some(HealthState::Good),
@@ -102,14 +96,11 @@ impl SelectionPolicy {
     }
 }
 
-// === impl Plan ===
-
 impl AttemptPlan {
-    /// Plans a query. `max_failures` is the setting: 0 is no bound but
-    /// [`ROUNDS`]; `None` is twice the number of upstreams, where slow
-    /// attempts do not count: under loss, the next datagram may be the one
-    /// that arrives. If all upstreams are down, each is tried once: one of
-    /// them may be back.
+    /// Plans a query. `max_failures` is the configured limit: 0 leaves only the limit of
+    /// [`ROUNDS`], and `None` means twice the number of upstreams, not counting slow attempts,
+    /// since under packet loss the next datagram may get through. If all upstreams are down, each
+    /// is tried once in case one has recovered.
     pub(crate) fn new(
         policy: SelectionPolicy,
         candidates: &[UpstreamCandidate],
@@ -154,12 +145,11 @@ impl AttemptPlan {
         }
     }
 
-    /// Whether every upstream is down.
     pub(crate) fn all_down(&self) -> bool {
         self.all_down
     }
 
-    /// The next attempt, if there is one.
+    /// Returns the next attempt, or `None` if the attempts are used up.
     pub(crate) fn next(&mut self) -> Option<PlannedAttempt> {
         if self.failures >= self.max_failures {
             return None;
@@ -179,35 +169,35 @@ impl AttemptPlan {
         None
     }
 
-    /// Whether there is another attempt.
     pub(crate) fn has_next(&self) -> bool {
         let mut ahead = self.clone();
         ahead.next().is_some()
     }
 
-    /// Notes that the newest attempt takes longer than its patience.
+    /// Records that the latest attempt has exceeded its hedge delay.
     pub(crate) fn slow(&mut self) {
         self.failures += usize::from(self.counts_slow);
     }
 
-    /// Notes that an attempt failed, perhaps after it was [`Self::slow`].
+    /// Records that an attempt failed. `was_slow` is set if [`Self::slow`] was already called for
+    /// it.
     pub(crate) fn failed(&mut self, was_slow: bool) {
         self.failures += usize::from(!(was_slow && self.counts_slow));
     }
 
-    /// Notes that an upstream gave an answer and need not be asked again.
+    /// Records that an upstream has responded and need not be tried again.
     pub(crate) fn settle(&mut self, upstream: usize) {
         self.settled |= bit(upstream);
     }
 }
 
-/// The bit of an upstream, of which there are [`MAX_UPSTREAMS`] at most.
+/// Returns an upstream's bit in a bit set. There are at most [`MAX_UPSTREAMS`].
 fn bit(upstream: usize) -> u32 {
     const { assert!(MAX_UPSTREAMS <= 32) };
     1 << (upstream % 32)
 }
 
-/// Of so many queries, one draws the order instead of asking the fastest first.
+/// With the `fastest` policy, one in this many queries uses a random order.
 pub(crate) const EXPLORE_EVERY: usize = 32;
 
 #[cfg(test)]
@@ -430,13 +420,13 @@ mod tests {
         assert!((30..70).contains(&others), "{others}");
     }
 
-    /// The round trip of a near upstream.
+    /// The round-trip estimate of a nearby upstream.
     const KNOWN: RttEstimate = RttEstimate {
         smoothed: Duration::from_millis(1),
         variation: Duration::ZERO,
     };
 
-    /// Upstreams of which only the standing is known.
+    /// Builds candidates with these health states and no round-trip time.
     fn candidates(health_states: &[HealthState]) -> Vec<UpstreamCandidate> {
         let candidate = |&health_state| UpstreamCandidate {
             health_state,
@@ -445,7 +435,7 @@ mod tests {
         health_states.iter().map(candidate).collect()
     }
 
-    /// A plan with a fixed seed.
+    /// Builds a plan with a fixed seed.
     fn plan(
         policy: SelectionPolicy,
         health_states: &[HealthState],
@@ -462,7 +452,7 @@ mod tests {
         )
     }
 
-    /// The upstreams asked when every attempt fails.
+    /// Returns the upstreams that are tried when every attempt fails.
     fn all_failing(plan: &mut AttemptPlan) -> Vec<usize> {
         let mut tried = Vec::new();
         while let Some(attempt) = plan.next() {

@@ -1,16 +1,14 @@
-//! One query to several upstreams, until one answers.
+//! Runs one query against several upstreams, with hedging, until one answers.
 //!
-//! An attempt that takes longer than its patience is not given up: the next
-//! upstream is asked too, and whichever answers first is heard. So a slow
-//! upstream costs a query of its own, not the query. What the others say is
-//! waited for in the background, to learn how long they take.
+//! An attempt that exceeds its hedge delay is not cancelled: the next upstream is queried too, and
+//! the first answer wins. A slow upstream therefore costs an extra query instead of failing the
+//! client's. The remaining attempts continue in the background to measure their round-trip times.
 //!
-//! Neither is an attempt given up that is under way when the client has to be
-//! told that there is no answer: a resolver that does not know a name yet may
-//! need longer, and what it says is kept for the next client.
+//! Attempts also continue after the client has been sent an error at the deadline: a resolver with
+//! a cold cache may need longer, and its answer is cached for the next client.
 //!
 //! Each attempt holds a socket. While descriptors are scarce, a query therefore keeps only its
-//! oldest and its newest attempt, and none goes on in the background.
+//! oldest and its newest attempt, and none continues in the background.
 
 use std::collections::BTreeSet;
 use std::future::poll_fn;
@@ -46,48 +44,48 @@ use crate::upstream::hedge_delay::overdue;
 use crate::upstream::transports::SendOptions;
 use crate::upstream::udp::StartedExchange;
 
-/// Longest that a query waits for upstreams, all attempts together: the client
-/// hears within 3 s, well below the 5 s after which a stub resolver gives up.
+/// The total time that a query waits for upstreams, across all attempts. The client gets a response
+/// within 3 s, well before a stub resolver gives up after 5 s.
 pub const TOTAL_BUDGET: Duration = Duration::from_millis(2900);
 
-/// How long attempts go on after that.
+/// The time for which attempts continue after the deadline.
 const LATE_ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Keeps an answer that comes after the client was told that there is none.
+/// A receiver for an answer that arrives after the client has already been sent an error.
 pub(crate) trait LateAnswerHandler: Clone + Send + 'static {
-    /// Keeps the answer.
+    /// Stores the late answer.
     fn store(self, message: Message);
 }
 
-/// Asks several upstreams one question.
+/// The hedged execution of one query against a stanza's upstreams.
 pub(crate) struct UpstreamRace<'a, L> {
-    /// The upstreams, in the order that a plan refers to.
+    /// The upstreams, indexed as in the plan.
     pub(crate) upstreams: &'a [Arc<Upstream>],
-    /// The question.
     pub(crate) question: &'a Arc<Question>,
     /// Limits how many queries are hedged.
     pub(crate) hedging: &'a Arc<HedgeBudget>,
-    /// Where attempts go on in the background.
+    /// The context in which attempts continue in the background.
     pub(crate) context: &'a ForwardContext,
-    /// Longest wait for one answer.
+    /// The timeout for one response.
     pub(crate) read_timeout: Duration,
-    /// Response codes that are kept back as if they were of no use.
+    /// Extra response codes that make the race try another upstream.
     pub(crate) failover: &'a [Rcode],
-    /// When the client has to be told that there is no answer.
+    /// The time at which the client gets an error if there is no answer.
     pub(crate) deadline: Instant,
-    /// Keeps an answer of use that comes after the deadline.
+    /// Receives a usable answer that arrives after the deadline.
     pub(crate) late: Option<L>,
 }
 
-/// The attempts that wait for an answer, oldest first: one as a rule, and never many.
+/// The attempts that are waiting for a response, oldest first. There is usually one, and never
+/// many.
 #[derive(Default)]
 struct RunningAttempts(Vec<BoxFuture<'static, FinishedAttempt>>);
 
-/// An attempt that has ended: its number, the upstream, and what came of it.
+/// A finished attempt: its number, the upstream's index and the result.
 type FinishedAttempt = (u32, usize, Result<Message, ExchangeError>);
 
-/// The next attempt, its upstream, how the query is sent, and the exchange if a
-/// lane has begun it.
+/// The next attempt, its upstream, its send options, and the exchange if an inline forwarder has
+/// already started it.
 type NextAttempt<'a> = (
     PlannedAttempt,
     &'a Arc<Upstream>,
@@ -95,41 +93,37 @@ type NextAttempt<'a> = (
     Option<Box<StartedExchange>>,
 );
 
-/// The attempt that was begun last, until it is slow.
+/// The most recently started attempt, tracked until it becomes slow.
 struct NewestAttempt<'a> {
-    /// Number of the attempt.
     number: u32,
-    /// The upstream that was asked.
     upstream: &'a Arc<Upstream>,
-    /// Tells when another upstream is asked too.
+    /// Determines when the next upstream is queried too.
     timer: HedgeTimer,
 }
 
-/// When another upstream is asked too, because this one is slow.
+/// The deadlines at which a slow attempt triggers a probe or a hedged query to the next upstream.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct HedgeTimer {
-    /// When the upstream is to be probed, for the answer is overdue.
+    /// The time at which the response is overdue and the upstream is probed.
     probe_at: Option<Instant>,
-    /// When the next upstream is asked too, if [`Hedging`] has enough saved.
+    /// The time at which the next upstream is queried too, if [`HedgeBudget`] has enough credit.
     hedge_at: Instant,
-    /// When the next upstream is asked in any case.
+    /// The time at which the next upstream is queried regardless of the budget.
     hedge_by: Instant,
 }
 
-/// What has come of the attempts so far.
+/// The latest unusable response and error of a race, which decide its result if no attempt
+/// succeeds.
 #[derive(Default)]
 struct RaceFallback {
-    /// The last answer that was kept back.
+    /// The last response that triggered a failover.
     response: Option<ForwardAnswer>,
-    /// The last error.
     error: Option<ExchangeError>,
 }
 
-// === impl Race ===
-
 impl<L: LateAnswerHandler> UpstreamRace<'_, L> {
-    /// Runs the plan until the deadline. Its first attempt may have `begun`
-    /// already.
+    /// Runs the plan until an answer arrives or the deadline passes. `resumed` is the first
+    /// attempt, if an inline forwarder has already started it.
     pub(crate) async fn run(
         &self,
         mut plan: AttemptPlan,
@@ -229,9 +223,8 @@ impl<L: LateAnswerHandler> UpstreamRace<'_, L> {
         }
     }
 
-    /// The next attempt, with a new socket if it is not the first. One that was
-    /// `begun` comes first. When the most that may be was sent over UDP, TCP is
-    /// what is left to try.
+    /// Returns the next attempt, starting with `resumed` if there is one. Once `MAX_SENDS`
+    /// datagrams have gone to an upstream, the last attempt uses TCP.
     fn next(
         &self,
         plan: &mut AttemptPlan,
@@ -270,7 +263,7 @@ impl<L: LateAnswerHandler> UpstreamRace<'_, L> {
         }
     }
 
-    /// Until when an attempt that began `at` a time may take.
+    /// Returns the deadline of an attempt that started `at` the given time.
     fn until(&self, at: Instant) -> Instant {
         let until = at + self.read_timeout;
         if self.late.is_some() && until >= self.deadline {
@@ -280,7 +273,7 @@ impl<L: LateAnswerHandler> UpstreamRace<'_, L> {
         }
     }
 
-    /// Lets attempts go on after the deadline, for an answer to keep.
+    /// Continues the attempts after the deadline, so that a late answer can be cached.
     fn continue_late(&self, mut running: RunningAttempts) {
         let Some(late) = self.late.clone() else {
             return;
@@ -302,13 +295,14 @@ impl<L: LateAnswerHandler> UpstreamRace<'_, L> {
         });
     }
 
-    /// Returns a permit for attempts to go on in the background, if they can be afforded.
+    /// Returns a permit to continue attempts in the background, unless none is free or descriptors
+    /// are scarce.
     fn background(&self) -> Option<OwnedSemaphorePermit> {
         let permit = self.hedging.background();
         permit.filter(|_| !self.context.sockets.are_scarce())
     }
 
-    /// The error of attempts that have not ended at the deadline.
+    /// Builds the timeout error for attempts that are still running at the deadline.
     fn timeout(&self) -> Option<ExchangeError> {
         let upstream = self.upstreams.first()?;
         let target = upstream.target();
@@ -321,13 +315,12 @@ impl<L: LateAnswerHandler> UpstreamRace<'_, L> {
         })
     }
 
-    /// Lets slow attempts go on in the background once there is an answer. Each
-    /// that gets none, or one that would have been kept back, has justified a
-    /// second query. Where an upstream was silent, finds out whether EDNS is the
-    /// reason.
+    /// Continues the slow attempts in the background once there is an answer. Each that gets no
+    /// usable response justifies one hedge, which is refunded. If an upstream stayed silent, checks
+    /// whether EDNS is the reason.
     fn continue_in_background(&self, mut running: RunningAttempts, hedges: usize) {
         if running.0.is_empty() {
-            // All upstreams that were asked have answered.
+            // Every upstream that was queried has responded.
             return;
         }
         let hedging = Arc::clone(self.hedging);
@@ -366,7 +359,7 @@ impl<L: LateAnswerHandler> UpstreamRace<'_, L> {
         });
     }
 
-    /// The answer of the upstream at an index.
+    /// Wraps a response from the upstream at `index` in an answer.
     fn answer(&self, index: usize, message: Message) -> ForwardAnswer {
         let upstream = self.upstreams.get(index);
         let label = upstream.map_or_else(Default::default, |it| Arc::clone(it.label()));
@@ -374,10 +367,8 @@ impl<L: LateAnswerHandler> UpstreamRace<'_, L> {
     }
 }
 
-// === impl Running ===
-
 impl RunningAttempts {
-    /// The next attempt that ends; `None` if there is none. Cancel safe.
+    /// Waits for the next attempt to finish. Returns `None` if none is running. Cancel safe.
     async fn next(&mut self) -> Option<FinishedAttempt> {
         poll_fn(|cx| {
             let mut attempts = self.0.iter_mut().enumerate();
@@ -398,11 +389,9 @@ impl RunningAttempts {
     }
 }
 
-// === impl Newest ===
-
 impl NewestAttempt<'_> {
-    /// Says whether the next upstream is to be asked now; `can_spend` says
-    /// whether that can be afforded. If not, a probe has to do.
+    /// Handles the timer, and returns whether to query the next upstream now. `can_spend` is
+    /// whether the hedge budget allows that; otherwise the upstream is only probed.
     fn handle_timeout(&mut self, can_spend: bool) -> bool {
         let timer = &mut self.timer;
         let is_overdue = timer.probe_at.take().is_some();
@@ -417,11 +406,9 @@ impl NewestAttempt<'_> {
     }
 }
 
-// === impl HedgeTimer ===
-
 impl HedgeTimer {
-    /// The timer for an upstream that is asked `at` a time. `is_repeat` says
-    /// that all have been asked before.
+    /// Creates the timer for a query sent to `upstream` `at` the given time. `is_repeat` is set if
+    /// every upstream has been tried before.
     pub(crate) fn new(
         upstream: &Upstream,
         transport: Transport,
@@ -445,16 +432,14 @@ impl HedgeTimer {
         }
     }
 
-    /// When there is something to do next.
+    /// Returns the next deadline.
     pub(crate) fn due(&self) -> Instant {
         self.probe_at.unwrap_or(self.hedge_at)
     }
 }
 
-// === impl Outcome ===
-
 impl RaceFallback {
-    /// The result when no attempt is left.
+    /// Returns the result of a race that has no attempts left.
     fn end(self) -> Result<ForwardAnswer, ForwardError> {
         if let Some(answer) = self.response {
             return Ok(answer);
@@ -467,20 +452,21 @@ impl RaceFallback {
     }
 }
 
-/// Whether an answer with a code is kept back while another upstream may do
-/// better: it says nothing about the name, or is one of those configured.
+/// Returns whether a response code makes the race try another upstream: either it says nothing
+/// about the name, or it is listed in `failover`.
 pub(crate) fn triggers_failover(failover: &[Rcode], rcode: Rcode) -> bool {
     !is_usable_rcode(rcode) || failover.contains(&rcode)
 }
 
-/// Whether the attempt with a number is a repetition: all upstreams have been
-/// asked before.
+/// Returns whether every upstream has been tried by the attempt with this `number`, so that the
+/// next one is a repeat.
 pub(crate) fn is_repeat(number: u32, upstreams: usize) -> bool {
     usize::try_from(number).is_ok_and(|number| number >= upstreams)
 }
 
-/// Waits until an upstream refuses another query, if it has not yet: it is gone
-/// then. Its system refuses no query that the upstream took just before it ended.
+/// Completes when the upstream refuses any datagram (ICMP), or immediately if it already has. That
+/// shows that it is gone, even though a query that it accepted just before exiting is never
+/// refused.
 async fn refusal(upstream: Option<&Arc<Upstream>>, is_refused: bool) {
     match upstream {
         Some(_) if is_refused => {}
@@ -489,9 +475,9 @@ async fn refusal(upstream: Option<&Arc<Upstream>>, is_refused: bool) {
     }
 }
 
-/// Least patience before a query is repeated on a connection. TCP repeats what
-/// is lost; only a connection that is gone for good is worth another one.
+/// The minimum delay before a query is repeated over a connection. TCP retransmits lost data, so
+/// only a dead connection justifies a repeat.
 const MIN_TCP_REPEAT_DELAY: Duration = crate::upstream::stream::connection::SILENCE_TIMEOUT;
 
-/// Error text when no upstream is worth asking.
+/// The error text for a query that has no healthy upstream.
 pub(crate) const NO_HEALTHY: &str = "no healthy proxies";

@@ -1,17 +1,18 @@
-//! Tells a stray refused client from an `allow_from` that locks every client out.
+//! Distinguishes an occasional refused client from an `allow_from` that locks every client out.
 
 use std::net::IpAddr;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// How long a refusal is reported.
+/// The time for which a refusal is reported.
 const REPORT_DURATION: Duration = Duration::from_secs(600);
 
-/// How long a stanza that has been in use must forward nothing before all clients count as refused.
+/// The time without a forwarded query after which a stanza that has been in use may count as
+/// refusing all clients.
 const LOCKOUT_IDLE_TIME: Duration = Duration::from_secs(300);
 
-/// The number of refusals in that time from which a single client is not a stray one.
+/// The number of refusals in that time at which even a single client counts as a lockout.
 const LOCKOUT_REFUSALS: u64 = 100;
 
 /// The number of refusals from which all clients count as refused by a stanza that has not

@@ -1,4 +1,4 @@
-//! Upstreams from a file in the form of resolv.conf(5).
+//! Upstreams from a file in the format of resolv.conf(5).
 
 use std::io;
 use std::net::IpAddr;
@@ -14,29 +14,26 @@ use rustix::net::netdevice::name_to_index;
 
 use crate::problems::UpstreamOutage;
 
-/// How often files of upstreams are looked at.
+/// The interval at which files of upstreams are read again.
 pub(crate) const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Most octets of a file that are read.
+/// Maximum size of a file, in octets.
 const MAX_FILE: u64 = 64 * 1024;
 
-/// The most ignored lines of a file that are reported.
+/// Maximum number of ignored lines that are reported per file.
 const MAX_SKIPPED: usize = 16;
 
-/// A file of upstreams, as it was read last.
+/// A watched resolv.conf file, with the result of its last read.
 #[derive(Debug)]
 pub(crate) struct ResolvConfFile {
-    /// Path of the file.
     pub(crate) path: PathBuf,
-    /// The upstreams that the file had when it last had any.
+    /// The upstreams from the last read that found any.
     pub(crate) addrs: Vec<SocketAddr>,
-    /// Why it has none now.
+    /// The reason why the file currently yields no upstreams, if so.
     pub(crate) outage: Option<UpstreamOutage>,
     /// The number and the address of each `nameserver` line that is ignored.
     pub(crate) skipped: Vec<(usize, String)>,
 }
-
-// === impl Followed ===
 
 impl ResolvConfFile {
     /// Reads a file for the first time. It may be missing or empty until the network is up.
@@ -51,7 +48,7 @@ impl ResolvConfFile {
         followed
     }
 
-    /// Reads the file again. A file that is gone or has no upstreams leaves those it had.
+    /// Reads the file again. If it is missing or has no upstreams, the previous ones are kept.
     pub(crate) async fn check(&mut self) {
         let addrs = self.read().await;
         if !addrs.is_empty() && addrs != self.addrs {
@@ -85,8 +82,8 @@ async fn read(path: &Path) -> io::Result<String> {
     Ok(String::from_utf8_lossy(&read.await??).into_owned())
 }
 
-/// The addresses of the `nameserver` lines, on port 53. Other lines are skipped,
-/// and `skipped` hears of addresses that are none, with the number of the line.
+/// Parses the `nameserver` lines into addresses on port 53. `skipped` is called with the line
+/// number and text of each invalid address.
 fn parse(text: &str, mut skipped: impl FnMut(usize, &str)) -> Vec<SocketAddr> {
     (1..)
         .zip(text.lines())
@@ -105,7 +102,7 @@ fn parse(text: &str, mut skipped: impl FnMut(usize, &str)) -> Vec<SocketAddr> {
         .collect()
 }
 
-/// An address with an optional zone (RFC 4007 §11), on port 53.
+/// Parses an address with an optional zone (RFC 4007 §11), and adds port 53.
 fn server(text: &str) -> Option<SocketAddr> {
     let Some((address, zone)) = text.split_once('%') else {
         return Some(SocketAddr::new(text.parse::<IpAddr>().ok()?, 53));
@@ -114,12 +111,12 @@ fn server(text: &str) -> Option<SocketAddr> {
     Some(SocketAddrV6::new(address, 53, 0, scope_id(zone)?).into())
 }
 
-/// The index of a zone that is given by number or by interface name.
+/// Returns the interface index of a zone that is given by number or by interface name.
 fn scope_id(zone: &str) -> Option<u32> {
     if let Ok(index) = zone.parse() {
         return Some(index);
     }
-    // Any socket will do to ask the system.
+    // The ioctl works on any socket.
     let socket = UnixDatagram::unbound().ok()?;
     name_to_index(socket, zone).ok()
 }

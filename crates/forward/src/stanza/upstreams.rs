@@ -1,4 +1,4 @@
-//! The upstreams of a stanza, and which of them are asked about a name.
+//! The upstreams of a stanza, and the subset that is queried for private names.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -9,19 +9,15 @@ use crate::special_use;
 use crate::special_use::SpecialUseKind;
 use crate::upstream::Upstream;
 
-/// The upstreams of a stanza.
+/// The upstreams of a stanza, with the subset at private addresses.
 #[derive(Debug)]
 pub(crate) struct UpstreamSet {
-    /// All upstreams.
     all: Arc<Vec<Arc<Upstream>>>,
     /// The upstreams at private addresses.
     private: Arc<Vec<Arc<Upstream>>>,
 }
 
-// === impl Upstreams ===
-
 impl UpstreamSet {
-    /// These upstreams, in order.
     pub(crate) fn new(all: Vec<Arc<Upstream>>) -> Self {
         let is_private = |upstream: &&Arc<Upstream>| special_use::is_private(address(upstream));
         Self {
@@ -30,14 +26,13 @@ impl UpstreamSet {
         }
     }
 
-    /// All upstreams.
     pub(crate) fn all(&self) -> &Arc<Vec<Arc<Upstream>>> {
         &self.all
     }
 
-    /// The upstreams that are asked about a name, unless the configuration names
-    /// its zone: a router may know the names of a private network, and other
-    /// resolvers only learn of them.
+    /// Returns the upstreams to query for `qname`, unless the configuration names its zone. Private
+    /// names go only to private upstreams: a router may know them, whereas they would merely leak
+    /// to public resolvers.
     pub(crate) fn for_name(&self, qname: &Qname) -> &Arc<Vec<Arc<Upstream>>> {
         let is_private =
             || special_use::zone(qname).is_some_and(|zone| zone.kind == SpecialUseKind::Private);
@@ -49,19 +44,18 @@ impl UpstreamSet {
         }
     }
 
-    /// Whether any upstream may know the names of private networks.
+    /// Returns whether any upstream may know the names of private networks.
     pub(crate) fn has_private(&self) -> bool {
         !self.private.is_empty()
     }
 
-    /// Whether one of the upstreams has an address.
+    /// Returns whether one of the upstreams has the address `sought`.
     pub(crate) fn contains_address(&self, sought: IpAddr) -> bool {
         let is_it = |upstream: &Arc<Upstream>| address(upstream).to_canonical() == sought;
         self.all.iter().any(is_it)
     }
 }
 
-/// The address of an upstream.
 fn address(upstream: &Upstream) -> IpAddr {
     upstream.target().addr.ip()
 }
@@ -111,7 +105,7 @@ mod tests {
         assert!(!upstreams_at(&[public]).has_private());
     }
 
-    /// Upstreams that nobody asks.
+    /// Builds upstreams that are never queried.
     fn upstreams_at(addresses: &[&str]) -> UpstreamSet {
         let families = ForwardFamilies::register(&Registry::new()).unwrap();
         let token = CancellationToken::new();

@@ -1,15 +1,14 @@
-//! Whether an upstream reads queries with an OPT.
+//! Detects whether an upstream supports EDNS.
 //!
-//! An upstream that does not read them says so by FORMERR (RFC 6891 §7), by NOTIMP
-//! or SERVFAIL, as RFC 2671 §5.3 allowed, or by BADVERS. The query is sent again
-//! without an OPT, at once. Some old routers, and middleboxes in front of some
-//! resolvers, silently drop such queries instead. Silence has other reasons, too,
-//! and so costs no query more: while an upstream has never sent an OPT, a query
-//! that has to be repeated goes without.
+//! An upstream without EDNS responds with FORMERR (RFC 6891 §7), with NOTIMP or SERVFAIL, as RFC
+//! 2671 §5.3 allowed, or with BADVERS. The query is then repeated immediately without an OPT
+//! record. Some old routers, and middleboxes in front of some resolvers, silently drop such queries
+//! instead. Silence has other causes too, so it triggers no extra query: as long as an upstream has
+//! never sent an OPT record, a query that has to be repeated anyway is sent without one.
 //!
-//! What is learned from silence holds only for questions without DO, which lose
-//! nothing by it: an outage looks the same, and answers without signatures would
-//! outlast the outage in the caches of validating clients.
+//! A conclusion from silence applies only to queries without DO, which lose nothing by it: an
+//! outage looks the same, and answers without signatures would outlast the outage in the caches of
+//! validating clients.
 
 use std::sync::atomic::AtomicU32;
 use std::sync::atomic::Ordering;
@@ -20,29 +19,27 @@ use portolan_proto::Rcode;
 
 use crate::upstream::expiring_flag::ExpiringFlag;
 
-/// Queries with an OPT that may be in vain since the upstream sent one, before
-/// it is treated as if it never had: another server may have taken its place.
+/// The number of unanswered EDNS queries after which an upstream is treated as if it had never sent
+/// an OPT record, since another server may have replaced it.
 const MAX_UNANSWERED: u32 = 8;
 
-/// What is known of an upstream and queries with an OPT.
+/// The state of EDNS support detection for one upstream.
 #[derive(Debug)]
 pub(crate) struct EdnsSupport {
-    /// Queries with an OPT that were in vain since the upstream last sent one;
-    /// [`MAX_IN_VAIN`] before it ever did.
+    /// The number of unanswered EDNS queries since the upstream last sent an OPT record;
+    /// [`MAX_UNANSWERED`] if it never has.
     unanswered: AtomicU32,
     /// Set while the upstream is known to refuse queries with an OPT.
     refuses: ExpiringFlag,
-    /// Set while it is known to ignore queries with an OPT, and to answer others.
+    /// Set while the upstream is known to drop queries with an OPT record but answer others.
     ignores: ExpiringFlag,
 }
 
-// === impl Edns ===
-
 impl EdnsSupport {
-    /// Whether a query is to have an OPT, after so many to the same upstream for
-    /// the same question.
+    /// Returns whether a query should carry an OPT record, given that it has already been `sent`
+    /// this many times to the upstream.
     pub(crate) fn is_offered(&self, dnssec_ok: bool, sent: u32, now: Instant) -> bool {
-        // Without an OPT there are no signatures: the last resort.
+        // There are no signatures without an OPT record, so dropping it is the last resort.
         let (is_ignored, max_sent) = if dnssec_ok {
             (false, 2)
         } else {
@@ -51,18 +48,18 @@ impl EdnsSupport {
         !self.refuses.is_set(now) && !is_ignored && (sent < max_sent || !self.is_unconfirmed())
     }
 
-    /// Whether the upstream has not sent an OPT, though it was asked with one.
+    /// Returns whether EDNS support is unconfirmed, because the upstream has not sent an OPT record
+    /// recently or ever.
     pub(crate) fn is_unconfirmed(&self) -> bool {
         self.unanswered.load(Ordering::Relaxed) >= MAX_UNANSWERED
     }
 
-    /// Whether the upstream is known to refuse an OPT.
+    /// Returns whether the upstream is known to refuse queries with an OPT record.
     pub(crate) fn is_refused(&self, now: Instant) -> bool {
         self.refuses.is_set(now)
     }
 
-    /// Notes an answer. Whoever sends an OPT reads queries with one (RFC 6891
-    /// §6.1.1).
+    /// Records a response. A server that sends an OPT record supports EDNS (RFC 6891 §6.1.1).
     pub(crate) fn on_response(&self, message: &Message) {
         if message.has_edns() && self.unanswered.load(Ordering::Relaxed) > 0 {
             self.unanswered.store(0, Ordering::Relaxed);
@@ -70,13 +67,12 @@ impl EdnsSupport {
         }
     }
 
-    /// Notes that a query with an OPT was in vain.
+    /// Records that a query with an OPT record went unanswered.
     pub(crate) fn missed(&self) {
         self.unanswered.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Notes that a query was answered without an OPT, after it was refused with
-    /// one.
+    /// Records that a query was answered without an OPT record after being refused with one.
     pub(crate) fn refused(&self, now: Instant) {
         if self.is_unconfirmed() {
             self.refuses.set(now);
@@ -85,7 +81,7 @@ impl EdnsSupport {
         }
     }
 
-    /// Notes that a query was answered that had no OPT from the beginning.
+    /// Records that a query was answered that was sent without an OPT record from the start.
     pub(crate) fn answered_without(&self, now: Instant) {
         // A flag that is set is left to expire, so that it is tested again.
         let is_known = self.refuses.is_set(now) || self.ignores.is_set(now);
@@ -96,7 +92,7 @@ impl EdnsSupport {
 }
 
 impl Default for EdnsSupport {
-    /// For an upstream that was not asked yet.
+    /// Returns the state for an upstream that has not been queried yet.
     fn default() -> Self {
         Self {
             unanswered: AtomicU32::new(MAX_UNANSWERED),
@@ -106,7 +102,7 @@ impl Default for EdnsSupport {
     }
 }
 
-/// Whether the answer to a query with an OPT says that the OPT is too much.
+/// Returns whether the response to an EDNS query indicates that the upstream does not support EDNS.
 pub(crate) fn is_refusal(message: &Message) -> bool {
     match message.rcode() {
         Rcode::BADVERS => true,

@@ -1,4 +1,4 @@
-//! Why an exchange with an upstream failed.
+//! Errors from exchanges with an upstream.
 
 use std::fmt;
 use std::io;
@@ -9,23 +9,21 @@ use portolan_proto::Rcode;
 use tokio_rustls::rustls;
 use tokio_rustls::rustls::CertificateError;
 
-/// A failed exchange, told as operators know it:
-/// `read udp 192.0.2.1:40000->192.0.2.53:53: i/o timeout`.
+/// A failed exchange with an upstream, displayed in the format of Go and CoreDNS: `read udp
+/// 192.0.2.1:40000->192.0.2.53:53: i/o timeout`.
 #[derive(Debug)]
 pub(crate) struct ExchangeError {
-    /// At which step.
     pub(crate) step: ExchangeStep,
     /// `udp`, `tcp`, `tcp-tls` or `https`.
     pub(crate) network: &'static str,
-    /// Our end, once there is one.
+    /// The local address, once a socket exists.
     pub(crate) local: Option<SocketAddr>,
-    /// The upstream.
+    /// The upstream's address.
     pub(crate) peer: SocketAddr,
-    /// What happened.
     pub(crate) cause: ExchangeErrorKind,
 }
 
-/// Step of an exchange.
+/// The step of an upstream exchange at which an error occurred.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ExchangeStep {
     /// Getting a socket or a connection.
@@ -36,48 +34,44 @@ pub(crate) enum ExchangeStep {
     Read,
 }
 
-/// A step that failed.
+/// The failed step of an exchange and its cause, without the addresses.
 #[derive(Clone, Debug)]
 pub(crate) struct StepError {
-    /// At which step.
     pub(crate) step: ExchangeStep,
-    /// What happened.
     pub(crate) cause: ExchangeErrorKind,
 }
 
-/// What made an exchange fail.
+/// The cause of a failed exchange with an upstream.
 #[derive(Clone, Debug)]
 pub(crate) enum ExchangeErrorKind {
-    /// Nothing came in time.
+    /// No response arrived in time.
     Timeout,
-    /// The system or the network says no.
+    /// A system or network error.
     Io(Arc<io::Error>),
-    /// The upstream does not prove its name, or does not speak TLS.
+    /// The upstream's certificate is not valid, or the TLS handshake failed.
     Tls(Arc<rustls::Error>),
-    /// The upstream does not answer as RFC 8484 wants it.
+    /// The HTTP response does not conform to RFC 8484.
     Http(Arc<str>),
     /// The upstream closed the connection.
     Closed,
-    /// The upstream has not taken the query and wants it on another connection.
+    /// The upstream did not process the query, which may be retried on another connection.
     Declined,
-    /// The response on a connection is not to this query, or malformed.
+    /// The response on a connection is malformed or does not match the query.
     Mismatch,
-    /// The name came back in another spelling: a forger's, or that of an
-    /// upstream which does not keep it.
+    /// The name came back in a different letter case, either from a spoofer or from an upstream
+    /// that does not preserve it.
     CaseMismatch,
-    /// The upstream does not read queries with EDNS.
+    /// The upstream does not support EDNS.
     NoEdns,
-    /// The response code concerns this hop alone (RFC 6895 §2.3).
+    /// The response code concerns only this hop (RFC 6895 §2.3).
     HopRcode(Rcode),
-    /// The response code says that the upstream cannot do its work.
+    /// The response code indicates that the upstream cannot resolve the query.
     ServerFailure(Rcode),
 }
 
-// === impl ExchangeError ===
-
 impl ExchangeError {
-    /// Whether the fault is this host's, so that it says nothing about the
-    /// upstream: no descriptors, no buffers, no such source address.
+    /// Returns whether the error lies with this host and says nothing about the upstream: no
+    /// descriptors, no buffers, or no such source address.
     pub(crate) fn is_local(&self) -> bool {
         let ExchangeErrorKind::Io(error) = &self.cause else {
             return false;
@@ -88,7 +82,7 @@ impl ExchangeError {
             || error.kind() == io::ErrorKind::AddrNotAvailable
     }
 
-    /// Whether the upstream was reached, and what it said is of no use.
+    /// Returns whether the upstream was reached but gave no usable response.
     pub(crate) fn is_reached(&self) -> bool {
         match self.cause {
             ExchangeErrorKind::Timeout | ExchangeErrorKind::Io(_) => false,
@@ -104,12 +98,12 @@ impl ExchangeError {
         }
     }
 
-    /// Whether nothing came in time.
+    /// Returns whether the exchange timed out.
     pub(crate) fn is_timeout(&self) -> bool {
         matches!(self.cause, ExchangeErrorKind::Timeout)
     }
 
-    /// Whether nobody takes what is sent to the upstream over UDP, as ICMP says.
+    /// Returns whether ICMP reported the upstream's UDP port or host as unreachable.
     pub(crate) fn is_refusal(&self) -> bool {
         let is_refusal = |kind| {
             matches!(
@@ -121,8 +115,7 @@ impl ExchangeError {
             && matches!(&self.cause, ExchangeErrorKind::Io(error) if is_refusal(error.kind()))
     }
 
-    /// Whether the upstream is reachable all the same: it answered, though
-    /// not what is of use.
+    /// Returns whether the upstream is alive despite the error, because it sent a DNS response.
     pub(crate) fn is_answer(&self) -> bool {
         matches!(
             self.cause,
@@ -144,8 +137,7 @@ impl fmt::Display for ExchangeError {
         }
         write!(f, "{}: ", self.peer)?;
         match &self.cause {
-            // Go names the system call that failed, and so does what operators
-            // match.
+            // Go names the system call that failed, and operators match on that text.
             ExchangeErrorKind::Io(error) if error.kind() != io::ErrorKind::TimedOut => {
                 let call = if self.step == ExchangeStep::Dial {
                     "connect"
@@ -161,16 +153,12 @@ impl fmt::Display for ExchangeError {
 
 impl std::error::Error for ExchangeError {}
 
-// === impl Fault ===
-
 impl StepError {
-    /// A step that failed.
     pub(crate) fn new(step: ExchangeStep, cause: ExchangeErrorKind) -> Self {
         Self { step, cause }
     }
 
-    /// Whether a connection that was there has been lost, so that another one
-    /// may do.
+    /// Returns whether an established connection was lost, so that a new one may succeed.
     pub(crate) fn is_connection_lost(&self) -> bool {
         self.step != ExchangeStep::Dial
             && matches!(
@@ -179,8 +167,6 @@ impl StepError {
             )
     }
 }
-
-// === impl Cause ===
 
 impl ExchangeErrorKind {
     /// Returns the TLS error. With TLS 1.3, a server rejects a client only after the handshake.
@@ -200,7 +186,7 @@ impl ExchangeErrorKind {
         )
     }
 
-    /// Returns what the upstream does instead of answering, as a predicate.
+    /// Describes the symptom as a verb phrase, such as `times out`.
     pub(crate) fn symptom(&self) -> &'static str {
         match self.tls() {
             Some(rustls::Error::InvalidCertificate(

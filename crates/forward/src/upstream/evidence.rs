@@ -1,10 +1,10 @@
-//! Decides whether an upstream that passes its health checks is of any use.
+//! Decides whether an upstream that passes its health checks actually resolves queries.
 //!
-//! Health counts every response as a sign of life, and only orders the upstreams. An upstream can
-//! be alive and still fail every query. Two findings tell that from a domain that is broken:
+//! Health checks count every response as a sign of life, and only order the upstreams. An upstream
+//! can be alive and still fail every query. Two findings distinguish that from a broken domain:
 //!
-//! - Control queries get error responses too. They ask for the forwarded zone itself, and for a
-//!   name that the upstream has answered before.
+//! - Control queries get error responses too. They query the forwarded zone itself, and a name that
+//!   the upstream has answered before.
 //! - Queries for [`MANY_DOMAINS`] unrelated domains fail in a row. This finds a resolver that has
 //!   lost its own network and answers the control queries from its cache.
 
@@ -22,32 +22,33 @@ use crate::upstream::error::ExchangeErrorKind;
 /// The number of domains that have to fail in a row for the upstream to be at fault.
 const MANY_DOMAINS: usize = 5;
 
-/// How long a failure counts if nothing confirms or refutes it.
+/// The time for which a failure is remembered if nothing confirms or refutes it.
 const FAILURE_LIFETIME: Duration = Duration::from_secs(60);
 
 /// The shortest time between two rounds of control queries.
 const CONTROL_INTERVAL: Duration = Duration::from_secs(2);
 
-/// How long sockets have to be available again before their lack is over.
+/// The time for which sockets must be available again before a shortage is considered over.
 const SOCKET_RECOVERY: Duration = Duration::from_secs(2);
 
-/// How long a forwarding loop is reported if the upstream answers no further query.
+/// The time for which a forwarding loop is reported if the upstream answers no further query.
 const LOOP_LIFETIME: Duration = Duration::from_secs(300);
 
-/// How long failed TCP connections are reported if no further one is attempted.
+/// The time for which failed TCP connections are reported if no further one is attempted.
 const TCP_LIFETIME: Duration = Duration::from_secs(600);
 
-/// How long TCP connections have to keep failing. A restart of the upstream takes less.
+/// The time for which TCP connections must keep failing before that is reported. A restart of the
+/// upstream takes less.
 const TCP_PERSISTENCE: Duration = Duration::from_secs(1);
 
-/// How long after a failed health check a TCP failure is attributed to that outage.
+/// The time after a failed health check in which a TCP failure is attributed to that outage.
 const OUTAGE_AFTERMATH: Duration = Duration::from_secs(10);
 
-/// What the queries to one upstream have shown.
+/// The record of an upstream's recent failures, from which its problems are diagnosed.
 #[derive(Debug, Default)]
 pub(crate) struct FailureEvidence {
     streak: Option<FailureStreak>,
-    /// When the last streak ended. Queries that were sent before do not start a new one.
+    /// The end of the last streak. Queries that were sent earlier do not start a new one.
     recovered: Option<Instant>,
     known_good: Option<Question>,
     last_control: Option<Instant>,
@@ -66,7 +67,8 @@ struct TcpFailures {
     cause: ExchangeErrorKind,
 }
 
-/// [`Evidence`] that a usable answer updates without a lock, unless something has failed.
+/// A thread-safe [`FailureEvidence`]. Recording a usable answer takes no lock unless something has
+/// failed.
 #[derive(Debug, Default)]
 pub(crate) struct SharedFailureEvidence {
     is_clean: AtomicBool,
@@ -74,7 +76,7 @@ pub(crate) struct SharedFailureEvidence {
     evidence: Mutex<FailureEvidence>,
 }
 
-/// The failures since the last usable answer.
+/// An upstream's consecutive failures since its last usable answer.
 #[derive(Debug)]
 struct FailureStreak {
     cause: ExchangeErrorKind,
@@ -87,8 +89,6 @@ struct FailureStreak {
     is_unchecked: bool,
     is_confirmed: bool,
 }
-
-// === impl Evidence ===
 
 impl FailureEvidence {
     /// Records a failed query. `name` is `None` if another upstream has failed it before, because
@@ -212,8 +212,8 @@ impl FailureEvidence {
         (streak.is_confirmed || is_broad).then(|| (streak.cause.clone(), streak.count))
     }
 
-    /// Returns whether a loop was found. It counts until a usable answer comes [`MEMORY`] later,
-    /// and for [`LOOP_LIFETIME`] at most.
+    /// Returns whether a loop was found. That holds until a usable answer arrives at least
+    /// [`FAILURE_LIFETIME`] later, and for at most [`LOOP_LIFETIME`].
     pub(crate) fn is_looping(&self, now: Instant) -> bool {
         self.last_loop.is_some_and(|at| now < at + LOOP_LIFETIME)
     }
@@ -255,8 +255,6 @@ impl FailureEvidence {
     }
 }
 
-// === impl SharedEvidence ===
-
 impl SharedFailureEvidence {
     /// Records a usable answer.
     #[inline]
@@ -292,8 +290,6 @@ impl SharedFailureEvidence {
         self.with(|evidence| evidence.answered(question, Instant::now()));
     }
 }
-
-// === impl Streak ===
 
 impl FailureStreak {
     fn is_live(&self, now: Instant) -> bool {

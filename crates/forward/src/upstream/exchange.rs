@@ -1,4 +1,4 @@
-//! What all transports to an upstream have in common.
+//! Types and constants that all transports to an upstream share.
 
 use std::net::IpAddr;
 use std::net::Ipv4Addr;
@@ -8,31 +8,28 @@ use std::net::SocketAddr;
 use portolan_proto::Message;
 use portolan_proto::Rcode;
 
-/// UDP payload that is offered to upstreams, in octets: what passes any path
-/// without fragments (RFC 9715 §3).
+/// The UDP payload size advertised to upstreams, in octets. It avoids fragmentation on any path
+/// (RFC 9715 §3).
 pub(crate) const UDP_PAYLOAD: u16 = 1232;
 
-/// The two ends of an exchange.
+/// The remote address and the optional source address for exchanges with an upstream.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct UpstreamEndpoints {
-    /// The upstream.
+    /// The upstream's address.
     pub(crate) peer: SocketAddr,
-    /// Address to send from; `None` leaves it to the system.
+    /// The address to send from, or `None` to let the system choose.
     pub(crate) source: Option<IpAddr>,
 }
 
-/// The response to a query.
+/// An upstream's response, and whether it came over a reused socket or connection.
 pub(crate) struct ExchangeResponse {
-    /// The response.
     pub(crate) message: Message,
     /// Whether the socket or connection had been used before.
     pub(crate) reused: bool,
 }
 
-// === impl Link ===
-
 impl UpstreamEndpoints {
-    /// The local address to bind: any port.
+    /// Returns the local address to bind, with port 0.
     pub(crate) fn local(&self) -> SocketAddr {
         let unspecified = || match self.peer {
             SocketAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
@@ -42,9 +39,9 @@ impl UpstreamEndpoints {
     }
 }
 
-/// Whether an answer with this code says something about the name, or about the
-/// upstream alone: RFC 6895 §2.3 has codes for queries, and others. YXDOMAIN is
-/// that of a name which DNAME makes too long (RFC 6672 §2.2).
+/// Returns whether a response code says something about the name, rather than only about the
+/// upstream (RFC 6895 §2.3). YXDOMAIN is returned for a name that a DNAME makes too long (RFC 6672
+/// §2.2).
 pub(crate) fn is_usable_rcode(rcode: Rcode) -> bool {
     matches!(rcode, Rcode::NOERROR | Rcode::NXDOMAIN | Rcode::YXDOMAIN)
 }

@@ -1,5 +1,5 @@
-//! A flag that is cleared after a while, for what an upstream was found to lack:
-//! upstreams get better.
+//! A flag that expires, used for features that an upstream was found to lack, since it may be
+//! upgraded.
 
 use std::sync::OnceLock;
 use std::sync::atomic::AtomicU64;
@@ -7,19 +7,17 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use std::time::Instant;
 
-/// How long a flag stays set.
+/// The time for which a flag stays set.
 const LIFETIME: Duration = Duration::from_secs(900);
 
-/// A flag that expires. Nobody takes a lock to read it.
+/// A flag that clears itself after a fixed time and can be read without a lock.
 #[derive(Debug, Default)]
 pub(crate) struct ExpiringFlag {
-    /// When the flag was set for the first time.
+    /// The time at which the flag was first set, as the base for `millis`.
     first: OnceLock<Instant>,
-    /// Milliseconds from then until the flag expires; 0 if it is not set.
+    /// The expiry time in milliseconds after `first`, or 0 if the flag is not set.
     millis: AtomicU64,
 }
-
-// === impl ExpiringFlag ===
 
 impl ExpiringFlag {
     /// Sets the flag, for [`LIFETIME`] from now.
@@ -30,12 +28,11 @@ impl ExpiringFlag {
         self.millis.store(millis, Ordering::Release);
     }
 
-    /// Clears the flag.
     pub(crate) fn clear(&self) {
         self.millis.store(0, Ordering::Release);
     }
 
-    /// Whether the flag is set and has not expired.
+    /// Returns whether the flag is set and has not expired.
     pub(crate) fn is_set(&self, now: Instant) -> bool {
         let millis = self.millis.load(Ordering::Acquire);
         let is_before =

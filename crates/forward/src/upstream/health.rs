@@ -1,4 +1,4 @@
-//! When an upstream is asked last, when it is down, and when it is probed.
+//! The health state machine of an upstream, and its probe schedule.
 //!
 //! ```text
 //!          failed                    probe fails, more than max_fails in a row
@@ -7,17 +7,14 @@
 //!    └─────────────────┴──────── any response: a probe's, a query's ┘
 //! ```
 //!
-//! A failure in a query makes a suspect at once: the next query asks the
-//! others first, unless the order is fixed; then a probe has to fail as well,
-//! or [`FAILING`] queries in a row.
+//! A failed query makes an upstream suspect immediately, so that the next query tries the others
+//! first. With a fixed order, a probe has to fail as well, or [`FAILING`] queries in a row.
 //!
-//! The first probe follows a failure without delay. However often queries
-//! fail, the next one waits: for the interval after a probe that failed, for
-//! [`Health::gap`] after one that was answered, so that an upstream that
-//! refuses connections while it answers probes is not flooded. An upstream
-//! that stays down is probed less and less often, up to [`MAX_BACKOFF`],
-//! unless queries need it: one that failed there, or had nowhere to go, asks
-//! for a probe as soon as the interval allows.
+//! The first probe follows a failure without delay. However many queries fail, the next probe
+//! waits: for the interval after a failed probe, and for [`Health::gap`] after a successful one, so
+//! that an upstream that refuses connections but answers probes is not flooded. Probes of an
+//! upstream that stays down back off up to [`MAX_BACKOFF`], unless queries need it: a query that
+//! failed there, or had no other upstream, requests a probe as soon as the interval allows.
 
 use std::sync::Mutex;
 use std::sync::PoisonError;
@@ -26,86 +23,82 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use std::time::Instant;
 
-/// Least time between two probes.
+/// Minimum time between two probes.
 const MIN_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Time between a probe that succeeded and the next one, at most: an upstream
-/// that breaks after that is not to go unnoticed for a long interval.
+/// Maximum enforced gap after a successful probe, so that an upstream that breaks right afterwards
+/// does not go unnoticed for a long interval.
 const MAX_GAP: Duration = Duration::from_millis(500);
 
-/// Time between two probes of an upstream that stays down, at most, where the
-/// interval is not longer.
+/// Maximum time between probes of an upstream that stays down, unless the configured interval is
+/// longer.
 const MAX_BACKOFF: Duration = Duration::from_secs(5);
 
-/// How long an upstream that is not probed stays a suspect.
+/// The time for which an upstream stays suspect if probes are disabled.
 const SUSPECT_HOLD: Duration = Duration::from_secs(1);
 
-/// Times that the interval is doubled, at most: enough for the shortest.
+/// Maximum number of times that the interval is doubled, which is enough to reach `MAX_BACKOFF`
+/// from `MIN_INTERVAL`.
 const MAX_DOUBLINGS: u32 = 8;
 
-/// Failures of queries in a row that count as much as a failed probe.
+/// The number of consecutive failed queries that count as much as a failed probe.
 const FAILING_THRESHOLD: u32 = 3;
 
-/// How an upstream stands, best first.
+/// The health of an upstream, ordered from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum HealthState {
-    /// It has not failed lately.
+    /// There has been no recent failure.
     Good,
-    /// It has failed, or been slow, in a query.
+    /// A query has failed or was slow.
     Suspect,
     /// A probe has failed as well.
     Failing,
-    /// Too many probes have.
+    /// More than `max_fails` probes in a row have failed.
     Down,
 }
 
-/// Health of one upstream.
+/// The state machine that tracks one upstream's health and schedules its probes.
 #[derive(Debug)]
 pub(crate) struct HealthTracker {
-    /// More failed probes in a row than this and the upstream is down; 0
-    /// means never, and no probes.
+    /// The number of consecutive failed probes above which the upstream is down; 0 disables probes.
     max_fails: u32,
     /// Time between probes while they fail.
     interval: Duration,
-    /// Failed probes in a row.
+    /// The number of consecutive failed probes.
     fails: u32,
-    /// Failures of queries since the last response.
+    /// The number of failed queries since the last response.
     misses: u32,
-    /// Until when the upstream is a suspect, if nothing else clears it.
+    /// Whether the upstream is suspect, and until when.
     suspect: SuspectStatus,
-    /// When the next probe is due; `None` without probing.
+    /// The time of the next probe, or `None` if none is scheduled.
     next_probe: Option<Instant>,
-    /// When the last probe was sent.
     last_probe: Option<Instant>,
-    /// Whether somebody waits for [`Self::poll_timeout`].
+    /// Whether a task is waiting for [`Self::poll_timeout`].
     watched: bool,
 }
 
-/// Health of one upstream, for all who ask it.
+/// A thread-safe `HealthTracker` that takes no lock while the upstream is healthy.
 #[derive(Debug)]
 pub(crate) struct SharedHealth {
-    /// Whether there is nothing to be told: mostly so, and then nobody takes
-    /// the lock.
+    /// Whether the upstream is fully healthy. That is the usual case, and the lock is then not
+    /// taken.
     is_healthy: AtomicBool,
-    /// The health.
     health: Mutex<HealthTracker>,
 }
 
-/// Whether an upstream has failed lately.
+/// Whether an upstream is suspect after a failure, and what clears that.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum SuspectStatus {
-    /// It has not.
+    /// The upstream is not suspect.
     None,
-    /// Until then.
+    /// Suspect until this time.
     Until(Instant),
-    /// Until it responds.
+    /// Suspect until the upstream responds to a probe or a query.
     Probed,
 }
 
-// === impl Health ===
-
 impl HealthTracker {
-    /// An upstream that is good until proven otherwise.
+    /// Creates a tracker for an upstream that is assumed to be healthy.
     pub(crate) fn new(max_fails: u32, interval: Duration) -> Self {
         Self {
             max_fails,
@@ -119,7 +112,6 @@ impl HealthTracker {
         }
     }
 
-    /// How the upstream stands.
     pub(crate) fn health_state(&self, now: Instant) -> HealthState {
         if self.is_down() {
             return HealthState::Down;
@@ -134,8 +126,8 @@ impl HealthTracker {
         }
     }
 
-    /// Notes a failure of a query. Says whether somebody has to begin to
-    /// wait for [`Self::poll_timeout`].
+    /// Records a failed query. Returns `true` if a task has to be started to wait for
+    /// [`Self::poll_timeout`].
     pub(crate) fn failed(&mut self, now: Instant) -> bool {
         self.misses = self.misses.saturating_add(1);
         if self.max_fails == 0 {
@@ -147,9 +139,9 @@ impl HealthTracker {
         !std::mem::replace(&mut self.watched, true)
     }
 
-    /// Notes that the answer to a query is overdue, which may be the name's
-    /// fault: that is worth a probe, and no suspicion. Says whether somebody has
-    /// to begin to wait for [`Self::poll_timeout`].
+    /// Records an overdue response. The name may be at fault, so this schedules a probe but does
+    /// not make the upstream suspect. Returns `true` if a task has to be started to wait for
+    /// [`Self::poll_timeout`].
     pub(crate) fn on_overdue(&mut self, now: Instant) -> bool {
         if self.max_fails == 0 {
             return false;
@@ -158,14 +150,14 @@ impl HealthTracker {
         !std::mem::replace(&mut self.watched, true)
     }
 
-    /// Notes that a query had no other upstream to go to, and none went
-    /// here. Says whether a probe is due sooner for that.
+    /// Records that a query failed without being sent because all upstreams are down. Returns
+    /// whether that brought the next probe forward.
     pub(crate) fn missed(&mut self, now: Instant) -> bool {
         let before = self.next_probe;
         before.is_some_and(|before| self.expedite_probe(now) < before)
     }
 
-    /// Notes a response to a query.
+    /// Records a response to a query.
     pub(crate) fn answered(&mut self) {
         self.fails = 0;
         self.misses = 0;
@@ -173,19 +165,20 @@ impl HealthTracker {
         self.next_probe = None;
     }
 
-    /// When to call [`Self::handle_timeout`]; `None` lets whoever waits go.
+    /// Returns when to call [`Self::handle_timeout`]. `None` means that the waiting task should
+    /// end.
     pub(crate) fn poll_timeout(&mut self) -> Option<Instant> {
         self.watched = self.next_probe.is_some();
         self.next_probe
     }
 
-    /// Says whether to probe now. `jitter` is 0 to 1.
+    /// Returns whether to send a probe now. `jitter` is between 0 and 1.
     pub(crate) fn handle_timeout(&mut self, now: Instant, jitter: f64) -> bool {
         if self.next_probe.is_none_or(|due| now < due) {
             return false;
         }
         self.last_probe = Some(now);
-        // Up to a fifth more, lest many probe in step.
+        // Add up to 20 % of jitter, so that probes do not synchronize.
         self.next_probe = Some(
             now + self
                 .probe_delay()
@@ -194,20 +187,20 @@ impl HealthTracker {
         true
     }
 
-    /// Notes the outcome of a probe.
+    /// Records the result of a probe.
     pub(crate) fn probed(&mut self, alive: bool) {
         if alive {
             return self.answered();
         }
         self.fails = self.fails.saturating_add(1);
-        // Queries that failed while the probe was under way knew no better
-        // than to ask for one after the gap.
+        // Queries that failed during the probe scheduled the next one after the short gap; enforce
+        // the full interval.
         if let Some((next, last)) = self.next_probe.zip(self.last_probe) {
             self.next_probe = Some(next.max(last + self.interval));
         }
     }
 
-    /// Whether a response would change nothing.
+    /// Returns whether the upstream is fully healthy, so that a response would change nothing.
     fn is_healthy(&self) -> bool {
         self.fails == 0
             && self.misses == 0
@@ -215,12 +208,11 @@ impl HealthTracker {
             && self.next_probe.is_none()
     }
 
-    /// Whether too many probes failed.
     fn is_down(&self) -> bool {
         self.max_fails > 0 && self.fails > self.max_fails
     }
 
-    /// Has a probe sent as soon as the interval allows, and says when.
+    /// Schedules a probe as soon as the interval allows, and returns its time.
     fn expedite_probe(&mut self, now: Instant) -> Instant {
         let gap = if self.fails > 0 {
             self.interval
@@ -234,13 +226,13 @@ impl HealthTracker {
         due
     }
 
-    /// Least time between a probe that was answered and the next one.
+    /// Returns the minimum time between a successful probe and the next one.
     fn gap(&self) -> Duration {
         self.interval.min(MAX_GAP)
     }
 
-    /// Time to the next probe, if this one fails: the interval until the
-    /// upstream is down, then twice as long each time.
+    /// Returns the delay until the next probe if this one fails: the interval until the upstream is
+    /// down, then doubling each time.
     fn probe_delay(&self) -> Duration {
         let doublings = self.fails.saturating_sub(self.max_fails).min(MAX_DOUBLINGS);
         let limit = MAX_BACKOFF.max(self.interval);
@@ -248,10 +240,7 @@ impl HealthTracker {
     }
 }
 
-// === impl SharedHealth ===
-
 impl SharedHealth {
-    /// Shares it.
     pub(crate) fn new(health: HealthTracker) -> Self {
         Self {
             is_healthy: AtomicBool::new(health.is_healthy()),
@@ -259,7 +248,6 @@ impl SharedHealth {
         }
     }
 
-    /// How the upstream stands.
     pub(crate) fn health_state(&self, now: Instant) -> HealthState {
         if self.is_healthy.load(Ordering::Acquire) {
             return HealthState::Good;
@@ -267,14 +255,14 @@ impl SharedHealth {
         self.change(|health| health.health_state(now))
     }
 
-    /// Notes a response to a query.
+    /// Records a response to a query.
     pub(crate) fn answered(&self) {
         if !self.is_healthy.load(Ordering::Acquire) {
             self.change(HealthTracker::answered);
         }
     }
 
-    /// Takes in anything else.
+    /// Runs `change` on the tracker under the lock, and updates the lock-free flag.
     pub(crate) fn change<R>(&self, change: impl FnOnce(&mut HealthTracker) -> R) -> R {
         let mut health = self.health.lock().unwrap_or_else(PoisonError::into_inner);
         let result = change(&mut health);
@@ -329,7 +317,7 @@ mod tests {
         assert_eq!(health.health_state(start), HealthState::Good);
         assert!(health.handle_timeout(start, 0.5));
         health.probed(true);
-        // The next one is no sooner due than after a failure.
+        // The next probe is due no sooner than after a failure.
         assert!(!health.on_overdue(start + Duration::from_millis(1)));
         let due = health.poll_timeout().unwrap();
         assert_eq!(due, start + Duration::from_millis(500));
@@ -515,7 +503,7 @@ mod tests {
         assert!(health.poll_timeout().unwrap() >= now + MIN_INTERVAL);
     }
 
-    /// Health with probes every 500 ms, and a time.
+    /// Returns a tracker that probes every 500 ms, and the current time.
     #[expect(clippy::disallowed_methods, reason = "a test needs some instant")]
     fn health(max_fails: u32) -> (HealthTracker, Instant) {
         (

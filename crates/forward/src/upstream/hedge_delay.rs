@@ -1,26 +1,24 @@
-//! How long an answer of an upstream is waited for.
+//! Computes how long to wait for an upstream before hedging.
 
 use std::time::Duration;
 
 use crate::upstream::round_trip::RttEstimate;
 
-/// How long to wait for an upstream before the next one is asked too.
+/// The time to wait for an upstream before the query is also sent to the next one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct HedgeDelay {
-    /// As a rule: twice its smoothed round trip, 50 to 250 ms. Where the next
-    /// one has been asked before, what is slow there will not be faster for it:
-    /// up to 1 s. Twice that in the last rounds.
+    /// The normal delay: twice the smoothed round-trip time, from 50 to 250 ms. If the next
+    /// upstream has been tried before, a repeat would not be faster, so the limit is 1 s. Doubled
+    /// in the last rounds.
     pub(crate) usual: Duration,
-    /// Where that has led to many queries more: as long as an answer takes that
-    /// is not out of the ordinary (RFC 6298 §2.3), 75 ms to 1 s.
+    /// The delay while the hedge budget is used up: the retransmission timeout of RFC 6298 §2.3,
+    /// from 75 ms to 1 s.
     pub(crate) longest: Duration,
 }
 
-// === impl Patience ===
-
 impl HedgeDelay {
-    /// The patience with an upstream in a round. `is_repeat` says that all
-    /// have been asked.
+    /// Computes the delays for an attempt in `round`. `is_repeat` is set if every upstream has been
+    /// tried.
     pub(crate) fn new(round_trip: Option<RttEstimate>, round: u32, is_repeat: bool) -> Self {
         let limit = if is_repeat {
             MAX_REPEAT_DELAY
@@ -47,7 +45,7 @@ impl HedgeDelay {
         }
     }
 
-    /// At least so long.
+    /// Raises both delays to at least `least`.
     pub(crate) fn at_least(self, least: Duration) -> Self {
         Self {
             usual: self.usual.max(least),
@@ -56,43 +54,43 @@ impl HedgeDelay {
     }
 }
 
-/// How long an answer takes that is not out of the ordinary (RFC 6298 §2.3),
-/// at least [`MIN_OVERDUE`]. After that it is worth a probe to know whether the
-/// upstream is still there: one that has ended refuses the probe at once, and
-/// the rest of the [`Patience`] need not be had.
+/// Returns the time after which a response is overdue: the retransmission timeout of RFC 6298 §2.3,
+/// but at least [`MIN_OVERDUE`]. A probe is then worthwhile, because an upstream that has exited
+/// refuses it immediately, which saves the rest of the [`HedgeDelay`].
 pub(crate) fn overdue(round_trip: RttEstimate) -> Duration {
     retransmission_timeout(round_trip).max(MIN_OVERDUE)
 }
 
-/// The longest that an answer takes as a rule (RFC 6298 §2.3).
+/// Returns the longest normal response time, computed like the retransmission timeout of RFC 6298
+/// §2.3.
 fn retransmission_timeout(round_trip: RttEstimate) -> Duration {
     round_trip.smoothed + 4 * round_trip.variation
 }
 
-/// The round from which on there is no hurry.
+/// The round from which the delays are doubled.
 const LAST_ROUND: u32 = 2;
 
-/// Least patience: what a client does not notice.
+/// Minimum hedge delay, which is too short for a client to notice.
 const MIN_DELAY: Duration = Duration::from_millis(50);
 
-/// Least time before an answer is overdue.
+/// Minimum time before a response is overdue.
 const MIN_OVERDUE: Duration = Duration::from_millis(20);
 
-/// Most patience before the last round, and that with an upstream that has
-/// never answered.
+/// Maximum hedge delay while untried upstreams remain, and the delay for an upstream that has never
+/// answered.
 const MAX_DELAY: Duration = Duration::from_millis(250);
 
-/// Most patience before a query is repeated.
+/// Maximum delay before a query is repeated to the same upstream.
 const MAX_REPEAT_DELAY: Duration = Duration::from_secs(1);
 
-/// Patience before a query is repeated to an upstream that has never
-/// answered: one second (RFC 6298 §2.1) would leave too few attempts.
+/// The delay before a query is repeated to an upstream that has never answered. One second (RFC
+/// 6298 §2.1) would leave too few attempts.
 const DEFAULT_REPEAT_DELAY: Duration = Duration::from_millis(500);
 
-/// Least patience when queries are to be spared.
+/// Lower limit of the hedge delay while the hedge budget is used up.
 const MIN_THROTTLED_DELAY: Duration = Duration::from_millis(75);
 
-/// Most patience when queries are to be spared.
+/// Upper limit of the hedge delay while the hedge budget is used up.
 const MAX_THROTTLED_DELAY: Duration = Duration::from_secs(1);
 
 #[cfg(test)]
@@ -134,7 +132,7 @@ mod tests {
         }
     }
 
-    /// A round trip in milliseconds.
+    /// Builds a round-trip estimate from milliseconds.
     fn known(smoothed: u64, variation: u64) -> RttEstimate {
         RttEstimate {
             smoothed: Duration::from_millis(smoothed),

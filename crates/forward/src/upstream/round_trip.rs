@@ -1,36 +1,33 @@
-//! How long an upstream takes to answer, as it is measured.
+//! Estimation of an upstream's round-trip time.
 
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// How long an upstream takes to answer.
+/// An estimate of an upstream's round-trip time and its variation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct RttEstimate {
-    /// As a rule.
+    /// The smoothed round-trip time.
     pub(crate) smoothed: Duration,
-    /// How far from that, as a rule.
+    /// The smoothed deviation from `smoothed`.
     pub(crate) variation: Duration,
 }
 
-/// A smoothed round trip and its variation (RFC 6298 §2): each new one counts
-/// an eighth, its distance a quarter, or a 32nd where it is less than usual:
-/// a resolver that mostly knows and sometimes has to look up varies as much
-/// after a few that it knew.
+/// A lock-free estimator of the round-trip time and its variation (RFC 6298 §2). A new sample has a
+/// weight of 1/8. Its deviation has a weight of 1/4, or 1/32 if it is below the current variation,
+/// because a few cache hits do not make a resolver's cache misses any faster.
 ///
-/// An answer that comes after another upstream's is measured too. Otherwise
-/// only fast ones would be, and ever more would seem slow.
+/// Responses that arrive after another upstream's are measured too. Otherwise only fast ones would
+/// be, and more and more would seem slow.
 #[derive(Debug, Default)]
 pub(crate) struct RttEstimator {
-    /// Round trip and variation in microseconds, 32 bits each; 0 before the
-    /// first.
+    /// The round-trip time and the variation in microseconds, 32 bits each; 0 before the first
+    /// sample.
     micros: AtomicU64,
 }
 
-// === impl SmoothedRoundTrip ===
-
 impl RttEstimator {
-    /// The smoothed round trip, once there is one.
+    /// Returns the estimate, or `None` before the first sample.
     pub(crate) fn get(&self) -> Option<RttEstimate> {
         let micros = self.micros.load(Ordering::Relaxed);
         (micros != 0).then(|| RttEstimate {
@@ -39,7 +36,7 @@ impl RttEstimator {
         })
     }
 
-    /// Notes a round trip. Of two at the same time, one may be lost.
+    /// Adds a sample. Of two concurrent samples, one may be lost.
     pub(crate) fn add(&self, sample: Duration) {
         let sample = u64::try_from(sample.as_micros())
             .unwrap_or(MASK)

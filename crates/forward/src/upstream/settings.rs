@@ -1,4 +1,4 @@
-//! What the upstreams of one stanza share.
+//! The settings that all upstreams of one stanza share.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -18,45 +18,38 @@ use crate::Question;
 use crate::sockets::SocketRegistry;
 use crate::upstream::stream::connections::ConnectionLimits;
 
-/// What the upstreams of one stanza share.
+/// The settings and handles that all upstreams of one stanza share.
 #[derive(Debug)]
 pub(crate) struct UpstreamSettings {
-    /// Always TCP.
+    /// Whether to always use TCP.
     pub(super) force_tcp: bool,
-    /// UDP first.
+    /// Whether to try UDP first even for clients that use TCP.
     pub(super) prefer_udp: bool,
-    /// Names spelled by chance over UDP.
+    /// Whether to randomize the letter case of names over UDP.
     pub(super) case_randomization: bool,
-    /// Address to send from.
     pub(super) source: Option<IpAddr>,
-    /// Bounds of the connections.
     pub(super) limits: ConnectionLimits,
-    /// How DNS over HTTPS asks.
     pub(super) doh_method: DohMethod,
-    /// Probes that may fail.
+    /// The number of consecutive failed probes above which an upstream is down.
     pub(super) max_fails: u32,
-    /// Time between probes.
     pub(super) interval: Duration,
-    /// Whether SERVFAIL is no sign of life.
+    /// Whether SERVFAIL counts as a failed probe.
     pub(super) is_strict: bool,
-    /// The question of a probe.
+    /// The question that probes send.
     pub(super) probe: Question,
     /// A question that a working upstream can answer, even if it serves only the forwarded zone.
     pub(super) control: Question,
     /// Wakes the task that reports problems.
     pub(crate) monitor_wakeup: Arc<Notify>,
-    /// The UDP sockets that are open.
     pub(super) sockets: SocketRegistry,
-    /// Where probing runs.
+    /// Tracks the probe and connection tasks.
     pub(super) tracker: TaskTracker,
-    /// Ends probing.
+    /// Cancels the probe and connection tasks.
     pub(crate) token: CancellationToken,
 }
 
-// === impl Settings ===
-
 impl UpstreamSettings {
-    /// The part of the settings of a stanza that concerns its upstreams.
+    /// Extracts the upstream settings from a stanza's configuration.
     pub(crate) fn new(
         config: &ForwardConfig,
         scope: &[Name],

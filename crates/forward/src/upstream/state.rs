@@ -1,4 +1,4 @@
-//! How an upstream stands, for people.
+//! The status of an upstream, for the console and the API.
 
 use std::sync::Mutex;
 use std::sync::PoisonError;
@@ -13,32 +13,29 @@ use super::health::HealthState;
 use crate::Transport;
 use crate::problems::UpstreamOutage;
 
-/// How an upstream stands.
+/// A snapshot of an upstream's health and latency, for display.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UpstreamStatus {
-    /// Address and port.
+    /// The address and port, or the host name or file if there is no address.
     pub address: String,
-    /// How it is asked: `udp`, `tls` or `https`.
+    /// The transport: `udp`, `tls` or `https`.
     pub via: &'static str,
-    /// `good`, `suspect`, `failing` or `down`.
+    /// The health state: `good`, `suspect`, `failing` or `down`.
     pub state: &'static str,
-    /// How long it takes to answer, once it has.
+    /// The smoothed round-trip time, or `None` before the first response.
     pub round_trip: Option<Duration>,
-    /// What it did instead of answering, the last time that it did not: `refuses`, for
-    /// example.
+    /// The symptom of the most recent failure, such as `refuses`.
     pub last_failure: Option<&'static str>,
-    /// How often that was, probes included.
+    /// The number of failures so far, including probes.
     pub failures: u64,
 }
 
-/// What went wrong last, and how often something has.
+/// The cause of an upstream's most recent failure, and its total number of failures.
 #[derive(Debug, Default)]
 pub(super) struct LastFailure(Mutex<(Option<ExchangeErrorKind>, u64)>);
 
-// === impl UpstreamState ===
-
 impl UpstreamStatus {
-    /// Whether a query to it is likely to fail.
+    /// Returns whether a query to the upstream is likely to fail.
     pub fn fails(&self) -> bool {
         matches!(self.state, "failing" | "down")
     }
@@ -56,16 +53,14 @@ impl UpstreamStatus {
     }
 }
 
-// === impl LastFailure ===
-
 impl LastFailure {
-    /// Notes what an upstream has done.
+    /// Records a failed exchange.
     pub(super) fn note(&self, error: &ExchangeError) {
         let mut noted = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         *noted = (Some(error.cause.clone()), noted.1 + 1);
     }
 
-    /// What was noted last, and how often something was.
+    /// Returns the most recent cause and the number of failures.
     fn get(&self) -> (Option<ExchangeErrorKind>, u64) {
         self.0
             .lock()
@@ -74,10 +69,8 @@ impl LastFailure {
     }
 }
 
-// === impl Upstream ===
-
 impl Upstream {
-    /// How it stands.
+    /// Returns the upstream's current status.
     pub(crate) fn state(&self, now: Instant) -> UpstreamStatus {
         let transport = match self.target().is_encrypted() {
             true => Transport::Tcp,
@@ -99,7 +92,8 @@ impl Upstream {
         }
     }
 
-    /// Returns why the upstream cannot be used, exactly if its state [fails](UpstreamState::fails).
+    /// Returns why the upstream cannot be used. This is `Some` exactly if its status
+    /// [fails](UpstreamStatus::fails).
     pub(crate) fn outage(&self, now: Instant) -> Option<UpstreamOutage> {
         let (health_state, cause, _) = self.condition(now);
         (health_state >= HealthState::Failing).then(|| {
@@ -119,7 +113,8 @@ impl Upstream {
         self.health_state(now) != HealthState::Good || self.evidence.with(|it| it.is_unsettled(now))
     }
 
-    /// Combines health and evidence into a standing, the last cause and the number of failures.
+    /// Combines health checks and failure evidence into a health state, the last cause and the
+    /// number of failures.
     fn condition(&self, now: Instant) -> (HealthState, Option<ExchangeErrorKind>, u64) {
         let health_state = self.health_state(now);
         let (cause, failures) = self.last_failure.get();

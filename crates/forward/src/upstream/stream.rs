@@ -27,19 +27,15 @@ use crate::upstream::target::TlsPeer;
 use crate::upstream::target::UpstreamEncryption;
 use crate::upstream::target::UpstreamTarget;
 
-/// The connections to an upstream, of the kind that it is asked over.
+/// The connection-based transport to one upstream: TCP, TLS or HTTPS.
 #[derive(Debug)]
 pub(super) enum StreamTransport {
     /// TCP or TLS.
     Tcp(TcpTransport),
-    /// HTTPS.
     Https(HttpsTransport),
 }
 
-// === impl StreamTransport ===
-
 impl StreamTransport {
-    /// A transport without a connection.
     pub(super) fn new(
         target: &UpstreamTarget,
         settings: &UpstreamSettings,
@@ -80,8 +76,8 @@ impl StreamTransport {
         ))
     }
 
-    /// Asks a question and waits for its response until `deadline`, behind another
-    /// question no longer than `patience`.
+    /// Sends a query and waits for its response until `deadline`. A query that is stuck behind
+    /// another one for `stall_timeout` may move to another connection.
     pub(super) async fn exchange(
         &self,
         question: &Question,
@@ -99,7 +95,7 @@ impl StreamTransport {
         }
     }
 
-    /// Asks on a new connection and waits until `deadline` for any response.
+    /// Sends a probe on a new connection, and waits for any response until `deadline`.
     pub(super) async fn probe(
         &self,
         question: &Question,

@@ -1,4 +1,4 @@
-//! Address and protection of an upstream.
+//! The address and encryption of an upstream.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -8,19 +8,17 @@ use tokio_rustls::rustls::pki_types::ServerName;
 
 use crate::Transport;
 
-/// One address of an upstream, and the transport it is asked over.
+/// One address of an upstream, and the encryption used to query it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct UpstreamTarget {
-    /// Address and port.
     pub(crate) addr: SocketAddr,
-    /// Whether the upstream is asked in the clear, over TLS or over HTTPS.
     pub(crate) encryption: UpstreamEncryption,
 }
 
-/// Protection against others who read along, or answer instead.
+/// The encryption of the transport to an upstream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum UpstreamEncryption {
-    /// Nothing: UDP and TCP.
+    /// Plain UDP and TCP.
     None,
     /// DNS over TLS (RFC 7858).
     Tls(TlsPeer),
@@ -28,21 +26,20 @@ pub(crate) enum UpstreamEncryption {
     Https(TlsPeer),
 }
 
-/// What an upstream has to prove, and to whom.
+/// The server name that an upstream's certificate must match, and the TLS connector that verifies
+/// it.
 ///
-/// The connector is a part of it, so that there is no protection without one.
+/// Including the connector makes it impossible to configure encryption without one.
 #[derive(Clone)]
 pub(crate) struct TlsPeer {
-    /// Name of the upstream.
+    /// The name that the certificate must be valid for.
     pub(crate) server_name: ServerName<'static>,
-    /// Whom to trust, who we are, sessions to be resumed.
+    /// The trusted CAs, our client certificate and the session cache.
     pub(crate) connector: TlsConnector,
 }
 
-// === impl Target ===
-
 impl UpstreamTarget {
-    /// A target that is asked in the clear.
+    /// Creates a target without encryption.
     pub(crate) fn plain(addr: SocketAddr) -> Self {
         Self {
             addr,
@@ -50,12 +47,11 @@ impl UpstreamTarget {
         }
     }
 
-    /// Whether nobody can read along.
     pub(crate) fn is_encrypted(&self) -> bool {
         self.encryption != UpstreamEncryption::None
     }
 
-    /// The network in logs: `udp`, `tcp`, `tcp-tls` or `https`.
+    /// Returns the network name for logs: `udp`, `tcp`, `tcp-tls` or `https`.
     pub(crate) fn network(&self, transport: Transport) -> &'static str {
         match (&self.encryption, transport) {
             (UpstreamEncryption::None, Transport::Udp) => "udp",
@@ -65,8 +61,6 @@ impl UpstreamTarget {
         }
     }
 }
-
-// === impl Protection ===
 
 impl UpstreamEncryption {
     /// Returns the transport that the list of upstreams shows.
@@ -79,9 +73,7 @@ impl UpstreamEncryption {
     }
 }
 
-// === impl Proof ===
-
-// The connector is that of the stanza.
+// The connector is ignored, because it is the same for the whole stanza.
 impl PartialEq for TlsPeer {
     fn eq(&self, other: &Self) -> bool {
         self.server_name == other.server_name

@@ -1,8 +1,8 @@
-//! What TLS to an upstream needs: whom to trust, and who we are.
+//! The TLS client configuration for upstreams.
 //!
-//! The profile is the strict one of RFC 8310 §5: an upstream has to prove its
-//! name by a certificate that a trusted authority vouches for, or it is not
-//! asked. There is no way around that, and none to the clear.
+//! It follows the strict profile of RFC 8310 §5: an upstream is queried only if it presents a
+//! certificate for its name from a trusted authority. Verification cannot be disabled, and there is
+//! no fallback to plain text.
 
 use std::sync::Arc;
 
@@ -13,27 +13,25 @@ use tokio_rustls::rustls::client::Resumption;
 use crate::StanzaBuildError;
 use crate::UpstreamTlsConfig;
 
-/// Sessions that are kept for resumption: some for each upstream of a stanza.
+/// The size of the TLS session cache, which allows several sessions for each upstream of a stanza.
 const SESSION_CACHE_SIZE: usize = 128;
 
-/// The TLS of one stanza. Its upstreams share the sessions to be resumed.
+/// The TLS connectors of one stanza. Its upstreams share their session caches.
 #[derive(Clone)]
 pub(crate) struct TlsConnectors {
-    /// For DNS over TLS.
+    /// The connector for DNS over TLS.
     pub(crate) dns: TlsConnector,
-    /// For DNS over HTTPS, which is HTTP/2 only.
+    /// The connector for DNS over HTTPS, which offers only HTTP/2.
     pub(crate) https: TlsConnector,
 }
 
-// === impl Connectors ===
-
 impl TlsConnectors {
-    /// Reads the files of a stanza.
+    /// Loads a stanza's certificate files.
     ///
     /// # Errors
     ///
-    /// If a file is missing or cannot be used, which the error names, or if
-    /// this system trusts nobody and the stanza does not say whom to trust.
+    /// Fails, naming the file, if one is missing or unusable. Also fails if neither the stanza nor
+    /// the system provides trusted CAs.
     pub(crate) fn read(config: &UpstreamTlsConfig) -> Result<Self, StanzaBuildError> {
         let authorities = match &config.authority {
             Some(path) => portolan_transport::authorities(path)?,
@@ -48,7 +46,7 @@ impl TlsConnectors {
         let mut client = portolan_transport::client_config(authorities, identity)?;
         client.resumption = Resumption::in_memory_sessions(SESSION_CACHE_SIZE);
         let mut https = client.clone();
-        // RFC 8484 §5.2: HTTP/2 is the least version.
+        // RFC 8484 §5.2: HTTP/2 is the minimum version.
         https.alpn_protocols = vec![b"h2".to_vec()];
         https.resumption = Resumption::in_memory_sessions(SESSION_CACHE_SIZE);
         Ok(Self {

@@ -1,5 +1,5 @@
-//! Exchanges messages with one upstream: over UDP, TCP, TLS or HTTPS, with an
-//! OPT or without, as settings, question and upstream want it.
+//! Exchanges messages with one upstream, choosing among UDP, TCP, TLS and HTTPS and deciding
+//! whether to use EDNS.
 
 use std::convert::identity;
 use std::io;
@@ -36,49 +36,43 @@ use crate::upstream::udp::UdpOptions;
 use crate::upstream::udp::pool::ConnectedSocket;
 use crate::upstream::udp::pool::UdpSocketPool;
 
-/// Longest TTL of what has no signatures, though they were asked for, and may
-/// have some.
+/// The TTL limit for an answer that lacks requested signatures only because it was fetched without
+/// EDNS.
 const MAX_UNSIGNED_TTL: u32 = 60;
 
-/// How long a probe may take.
+/// The timeout for a probe.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The transports to an upstream, and what is known of how it takes queries.
+/// The UDP and connection transports to one upstream, with its round-trip times and detected
+/// capabilities.
 #[derive(Debug)]
 pub(crate) struct UpstreamTransports {
-    /// Address and protection.
     target: UpstreamTarget,
-    /// What all upstreams of the stanza share.
     settings: Arc<UpstreamSettings>,
-    /// Smoothed round trip over UDP and over TCP.
+    /// The round-trip estimators for UDP and for TCP.
     round_trips: [RttEstimator; 2],
-    /// UDP sockets of the query runtime.
+    /// The UDP sockets of the query runtime.
     pool: UdpSocketPool,
-    /// Connections: TCP, TLS or HTTPS.
+    /// The TCP, TLS or HTTPS transport.
     connections: StreamTransport,
-    /// Whether the upstream reads queries with an OPT.
+    /// Whether the upstream supports EDNS.
     edns: EdnsSupport,
-    /// Set while the upstream is known to change the spelling of names.
+    /// Set while the upstream is known not to preserve the letter case of names.
     changes_case: ExpiringFlag,
-    /// Metrics of the upstream.
     metrics: UpstreamMetrics,
 }
 
-/// How a query is sent to an upstream.
+/// The options for sending one query to an upstream.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SendOptions {
-    /// The transport.
     pub(crate) transport: Transport,
-    /// Whether the query has a new socket.
+    /// Whether to use a new socket instead of an idle one.
     pub(crate) new_socket: bool,
-    /// Whether the query has an OPT.
+    /// Whether the query has an OPT record.
     pub(crate) edns: bool,
 }
 
-// === impl Transports ===
-
 impl UpstreamTransports {
-    /// Transports to an upstream that has not been asked yet.
     pub(super) fn new(
         target: UpstreamTarget,
         settings: Arc<UpstreamSettings>,
@@ -105,19 +99,17 @@ impl UpstreamTransports {
         }
     }
 
-    /// Address and protection.
     pub(super) fn target(&self) -> &UpstreamTarget {
         &self.target
     }
 
-    /// Metrics of the upstream.
     pub(crate) fn metrics(&self) -> &UpstreamMetrics {
         &self.metrics
     }
 
-    /// The transport that settings and client ask for.
+    /// Chooses the transport for a query from the settings and the client's transport.
     pub(crate) fn transport(&self, question: &Question) -> Transport {
-        // An upstream that is asked over TLS or HTTPS is never asked in the clear.
+        // An encrypted upstream is never queried in plain text.
         if self.settings.force_tcp || self.target.is_encrypted() {
             Transport::Tcp
         } else if self.settings.prefer_udp {
@@ -127,8 +119,8 @@ impl UpstreamTransports {
         }
     }
 
-    /// Whether this upstream is asked a question in the ordinary way: over UDP, as
-    /// the client spelled it.
+    /// Returns whether an inline forwarder can send this query: over plain UDP, with the client's
+    /// letter case.
     pub(crate) fn supports_inline(&self, question: &Question) -> bool {
         question.transport == Transport::Udp
             && self.transport(question) == Transport::Udp
@@ -136,26 +128,27 @@ impl UpstreamTransports {
             && !self.settings.case_randomization
     }
 
-    /// Whether a query is to have an OPT, after so many for the same question.
+    /// Returns whether a query should carry an OPT record, given that it has already been `sent`
+    /// this many times.
     pub(crate) fn is_offered_edns(&self, question: &Question, sent: u32, now: Instant) -> bool {
-        // A server that speaks TLS reads EDNS, and an OPT can pad encrypted
-        // queries.
+        // A server that speaks TLS supports EDNS, and padding needs the OPT record.
         let sent = if self.target.is_encrypted() { 0 } else { sent };
         self.edns
             .is_offered(question.dnssec_ok, sent, now.into_std())
     }
 
-    /// The smoothed round trip on a transport.
+    /// Returns the round-trip estimate for a transport, or `None` before the first response.
     pub(crate) fn round_trip(&self, transport: Transport) -> Option<RttEstimate> {
         self.round_trips[transport as usize].get()
     }
 
-    /// Notes how long an answer has taken.
+    /// Records a round-trip time.
     pub(super) fn record_round_trip(&self, transport: Transport, elapsed: Duration) {
         self.round_trips[transport as usize].add(elapsed);
     }
 
-    /// Exchanges on a transport, once more without an OPT if that is refused.
+    /// Sends a query and waits for its response, repeating it without EDNS if the upstream rejects
+    /// that.
     pub(super) async fn exchange(
         &self,
         question: &Question,
@@ -215,9 +208,8 @@ impl UpstreamTransports {
         }
     }
 
-    /// Asks a question again that the upstream was silent to, with an OPT and
-    /// without, if it has never sent one: to learn whether the OPT is the reason,
-    /// unless that is known.
+    /// Tests whether EDNS is why the upstream ignored a query, by repeating it with and without an
+    /// OPT record. Does nothing if its EDNS support is already known.
     pub(crate) async fn probe_edns(&self, question: &Question) {
         let is_known = !self.is_offered_edns(question, 0, Instant::now());
         if self.target.is_encrypted() || !self.edns.is_unconfirmed() || is_known {
@@ -235,14 +227,15 @@ impl UpstreamTransports {
         let _learned = tokio::join!(send(true), send(false));
     }
 
-    /// Notes what a message says of EDNS. A TTL with the most significant bit
-    /// set is read as 0 (RFC 2181 §8), and passed on as that.
+    /// Records what a response shows about EDNS support. A TTL with the most significant bit set is
+    /// rewritten to 0 (RFC 2181 §8).
     pub(super) fn receive(&self, message: &mut Message) {
         self.edns.on_response(message);
         message.map_ttls(identity);
     }
 
-    /// Notes the answer to a query without an OPT, which was perhaps refused.
+    /// Records the response to a query without an OPT record, and caps its TTLs if signatures were
+    /// requested.
     fn on_response_without_edns(
         &self,
         question: &Question,
@@ -262,8 +255,8 @@ impl UpstreamTransports {
         }
     }
 
-    /// Exchanges over UDP. A truncated answer is for the client to see, who
-    /// asks again over TCP, unless the client is not to know of it.
+    /// Exchanges over UDP. A truncated response is returned so that the client retries over TCP,
+    /// except with `prefer_udp`, which retries here.
     async fn over_udp(
         &self,
         question: &Question,
@@ -283,7 +276,7 @@ impl UpstreamTransports {
             new_socket,
         };
         let message = match udp::exchange(&self.pool, question, options, resumed, deadline).await {
-            // A forger may have sent that spelling, but cannot answer over TCP.
+            // A spoofer may have sent the wrong letter case, but cannot answer over TCP.
             Err(error) if matches!(error.cause, ExchangeErrorKind::CaseMismatch) => {
                 let message = self.over_connection(question, edns, deadline).await?;
                 if !question.is_echoed_exactly(message.wire()) {
@@ -303,8 +296,8 @@ impl UpstreamTransports {
         Ok(message)
     }
 
-    /// Exchanges over a connection. Boxed: that is large, and most queries that
-    /// wait do without.
+    /// Exchanges over a connection. The future is boxed, because it is large and most pending
+    /// queries do not need it.
     fn over_connection<'a>(
         &'a self,
         question: &'a Question,
@@ -327,22 +320,22 @@ impl UpstreamTransports {
         self.pool.connect()
     }
 
-    /// Whether there is room for another idle socket.
+    /// Returns whether the socket budget allows another idle socket.
     pub(crate) fn has_room(&self) -> bool {
         self.settings.sockets.has_room()
     }
 
-    /// How often all UDP sockets that were open have been made invalid.
+    /// Returns the number of times that all open UDP sockets have been invalidated.
     pub(crate) fn invalidations(&self) -> u64 {
         self.pool.invalidations()
     }
 
-    /// Makes all UDP sockets invalid that were opened up to now.
+    /// Invalidates all UDP sockets that are currently open.
     pub(crate) fn invalidate(&self) {
         self.pool.invalidate();
     }
 
-    /// Closes idle sockets that are not to be used again.
+    /// Closes the idle sockets that must not be reused.
     pub(crate) async fn sweep_idle(&self) {
         self.pool.sweep_idle().await;
     }

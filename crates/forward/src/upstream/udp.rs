@@ -1,10 +1,9 @@
-//! One query and its response over UDP.
+//! The UDP transport to an upstream.
 //!
-//! A query has an id that is drawn here and a socket to itself until it is
-//! answered ([`crate::upstream::udp::pool`]). The socket is connected, so that
-//! the system drops what another address sends and reports a closed port at
-//! once. What arrives and does not match is ignored while the time lasts: an
-//! answer to give up on is not an attacker's to choose.
+//! Each query gets a random id and has a socket to itself until it is answered
+//! ([`crate::upstream::udp::pool`]). The socket is connected, so the kernel drops datagrams from
+//! other addresses and reports a closed port immediately. Datagrams that do not match are ignored
+//! until the timeout, so that an attacker cannot make a query fail.
 
 pub(crate) mod idle;
 pub(crate) mod pool;
@@ -29,36 +28,36 @@ use crate::upstream::udp::pool::AsyncUpstreamSocket;
 use crate::upstream::udp::pool::ConnectedSocket;
 use crate::upstream::udp::pool::UdpSocketPool;
 
-/// How a query is sent over UDP.
+/// The options for sending one query over UDP.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct UdpOptions {
-    /// Whether the query has an OPT.
+    /// Whether the query has an OPT record.
     pub(crate) edns: bool,
-    /// Whether the name is to come back as it was spelled.
+    /// Whether the response must echo the name's exact letter case.
     pub(crate) exact_case: bool,
-    /// Whether the query has a new socket, as it does when it is repeated.
+    /// Whether to use a new socket, as a repeated query does.
     pub(crate) new_socket: bool,
 }
 
-/// An exchange that a [`crate::Lane`] has begun, without a spelling of its own.
+/// A UDP exchange that an [`crate::InlineForwarder`] has started and handed over. It never uses
+/// case randomization.
 #[derive(Debug)]
 pub(crate) struct StartedExchange {
     /// The socket that the query was sent from.
     pub(crate) socket: ConnectedSocket,
-    /// The id of the query.
+    /// The DNS message id.
     pub(crate) id: u16,
-    /// Whether the query has an OPT.
+    /// Whether the query has an OPT record.
     pub(crate) edns: bool,
-    /// When the query was sent.
+    /// The time at which the query was sent.
     pub(crate) started: Instant,
-    /// How often the upstream had refused a query before.
+    /// The upstream's count of refused queries when this one was sent.
     pub(crate) refusals: u64,
-    /// What has arrived, if that is not for the lane to judge.
+    /// The datagram or error that the inline forwarder already read but could not handle.
     pub(crate) arrived: Option<io::Result<Vec<u8>>>,
 }
 
-/// Asks a question, unless that was `begun`, and waits for its response until
-/// `deadline`.
+/// Sends a query, or continues a `resumed` one, and waits for its response until `deadline`.
 pub(crate) async fn exchange(
     pool: &UdpSocketPool,
     question: &Question,
@@ -140,17 +139,15 @@ pub(crate) async fn probe(
     received.map_err(|cause| failed(pool, ExchangeStep::Read, Some(socket.local), cause))
 }
 
-// === impl Begun ===
-
 impl StartedExchange {
-    /// Whether the upstream has refused a query since this one was sent, given how
-    /// many it has refused in all.
+    /// Returns whether the upstream has refused any query since this one was sent, given its
+    /// current count of `refusals`.
     pub(crate) fn is_refused(&self, refusals: u64) -> bool {
         refusals != self.refusals
     }
 
-    /// The socket for the query runtime, the id of the query, and what has
-    /// arrived.
+    /// Registers the socket with the query runtime, and returns it with the message id and anything
+    /// already read.
     fn adopt(self, pool: &UdpSocketPool) -> Result<AdoptedExchange, ExchangeError> {
         let local = self.socket.registration.local();
         let socket = AsyncUpstreamSocket::new(self.socket)
@@ -159,7 +156,8 @@ impl StartedExchange {
     }
 }
 
-/// The socket, the id and what has arrived, of an exchange that a lane has begun.
+/// The socket, the message id and any data already read of an exchange taken over from an inline
+/// forwarder.
 type AdoptedExchange = (AsyncUpstreamSocket, u16, Option<io::Result<Vec<u8>>>);
 
 /// Sends a query from a new socket.
@@ -178,7 +176,7 @@ fn send(pool: &UdpSocketPool, query: &[u8]) -> Result<AsyncUpstreamSocket, Excha
     }
 }
 
-/// An exchange that failed.
+/// Builds the error for a failed UDP exchange.
 fn failed(
     pool: &UdpSocketPool,
     step: ExchangeStep,
@@ -194,5 +192,5 @@ fn failed(
     }
 }
 
-/// Octets that most queries fit.
+/// The initial capacity of the query buffer, which is enough for most queries.
 const QUERY_BUFFER_SIZE: usize = 128;

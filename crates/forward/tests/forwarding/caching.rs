@@ -1,4 +1,4 @@
-//! Cache and upstreams together.
+//! Tests of the cache together with upstreams.
 
 use std::sync::Arc;
 use std::sync::OnceLock;
@@ -348,7 +348,7 @@ async fn shutdown_ends_refreshes() {
         .expect("all tasks end");
 }
 
-/// One upstream and a cache.
+/// Builds a resolver with one upstream and a cache.
 async fn with_cache(
     upstream: &FakeUpstream,
     change: impl FnOnce(&mut CacheConfig),
@@ -358,7 +358,7 @@ async fn with_cache(
     ResolverFixture::with_stanzas(Some(cache), &[config(&[upstream], |_| {})]).await
 }
 
-/// Stale answers after upstreams had their chance.
+/// Returns settings that serve stale answers only after trying the upstreams.
 fn verify(timeout: Duration) -> ServeStaleConfig {
     ServeStaleConfig {
         mode: StaleMode::Verify { timeout },
@@ -366,20 +366,20 @@ fn verify(timeout: Duration) -> ServeStaleConfig {
     }
 }
 
-/// The TTL that an answer has.
+/// Resolves a query and returns the TTL of its first record.
 async fn ttl(setup: &ResolverFixture, question: &Question) -> u32 {
     let answer = setup.query(question).await.unwrap();
     answer.message.records().next().unwrap().ttl
 }
 
-/// A time to come.
+/// Returns the instant `seconds` from now.
 fn in_seconds(seconds: u64) -> std::time::Instant {
     (Instant::now() + Duration::from_secs(seconds)).into_std()
 }
 
 #[tokio::test]
 async fn a_cached_denial_does_not_apply_to_other_names_or_types() {
-    // As a resolver does that has names of its own below those it verifies.
+    // Like a validating resolver that has local names below a name that does not exist.
     let upstream = FakeUpstream::start(|query| {
         let reply = ReplyBuilder::to(query).flags(0x81a0);
         let is_own = query.qname.to_string() == "nas.home.lan.";
@@ -405,7 +405,7 @@ async fn a_cached_denial_does_not_apply_to_other_names_or_types() {
 
 #[tokio::test(start_paused = true)]
 async fn an_answer_after_the_deadline_is_cached_for_the_next_client() {
-    // Equal questions join the one under way, as at any resolver.
+    // Identical queries join the one in flight, as at any resolver.
     let known = Instant::now() + Duration::from_millis(3500);
     let upstream = FakeUpstream::start(move |query| {
         let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 300).send();

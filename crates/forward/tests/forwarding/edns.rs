@@ -1,4 +1,4 @@
-//! Upstreams that do not read an OPT, in all the ways they have to say so.
+//! Tests with upstreams that lack EDNS support and show it in different ways.
 
 use std::time::Duration;
 
@@ -68,7 +68,7 @@ async fn one_refusal_of_an_upstream_that_sends_an_opt_is_not_remembered() {
 #[tokio::test]
 async fn an_upstream_that_drops_edns_delays_only_the_first_query() {
     let upstream = FakeUpstream::start(dropping_edns).await.unwrap();
-    // Nobody probes: what clients ask is all there is to learn from.
+    // Probes are disabled, so only client queries can reveal the problem.
     let setup = ResolverFixture::new(&[&upstream], |config| config.max_fails = 0).await;
     assert!(timed(&setup, "a.example").await < Duration::from_secs(1));
     for name in ["b.example", "c.example", "d.example"] {
@@ -93,7 +93,7 @@ async fn one_of_two_upstreams_that_drops_edns_is_detected() {
         queries.iter().any(|query| query.edns_payload.is_none())
     })
     .await;
-    // It is no longer a suspect.
+    // Wait until the upstream is no longer suspect.
     sleep_ms(1_100).await;
     let before = good.count();
     for index in 0..10 {
@@ -113,7 +113,7 @@ async fn an_upstream_that_was_slow_once_still_gets_edns() {
     let upstream = upstream.await.unwrap();
     let setup = ResolverFixture::new(&[&upstream], |config| config.max_fails = 0).await;
     timed(&setup, "a.example").await;
-    // Its first answer is there by then.
+    // Wait for its first answer to arrive.
     sleep_ms(200).await;
     timed(&setup, "b.example").await;
     let queries = upstream.queries();
@@ -142,7 +142,7 @@ async fn a_do_query_gets_a_short_ttl_after_one_edns_refusal() {
     assert_eq!(answer.message.records().next().unwrap().ttl, 60);
 }
 
-/// An upstream that reads an OPT, and refuses it for one name all the same.
+/// Responds like an upstream that supports EDNS, but refuses it for one name.
 fn refusing_odd(query: &ReceivedQuery) -> UpstreamAction {
     let is_odd = query.question.starts_with(b"\x03odd");
     match query.edns_payload {
@@ -152,7 +152,7 @@ fn refusing_odd(query: &ReceivedQuery) -> UpstreamAction {
     }
 }
 
-/// An upstream that drops queries with an OPT.
+/// Responds like an upstream that drops queries with an OPT record.
 fn dropping_edns(query: &ReceivedQuery) -> UpstreamAction {
     match query.edns_payload {
         Some(_) => UpstreamAction::Drop,
@@ -160,18 +160,18 @@ fn dropping_edns(query: &ReceivedQuery) -> UpstreamAction {
     }
 }
 
-/// An answer of who does not know of EDNS.
+/// Answers like a server without EDNS support.
 fn plain(query: &ReceivedQuery) -> UpstreamAction {
     let reply = ReplyBuilder::to(query).without_edns();
     reply.a([192, 0, 2, 1], 600).send()
 }
 
-/// A refusal of who does not.
+/// Builds the error response of a server without EDNS support.
 fn refuse(query: &ReceivedQuery, rcode: Rcode) -> ReplyBuilder {
     ReplyBuilder::to(query).without_edns().rcode(rcode)
 }
 
-/// How long an answer takes.
+/// Resolves `name` and returns the elapsed time.
 async fn timed(setup: &ResolverFixture, name: &str) -> Duration {
     let started = Instant::now();
     let answer = setup.query(&question(name)).await.unwrap();

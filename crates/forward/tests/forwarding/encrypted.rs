@@ -1,4 +1,4 @@
-//! Upstreams over TLS: proof of their name, failures, and never in the clear.
+//! Tests of upstreams over TLS: certificate verification, failures, and no fallback to plain text.
 
 use std::error::Error as _;
 use std::net::SocketAddr;
@@ -31,10 +31,10 @@ use crate::support::eventually;
 use crate::support::question;
 use crate::support::sleep_ms;
 
-/// The name of the upstreams.
+/// The TLS server name of the upstreams.
 const NAME: &str = "dns.example";
 
-/// Longest that a query may take when one upstream fails.
+/// The longest time that a query may take when one upstream fails.
 const FAILOVER: Duration = Duration::from_millis(1500);
 
 #[tokio::test]
@@ -166,7 +166,7 @@ async fn failover_from_a_broken_upstream_is_quick() {
     let trust = TlsFixture::new();
     let backend = FakeUpstream::answering().await.unwrap();
     let good = trust.front(&backend).await;
-    // Takes connections and never says a word.
+    // Accepts connections and never responds.
     let mute = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let expired = trust
         .authority
@@ -306,18 +306,15 @@ async fn tls_configuration_errors_are_reported_at_startup() {
     );
 }
 
-/// An authority, what it vouches for, and its certificate in a file.
+/// A test CA, a server certificate that it issued, and a directory with the CA's certificate file.
 pub(crate) struct TlsFixture {
-    /// The authority.
     authority: TestAuthority,
-    /// Who is [`NAME`].
+    /// The certificate and key for [`NAME`].
     identity: PemIdentity,
-    /// Where the certificate is.
     directory: TempDir,
 }
 
 impl TlsFixture {
-    /// A new one.
     pub(crate) fn new() -> Self {
         let authority = TestAuthority::new().unwrap();
         let directory = TempDir::new().unwrap();
@@ -331,17 +328,17 @@ impl TlsFixture {
         }
     }
 
-    /// A good server.
+    /// Starts a TLS front end with a valid certificate for `backend`.
     async fn front(&self, backend: &FakeUpstream) -> TlsFront {
         self.front_of(backend.addr()).await
     }
 
-    /// TLS before whoever listens at an address.
+    /// Starts a TLS front end for the server at the address `backend`.
     pub(crate) async fn front_of(&self, backend: SocketAddr) -> TlsFront {
         TlsFront::start(&self.identity, backend).await.unwrap()
     }
 
-    /// Settings for upstreams that have to be [`NAME`], in order.
+    /// Returns a configuration that tries `addrs` in order and expects the server name [`NAME`].
     fn config(&self, addrs: &[SocketAddr]) -> ForwardConfig {
         let upstream = |addr: &SocketAddr| UpstreamConfig::Encrypted {
             transport: EncryptedTransport::Tls,
@@ -360,7 +357,7 @@ impl TlsFixture {
         }
     }
 
-    /// A resolver over such upstreams, without a cache.
+    /// Builds a resolver without a cache for the TLS upstreams at `addrs`.
     pub(crate) async fn setup(
         &self,
         addrs: &[SocketAddr],

@@ -1,4 +1,4 @@
-//! One upstream: matching, ports, transports, connections.
+//! Tests of exchanges with one upstream: response matching, ports, transports and connections.
 
 use std::collections::HashSet;
 use std::time::Duration;
@@ -80,7 +80,7 @@ async fn source_ports_and_ids_are_fresh_for_each_query() {
     let queries = upstream.queries();
     let ports: HashSet<u16> = queries.iter().map(|query| query.source.port()).collect();
     let ids: HashSet<u16> = queries.iter().map(|query| query.id).collect();
-    // A busy machine may be slow enough for one that is repeated.
+    // On a busy machine, a slow query may be repeated.
     assert!(queries.len() >= 400);
     assert!(ports.len() >= 390, "{} ports", ports.len());
     assert!(ids.len() >= 390, "{} ids", ids.len());
@@ -95,7 +95,7 @@ async fn twenty_wrong_answers_do_not_hide_the_right_one() {
             right.clone().about(&"b.example".parse().unwrap()).send(),
             UpstreamAction::Send(right.build()[..17].to_vec()),
             UpstreamAction::Send({
-                // The record says that it is longer than the message.
+                // The record's length exceeds the message.
                 let mut malformed = right.clone().without_edns().build();
                 malformed.truncate(malformed.len() - 2);
                 malformed
@@ -245,7 +245,7 @@ async fn concurrent_queries_share_connections() {
         let queries = questions.iter().map(|question| setup.query(question));
         let answers = futures_util::future::join_all(queries).await;
         assert!(answers.iter().all(Result::is_ok));
-        // Eight on each.
+        // Eight queries per connection.
         assert_eq!(upstream.connections(), 3);
     }
     assert_eq!(upstream.count(), 48);
@@ -253,7 +253,7 @@ async fn concurrent_queries_share_connections() {
 
 #[tokio::test]
 async fn a_slow_query_does_not_block_others_on_its_connection() {
-    // It answers the questions of a connection one after the other.
+    // This upstream answers the queries on a connection strictly in order.
     let upstream = FakeUpstream::start(|query| {
         let is_slow = query.question.starts_with(b"\x04slow");
         let millis = if is_slow { 1_000 } else { 0 };
@@ -281,7 +281,7 @@ async fn a_slow_query_does_not_block_others_on_its_connection() {
     };
     let (slow, ()) = tokio::join!(setup.query(&slow), quick);
     slow.unwrap();
-    // Far fewer than one for each of the fourteen questions.
+    // Far fewer than one connection for each of the fourteen queries.
     let connections = upstream.connections();
     assert!((2..=8).contains(&connections), "{connections}");
 }
@@ -307,7 +307,7 @@ async fn an_upstream_that_serves_one_query_per_connection_still_answers_all() {
 
 #[tokio::test]
 async fn a_query_on_a_closed_connection_is_retried() {
-    // Every connection takes one query more than it answers.
+    // The upstream closes the connection instead of answering the second query.
     let upstream = FakeUpstream::start(|query| {
         let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send();
         if query.index == 1 {
@@ -388,7 +388,7 @@ async fn queries_leave_from_the_source_address() {
 #[tokio::test]
 async fn hop_by_hop_rcodes_do_not_reach_the_client() {
     let upstream = FakeUpstream::start(|query| {
-        // BADCOOKIE: the upper bits stand in the OPT.
+        // BADCOOKIE: the upper bits of the code are in the OPT record.
         let mut message = ReplyBuilder::to(query).rcode(Rcode(7)).build();
         let ttl = message.len() - 6;
         message[ttl] = 1;
@@ -491,8 +491,8 @@ async fn names_are_sent_in_random_case_and_must_be_echoed() {
     spellings.dedup();
     assert_eq!(spellings.len(), 5);
 
-    // What comes in another spelling is asked for over TCP, where nobody can
-    // forge it; and who spells so is remembered.
+    // A response in another letter case is retried over TCP, where it cannot be spoofed, and the
+    // upstream's behavior is remembered.
     let lowering = FakeUpstream::start(|query| {
         let mut query = query.clone();
         query.question.make_ascii_lowercase();

@@ -1,4 +1,4 @@
-//! Several upstreams: order, failures, health, stanzas.
+//! Tests of forwarding to several upstreams: order, failover, health checks and multiple stanzas.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
@@ -48,8 +48,8 @@ async fn a_black_hole_costs_one_hedge_delay_and_is_then_avoided() {
         "{:?}",
         started.elapsed()
     );
-    // The next ones know: half of them would begin there. A few may be asked
-    // there too, where the good one has to wait for the processor.
+    // Round robin would send half of the next queries to the dead upstream first, but it is now
+    // avoided. A few may still reach it as hedges when the good upstream has to wait for the CPU.
     for index in 0..50 {
         let answer = setup
             .query(&question(&format!("n{index}.example")))
@@ -132,7 +132,7 @@ async fn a_slow_answer_is_accepted_after_hedging_to_another_upstream() {
 async fn sequential_order_survives_one_slow_answer() {
     let first = FakeUpstream::start(|query| {
         let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send();
-        // The first answer is slow, and so is that to the probe.
+        // The first answer is slow, and so is the answer to the probe.
         let slow = query.index == 0 || query.is_probe();
         UpstreamAction::After(
             Duration::from_millis(u64::from(slow) * 700),
@@ -355,7 +355,7 @@ async fn a_new_failure_is_probed_at_once_though_the_interval_is_long() {
     let mode = Arc::new(AtomicUsize::new(0));
     let upstream_mode = Arc::clone(&mode);
     let upstream = FakeUpstream::start(move |query| {
-        // 0: says nothing. 1: answers queries alone. 2: answers probes alone.
+        // Mode 0 drops everything, mode 1 answers only queries, mode 2 answers only probes.
         let answers = match upstream_mode.load(Ordering::Relaxed) {
             0 => false,
             1 => !query.is_probe(),
@@ -377,7 +377,7 @@ async fn a_new_failure_is_probed_at_once_though_the_interval_is_long() {
     let probes = || upstream.count() - upstream.count_without_probes();
     setup.query(&question("a.example")).await.unwrap_err();
     eventually("the first probe", || probes() == 1).await;
-    // It fails; the next one is due in a minute.
+    // Let the first probe fail. The next scheduled one is due in a minute.
     sleep_ms(1100).await;
     mode.store(1, Ordering::Relaxed);
     setup.query(&question("b.example")).await.unwrap();
@@ -502,7 +502,7 @@ async fn unhealthy_upstreams_are_still_tried_without_failfast() {
     let setup = ResolverFixture::new(&[], |config| {
         config.upstreams = vec![UpstreamConfig::Addr(addr)];
         config.max_fails = 1;
-        // Only queries can find out in the time of this test.
+        // The restarted upstream drops probes, so only a query can discover that it is back.
         config.health_check.interval = Duration::from_millis(50);
     })
     .await;
@@ -684,11 +684,11 @@ async fn next_passes_the_query_to_the_following_stanza() {
             Some(&*second.addr().to_string())
         );
     }
-    // Nobody follows: the answer stands.
+    // Without a following stanza, the answer is returned as it is.
     let setup = ResolverFixture::with_stanzas(None, &[config(&[&first], next)]).await;
     let answer = setup.query(&question("a.example")).await.unwrap();
     assert_eq!(answer.message.rcode(), Rcode::NXDOMAIN);
-    // Without the setting, nobody else is asked.
+    // Without `next`, the second stanza is not queried.
     let before = second.count();
     let setup = ResolverFixture::with_stanzas(
         None,
@@ -721,7 +721,7 @@ async fn stanzas_are_tried_in_order() {
 #[tokio::test]
 async fn host_names_are_resolved_through_the_resolver() {
     let resolver = FakeUpstream::start(|query| match query.qtype {
-        // As old routers do it.
+        // Drop EDNS queries, as old routers do.
         _ if query.edns_payload.is_some() => UpstreamAction::Drop,
         Rtype::A => ReplyBuilder::to(query).a([127, 0, 0, 1], 60).send(),
         _ => ReplyBuilder::to(query).soa(60, 60).send(),
@@ -790,7 +790,7 @@ async fn dropping_a_stanza_ends_its_tasks() {
 }
 
 impl ResolverFixture {
-    /// The value of a counter after one query that fails.
+    /// Sends one query that must fail, then returns the value of the counter `name`.
     async fn counter_after_failure(self, name: &str) -> f64 {
         self.query(&question("a.example")).await.unwrap_err();
         self.counter(name)

@@ -1,5 +1,5 @@
-//! What clients feel when upstreams break, at 50 queries a second, and what
-//! second queries cost when they do not.
+//! Tests of hedging: client latency at 50 queries/s when upstreams fail, and the number of extra
+//! queries when they are healthy.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -38,7 +38,7 @@ async fn a_black_hole_delays_few_queries_and_loses_none() {
     let slow = took.iter().filter(|took| took.as_millis() > 200).count();
     assert!(slow <= 5, "{slow} slow: {took:?}");
     assert!(took.iter().all(|took| took.as_millis() <= 400), "{took:?}");
-    // Half a second on, all is as before.
+    // After half a second, latency is back to normal.
     assert!(
         took[25..].iter().all(|took| took.as_millis() < 50),
         "{took:?}"
@@ -56,7 +56,7 @@ async fn an_upstream_that_never_responded_delays_few_queries() {
     ] {
         let setup = ResolverFixture::new(&[&dead, &good], |config| config.policy = policy).await;
         let took = latencies_at_50_qps(&setup, 100).await;
-        // No round trip is known yet: the bound is that of the patience.
+        // No round-trip time is known yet, so only the hedge delay bounds the latency.
         let slow = took.iter().filter(|took| took.as_millis() > 200).count();
         assert!(slow <= 20, "{policy:?}: {slow} slow: {took:?}");
         assert!(
@@ -88,7 +88,7 @@ async fn a_pending_query_fails_over_when_another_query_is_refused() {
         .unwrap();
     let good = FakeUpstream::answering().await.unwrap();
     let setup = ResolverFixture::new(&[&breaking, &good], |_| {}).await;
-    // The patience is 200 ms from now on, and no answer is overdue before.
+    // After this query the hedge delay is 200 ms, and no answer is overdue before then.
     setup.query(&question("known.example")).await.unwrap();
     mute.store(true, Ordering::Relaxed);
     let taken = measure_latency(&setup, "taken.example");
@@ -111,8 +111,8 @@ async fn an_overdue_answer_triggers_a_probe_that_detects_a_stopped_upstream() {
         .unwrap();
     let good = FakeUpstream::answering().await.unwrap();
     let setup = ResolverFixture::new(&[&breaking, &good], |_| {}).await;
-    // So many of the same length are 120 ms and little more: what takes longer
-    // is overdue, long before the patience of 240 ms ends.
+    // After this many equal samples, any answer that takes much more than 120 ms is overdue, long
+    // before the hedge delay of 240 ms ends.
     let known = (0..150).map(|index| {
         let setup = &setup;
         async move { measure_latency(setup, &format!("n{index}.example")).await }
@@ -130,7 +130,7 @@ async fn an_overdue_answer_triggers_a_probe_that_detects_a_stopped_upstream() {
 
 #[tokio::test]
 async fn at_most_one_query_in_twenty_is_hedged_with_healthy_upstreams() {
-    // Mostly known at once; some have to be looked up, as by any resolver.
+    // As with a real resolver, most answers are immediate and some need a slow lookup.
     for (every, millis) in [(5, 120), (10, 300), (3, 300)] {
         let varying = move |query: &ReceivedQuery| {
             let name = query.qname.as_wire();
@@ -153,9 +153,8 @@ async fn at_most_one_query_in_twenty_is_hedged_with_healthy_upstreams() {
         .await;
         let took = latencies_at_50_qps(&setup, 400).await;
         assert_eq!(took.len(), 400);
-        // What takes longer than is ordinary is asked for again in any case.
-        // It is before much is known of the upstreams, and where this machine
-        // is slow: a few.
+        // Unusually slow queries are hedged regardless of the budget. Allow for a few: they occur
+        // while there are few samples, or when this machine is slow.
         let hedges = setup.counter("portolan_forward_hedges_total");
         assert!(hedges <= 400.0 / 20.0 + 2.0, "{every} {millis}: {hedges}");
         let sent = first.count_without_probes() + second.count_without_probes();
@@ -173,7 +172,7 @@ async fn no_query_fails_at_a_quarter_packet_loss() {
     let lossy = || {
         let count = Arc::clone(&count);
         move |query: &ReceivedQuery| {
-            // 28 of 100, in an order without a pattern that matters.
+            // Drop 28 % of the queries, in a pseudo-random order.
             let number = count.fetch_add(1, Ordering::Relaxed);
             if number * 7919 % 100 < 28 {
                 return UpstreamAction::Drop;
@@ -253,7 +252,7 @@ async fn service_recovers_immediately_after_a_total_outage() {
     );
 }
 
-/// An upstream that answers unless it is muted.
+/// Returns an upstream handler that answers unless `mute` is set.
 fn handler_with_mute(
     mute: &Arc<AtomicBool>,
 ) -> impl Fn(&ReceivedQuery) -> UpstreamAction + Send + Sync + 'static {
@@ -266,7 +265,7 @@ fn handler_with_mute(
     }
 }
 
-/// An upstream that answers after some milliseconds unless it is muted.
+/// Returns an upstream handler that answers after `millis` milliseconds unless `mute` is set.
 fn delayed_handler(
     millis: u64,
     mute: &Arc<AtomicBool>,
@@ -275,14 +274,14 @@ fn delayed_handler(
     move |query| UpstreamAction::After(Duration::from_millis(millis), Box::new(answer(query)))
 }
 
-/// Waits until an upstream has been asked for a name.
+/// Waits until `upstream` has received a query for `name`.
 async fn wait_for_query(upstream: &FakeUpstream, name: &str) {
     let name: Name = name.parse().unwrap();
     let is_taken = |query: &ReceivedQuery| query.qname.as_wire() == name.as_wire();
     eventually("it is taken", || upstream.queries().iter().any(is_taken)).await;
 }
 
-/// Asks for a name and says how long that took. It has to be answered.
+/// Resolves `name` and returns the latency. Panics unless the response is NOERROR.
 async fn measure_latency(setup: &ResolverFixture, name: &str) -> Duration {
     let started = Instant::now();
     let answer = setup.query(&question(name)).await.unwrap();
@@ -290,8 +289,8 @@ async fn measure_latency(setup: &ResolverFixture, name: &str) -> Duration {
     started.elapsed()
 }
 
-/// Asks for as many names as told, fifty a second, and says how long each
-/// took, in the order they were asked. Each has to be answered.
+/// Resolves `count` names at 50 queries/s and returns their latencies in sending order. Panics if
+/// any query fails.
 async fn latencies_at_50_qps(setup: &ResolverFixture, count: usize) -> Vec<Duration> {
     let run: u32 = rand::random();
     let asked = (0..count).map(|index| async move {

@@ -1,4 +1,4 @@
-//! DNS over HTTPS: what caches and the ends of connections mean.
+//! Tests of DNS over HTTPS: the `Age` header and connections that the server closes.
 
 use std::collections::HashMap;
 
@@ -35,7 +35,7 @@ async fn the_age_header_is_subtracted_from_ttls() {
 
 #[tokio::test]
 async fn no_query_is_lost_when_the_server_closes_a_connection() {
-    // As nginx does it after so many requests.
+    // Close the connection after a number of requests, as nginx does.
     let limited = |number: usize| {
         if number < 5 {
             StreamAction::Answer
@@ -67,30 +67,27 @@ async fn no_query_is_lost_when_the_server_closes_a_connection() {
     }
 }
 
-/// What to do about a request, by the number of those before it on the
-/// connection.
+/// The fake HTTP/2 server's reaction to one request.
 #[derive(Clone, Copy)]
 enum StreamAction {
-    /// Answer it.
     Answer,
-    /// Refuse it (`REFUSED_STREAM`).
+    /// Reset the stream with `REFUSED_STREAM`.
     Refuse,
-    /// Take no more, this one included (GOAWAY).
+    /// Send GOAWAY, rejecting this request and all later ones.
     GoAway,
 }
 
-/// A server of DNS over HTTPS that knows as much of HTTP/2 as it takes.
+/// A fake DNS-over-HTTPS server with a minimal HTTP/2 implementation, and a resolver that forwards
+/// to it.
 struct FakeDohServer {
-    /// Whom it proves its name to.
     _trust: TlsFixture,
-    /// TLS before it.
     _front: TlsFront,
-    /// Asks it.
     setup: ResolverFixture,
 }
 
 impl FakeDohServer {
-    /// Starts one whose answers have a TTL of 600 and an age.
+    /// Starts a server whose answers have a TTL of 600 and `age` as their `Age` header.
+    /// `choose_action` receives the number of earlier requests on the connection.
     async fn start(age: &'static str, choose_action: fn(usize) -> StreamAction) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let addr = listener.local_addr().unwrap();
@@ -117,14 +114,13 @@ impl FakeDohServer {
     }
 }
 
-/// Types of frames (RFC 9113 §6).
+/// HTTP/2 frame types (RFC 9113 §6).
 const DATA: u8 = 0;
 const HEADERS: u8 = 1;
 const RST_STREAM: u8 = 3;
 const SETTINGS: u8 = 4;
 const GOAWAY: u8 = 7;
 
-/// Serves one connection.
 async fn serve(
     mut stream: TcpStream,
     age: &str,
@@ -166,7 +162,7 @@ async fn serve(
     }
 }
 
-/// The response to a query.
+/// Builds the HEADERS and DATA frames that answer `query` on stream `id`.
 fn response_frames(id: u32, query: &[u8], age: &str) -> Vec<u8> {
     let question = Query::read(query).unwrap().question.to_vec();
     let mut message = b"\0\0\x81\x80\0\x01\0\x01\0\0\0\0".to_vec();
@@ -185,7 +181,6 @@ fn response_frames(id: u32, query: &[u8], age: &str) -> Vec<u8> {
     .concat()
 }
 
-/// A frame.
 fn frame(kind: u8, flags: u8, id: u32, payload: &[u8]) -> Vec<u8> {
     let length = u32::try_from(payload.len()).unwrap().to_be_bytes();
     let mut frame = length[1..].to_vec();

@@ -1,4 +1,5 @@
-//! What is particular to lanes. The other tests ask by one wherever that can be.
+//! Tests specific to inline forwarding. The other test modules also use the inline forwarder
+//! wherever it accepts the query.
 
 use std::collections::HashMap;
 use std::collections::HashSet;
@@ -106,7 +107,7 @@ async fn a_query_abandoned_inline_is_resent_by_coalesced_waiters() {
         ResolverFixture::new(&[&upstream], |config| config.max_connect_attempts = Some(1)).await;
     let asked = question("a.example");
     let given_up = async {
-        // Nobody goes on with it.
+        // Drop the unfinished query instead of completing it.
         let arrival = setup.inline.query(&setup.resolver, &asked).await;
         assert!(matches!(arrival, Some(InlineOutcome::Unfinished(_))));
     };
@@ -163,7 +164,7 @@ async fn identical_queries_share_one_inline_answer() {
 
 #[tokio::test]
 async fn identical_queries_share_a_late_answer() {
-    // The patience with one that was never heard is 500 ms.
+    // The hedge delay for an upstream that has never responded is 500 ms.
     let upstream = FakeUpstream::start(|query| delayed_reply(query, 700))
         .await
         .unwrap();
@@ -195,7 +196,7 @@ async fn a_late_answer_is_read_from_the_original_socket() {
 
 #[tokio::test]
 async fn slow_queries_do_not_delay_later_ones() {
-    // A lane waits for 250 ms at most.
+    // The inline forwarder waits for at most 250 ms.
     const SLOW: u64 = 125;
     for is_busy in [false, true] {
         let upstream = FakeUpstream::start(|query| {
@@ -252,7 +253,7 @@ async fn a_source_port_is_reused_only_after_many_others() {
     let upstream = FakeUpstream::answering().await.unwrap();
     let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
     let total = 6_000;
-    // Some of them where nothing is waited for.
+    // Send a third of the queries while the thread polls without blocking.
     for (name, is_busy) in [("a", false), ("b", true), ("c", false)] {
         setup.inline.set_busy(is_busy);
         collect_source_ports(&setup, &upstream, name, total / 3).await;
@@ -262,7 +263,7 @@ async fn a_source_port_is_reused_only_after_many_others() {
     let mut last = HashMap::new();
     for (number, port) in ports.iter().enumerate() {
         if let Some(before) = last.insert(port, number) {
-            // 20 at a time are under way.
+            // Up to 20 queries are in flight at once, so they may arrive out of order.
             assert!(number - before >= 448 - 20, "{port}: {before}, {number}");
         }
     }
@@ -280,7 +281,7 @@ async fn a_socket_that_received_data_while_idle_is_not_reused() {
     }
 }
 
-/// Lays in guesses.
+/// Plants spoofed datagrams on idle sockets and checks that those sockets are never used again.
 async fn check_spoofing_while_idle(is_busy: bool) {
     let upstream = FakeUpstream::start(|query| {
         let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send();
@@ -340,10 +341,10 @@ async fn a_response_that_needs_a_retry_moves_to_the_general_path() {
     assert_eq!(setup.counter("coredns_forward_requests_total"), 2.0);
 }
 
-/// How long a guess may take.
+/// Time allowed for a spoofed datagram to arrive.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// Has questions answered, 20 at a time. Gives the ports that they came from.
+/// Resolves `count` names, 20 at a time, and returns the source ports that the upstream saw.
 async fn collect_source_ports(
     setup: &ResolverFixture,
     upstream: &FakeUpstream,
@@ -364,18 +365,18 @@ async fn collect_source_ports(
     since.map(|query| query.source.port()).collect()
 }
 
-/// Questions that ended in the lane.
+/// Returns the number of queries that the inline forwarder answered itself.
 fn answered_inline(setup: &ResolverFixture) -> usize {
     setup.inline.answered.load(Ordering::Relaxed)
 }
 
-/// An answer that comes after so many milliseconds.
+/// Returns an action that answers after `millis` milliseconds.
 fn delayed_reply(query: &ReceivedQuery, millis: u64) -> UpstreamAction {
     let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send();
     UpstreamAction::After(Duration::from_millis(millis), Box::new(reply))
 }
 
-/// Has others ask the same a moment later, on the query runtime.
+/// Waits 20 ms, then resolves the same question five times concurrently on the general path.
 async fn resolve_duplicates(setup: &ResolverFixture, question: &Question) -> Vec<ForwardAnswer> {
     tokio::time::sleep(Duration::from_millis(20)).await;
     let question = Arc::new(question.clone());

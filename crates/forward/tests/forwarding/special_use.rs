@@ -1,4 +1,4 @@
-//! Names that are not for upstreams, and TTLs that are none.
+//! Tests of special-use names, which are not forwarded, and of invalid TTLs.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use crate::support::config;
 use crate::support::context;
 use crate::support::question;
 
-/// Names that no upstream has.
+/// Special-use names that are answered locally by default.
 const LOCAL_ONLY_NAMES: [&str; 4] = [
     "x.onion",
     "x.invalid",
@@ -24,7 +24,7 @@ const LOCAL_ONLY_NAMES: [&str; 4] = [
     "x.localhost",
 ];
 
-/// Names that a router may have.
+/// Private-use names that a home router may serve.
 const PRIVATE_NAMES: [&str; 4] = [
     "x.local",
     "x.home.arpa",
@@ -108,7 +108,8 @@ async fn a_ttl_beyond_31_bits_is_0() {
         let answer = setup.query(&question("a.example")).await.unwrap();
         let ttls: Vec<u32> = answer.message.records().map(|record| record.ttl).collect();
         assert_eq!(ttls, [0, 60]);
-        // Two records of 16 octets end the message, each with its TTL 10 before.
+        // The message ends with two records of 16 octets each. The TTL starts 10 octets before the
+        // end of a record.
         let sent = answer.message.wire().rchunks_exact(16).take(2);
         let sent: Vec<&[u8]> = sent.map(|record| &record[6..10]).collect();
         assert_eq!(sent, [&[0, 0, 0, 60][..], &[0; 4]], "as it is passed on");

@@ -1,4 +1,4 @@
-//! What the tests of forwarding share.
+//! Fixtures and helpers shared by the forwarding tests.
 
 use std::net::IpAddr;
 use std::net::Ipv4Addr;
@@ -40,35 +40,30 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// A client that is nobody else.
+/// The client on whose behalf test queries are sent, with documentation addresses.
 pub(crate) const CLIENT: QueryOrigin = QueryOrigin {
     client: SocketAddr::new(IpAddr::V4(Ipv4Addr::new(192, 0, 2, 99)), 4000),
     local: IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)),
 };
 
-/// A thread with a lane.
+/// A thread that runs an inline forwarder, as a UDP worker of the server does.
 pub(crate) struct InlineForwarderThread {
-    /// What it is to ask.
     tasks: mpsc::Sender<InlineTask>,
-    /// Tells it that there is something to do: a socket that it waits for as a
-    /// worker does for queries.
+    /// Wakes the thread, which polls the peer socket as a worker polls its listening socket.
     waker: UdpSocket,
-    /// Questions that ended in it with an answer.
+    /// The number of queries that were answered inline.
     pub(crate) answered: Arc<AtomicUsize>,
-    /// Whether it is to leave all questions to others.
+    /// Whether the thread hands off all queries to the general path.
     is_stopping: Arc<AtomicBool>,
-    /// Whether it waits for nothing, as if there was always something to do.
+    /// Whether the thread polls without blocking, like a worker under constant load.
     is_busy: Arc<AtomicBool>,
 }
 
-/// A question for a lane, and where what comes of it goes; `None` if the lane
-/// does not ask it.
+/// A question for the inline forwarder, with the channel for its result. The result is `None` if
+/// the forwarder declines the question.
 struct InlineTask {
-    /// Whom to ask.
     resolver: Resolver,
-    /// The question.
     question: Question,
-    /// Where that goes.
     result_tx: oneshot::Sender<Option<InlineOutcome>>,
 }
 
@@ -87,7 +82,6 @@ impl InlineRequest for InlineTask {
 }
 
 impl InlineForwarderThread {
-    /// Begins.
     fn start() -> Self {
         let (tasks, task_rx) = mpsc::channel::<InlineTask>();
         let wake_socket = UdpSocket::bind("127.0.0.1:0").unwrap();
@@ -103,7 +97,7 @@ impl InlineForwarderThread {
             let _runtime = runtime.enter();
             let mut forwarder = InlineForwarder::new();
             loop {
-                // Before what it was rung for: nothing is slept through.
+                // Drain the wake-ups before reading the tasks, so that no wake-up is lost.
                 while wake_socket.recv(&mut [0]).is_ok() {}
                 loop {
                     match task_rx.try_recv() {
@@ -117,7 +111,7 @@ impl InlineForwarderThread {
                         Err(TryRecvError::Disconnected) => return,
                     }
                 }
-                // Told once all is counted.
+                // Send the results only after the metrics have been updated.
                 let mut arrivals = Vec::new();
                 let each = |task: InlineTask, arrival| arrivals.push((task.result_tx, arrival));
                 if end.load(Ordering::Relaxed) {
@@ -146,19 +140,19 @@ impl InlineForwarderThread {
         }
     }
 
-    /// Has it leave all questions to others from now on.
+    /// Makes the thread hand off all current and future queries to the general path.
     pub(crate) fn hand_off_all(&self) {
         self.is_stopping.store(true, Ordering::Relaxed);
         self.waker.send(&[0]).unwrap();
     }
 
-    /// Has it wait for nothing from now on, or wait again.
+    /// Switches the thread between non-blocking (`true`) and blocking polls.
     pub(crate) fn set_busy(&self, is_busy: bool) {
         self.is_busy.store(is_busy, Ordering::Relaxed);
         self.waker.send(&[0]).unwrap();
     }
 
-    /// What comes of a question; `None` if the lane does not ask it.
+    /// Forwards a question inline and returns the result, or `None` if the forwarder declines it.
     pub(crate) async fn query(
         &self,
         resolver: &Resolver,
@@ -176,22 +170,17 @@ impl InlineForwarderThread {
     }
 }
 
-/// A resolver and what it runs in.
+/// A test resolver with its inline forwarder, cache and metrics registry.
 pub(crate) struct ResolverFixture {
-    /// Asks for it.
     pub(crate) inline: InlineForwarderThread,
-    /// The cache of the resolver, if it has one.
     pub(crate) cache: Option<Arc<ResponseCache>>,
-    /// The resolver.
     pub(crate) resolver: Resolver,
-    /// Its surroundings.
     pub(crate) context: ForwardContext,
-    /// Its metrics.
     pub(crate) registry: Registry,
 }
 
 impl ResolverFixture {
-    /// One stanza for all names, without a cache.
+    /// Creates a resolver with one stanza for all names and no cache.
     pub(crate) async fn new(
         upstreams: &[&FakeUpstream],
         change: impl FnOnce(&mut ForwardConfig),
@@ -199,7 +188,7 @@ impl ResolverFixture {
         Self::with_stanzas(None, &[config(upstreams, change)]).await
     }
 
-    /// Stanzas, and a cache if there are settings for one.
+    /// Creates a resolver with one stanza per configuration, and a cache if `cache` is set.
     pub(crate) async fn with_stanzas(
         cache: Option<CacheConfig>,
         configs: &[ForwardConfig],
@@ -223,7 +212,8 @@ impl ResolverFixture {
         }
     }
 
-    /// Asks as the server does: the cache, then a lane, then upstreams.
+    /// Resolves a question as the server does: from the cache, then inline, then on the general
+    /// path.
     pub(crate) async fn query(&self, question: &Question) -> Result<ForwardAnswer, ForwardError> {
         if let Some(answer) = self.resolver.cached(question, Instant::now().into_std()) {
             return Ok(answer);
@@ -238,7 +228,7 @@ impl ResolverFixture {
         }
     }
 
-    /// Entries in the cache.
+    /// Returns the number of cache entries, as reported by the metrics.
     pub(crate) fn cached_entries(&self) -> f64 {
         let families = self.registry.gather();
         let entries = families
@@ -248,7 +238,7 @@ impl ResolverFixture {
         entries.map(|metric| metric.get_gauge().get_value()).sum()
     }
 
-    /// The value of a counter, all its labels added up.
+    /// Returns the value of a counter, summed over all its labels.
     pub(crate) fn counter(&self, name: &str) -> f64 {
         self.registry
             .gather()
@@ -260,7 +250,7 @@ impl ResolverFixture {
     }
 }
 
-/// Surroundings with a registry of their own.
+/// Creates a forwarding context with its own metrics registry.
 pub(crate) fn context() -> (ForwardContext, Registry) {
     let registry = Registry::new();
     let families = ForwardFamilies::register(&registry).unwrap();
@@ -269,7 +259,7 @@ pub(crate) fn context() -> (ForwardContext, Registry) {
     (context, registry)
 }
 
-/// Settings for some upstreams, in order unless changed.
+/// Returns a configuration that tries `upstreams` sequentially, with `change` applied to it.
 pub(crate) fn config(
     upstreams: &[&FakeUpstream],
     change: impl FnOnce(&mut ForwardConfig),
@@ -286,17 +276,16 @@ pub(crate) fn config(
     config
 }
 
-/// A question for an address.
+/// Returns a question of type A.
 pub(crate) fn question(name: &str) -> Question {
     question_with_type(name, Rtype::A)
 }
 
-/// A question for a type.
 pub(crate) fn question_with_type(name: &str, qtype: Rtype) -> Question {
     Question::new(&name.parse().unwrap(), qtype, Class::IN)
 }
 
-/// Waits until something is so, at most 5 s.
+/// Waits until `condition` holds. Panics with `what` after 5 s.
 pub(crate) async fn eventually(what: &str, mut condition: impl FnMut() -> bool) {
     let deadline = Instant::now() + Duration::from_secs(5);
     while !condition() {
@@ -305,7 +294,6 @@ pub(crate) async fn eventually(what: &str, mut condition: impl FnMut() -> bool) 
     }
 }
 
-/// Lets `millis` pass.
 pub(crate) async fn sleep_ms(millis: u64) {
     tokio::time::sleep(Duration::from_millis(millis)).await;
 }

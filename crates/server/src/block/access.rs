@@ -1,9 +1,9 @@
 //! Applies `acl` and `tsig` to every name that a response reveals.
 //!
-//! Guards see only the name in the query. A response can lead on to other names through CNAME and
-//! DNAME records, and can carry addresses in its additional section. Those may come from the
-//! table, a zone, the cache or an upstream, so they are checked in one place, once the response is
-//! complete: a client gets no record that it would be denied if it queried for it directly,
+//! Query filters see only the name in the query. A response can lead on to other names through
+//! CNAME and DNAME records, and can carry addresses in its additional section. Those may come from
+//! the table, a zone, the cache or an upstream, so they are checked in one place, once the response
+//! is complete: a client gets no record that it would be denied if it queried for it directly,
 //! except aliases and the authority section.
 
 use std::sync::Arc;
@@ -22,8 +22,6 @@ pub(crate) struct AccessRules {
     routes: Box<ZoneRoutes>,
 }
 
-// === impl AccessRules ===
-
 impl AccessRules {
     /// Collects the rules of a listener, or returns `None` if it has none.
     pub(crate) fn from_routes(routes: &ZoneRoutes) -> Option<Arc<Self>> {
@@ -37,8 +35,9 @@ impl AccessRules {
         })
     }
 
-    /// Removes from a response what the client may not see. The name and type of the response's
-    /// own question have been checked by the guards. Returns `None` if the rest cannot be written.
+    /// Removes the records that the client may not see from a response. The query filters have
+    /// already checked the name and type of the response's own question. Returns `None` if the
+    /// remaining records cannot be encoded.
     pub(crate) fn filter(
         &self,
         request: &DnsRequest<'_>,
@@ -101,8 +100,8 @@ impl AccessRules {
     }
 }
 
-/// Ends a chain of aliases at the first target that is not permitted. The alias stays. Everything
-/// about the target goes, including whether it exists.
+/// Truncates a CNAME chain at the first target that is not permitted. The CNAME is kept, but
+/// everything about its target is removed, including whether it exists.
 fn cut_chain(reply: &mut DecodedReply, qname: &Name, permits: impl Fn(&Name) -> bool) {
     let mut owners = vec![qname.clone()];
     while let Some(target) = owners.last().and_then(|owner| cname_target(reply, owner)) {

@@ -29,7 +29,7 @@ fn a_connection_above_the_limit_evicts_the_longest_idle_one() {
     assert_eq!(connections.families.evicted.get(), 1);
     assert_eq!(connections.families.connections.get(), 3);
 
-    // Its task ends later, and makes no room twice.
+    // The evicted connection's task ends later. That must not free a second slot.
     connections.remove(numbers[1]);
     assert_eq!(connections.families.connections.get(), 3);
     connections.remove(numbers[0]);
@@ -58,7 +58,7 @@ fn a_client_with_too_many_connections_loses_its_own() {
     assert!(!other.is_cancelled());
 }
 
-/// Connections within bounds, and what counts them.
+/// Creates a registry with the given total and per-client limits.
 fn connections(total: usize, per_client: usize) -> ConnectionRegistry {
     let limits = ClientLimits {
         connections: total,
@@ -69,7 +69,6 @@ fn connections(total: usize, per_client: usize) -> ConnectionRegistry {
     ConnectionRegistry::new(limits, families)
 }
 
-/// A client by the last octet of its address.
 fn client(last: u8) -> IpAddr {
     IpAddr::from([192, 0, 2, last])
 }

@@ -49,7 +49,7 @@ proptest! {
         for ((message, fast), general) in messages.iter().zip(fast_responses).zip(general_responses) {
             prop_assert_eq!(fast.0, general.0, "{:?}", message);
         }
-        // What a query log is told has been timed.
+        // With a query log, queries are timed individually, so the duration metrics differ.
         if !parts.contains(&TestComponent::Log) {
             prop_assert_eq!(fast.metrics_text(), general.metrics_text());
         }
@@ -157,29 +157,24 @@ fn a_panic_skips_only_the_item_that_caused_it() {
     assert_eq!(seen, [0, 2, 4]);
 }
 
-/// A server that is asked by one of the two ways.
+/// A test server that answers through either the fast path or the general path only.
 struct PathFixture {
-    /// Whether the short way is tried.
+    /// Whether the fast path is tried first.
     is_fast: bool,
-    /// What is counted.
     registry: Registry,
-    /// What all listeners share.
     shared: ServerState,
-    /// Two blocks.
     routing: ListenerRouting,
-    /// What is at hand.
     scratch: WorkerScratch,
-    /// How many were asked.
+    /// The number of queries handled so far.
     query_count: usize,
 }
 
 impl PathFixture {
-    /// A server of names.
     fn new(table: &Arc<RecordTable>, is_fast: bool) -> Self {
         Self::with_parts(table, is_fast, &[])
     }
 
-    /// The same, whose blocks have some more parts.
+    /// Creates a server for `table` whose blocks have the extra components `parts`.
     fn with_parts(table: &Arc<RecordTable>, is_fast: bool, parts: &[TestComponent]) -> Self {
         let registry = Registry::new();
         let families = Families::register(&registry).unwrap();
@@ -224,13 +219,13 @@ impl PathFixture {
         }
     }
 
-    /// The response to a message, and whether it came by the short way.
+    /// Returns the response to a message, and whether the fast path produced it.
     fn query(&mut self, message: &[u8]) -> (Option<Vec<u8>>, bool) {
         self.query_batch(&[message]).remove(0)
     }
 
-    /// The responses to messages that arrived together. Clients of both
-    /// families take turns.
+    /// Handles `messages` as one batch, alternating between an IPv4 and an IPv6 client. Returns
+    /// each response and whether the fast path produced it.
     fn query_batch(&mut self, messages: &[&[u8]]) -> Vec<(Option<Vec<u8>>, bool)> {
         let snapshot = self.shared.table.load();
         let batch = FastPathContext {
@@ -251,7 +246,7 @@ impl PathFixture {
             let ips = [Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()];
             let client = SocketAddr::new(ips[self.query_count % 2], 4000);
             self.query_count += 1;
-            // What is in the buffer already stays there.
+            // Existing buffer contents must be preserved.
             let mut out = b"before".to_vec();
             let fast_path = read
                 .filter(|_| self.is_fast)
@@ -279,7 +274,7 @@ impl PathFixture {
         responses
     }
 
-    /// All that is counted.
+    /// Returns all metrics in the Prometheus text format.
     fn metrics_text(&mut self) -> String {
         self.scratch
             .tallies
@@ -291,13 +286,12 @@ impl PathFixture {
     }
 }
 
-/// A table of all that there is to answer with.
+/// Returns the shared test table, which contains every kind of answer.
 fn test_table() -> Arc<RecordTable> {
     static NAMES: LazyLock<Arc<RecordTable>> = LazyLock::new(build_table);
     Arc::clone(&NAMES)
 }
 
-/// Builds it.
 fn build_table() -> Arc<RecordTable> {
     let v6 = |last| Rdata::Aaaa(Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, last));
     let mut rows = vec![
@@ -317,14 +311,14 @@ fn build_table() -> Arc<RecordTable> {
         (1, "one.test", a(6)),
     ];
     rows.extend((1..60).map(|last| (0, "many.test", a(last))));
-    // Responses of 512 octets, and of one more.
+    // These give responses of exactly 512 and 513 octets.
     for owner in [FITTING_NAME, OVERSIZED_NAME] {
         rows.extend((1..31).map(|last| (0, owner, a(last))));
     }
     table(&rows)
 }
 
-/// A message: a query of some kind, here and there with a defect.
+/// Generates query messages of many kinds, some of them malformed.
 fn message() -> impl Strategy<Value = Vec<u8>> {
     let owner = prop::sample::select(vec![
         "one.test",
@@ -364,7 +358,7 @@ fn message() -> impl Strategy<Value = Vec<u8>> {
     ];
     let class = prop_oneof![9 => Just(Class::IN), 1 => any::<u16>().prop_map(Class)];
     let opt = (
-        // Those in the middle are about what `many.test` takes.
+        // The range 970 to 995 is around the size of the response for `many.test`.
         prop_oneof![
             Just(512_u16),
             Just(1232),
@@ -376,7 +370,7 @@ fn message() -> impl Strategy<Value = Vec<u8>> {
         prop_oneof![Just(0_u8), Just(0x80), any::<u8>()],
         prop_oneof![
             3 => Just(Vec::new()),
-            // A cookie, client subnet, padding; and what is no option.
+            // A cookie, a client subnet with padding, and malformed options.
             1 => Just(vec![0, 10, 0, 8, 1, 2, 3, 4, 5, 6, 7, 8]),
             1 => Just(vec![0, 8, 0, 4, 0, 1, 0, 0, 0, 12, 0, 1, 0]),
             1 => vec(any::<u8>(), 0..20),
@@ -419,12 +413,12 @@ fn message() -> impl Strategy<Value = Vec<u8>> {
     })
 }
 
-/// The OPT that most clients send.
+/// Returns the OPT record that most clients send.
 fn typical_opt() -> Vec<u8> {
     encode_opt(1232, 0, &[])
 }
 
-/// A name that leaves no room for a mailbox in its SOA.
+/// A name so long that its SOA record has no room for a mailbox name.
 const LONGEST: &str = concat!(
     "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa.",
     "bbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbb.",
@@ -432,7 +426,7 @@ const LONGEST: &str = concat!(
     "ddddddddddddddddddddddddddddddddddddddddddddd.second.test",
 );
 
-/// What may stand behind a question, and should perhaps not.
+/// Returns entries, valid or not, that can be appended after the question.
 fn extra_entries() -> Vec<Vec<u8>> {
     let question = b"\x03one\x04test\0\0\x01\0\x01";
     let address = b"\xc0\x0c\0\x01\0\x01\0\0\0\x3c\0\x04\xc0\0\x02\x01";
@@ -444,30 +438,28 @@ fn extra_entries() -> Vec<Vec<u8>> {
         address.to_vec(),
         signature.to_vec(),
         [vec![0], encode_opt(1232, 0x80, &[])].concat(),
-        // An OPT that finds its name, the root, at the end of another.
+        // An OPT record whose owner name is a pointer to the root label of another name.
         root.to_vec(),
     ]
 }
 
-/// What is wrong with a message.
+/// A way to corrupt a query message.
 #[derive(Clone, Debug)]
 enum MessageDefect {
-    /// Nothing.
     None,
-    /// One octet, a count perhaps.
+    /// Overwrites one octet, for example a section count.
     Octet(usize, u8),
-    /// A name is compressed.
+    /// Inserts a compression pointer at an offset.
     Pointer(usize, u8),
-    /// It breaks off.
+    /// Truncates the message to this length.
     Truncated(usize),
-    /// A section has one entry more, which stands at the end.
+    /// Appends an entry and increments the count of a section.
     ExtraEntry(usize, Vec<u8>),
-    /// It has more octets than it should.
+    /// Appends trailing garbage.
     TrailingBytes(Vec<u8>),
 }
 
 impl MessageDefect {
-    /// Brings it about.
     fn apply(self, message: &mut Vec<u8>) {
         match self {
             Self::None => {}
@@ -491,13 +483,13 @@ impl MessageDefect {
     }
 }
 
-/// The name of thirty addresses that take 512 octets in all.
+/// A name with 30 addresses whose response is exactly 512 octets long.
 const FITTING_NAME: &str = "just-fits.test";
 
-/// The same of one octet more.
+/// A name with 30 addresses whose response is 513 octets long.
 const OVERSIZED_NAME: &str = "just-fits2.test";
 
-/// An OPT from the type on.
+/// Encodes an OPT record without its owner name.
 fn encode_opt(payload: u16, high: u8, options: &[u8]) -> Vec<u8> {
     let [p0, p1] = payload.to_be_bytes();
     let length = u8::try_from(options.len()).unwrap();

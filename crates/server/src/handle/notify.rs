@@ -1,4 +1,4 @@
-//! From a notice that a zone has changed to its response.
+//! Handling of incoming NOTIFY messages, which announce that a zone has changed.
 
 use portolan_proto::Query;
 use portolan_proto::Rcode;
@@ -11,7 +11,8 @@ use crate::received::ReceivedMessage;
 use crate::received::response_params;
 use crate::writer;
 
-/// Answers a message that is a notice and for a block that takes some.
+/// Answers a NOTIFY message. Returns `None` if the message is not a valid NOTIFY or its block
+/// accepts none.
 pub(super) fn answer(
     routing: &ListenerRouting,
     received: &ReceivedMessage<'_>,

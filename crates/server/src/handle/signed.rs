@@ -1,4 +1,4 @@
-//! Whether the signature of a message holds.
+//! TSIG verification of incoming messages.
 
 use portolan_proto::Query;
 use portolan_proto::Rcode;
@@ -12,8 +12,8 @@ use crate::tsig::ResponseSigner;
 use crate::tsig::TsigRejection;
 use crate::writer;
 
-/// Verifies a message for a block. Gives what signs the response, if it was signed. The
-/// error is in the buffer, as the client is told.
+/// Verifies a message against the TSIG policy of `block`. Returns the signer for the response if
+/// the message was signed. On error, the response for the client is already in `out`.
 pub(super) fn verify(
     block: &RuntimeBlock,
     query: &Query<'_>,

@@ -40,7 +40,7 @@ use crate::testing::run_query;
 use crate::testing::shared;
 use crate::testing::table;
 
-/// A query log that keeps who answered, with which code and size.
+/// A query log that records the answering directive, response code and size of each query.
 #[derive(Default)]
 struct RecordingQueryLog(Mutex<Vec<(String, Option<Rcode>, usize)>>);
 
@@ -51,12 +51,13 @@ impl QueryLog for RecordingQueryLog {
     }
 }
 
-/// OPT from the type on: a version, and 1232 octets.
+/// Encodes an OPT record, without its owner name, with this EDNS version and a payload size
+/// of 1232.
 fn opt(version: u8) -> Vec<u8> {
     vec![0, 41, 4, 208, 0, version, 0, 0, 0, 0]
 }
 
-/// The addresses of an answer section, by their last octet.
+/// Returns the last octet of each address in a response.
 fn addresses(message: &Message) -> Vec<u8> {
     message
         .records()
@@ -64,7 +65,7 @@ fn addresses(message: &Message) -> Vec<u8> {
         .collect()
 }
 
-/// Owner, TTL and minimum of the SOA in an authority section.
+/// Returns the owner, TTL and MINIMUM of the SOA record in the authority section.
 fn soa(message: &Message) -> (String, u32, Option<u32>) {
     let mut authorities = message
         .records()
@@ -220,7 +221,7 @@ fn hosts_decides_unknown_ptr_queries_when_no_stage_follows() {
     ] {
         let errors = Arc::new(RecordingErrorLog::default());
         let hosts = LocalLayer {
-            // PTR queries come here whatever the zones.
+            // `hosts` handles PTR queries regardless of its zones.
             zones: vec![name("test")],
             unknown: action,
             is_hosts: true,
@@ -482,7 +483,7 @@ fn a_cname_answer_includes_its_target_records() {
         ]
     );
 
-    // Nobody can be asked about the target: the alias alone is the answer.
+    // There is no upstream for the target, so the answer is just the CNAME.
     let response = run_query(&shared, &routing, "out.test", Rtype::A).unwrap();
     let types: Vec<Rtype> = response.records().map(|record| record.rtype).collect();
     assert_eq!(
@@ -615,7 +616,7 @@ fn a_query_with_a_snapshot_older_than_startup_is_retried() {
         )
     };
     let before = received(&message, Transport::Udp);
-    // All have reported, and what they know is not in the snapshot of this query.
+    // All sources have finished loading, but their records are not in this query's snapshot.
     startup.finish();
     assert!(matches!(ask(before), HandleResult::Resolve(_)));
     let after = received(&message, Transport::Udp);

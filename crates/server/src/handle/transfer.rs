@@ -1,4 +1,4 @@
-//! From a question for a zone to its transfer.
+//! Handling of AXFR and IXFR requests.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ use crate::transfer::TransferHandler;
 use crate::tsig::ResponseSigner;
 use crate::writer;
 
-/// Writes the first message of a transfer, or why there is none.
+/// Starts a zone transfer by writing its first message to `out`, or writes the error response.
 pub(super) fn begin(
     block: &RuntimeBlock,
     transfers: &Arc<TransferHandler>,

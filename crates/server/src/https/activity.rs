@@ -1,26 +1,24 @@
-//! When a connection of HTTP has taken too long.
+//! Timeout tracking for HTTP connections.
 
 use std::time::Instant;
 
 use crate::ClientLimits;
 
-/// What has happened on a connection.
+/// The activity on an HTTP connection, from which its next timeout is computed.
 #[derive(Debug)]
 pub(super) struct HttpActivity {
-    /// When it was opened, or a request was answered last.
+    /// The time at which the connection was opened or the last request finished.
     last: Instant,
-    /// When the head of an HTTP/1.1 request began that is not whole yet.
+    /// The time at which an incomplete HTTP/1.1 request head started to arrive.
     head_started: Option<Instant>,
-    /// Requests that are being answered.
+    /// The number of requests in progress.
     open: usize,
-    /// Whether it speaks HTTP/2, which has frames between requests; `None` before it speaks.
+    /// Whether the client uses HTTP/2, which sends frames between requests; `None` until the first
+    /// bytes arrive.
     is_h2: Option<bool>,
 }
 
-// === impl Activity ===
-
 impl HttpActivity {
-    /// Nothing so far.
     pub(super) fn new(now: Instant) -> Self {
         Self {
             last: now,
@@ -30,7 +28,7 @@ impl HttpActivity {
         }
     }
 
-    /// Octets have been read.
+    /// Records that `octets` were read from the client.
     pub(super) fn read(&mut self, octets: &[u8], now: Instant) {
         // RFC 9113 §3.4: the preface.
         let is_h2 = *self.is_h2.get_or_insert_with(|| octets.starts_with(b"PRI"));
@@ -39,29 +37,28 @@ impl HttpActivity {
         }
     }
 
-    /// The head of a request is whole.
+    /// Records that the head of a request is complete.
     pub(super) fn begin(&mut self) {
         self.head_started = None;
         self.open += 1;
     }
 
-    /// A request is answered, or given up.
+    /// Records that a request was answered or abandoned.
     pub(super) fn end(&mut self, now: Instant) {
         self.last = now;
         self.open -= 1;
     }
 
-    /// Whether the client is in the middle of a head.
+    /// Returns whether the client has sent only part of a request head.
     pub(super) fn has_partial_head(&self) -> bool {
         self.head_started.is_some()
     }
 
-    /// Whether a request is being answered.
     pub(super) fn is_answering(&self) -> bool {
         self.open > 0
     }
 
-    /// When the connection is closed unless something happens.
+    /// Returns the time at which the connection is closed unless there is more activity.
     pub(super) fn deadline(
         &self,
         limits: &ClientLimits,

@@ -1,4 +1,4 @@
-//! From a request to its response (RFC 8484 §4).
+//! Handling of one DNS-over-HTTPS request (RFC 8484 §4).
 
 use std::net::SocketAddr;
 
@@ -29,15 +29,13 @@ use crate::connections::BufferKind;
 use crate::connections::BufferReservation;
 use crate::handle::HandleResult;
 
-/// A response that counts as unsent until hyper lets go of it.
+/// A response body that is charged to the connection as unsent until hyper drops it.
 struct UnsentBody {
-    /// The message.
     octets: Vec<u8>,
-    /// Counts it.
     _reservation: BufferReservation,
 }
 
-/// Answers a request.
+/// Returns the HTTP response to a request and counts its status code.
 pub(super) async fn respond(
     connection: &ClientConnection,
     request: Request<Incoming>,
@@ -54,15 +52,13 @@ pub(super) async fn respond(
     response
 }
 
-// === impl Unsent ===
-
 impl AsRef<[u8]> for UnsentBody {
     fn as_ref(&self) -> &[u8] {
         &self.octets
     }
 }
 
-/// The response to the query in a request.
+/// Returns the DNS response to the query in a request, or the HTTP status of the error.
 async fn answer(
     connection: &ClientConnection,
     request: Request<Incoming>,
@@ -70,11 +66,13 @@ async fn answer(
     let (head, body) = request.into_parts();
     let in_url = request::message(&head);
     let client = client(connection, &head.headers)?;
-    // No bound counts it while the body or an upstream is waited for.
+    // Free the head now, because no memory limit covers it while waiting for the body or an
+    // upstream.
     drop(head);
     let in_url_octets = in_url.iter().flatten().map(Vec::len).sum();
     let reservation = connection.reserve(BufferKind::Unfinished, in_url_octets);
-    // Read before any refusal: some clients take a stream that is reset for a failure.
+    // Read the body before rejecting the request, because some clients treat a reset stream as a
+    // failure.
     let body = timeout(connection.limits.read, read_body(connection, body)).await;
     let body = body.map_err(|_| StatusCode::REQUEST_TIMEOUT)??;
     let message = in_url?.unwrap_or(body);
@@ -102,7 +100,8 @@ async fn answer(
     Ok(padded(response, is_padded))
 }
 
-/// Who asks: the sender, or whom it tells of if it is a proxy.
+/// Returns the client's address: the one in `X-Forwarded-For` if the sender is a trusted proxy, and
+/// otherwise the sender's.
 fn client(connection: &ClientConnection, headers: &HeaderMap) -> Result<SocketAddr, StatusCode> {
     let sender = connection.client;
     let Some(proxies) = &connection.settings.proxies else {
@@ -125,7 +124,7 @@ fn client(connection: &ClientConnection, headers: &HeaderMap) -> Result<SocketAd
     Ok(sender)
 }
 
-/// Reads a body as long as a message at most.
+/// Reads a request body, failing if it exceeds the maximum size of a DNS message.
 async fn read_body(
     connection: &ClientConnection,
     mut body: Incoming,
@@ -144,7 +143,7 @@ async fn read_body(
     Ok(message)
 }
 
-/// A response with a message, whatever its code (RFC 8484 §4.2.1).
+/// Wraps a DNS response in a 200 response, regardless of its response code (RFC 8484 §4.2.1).
 fn success(connection: &ClientConnection, octets: Vec<u8>) -> Response<Full<Bytes>> {
     let max_age = HeaderValue::try_from(format!("max-age={}", freshness(&octets)));
     let mut response = tracked_response(connection, octets);
@@ -157,7 +156,8 @@ fn success(connection: &ClientConnection, octets: Vec<u8>) -> Response<Full<Byte
     response
 }
 
-/// A response that says what is wrong, also to whoever has typed the URL into a browser.
+/// Builds an error response with a plain-text explanation, which also helps users who open the URL
+/// in a browser.
 fn failure(connection: &ClientConnection, status: StatusCode) -> Response<Full<Bytes>> {
     let text = match status {
         StatusCode::NOT_FOUND => "send DNS queries to /dns-query\n",
@@ -174,7 +174,7 @@ fn failure(connection: &ClientConnection, status: StatusCode) -> Response<Full<B
     response
 }
 
-/// A response with a body that is counted.
+/// Builds a response whose body is charged to the connection until it is sent.
 fn tracked_response(connection: &ClientConnection, octets: Vec<u8>) -> Response<Full<Bytes>> {
     let _reservation = connection.reserve(BufferKind::Unsent, STREAM_OVERHEAD + octets.capacity());
     Response::new(Full::new(Bytes::from_owner(UnsentBody {
@@ -183,8 +183,8 @@ fn tracked_response(connection: &ClientConnection, octets: Vec<u8>) -> Response<
     })))
 }
 
-/// Seconds for which a response may be kept: its lowest TTL, and for a denial no more than
-/// the MINIMUM of its SOA (RFC 8484 §5.1).
+/// Returns the number of seconds for which a response may be cached: its lowest TTL, and for a
+/// negative response at most the SOA MINIMUM (RFC 8484 §5.1).
 fn freshness(response: &[u8]) -> u32 {
     let Ok(message) = Message::parse(response.to_vec()) else {
         return 0;
@@ -196,5 +196,5 @@ fn freshness(response: &[u8]) -> u32 {
     ttls.min().unwrap_or(0)
 }
 
-/// What a stream takes beside its message.
+/// The estimated memory overhead of one HTTP stream, in octets.
 const STREAM_OVERHEAD: usize = 2 << 10;

@@ -1,4 +1,4 @@
-//! Runs the requests of HTTP/2.
+//! The executor for HTTP/2 requests.
 
 use std::task::Context;
 use std::task::Waker;
@@ -6,12 +6,10 @@ use std::task::Waker;
 use hyper::rt::Executor;
 use hyper_util::rt::TokioExecutor;
 
-/// Runs a request at once, and gives it a task only if it has to wait. Most do not: their answer
-/// is local or in the cache.
+/// An executor that polls a request once inline and spawns a task only if it has to wait. Most
+/// requests do not, because their answer is local or cached.
 #[derive(Clone, Copy)]
 pub(super) struct EagerExecutor;
-
-// === impl Eager ===
 
 impl<F: Future<Output = ()> + Send + 'static> Executor<F> for EagerExecutor {
     fn execute(&self, request: F) {

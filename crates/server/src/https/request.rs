@@ -1,4 +1,4 @@
-//! What the head of a request says (RFC 8484 §4.1).
+//! Parsing of the head of a DNS-over-HTTPS request (RFC 8484 §4.1).
 
 use std::net::IpAddr;
 use std::net::SocketAddr;
@@ -11,13 +11,14 @@ use hyper::StatusCode;
 use hyper::header::CONTENT_TYPE;
 use hyper::http::request::Parts;
 
-/// Where queries are taken.
+/// The URL path that accepts DNS queries.
 pub(crate) const PATH: &str = "/dns-query";
 
 /// The media type of queries and responses.
 pub(crate) const DNS_MESSAGE: &str = "application/dns-message";
 
-/// The message in the URL; `None` if it is in the body.
+/// Returns the DNS message in the URL of a GET request, or `None` for a POST, whose message is in
+/// the body. The error is the HTTP status for an invalid request.
 pub(crate) fn message(head: &Parts) -> Result<Option<Vec<u8>>, StatusCode> {
     if head.uri.path() != PATH {
         return Err(StatusCode::NOT_FOUND);
@@ -41,8 +42,8 @@ pub(crate) fn message(head: &Parts) -> Result<Option<Vec<u8>>, StatusCode> {
     }
 }
 
-/// The client that the nearest proxy tells of: the last in `X-Forwarded-For`. Those before it
-/// are that client's own word.
+/// Returns the last address in `X-Forwarded-For`, which the nearest proxy added. Earlier entries
+/// come from the client and cannot be trusted.
 pub(crate) fn forwarded_for(headers: &HeaderMap) -> Result<Option<SocketAddr>, StatusCode> {
     let Some(list) = headers.get_all("x-forwarded-for").iter().next_back() else {
         return Ok(None);
@@ -52,7 +53,7 @@ pub(crate) fn forwarded_for(headers: &HeaderMap) -> Result<Option<SocketAddr>, S
     let address = last
         .parse::<IpAddr>()
         .or_else(|_| last.parse().map(|it: SocketAddr| it.ip()));
-    // To take the proxy for the client would give a stranger its rights.
+    // Falling back to the proxy's address would give an unknown client the proxy's rights.
     let address = address.map_err(|_| StatusCode::BAD_REQUEST)?;
     Ok(Some(SocketAddr::new(address.to_canonical(), 0)))
 }

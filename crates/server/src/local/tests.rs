@@ -10,7 +10,8 @@ use crate::testing::layer;
 use crate::testing::name;
 use crate::testing::table;
 
-/// What is found, in words: layer and end, or who decides.
+/// Looks up a question and describes the result as text: the layer and the end of the chain, or the
+/// layer that decides about an unknown name.
 fn describe_lookup(
     layers: &[LocalLayer],
     rows: &[(u16, &str, Rdata)],
@@ -43,7 +44,7 @@ fn describe_lookup(
     }
 }
 
-/// A layer that lets unknown names of a zone pass.
+/// Returns a layer that lets unknown names within `zone` fall through.
 fn fallthrough_layer(id: u16, zone: &str) -> LocalLayer {
     LocalLayer {
         fallthrough: Fallthrough::Within(vec![name(zone)]),
@@ -201,7 +202,7 @@ fn an_empty_non_terminal_exists_or_falls_through() {
         describe_lookup(&[layer(0)], &rows, "c.test", Rtype::A),
         "0 unknown"
     );
-    // Known in the second layer, so what is below it in the first is moot.
+    // The second layer contains the name, so the names below it in the first layer are irrelevant.
     let rows = [(0, "a.b.test", a(1)), (1, "b.test", a(2))];
     assert_eq!(
         describe_lookup(&[layer(0), layer(1)], &rows, "b.test", Rtype::A),
@@ -372,7 +373,7 @@ fn unsupported_types_of_known_names_fall_through_if_configured() {
         describe_lookup(&layers, &rows, "x.example", Rtype::TXT),
         "0: 0 cnames, nodata"
     );
-    // A name that goes on exists all the same, whoever decides about it.
+    // A name that fell through still exists when a later layer determines the response.
     let layers = [layers[0].clone(), layer(1)];
     assert_eq!(
         describe_lookup(&layers, &rows, "x.test", Rtype::TXT),
@@ -441,7 +442,7 @@ fn looping_and_overlong_cname_chains_are_cut() {
         .map(|(n, c)| (0, n.as_str(), c.clone()))
         .collect();
     rows.push((0, "n9.test", a(1)));
-    // From the second on, there are as many as are followed.
+    // Starting from the second name, the chain has exactly the maximum length.
     let expected = format!("0: {MAX_CHAIN} cnames, 1 A");
     assert_eq!(
         describe_lookup(&[layer(0)], &rows, "n1.test", Rtype::A),

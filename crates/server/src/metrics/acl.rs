@@ -1,26 +1,23 @@
-//! What `acl` counts.
+//! The metrics of the `acl` directive.
 
 use prometheus::IntCounterVec;
 use prometheus::Opts;
 use prometheus::Registry;
 
-/// `coredns_acl_*_requests_total`.
+/// The `coredns_acl_*_requests_total` counters.
 #[derive(Clone, Debug)]
 pub(crate) struct AclFamilies {
-    /// Questions that passed.
+    /// Queries that were allowed.
     pub(crate) allowed: IntCounterVec,
-    /// Those that were refused.
+    /// Queries that were refused.
     pub(crate) blocked: IntCounterVec,
-    /// Those that were answered without records.
+    /// Queries that were answered without records.
     pub(crate) filtered: IntCounterVec,
-    /// Those that got no response.
+    /// Queries that got no response.
     pub(crate) dropped: IntCounterVec,
 }
 
-// === impl AclFamilies ===
-
 impl AclFamilies {
-    /// Registers the families.
     pub(crate) fn register(registry: &Registry) -> prometheus::Result<Self> {
         let family = |name, help, labels: &[&str]| {
             let family = IntCounterVec::new(Opts::new(name, help), labels)?;

@@ -1,11 +1,11 @@
-//! What encrypted listeners count, and those behind proxies.
+//! The metrics of encrypted listeners and of listeners behind proxies.
 
 use prometheus::IntCounter;
 use prometheus::IntCounterVec;
 use prometheus::Opts;
 use prometheus::Registry;
 
-/// The families.
+/// The metric families for TLS handshakes, PROXY headers, DNS over HTTPS and DNS over QUIC.
 #[derive(Clone, Debug)]
 pub(crate) struct ListenerFamilies {
     /// `portolan_tls_handshakes_failed_total`
@@ -18,10 +18,7 @@ pub(crate) struct ListenerFamilies {
     pub(crate) quic: IntCounterVec,
 }
 
-// === impl ListenerFamilies ===
-
 impl ListenerFamilies {
-    /// Registers them.
     pub(super) fn register(registry: &Registry) -> prometheus::Result<Self> {
         let counter = |name, help| {
             let counter = IntCounter::new(name, help)?;

@@ -1,38 +1,37 @@
-//! What became of all queries, for people.
+//! Query totals for the status command and the console.
 
 use prometheus::core::Collector as _;
 use prometheus::proto::Metric;
 
 use super::Families;
 
-/// What became of all queries since the start.
+/// The number of queries since the start, by outcome, with their latency distribution.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct QueryTotals {
-    /// Queries about names that are known here.
+    /// Queries answered locally, without the cache or an upstream.
     pub known: u64,
-    /// Those that were answered from the cache.
+    /// Queries answered from the cache.
     pub cached: u64,
-    /// Those that upstreams answered.
+    /// Queries answered by upstreams.
     pub upstream: u64,
-    /// Those that failed, whoever did so.
+    /// Queries answered with SERVFAIL, by any directive.
     pub failed: u64,
-    /// Those of the failed that found no place to wait for upstreams.
+    /// The failed queries that were rejected because too many were waiting for upstreams.
     pub rejected: u64,
-    /// Those that were answered REFUSED. They are counted above too.
+    /// Queries answered with REFUSED. They are also included in `known`, `cached` or `upstream`.
     pub refused: u64,
-    /// How many took no longer than so many seconds.
+    /// The cumulative latency histogram: each upper bound in seconds, with the number of queries
+    /// that took no longer.
     pub times: Vec<(f64, u64)>,
 }
 
-// === impl Families ===
-
 impl Families {
-    /// What became of all queries that these families count.
+    /// Returns the totals of all queries counted in these families.
     pub fn totals(&self) -> QueryTotals {
         self.added_to(QueryTotals::default())
     }
 
-    /// The same, added to the totals of other families.
+    /// Returns `totals` plus the queries counted in these families.
     pub fn added_to(&self, mut totals: QueryTotals) -> QueryTotals {
         totals.rejected += self.pending_rejected.get();
         for family in self.responses.collect() {
@@ -64,15 +63,13 @@ impl Families {
     }
 }
 
-// === impl Totals ===
-
 impl QueryTotals {
-    /// How many queries there were.
+    /// Returns the total number of queries.
     pub fn all(&self) -> u64 {
         self.known + self.cached + self.upstream + self.failed
     }
 
-    /// What has become of queries since then.
+    /// Returns the totals for the time since `before` was taken.
     #[must_use]
     pub fn since(&self, before: &Self) -> Self {
         let earlier = |index: usize| before.times.get(index).map_or(0, |(_, count)| *count);
@@ -90,7 +87,8 @@ impl QueryTotals {
         }
     }
 
-    /// How many seconds 99 of 100 queries took at most, as far as is counted.
+    /// Returns the upper bound, in seconds, of the bucket that contains the 99th percentile
+    /// latency. Returns `None` if no queries were counted.
     pub fn p99(&self) -> Option<f64> {
         let (_, all) = *self.times.last()?;
         let mut times = self.times.iter();
@@ -99,7 +97,6 @@ impl QueryTotals {
     }
 }
 
-/// The value of a label.
 fn label<'m>(metric: &'m Metric, name: &str) -> &'m str {
     let mut labels = metric.get_label().iter();
     labels
@@ -107,7 +104,7 @@ fn label<'m>(metric: &'m Metric, name: &str) -> &'m str {
         .map_or("", |label| label.value())
 }
 
-/// A count that is kept as a number with a fraction.
+/// Converts a Prometheus counter value to an integer.
 #[expect(
     clippy::cast_possible_truncation,
     clippy::cast_sign_loss,

@@ -1,4 +1,4 @@
-//! Aliases in the answers of upstreams that a directive has point to another name.
+//! Rewriting of CNAME targets in upstream answers.
 
 use std::sync::Arc;
 
@@ -22,21 +22,19 @@ use crate::received::ReceivedMessage;
 use crate::received::ServerState;
 use crate::stages::chase::is_unanswered;
 
-// === impl Pending ===
-
 impl PendingQuery {
-    /// Whether an answer may have to be changed before it is passed on.
+    /// Returns whether any rule may rewrite a CNAME target in the answer.
     pub(super) fn may_redirect(&self) -> bool {
         aliases::may_redirect(self.reverts())
     }
 
-    /// Whether this answer has to be changed.
+    /// Returns whether a rule rewrites a CNAME target in `answer`.
     pub(crate) fn redirects(&self, answer: &ForwardAnswer) -> bool {
         aliases::redirected(self.reverts(), &answer.message).is_some()
     }
 
-    /// The answer, with what the name has that its alias points to now. `None` if others
-    /// had to be asked for that: then the response is written.
+    /// Rewrites a CNAME target in `answer` and adds the records of the new target. Returns `None`
+    /// if the new target needed an upstream, in which case the response is already in `out`.
     pub(super) async fn redirect(
         &self,
         shared: &ServerState,
@@ -118,12 +116,13 @@ impl PendingQuery {
         }
     }
 
-    /// What makes the response one to the question that is asked in place of this one.
+    /// Returns the rewriters that convert the response for the query that this one directly
+    /// replaces.
     fn reverts(&self) -> &[Arc<dyn ResponseRewriter>] {
         self.originals.first().map_or(&[], |sent| &sent.reverts)
     }
 
-    /// A query that aliases have led to, in the place of this one.
+    /// Makes `pending`, the query for a rewritten CNAME target, take over from this query.
     fn hand_over_to(&self, pending: Box<Self>, reply: DecodedReply) -> Box<Self> {
         let mut pending = pending.chased_from(
             self.plugin,

@@ -1,4 +1,4 @@
-//! The response to a query that has waited.
+//! Completion of a pending query: resolving it and writing its response.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -37,22 +37,19 @@ use crate::writer::ResponseParams;
 
 use super::PendingQuery;
 
-/// What there is to tell of a response.
+/// The details of a pending query's response that metrics and logs need.
 struct ResponseSummary<'a> {
-    /// Its code.
     rcode: Rcode,
-    /// Who gave the answer.
+    /// The upstream that answered.
     upstream: Option<&'a str>,
-    /// Why there is none.
+    /// The reason why there is no answer.
     error: Option<&'a str>,
-    /// When there was all that it says.
+    /// The time at which the answer became available.
     at: Instant,
 }
 
-// === impl Pending ===
-
 impl PendingQuery {
-    /// Waits for what it takes to answer, and writes the response.
+    /// Waits until the query can be answered, and writes the response to `out`.
     pub(crate) async fn finish(
         &self,
         shared: &ServerState,
@@ -78,7 +75,8 @@ impl PendingQuery {
         }
     }
 
-    /// The same within the response to another query, which this one was led to by.
+    /// A boxed form of `finish`, for a follow-up query that completes the response to another
+    /// query.
     fn finish_boxed<'a>(
         self: Box<Self>,
         shared: &'a ServerState,
@@ -87,9 +85,9 @@ impl PendingQuery {
         Box::pin(async move { self.finish(shared, None, out).await })
     }
 
-    /// Asks the upstreams, or goes on with what a lane has begun, and writes the
-    /// response. Thousands may wait here: what can be made anew afterwards is
-    /// not kept.
+    /// Queries the upstreams, or continues an exchange that the inline forwarder started, and
+    /// writes the response. Thousands of these futures may wait at once, so they hold nothing that
+    /// can be recomputed.
     async fn resolve_and_respond(
         &self,
         shared: &ServerState,
@@ -113,7 +111,8 @@ impl PendingQuery {
             },
         };
         let result = match result {
-            // In a box: few have such a rule, and all that wait have room for it.
+            // Boxed because few queries have such a rule, and it would enlarge the future of every
+            // waiting query.
             Ok(answer) if self.may_redirect() => {
                 match Box::pin(self.redirect(shared, answer, out)).await {
                     Some(result) => result,
@@ -132,8 +131,9 @@ impl PendingQuery {
         self.respond(shared, result, now(), None, out);
     }
 
-    /// Asks what a finisher wants to know after what upstreams have said, as
-    /// [`pipeline::after`] has it.
+    /// Runs the follow-up query that a response filter requests after an upstream result, through
+    /// [`pipeline::follow_up_after_upstream`]. Returns `None` if there is none, `Some(None)` if its
+    /// response is in `out`, and otherwise the pending follow-up.
     pub(crate) fn follow_up(
         &self,
         shared: &ServerState,
@@ -153,7 +153,8 @@ impl PendingQuery {
         pipeline::follow_up_after_upstream(shared, &snapshot, block, &received, response, out)
     }
 
-    /// What the cache or the upstreams say; `None` if there is nothing to ask.
+    /// Returns the result from the cache or the upstreams, or `None` if the block has no resolver
+    /// or the query cannot be parsed.
     async fn resolve(&self) -> Option<Result<ForwardAnswer, ForwardError>> {
         let resolver = self.block.resolver()?;
         let question = Arc::new(self.question()?);
@@ -163,7 +164,7 @@ impl PendingQuery {
         })
     }
 
-    /// Writes the response. `at` is when there was all that it says.
+    /// Writes the response for `result`. `at` is the time at which the result became available.
     pub(crate) fn respond(
         &self,
         shared: &ServerState,
@@ -204,8 +205,8 @@ impl PendingQuery {
         }
     }
 
-    /// Returns whether the aliases are the whole response: upstreams did not answer about their
-    /// target, and the client did not ask for recursion.
+    /// Returns whether the CNAMEs are the whole response: the upstreams gave no answer for their
+    /// target, and the client did not request recursion.
     fn leaves_target_to_client(
         &self,
         query: &Query<'_>,
@@ -234,7 +235,7 @@ impl PendingQuery {
         response.map_ttls(|ttl| ttl.min(max_ttl));
     }
 
-    /// Who asks, and where.
+    /// Returns the client's address and the local address that it queried.
     fn query_origin(&self) -> QueryOrigin {
         QueryOrigin {
             client: self.client,
@@ -242,7 +243,7 @@ impl PendingQuery {
         }
     }
 
-    /// Refuses to wait, or to wait longer: too many queries do.
+    /// Writes a SERVFAIL response for a query that may not wait, or not wait any longer.
     pub(crate) fn reject(&self, reason: &str, out: &mut Vec<u8>) {
         let Ok(query) = Query::read(&self.message) else {
             return;
@@ -256,7 +257,7 @@ impl PendingQuery {
         self.write_failure(&query, &params, &failure, now(), out);
     }
 
-    /// The question for the upstreams.
+    /// Builds the question for the upstreams.
     pub(crate) fn question(&self) -> Option<Question> {
         let query = Query::read(&self.message).ok()?;
         let question = stages::question(&self.block, &query, self.transport);
@@ -266,7 +267,8 @@ impl PendingQuery {
         })
     }
 
-    /// What the response has beyond its records.
+    /// Returns the parameters of the response, without a size limit if it will be modified
+    /// afterwards.
     fn response_params(&self, query: &Query<'_>) -> ResponseParams<'_> {
         let params = received::response_params(Some(&self.block), query, &self.received());
         let limit = if self.needs_postprocessing() {
@@ -277,13 +279,13 @@ impl PendingQuery {
         ResponseParams { limit, ..params }
     }
 
-    /// Whether the response is changed once it is written.
+    /// Returns whether the response is modified after it has been written.
     fn needs_postprocessing(&self) -> bool {
         !self.originals.is_empty() || self.block.changes_responses()
     }
 
-    /// Passes an answer on. Gives the code of the response, and who gave the
-    /// answer.
+    /// Writes an upstream's answer as the response. Returns the response code and the upstream that
+    /// answered.
     fn write_answer(
         &self,
         query: &Query<'_>,
@@ -304,7 +306,7 @@ impl PendingQuery {
         (rcode, upstream)
     }
 
-    /// Tells the client that there is no answer.
+    /// Writes the error response for `failure` and reports it.
     fn write_failure(
         &self,
         query: &Query<'_>,
@@ -324,7 +326,7 @@ impl PendingQuery {
         self.finalize(query, summary, None, out);
     }
 
-    /// Finishes the response to `query` in `out`, and tells metrics and logs.
+    /// Post-processes the response to `query` in `out`, and reports it to metrics and logs.
     fn finalize(
         &self,
         query: &Query<'_>,
@@ -349,7 +351,8 @@ impl PendingQuery {
         }
     }
 
-    /// Makes the response in `out` one to what a block was sent.
+    /// Converts the response in `out` into one for the `query` that `block` received, and returns
+    /// its code.
     fn restore_response(
         &self,
         block: &RuntimeBlock,
@@ -362,7 +365,7 @@ impl PendingQuery {
         pipeline::finish(block, reverts, query, &received, &params, out)
     }
 
-    /// Tells metrics and logs of a query and its response.
+    /// Reports a query and its response to metrics and logs.
     fn report(
         &self,
         block: &RuntimeBlock,
@@ -388,5 +391,5 @@ impl PendingQuery {
     }
 }
 
-/// Octets that most responses fit.
+/// The initial capacity of the response buffer, in octets. Most responses fit.
 const RESPONSE_CAPACITY: usize = 512;

@@ -1,7 +1,7 @@
-//! Questions that are asked because of the response to another one.
+//! Follow-up queries, which a response filter sends after seeing the response to another query.
 //!
-//! Their response takes the place of that one, and nobody hears of that one: logs and
-//! metrics have one response for the client's query.
+//! The follow-up's response replaces the first one, which is not reported: logs and metrics see one
+//! response for each client query.
 
 use std::sync::Arc;
 
@@ -21,7 +21,8 @@ use crate::pending::PendingQuery;
 use crate::received::ReceivedMessage;
 use crate::received::ServerState;
 
-/// What a finisher asks because of a response, or because upstreams have failed.
+/// Returns the first follow-up query that a response filter requests. `response` is `None` if the
+/// upstreams failed.
 fn requested_follow_up(
     block: &RuntimeBlock,
     request: &DnsRequest<'_>,
@@ -34,29 +35,28 @@ fn requested_follow_up(
     })
 }
 
-// === impl Passage ===
-
 impl QueryContext<'_> {
-    /// Whether another question may be asked because of the response.
+    /// Returns whether a response filter may send a follow-up query for this query.
     pub(super) fn may_follow_up(self) -> bool {
         let request = self.received.request(self.query);
         let mut filters = self.block.response_filters().iter();
-        // Where an alias leads is a part of the response to the whole.
+        // A query for a CNAME target is only part of a larger response, so it gets no follow-up of
+        // its own.
         self.received.aliases == 0 && filters.any(|filter| filter.may_follow_up(&request))
     }
 
-    /// Asks what a finisher wants to know after a response, or has that done once there is
-    /// one.
+    /// Runs the follow-up query that a response filter requests, or marks a pending query so that
+    /// this happens once it has a response.
     pub(super) fn follow_up(
         self,
         passed: Result<QueryOutcome, Box<PendingQuery>>,
         out: &mut Vec<u8>,
         missed: &mut Option<portolan_forward::Question>,
     ) -> Result<QueryOutcome, Box<PendingQuery>> {
-        // What was looked for in the cache is not what is asked next, and a lane would answer
-        // by itself.
+        // Keep the query from the inline forwarder, which would respond without the follow-up. The
+        // cache miss is also not for the next question.
         *missed = None;
-        // What a guard refuses is not to be had by another question.
+        // A follow-up query must not reveal what a query filter refused.
         let is_query_filter = |plugin| {
             self.block
                 .query_filters()
@@ -73,7 +73,7 @@ impl QueryContext<'_> {
         if let Some(response) = &mut response
             && layers.any(|layer| layer.plugin == outcome.plugin)
         {
-            // The SOA of a local name is made up: a container may start at any time.
+            // Drop the synthetic SOA of a local name: a container may start at any time.
             response.keep_answers();
         }
         let request = self.received.request(self.query);
@@ -83,7 +83,7 @@ impl QueryContext<'_> {
         }
     }
 
-    /// Asks another question in place of the client's.
+    /// Processes `next` in place of the client's query.
     fn run_follow_up(
         self,
         next: RewrittenQuery,
@@ -100,9 +100,9 @@ impl QueryContext<'_> {
     }
 }
 
-/// Asks what a finisher wants to know after upstreams have responded to the query that was
-/// `received`, or have failed. `None` if that is nothing; else there is a response, or what
-/// has to be waited for.
+/// Runs the follow-up query that a response filter requests after the upstreams answered `received`
+/// or failed. Returns `None` if there is none, `Some(None)` if its response is in `out`, and
+/// otherwise the pending follow-up.
 pub(crate) fn follow_up_after_upstream(
     shared: &ServerState,
     snapshot: &TableSnapshot,

@@ -30,7 +30,7 @@ use crate::testing::run_query;
 use crate::testing::shared;
 use crate::testing::table;
 
-/// Refuses all questions about a type.
+/// A query filter that refuses all queries of one type.
 #[derive(Debug)]
 struct RefuseTypeFilter(Rtype);
 
@@ -48,12 +48,10 @@ impl QueryFilter for RefuseTypeFilter {
     }
 }
 
-/// Asks for another name, and says that the answer is about the first.
+/// A query filter that replaces one name with another, and restores it in the response.
 #[derive(Clone, Debug)]
 struct RenameFilter {
-    /// The name that is asked for.
     from: Name,
-    /// The name in its place.
     to: Name,
 }
 
@@ -85,7 +83,7 @@ impl ResponseRewriter for RenameFilter {
     }
 }
 
-/// Says something about one name.
+/// A stage that answers for one name with one record.
 #[derive(Clone, Debug)]
 struct SingleRecordStage(Name, Rdata);
 
@@ -118,7 +116,7 @@ impl Stage for SingleRecordStage {
     }
 }
 
-/// A layer that lets what it does not know pass.
+/// Returns a layer that lets all unknown names fall through.
 fn open_layer() -> LocalLayer {
     LocalLayer {
         fallthrough: Fallthrough::Within(vec![Name::root()]),
@@ -126,7 +124,7 @@ fn open_layer() -> LocalLayer {
     }
 }
 
-/// Owners and last octets of the answers.
+/// Returns the owner and the last RDATA octet of each record.
 fn answers(message: &Message) -> Vec<(String, u8)> {
     let records = message.records().map(|record| {
         let owner = record.owner().unwrap().to_string();
@@ -171,7 +169,7 @@ fn the_response_to_a_rewritten_query_has_the_original_question() {
     found.sort();
     let owner = || "a-longer-one.test.".to_owned();
     assert_eq!(found, [(owner(), 1), (owner(), 2)]);
-    // The guards see what those before them have made of the question.
+    // Each filter sees the query as rewritten by the previous ones.
     let response = run_query(&shared, &routing, "a-longer-one.test", Rtype::TXT).unwrap();
     assert_eq!(response.rcode(), Rcode::REFUSED);
 }
@@ -246,24 +244,23 @@ proptest! {
     }
 }
 
-/// What a block may have besides its layers.
+/// An optional component that tests add to a block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TestComponent {
-    /// A guard that refuses questions about addresses.
+    /// A query filter that refuses A queries.
     QueryFilter,
-    /// A stage that knows `one.test`.
+    /// An early stage that answers for `one.test`.
     EarlyStage,
-    /// A stage that has nothing to say to ordinary questions.
+    /// The `any` stage, which ignores simple queries.
     Any,
-    /// A stage that answers everything.
+    /// A late stage that answers everything.
     LateStage,
-    /// Something that changes responses.
+    /// A response filter.
     ResponseFilter,
     /// A query log.
     Log,
 }
 
-/// Any parts.
 pub(crate) fn parts() -> impl Strategy<Value = Vec<TestComponent>> {
     let all = [
         TestComponent::QueryFilter,
@@ -276,7 +273,7 @@ pub(crate) fn parts() -> impl Strategy<Value = Vec<TestComponent>> {
     prop::collection::vec(prop::sample::select(all.to_vec()), 0..3)
 }
 
-/// A block that has these parts as well.
+/// Adds `parts` to the components of a block.
 pub(crate) fn with_components(
     parts: &[TestComponent],
     mut block: BlockComponents,
@@ -301,7 +298,7 @@ pub(crate) fn with_components(
     block
 }
 
-/// A query log that keeps nothing.
+/// A query log that discards everything.
 struct NullQueryLog;
 
 impl QueryLog for NullQueryLog {

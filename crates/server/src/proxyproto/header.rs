@@ -6,28 +6,26 @@ use proxy_header::Error;
 use proxy_header::ParseConfig;
 use proxy_header::ProxyHeader;
 
-/// What some octets begin with.
+/// The result of parsing the start of some data as a PROXY protocol header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ParsedProxyHeader {
-    /// Something else.
+    /// The data does not start with a header.
     Absent,
-    /// What may become a header.
+    /// The data may be the start of a header.
     Incomplete,
-    /// The signature of a header, and then none, or one that is too long.
+    /// The data has a header's signature, but the header is invalid or too long.
     Malformed,
-    /// A header.
+    /// A complete header.
     Complete {
-        /// Its octets.
+        /// The length of the header in octets.
         length: usize,
-        /// The client; `None` where the proxy speaks for itself.
+        /// The client's address; `None` if the proxy connects on its own behalf.
         client: Option<SocketAddr>,
     },
 }
 
-// === impl Header ===
-
 impl ParsedProxyHeader {
-    /// Reads the beginning of a connection or a datagram.
+    /// Parses the start of a connection or a datagram.
     pub(crate) fn read(octets: &[u8]) -> Self {
         if !SIGNATURES.iter().any(|it| octets.starts_with(it)) {
             let may_be = SIGNATURES.iter().any(|it| it.starts_with(octets));
@@ -49,10 +47,10 @@ impl ParsedProxyHeader {
     }
 }
 
-/// What headers begin with.
+/// The signatures of version 1 and version 2 headers.
 const SIGNATURES: [&[u8]; 2] = [b"PROXY ", b"\r\n\r\n\0\r\nQUIT\n"];
 
-/// Most octets of a header that are waited for.
+/// The maximum length of a header, in octets.
 const MAX_LENGTH: usize = 4096;
 
 #[cfg(test)]

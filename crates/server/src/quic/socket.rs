@@ -1,4 +1,4 @@
-//! The socket below QUIC, which takes the headers of proxies off its datagrams.
+//! The UDP socket under the QUIC endpoint, which strips PROXY protocol headers from datagrams.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -29,24 +29,20 @@ use crate::TrustedProxies;
 use crate::connection::ListenerContext;
 use crate::proxyproto::ProxyCheck;
 
-/// The socket of a listener.
+/// A QUIC listener's UDP socket. It strips PROXY protocol headers and remembers the client
+/// addresses in them.
 pub(super) struct ProxyAwareSocket {
-    /// As quinn has it.
     inner: Arc<dyn AsyncUdpSocket>,
-    /// The listener.
     listener: Arc<ListenerContext>,
-    /// The clients that proxies have told of, by sender: lately, and before that.
+    /// The client addresses from PROXY headers by sender, in two generations: current and previous.
     clients: Mutex<[BTreeMap<SocketAddr, SocketAddr>; 2]>,
 }
 
-// === impl Socket ===
-
 impl ProxyAwareSocket {
-    /// Makes a socket one for QUIC.
     pub(super) fn new(socket: &UdpSocket, listener: Arc<ListenerContext>) -> io::Result<Self> {
         let inner = TokioRuntime.wrap_udp_socket(socket.try_clone()?)?;
-        // Room for coalesced datagrams takes 3 MB, and each may have a header. A kernel that
-        // lacks the option coalesces none.
+        // Disable GRO: its buffers take 3 MB, and each coalesced datagram may have its own header.
+        // A kernel without the option does not coalesce.
         let _ = setsockopt(socket, sockopt::UdpGroSegment, &false);
         Ok(Self {
             inner,
@@ -55,14 +51,15 @@ impl ProxyAwareSocket {
         })
     }
 
-    /// The client that a sender has told of.
+    /// Returns the client address from the last PROXY header of `sender`, if any.
     pub(super) fn client_of(&self, sender: SocketAddr) -> Option<SocketAddr> {
         self.lock_clients()
             .iter()
             .find_map(|generation| generation.get(&sender).copied())
     }
 
-    /// Takes the header off a datagram. Gives how many octets are left.
+    /// Removes the PROXY header from a datagram in place. Returns the remaining length, which is 0
+    /// if the datagram is rejected.
     fn strip(&self, proxies: &TrustedProxies, sender: SocketAddr, datagram: &mut [u8]) -> usize {
         let checked = proxies.check(sender.ip(), datagram, &self.listener.shared.families);
         let ProxyCheck::Accepted { length, client } = checked else {
@@ -82,7 +79,7 @@ impl ProxyAwareSocket {
         datagram.len() - length
     }
 
-    /// The clients. A panic elsewhere leaves them as good as they were.
+    /// Locks the client addresses. Poisoning is ignored because a panic leaves them consistent.
     fn lock_clients(&self) -> MutexGuard<'_, [BTreeMap<SocketAddr, SocketAddr>; 2]> {
         self.clients.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -124,6 +121,6 @@ impl fmt::Debug for ProxyAwareSocket {
     }
 }
 
-/// Senders whose clients are remembered at least: from a datagram to the accept of its
-/// connection.
+/// The number of senders in one generation. An entry has to survive only from a datagram until its
+/// connection is accepted.
 const MAX_SENDERS: usize = 4096;

@@ -17,18 +17,17 @@ use crate::connection::padded;
 use crate::connections::BufferKind;
 use crate::handle::HandleResult;
 
-/// Why a stream or a connection ends (RFC 9250 §4.3).
+/// The error code with which a DNS-over-QUIC stream or connection is closed (RFC 9250 §4.3).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum DoqErrorCode {
-    /// All is well.
     NoError = 0,
-    /// There is no response.
+    /// The server has no response to send.
     InternalError = 1,
-    /// The client has broken the rules.
+    /// The client violated the protocol.
     ProtocolError = 2,
-    /// The client no longer wants the response, or does not take it.
+    /// The client cancelled the query or is not reading the response.
     RequestCancelled = 3,
-    /// Others need the room.
+    /// The server needs the resources for other clients.
     ExcessiveLoad = 4,
 }
 
@@ -58,8 +57,6 @@ pub(super) async fn serve(
         _ => drop(send.reset(code.into())),
     }
 }
-
-// === impl Code ===
 
 impl From<DoqErrorCode> for VarInt {
     fn from(code: DoqErrorCode) -> Self {
@@ -104,7 +101,7 @@ async fn answer(
     finish(connection, send).await
 }
 
-/// Reads a stream to its end: one message behind its length.
+/// Reads a stream to its end. It must contain exactly one length-prefixed query.
 async fn read_query(
     connection: &ClientConnection,
     mut receive: RecvStream,
@@ -135,12 +132,11 @@ async fn read_query(
     Ok(message)
 }
 
-/// How many octets a stream is to have, once it has said so.
+/// Returns the expected length of the stream, including the prefix, once the prefix has arrived.
 fn expected_length(octets: &[u8]) -> Option<usize> {
     Some(2 + usize::from(u16::from_be_bytes(*octets.first_chunk()?)))
 }
 
-/// Sends octets.
 async fn write(
     connection: &ClientConnection,
     send: &mut SendStream,
@@ -153,12 +149,12 @@ async fn write(
         .ok_or(DoqErrorCode::RequestCancelled)
 }
 
-/// Ends a stream, and waits until the client has all of it, or has hung up.
+/// Finishes a stream and waits until the client has received all of it or has disconnected.
 async fn finish(connection: &ClientConnection, send: &mut SendStream) -> Result<(), DoqErrorCode> {
     send.finish().map_err(|_| DoqErrorCode::RequestCancelled)?;
     let taken = timeout(connection.limits.write, send.stopped()).await;
     taken.map(drop).map_err(|_| DoqErrorCode::RequestCancelled)
 }
 
-/// What an open stream takes beside its message.
+/// The estimated memory overhead of one open stream, in octets.
 const STREAM_OVERHEAD: usize = 1 << 10;

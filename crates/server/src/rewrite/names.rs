@@ -1,4 +1,4 @@
-//! The names in a response: who owns a record, and what it points to.
+//! Rewriting of the names in a response: record owners and names in RDATA.
 
 use std::str::FromStr as _;
 
@@ -6,13 +6,13 @@ use portolan_proto::DecodedReply;
 use portolan_proto::Name;
 use portolan_proto::Rtype;
 
-/// Changes owners and targets.
+/// Applies `change` to the owner names and to the names in RDATA.
 pub(super) fn change_all(reply: &mut DecodedReply, change: impl Fn(&str) -> Option<String>) {
     change_owners(reply, &change);
     change_targets(reply, &change);
 }
 
-/// Changes the owners of records. What comes out as no name is not changed.
+/// Applies `change` to the owner names. A result that is not a valid name is ignored.
 pub(super) fn change_owners(reply: &mut DecodedReply, change: impl Fn(&str) -> Option<String>) {
     for record in &mut reply.records {
         if let Some(name) = changed(&record.owner, &change) {
@@ -21,7 +21,7 @@ pub(super) fn change_owners(reply: &mut DecodedReply, change: impl Fn(&str) -> O
     }
 }
 
-/// Changes the names that records point to.
+/// Applies `change` to the names in RDATA.
 pub(super) fn change_targets(reply: &mut DecodedReply, change: impl Fn(&str) -> Option<String>) {
     for record in &mut reply.records {
         if let Some(rdata) = with_targets(record.rtype, &record.rdata, &change) {
@@ -30,12 +30,13 @@ pub(super) fn change_targets(reply: &mut DecodedReply, change: impl Fn(&str) -> 
     }
 }
 
-/// What becomes of a name, if it changes.
+/// Applies `change` to a name. Returns `None` if it does not apply or the result is invalid.
 fn changed(name: &Name, change: impl Fn(&str) -> Option<String>) -> Option<Name> {
     Name::from_str(&change(&name.to_string())?).ok()
 }
 
-/// The data of a record with other names in it; `None` if it has none.
+/// Returns `rdata` with `change` applied to the names in it, or `None` if the type contains no
+/// names or the data is malformed.
 fn with_targets(
     rtype: Rtype,
     rdata: &[u8],
@@ -64,8 +65,8 @@ fn with_targets(
     Some(out)
 }
 
-/// Where the replacement of a NAPTR record begins: behind two numbers and three
-/// strings (RFC 3403 §4.1).
+/// Returns the offset of the replacement field in NAPTR RDATA, after two numbers and three strings
+/// (RFC 3403 §4.1).
 fn naptr_target(rdata: &[u8]) -> Option<usize> {
     let mut at = 4;
     for _ in 0..3 {
@@ -74,7 +75,7 @@ fn naptr_target(rdata: &[u8]) -> Option<usize> {
     Some(at)
 }
 
-/// Octets of an uncompressed name.
+/// Returns the length of the uncompressed name at the start of `octets`.
 fn name_length(octets: &[u8]) -> Option<usize> {
     let mut at = 0;
     loop {

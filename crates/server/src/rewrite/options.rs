@@ -1,4 +1,4 @@
-//! EDNS options that rules put into a query, for the upstreams.
+//! Rewriting of the EDNS options in queries that are sent to upstreams.
 
 use std::net::IpAddr;
 use std::net::SocketAddr;
@@ -8,68 +8,66 @@ use portolan_proto::write_option;
 use crate::DnsRequest;
 use crate::Transport;
 
-/// Puts an option into the query, or takes it out.
+/// A rule that adds, replaces or removes an EDNS option in a query.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OptionRewrite {
-    /// Code of the option.
+    /// The EDNS option code.
     pub code: u16,
-    /// What is done.
+    /// The operation on the option.
     pub action: OptionAction,
-    /// What it says.
+    /// The value to put into the option.
     pub data: OptionData,
 }
 
-/// What is done with an option.
+/// The operation that a `rewrite edns0` rule performs on an EDNS option.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OptionAction {
-    /// It takes the place of one that is there, or is added.
+    /// Replace the option, or add it if it is missing.
     Set,
-    /// It is added where none is there.
+    /// Add the option only if it is missing.
     Append,
-    /// It takes the place of one that is there.
+    /// Replace the option only if it is present.
     Replace,
-    /// One that is there is taken out.
+    /// Remove the option.
     Unset,
 }
 
-/// What an option says.
+/// The value that a `rewrite edns0` rule puts into an EDNS option.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum OptionData {
-    /// These octets.
+    /// These literal octets.
     Octets(Vec<u8>),
-    /// The name asked for, as text.
+    /// The queried name, as text.
     Qname,
-    /// The type asked for.
+    /// The query type.
     Qtype,
     /// The address of the client.
     ClientIp,
-    /// Its port.
+    /// The port of the client.
     ClientPort,
     /// `udp` or `tcp`.
     Protocol,
     /// The address that the query was sent to.
     ServerIp,
-    /// Its port.
+    /// The port that the query was sent to.
     ServerPort,
-    /// The subnet of the client: so many bits of an IPv4 address, and of an IPv6 one.
+    /// The client's subnet, with the prefix lengths for IPv4 and IPv6.
     Subnet(u8, u8),
 }
 
-/// The options of a query: code and data.
+/// The EDNS options of a query, as pairs of code and data.
 #[derive(Debug, Default)]
 pub(super) struct EdnsOptionList(Vec<(u16, Vec<u8>)>);
 
-// === impl Options ===
-
 impl EdnsOptionList {
-    /// Those that a client has sent.
+    /// Copies the options that the client sent.
     pub(super) fn from_request(request: &DnsRequest<'_>) -> Self {
         let edns = request.query.edns.iter();
         let options = edns.flat_map(|edns| edns.options.iter());
         Self(options.map(|(code, data)| (code, data.to_vec())).collect())
     }
 
-    /// Follows a rule about a question for `qname`. Says whether it applies.
+    /// Applies a rule to the options of a query for `qname`. Returns whether the rule applied.
     pub(super) fn apply(
         &mut self,
         rule: &OptionRewrite,
@@ -92,7 +90,6 @@ impl EdnsOptionList {
         true
     }
 
-    /// The options in wire form.
     pub(super) fn to_wire(&self) -> Vec<u8> {
         let mut wire = Vec::new();
         for (code, data) in &self.0 {
@@ -102,10 +99,8 @@ impl EdnsOptionList {
     }
 }
 
-// === impl OptionData ===
-
 impl OptionData {
-    /// What the option says about a query.
+    /// Returns the option's data for a query.
     fn octets(&self, qname: &str, request: &DnsRequest<'_>) -> Vec<u8> {
         match self {
             Self::Octets(octets) => octets.clone(),
@@ -130,7 +125,6 @@ impl OptionData {
     }
 }
 
-/// The octets of an address.
 fn address(addr: SocketAddr) -> Vec<u8> {
     match addr.ip().to_canonical() {
         IpAddr::V4(v4) => v4.octets().to_vec(),
@@ -138,9 +132,8 @@ fn address(addr: SocketAddr) -> Vec<u8> {
     }
 }
 
-/// The data of the option that tells a subnet: family, length of the prefix, that of the
-/// answer's, and as many octets as the prefix takes, the rest of the last one zero (RFC
-/// 7871 §6).
+/// Encodes a Client Subnet option: the family, the source and scope prefix lengths, and the address
+/// truncated to the prefix with its remaining bits cleared (RFC 7871 §6).
 fn subnet(family: u8, bits: u8, mut address: Vec<u8>) -> Vec<u8> {
     address.truncate(usize::from(bits.div_ceil(8)));
     if let Some(last) = address.last_mut().filter(|_| !bits.is_multiple_of(8)) {
@@ -158,7 +151,8 @@ mod tests {
     use crate::testing::query_with;
     use crate::testing::received;
 
-    /// What rules make of a query with option 65001 that says `x`.
+    /// Applies `rules` to a query that has option 65001 with the value `x`, and returns the
+    /// resulting options.
     fn changed(rules: &[(u16, OptionAction, OptionData)]) -> Vec<(u16, Vec<u8>)> {
         let opt = [0, 41, 4, 208, 0, 0, 0, 0, 0, 5, 0xfd, 0xe9, 0, 1, b'x'];
         let octets = query_with("a.test", Rtype::TXT, portolan_proto::Class::IN, &opt);

@@ -11,7 +11,7 @@ use crate::testing::name;
 use crate::testing::query;
 use crate::testing::received;
 
-/// A rule about names that ends the search.
+/// Returns a name rule after which no further rules apply.
 fn rule(from: NameMatch, to: &str, reverts: bool) -> RewriteRule {
     RewriteRule {
         continues: false,
@@ -25,12 +25,11 @@ fn rule(from: NameMatch, to: &str, reverts: bool) -> RewriteRule {
     }
 }
 
-/// A pattern.
 fn pattern(text: &str) -> Regex {
     Regex::new(text).unwrap()
 }
 
-/// What rules make of a question about addresses.
+/// Returns the verdict of `rules` on an A query for `qname`.
 fn check(rules: Vec<RewriteRule>, qname: &str) -> FilterVerdict {
     let octets = query(qname, Rtype::A);
     let received = received(&octets, Transport::Udp);
@@ -38,7 +37,7 @@ fn check(rules: Vec<RewriteRule>, qname: &str) -> FilterVerdict {
     RewriteFilter { rules }.check(&received.request(&query))
 }
 
-/// The name that is asked for in place of another, and what puts the answer right.
+/// Returns the rewritten name and the rewriter for its response, or `None` if no rule matches.
 fn rewritten(rules: Vec<RewriteRule>, qname: &str) -> Option<(String, Arc<dyn ResponseRewriter>)> {
     match check(rules, qname) {
         FilterVerdict::Pass => None,
@@ -53,7 +52,7 @@ fn rewritten(rules: Vec<RewriteRule>, qname: &str) -> Option<(String, Arc<dyn Re
     }
 }
 
-/// A reply of records: owner, data.
+/// Builds a reply from pairs of owner and RDATA.
 fn reply(records: &[(&str, Rdata)]) -> DecodedReply {
     let records = records.iter().map(|(owner, rdata)| {
         let mut octets = Vec::new();

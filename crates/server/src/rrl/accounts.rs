@@ -5,10 +5,10 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-/// An idle account can spend the allowance of this much time at once.
+/// The burst size: an idle account can spend the allowance of this much time at once.
 const BURST: Duration = Duration::from_secs(1);
 
-/// The accounts of one listener.
+/// The rate-limit accounts of one listener.
 ///
 /// Each is the time, in nanoseconds since `epoch`, at which its debt is paid off. Keys with the
 /// same hash share an account, so a flood of new keys cannot evict one that is in debt.
@@ -20,8 +20,6 @@ pub(super) struct RateAccounts {
     /// Allocated when the first remote client is seen.
     table: OnceLock<Box<[AtomicU64]>>,
 }
-
-// === impl Accounts ===
 
 impl RateAccounts {
     pub(super) fn new(size: usize, epoch: Instant) -> Self {

@@ -7,7 +7,7 @@ use portolan_proto::{Message, Name, Rcode, Rtype, Section};
 
 use super::RateLimits;
 
-/// The kinds of response that have a rate of their own.
+/// The kinds of response that each have their own rate limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum ResponseCategory {
     Answer,
@@ -17,7 +17,8 @@ pub(super) enum ResponseCategory {
     Error,
 }
 
-/// What identifies an account, together with the client's network and the category.
+/// The part of a response that identifies its rate-limit account, together with the client's
+/// network and the category.
 #[derive(Debug, Hash)]
 pub(super) enum AccountKey<'a> {
     Zone(Option<&'a Name>),
@@ -25,8 +26,6 @@ pub(super) enum AccountKey<'a> {
     /// A digest of the data in the answer section.
     Data(u64),
 }
-
-// === impl Category ===
 
 impl ResponseCategory {
     pub(super) fn from_response(response: &Message) -> Self {
@@ -52,9 +51,9 @@ impl ResponseCategory {
 
     /// Returns the accounts that a response is charged to.
     ///
-    /// Random names must not each get an allowance. So denials and referrals count by zone, and
-    /// an answer counts by its data as well as by its question: all names below a wildcard have
-    /// the same data, whichever directive or upstream the wildcard comes from.
+    /// Random names must not each get an allowance. So denials and referrals are charged by zone,
+    /// and an answer by its data as well as by its question: all names below a wildcard have the
+    /// same data, whichever directive or upstream the wildcard comes from.
     pub(super) fn keys<'a>(
         self,
         response: Option<&Message>,

@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use portolan_proto::write_option;
 use siphasher::sip::SipHasher24;
 
-/// The code of the EDNS option.
+/// The code of the EDNS COOKIE option.
 pub(super) const OPTION: u16 = 10;
 
 /// A cookie is valid for an hour, and five minutes ahead of the clock (RFC 9018 §4.3).
@@ -20,7 +20,7 @@ const VERSION: [u8; 4] = [1, 0, 0, 0];
 /// The key of the hash in server cookies.
 pub(super) struct CookieSecret(SipHasher24);
 
-/// The option for a response.
+/// The COOKIE option for a response, and whether the query's cookie was valid.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ResponseCookie {
     /// The client cookie, the version, the timestamp and the hash.
@@ -28,8 +28,6 @@ pub(super) struct ResponseCookie {
     /// Whether the query had a valid server cookie.
     pub(super) was_valid: bool,
 }
-
-// === impl Secret ===
 
 impl CookieSecret {
     pub(super) fn new(key: [u8; 16]) -> Self {
@@ -82,8 +80,6 @@ impl CookieSecret {
         self.0.hash(&input)
     }
 }
-
-// === impl Cookie ===
 
 impl ResponseCookie {
     /// Adds the option to an OPT record.

@@ -29,12 +29,11 @@ use crate::testing::query;
 use crate::testing::routing;
 use crate::testing::table;
 
-/// A server that knows x.test, and the runtime its queries wait on.
 fn server() -> (Server, tokio::runtime::Runtime) {
     server_with(table(&[(0, "x.test", a(1))]), ClientLimits::default())
 }
 
-/// A server around a table, within limits.
+/// Creates a server and its query runtime with the given table and limits.
 fn server_with(table: Arc<RecordTable>, limits: ClientLimits) -> (Server, tokio::runtime::Runtime) {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(1)
@@ -46,13 +45,14 @@ fn server_with(table: Arc<RecordTable>, limits: ClientLimits) -> (Server, tokio:
     (server, runtime)
 }
 
-/// A block that asks an upstream which says nothing, over UDP whatever the
-/// client has, and that upstream.
+/// Returns a block that always forwards over UDP to an upstream that never responds, and that
+/// upstream's socket.
 fn silent_upstream_block(runtime: &tokio::runtime::Runtime) -> (BlockComponents, UdpSocket) {
     silent_upstream_block_with(runtime, true)
 }
 
-/// The same, over UDP whatever the client has or only for its sake.
+/// Returns a block that forwards to an upstream that never responds, with the given `prefer_udp`
+/// setting, and that upstream's socket.
 fn silent_upstream_block_with(
     runtime: &tokio::runtime::Runtime,
     prefer_udp: bool,
@@ -83,7 +83,6 @@ fn silent_upstream_block_with(
     (block, upstream)
 }
 
-/// Where to listen: a port of 127.0.0.1.
 fn loopback(port: u16) -> ListenAddr {
     ListenAddr {
         ip: Some(IpAddr::V4(Ipv4Addr::LOCALHOST)),
@@ -93,7 +92,7 @@ fn loopback(port: u16) -> ListenAddr {
     }
 }
 
-/// Serves these ports and no others.
+/// Reconfigures the server to listen on exactly these ports.
 fn serve(server: &Server, ports: &[u16]) {
     let routings = ports
         .iter()
@@ -102,7 +101,7 @@ fn serve(server: &Server, ports: &[u16]) {
     server.commit(prepared);
 }
 
-/// The response to a query for x.test, from a new client port.
+/// Queries `x.test` from a new client port. Returns `None` if there is no response.
 fn query_port(port: u16) -> Option<Message> {
     let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     socket.connect((Ipv4Addr::LOCALHOST, port)).unwrap();
@@ -115,7 +114,7 @@ fn query_port(port: u16) -> Option<Message> {
     Message::parse(buffer.get(..length)?.to_vec()).ok()
 }
 
-/// Whether somebody listens for connections.
+/// Returns whether `port` accepts TCP connections.
 fn accepts(port: u16) -> bool {
     TcpStream::connect(SocketAddr::from((Ipv4Addr::LOCALHOST, port))).is_ok()
 }
@@ -144,7 +143,7 @@ fn a_listener_stops_although_queries_keep_coming() {
     serve(&server, &[stays, ends]);
     let done = AtomicBool::new(false);
     let ended = thread::scope(|scope| {
-        // Never a pause as long as a worker waits before it looks up.
+        // Never pause for as long as the worker's read timeout.
         for _ in 0..4 {
             scope.spawn(|| {
                 let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
@@ -167,7 +166,7 @@ fn a_listener_stops_although_queries_keep_coming() {
 #[test]
 fn a_listener_stops_although_queries_wait_for_an_upstream() {
     let (server, runtime) = server();
-    // An ordinary question: the worker asks.
+    // Without `prefer_udp`, the worker forwards the queries inline.
     let (block, upstream) = silent_upstream_block_with(&runtime, false);
     let port = free_port();
     let routings = BTreeMap::from([(loopback(port), routing(block))]);
@@ -236,7 +235,7 @@ fn an_evicted_connection_does_not_wait_for_its_client() {
     serve(&server, &[port]);
     let connect = || TcpStream::connect((Ipv4Addr::LOCALHOST, port)).unwrap();
 
-    // It asks and asks, and takes no response, until nothing moves any more.
+    // The client keeps sending and reads no response, until the connection stalls.
     let mut greedy = connect();
     let query = query("x.test", Rtype::A);
     let length = u16::try_from(query.len()).unwrap().to_be_bytes();
@@ -266,7 +265,7 @@ fn a_client_with_too_many_pending_queries_gets_servfail_at_once() {
     let routings = BTreeMap::from([(loopback(port), routing(block))]);
     server.commit(server.prepare(routings).unwrap());
 
-    // Over one connection: the first waits.
+    // Three queries on one connection, of which only the first may wait.
     let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).unwrap();
     stream
         .set_read_timeout(Some(Duration::from_secs(5)))
@@ -285,7 +284,7 @@ fn a_client_with_too_many_pending_queries_gets_servfail_at_once() {
         let response = Message::parse(response).unwrap();
         assert_eq!((response.id(), response.rcode()), (id, Rcode::SERVFAIL));
     }
-    // Over UDP, and from another address, whose query waits.
+    // The same client is also rejected over UDP, while another client's query may wait.
     assert_eq!(query_port(port).unwrap().rcode(), Rcode::SERVFAIL);
     let other = UdpSocket::bind(("127.0.0.2", 0)).unwrap();
     let target = (Ipv4Addr::LOCALHOST, port);
@@ -314,7 +313,7 @@ fn a_long_waiting_query_is_evicted_by_a_new_one() {
         .set_read_timeout(Some(Duration::from_secs(2)))
         .unwrap();
     let families = &server.shared.families;
-    // Of one place, none is for good.
+    // With only one permit, none is protected from eviction.
     for id in 1..=3 {
         let mut query = query("x.test", Rtype::A);
         query[1] = id;
@@ -323,7 +322,7 @@ fn a_long_waiting_query_is_evicted_by_a_new_one() {
             wait_for(|| (families.pending.get() == 1).then_some(())).expect("it waits");
             continue;
         }
-        // Long before the upstreams' time is up.
+        // The response arrives long before the upstream timeout.
         let mut buffer = [0; 512];
         let length = socket.recv(&mut buffer).unwrap();
         let response = Message::parse(buffer[..length].to_vec()).unwrap();
@@ -369,14 +368,14 @@ fn a_half_closed_connection_can_still_be_evicted() {
     stream.read_exact(&mut length).unwrap();
     let whole = (2 + usize::from(u16::from_be_bytes(length))) * count;
     assert!(whole > 20_000_000, "{whole}");
-    // Until the server has read all, the end as well.
+    // Wait until the server has read everything, including the end of the stream.
     pause(Duration::from_millis(500));
 
     let other = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).unwrap();
     let evicted = &server.shared.families.evicted;
     wait_for(|| (evicted.get() == 1).then_some(())).expect("it makes room");
     pause(Duration::from_millis(500));
-    // What comes now is what the kernel still has.
+    // Only the data that the kernel has buffered arrives now.
     let mut rest = Vec::new();
     let outcome = stream.read_to_end(&mut rest);
     assert!(rest.len() + 2 < whole, "all of it came: {outcome:?}");

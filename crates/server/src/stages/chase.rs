@@ -1,7 +1,7 @@
-//! Names that an answer leads on to.
+//! Following of CNAMEs and referrals.
 //!
-//! The target of an alias may belong to any stage of any block of the listener, so it is
-//! asked for as a client would ask, and its answer is put behind the aliases.
+//! The target of a CNAME may belong to any stage of any block of the listener, so it is resolved
+//! like a client's query, and its answer is appended to the CNAMEs.
 
 use std::mem;
 use std::sync::Arc;
@@ -35,10 +35,8 @@ use crate::pending::OriginalQuery;
 use crate::pending::PendingQuery;
 use crate::received::ReceivedMessage;
 
-// === impl Stages ===
-
 impl StageRunner<'_> {
-    /// Goes on with the name that a response leads to.
+    /// Applies any rule for CNAME targets to a partial response, then resolves its target.
     pub(super) fn redirect_and_chase(
         &self,
         plugin: &'static str,
@@ -49,8 +47,8 @@ impl StageRunner<'_> {
         self.chase_target(plugin, chase, out)
     }
 
-    /// Goes on where an alias points to now that a response has, if that is another name
-    /// than the response says.
+    /// Rewrites a CNAME target in the finished response in `out` if a rule matches it, and resolves
+    /// the new target.
     pub(super) fn redirect_response(
         &self,
         outcome: QueryOutcome,
@@ -69,7 +67,7 @@ impl StageRunner<'_> {
         self.chase_target(outcome.plugin, chase, out)
     }
 
-    /// The same, where the last alias of a response points to another name than it says.
+    /// Returns `chase` with the target of its last CNAME rewritten, if a rule matches it.
     fn redirect(&self, mut chase: Chase) -> Chase {
         let other = match chase.kind {
             ChaseKind::Alias => redirect(self.reverts, &chase.target),
@@ -88,7 +86,7 @@ impl StageRunner<'_> {
         chase
     }
 
-    /// Asks for the name that a response leads to, and puts both together.
+    /// Resolves the target of a partial response, and combines both responses.
     fn chase_target(
         &self,
         plugin: &'static str,
@@ -101,8 +99,8 @@ impl StageRunner<'_> {
             kind,
         } = chase;
         if kind == ChaseKind::Referral {
-            // A stub has no use for a referral, and a resolver that does not want
-            // recursion has.
+            // A stub resolver cannot use a referral, but a resolver that does not request recursion
+            // can.
             let resolver = self.block.resolver();
             let Some(resolver) = resolver.filter(|resolver| self.may_recurse(resolver, &target))
             else {
@@ -144,7 +142,7 @@ impl StageRunner<'_> {
                     ..written
                 })
             }
-            // The whole question begins anew once more is known.
+            // Restart the whole query once the condition is met.
             Err(pending) => Err(match pending.wait_condition() {
                 Some(condition) => self.pending("", Vec::new(), None).retry_after(condition),
                 None => pending.chased_from(
@@ -159,7 +157,7 @@ impl StageRunner<'_> {
         }
     }
 
-    /// What the CNAME of a local name leads to.
+    /// Builds the partial response for the CNAME of a local name.
     pub(super) fn cname_chase(&self, alias: RrsetRef<'_>) -> Option<Chase> {
         let rdata = alias.rdata().next()?;
         let record = ReplyRecord {
@@ -181,7 +179,8 @@ impl StageRunner<'_> {
         })
     }
 
-    /// Whether a name that something led to may be asked of upstreams.
+    /// Returns whether the target `name` may be resolved through upstreams for this client and
+    /// query.
     pub(super) fn may_recurse(&self, resolver: &Resolver, name: &Name) -> bool {
         let qname = name.into();
         self.query.flags.has(Flags::RECURSION_DESIRED)
@@ -189,7 +188,7 @@ impl StageRunner<'_> {
             && resolver.allows(&qname, self.received.client.ip())
     }
 
-    /// Says that aliases do not end.
+    /// Writes SERVFAIL for a CNAME chain that loops or is too long, and counts it.
     pub(super) fn fail_cname_loop(&self, plugin: &'static str, out: &mut Vec<u8>) -> QueryOutcome {
         self.shared.families.cname_loops.inc();
         let outcome = self.empty(out, plugin, Rcode::SERVFAIL);
@@ -197,7 +196,7 @@ impl StageRunner<'_> {
     }
 }
 
-/// Whether nobody had anything to say about a name.
+/// Returns whether no directive answered the query, or it was dropped or refused.
 pub(crate) fn is_unanswered(outcome: &QueryOutcome) -> bool {
     outcome.plugin.is_empty() || matches!(outcome.rcode, None | Some(Rcode::REFUSED))
 }

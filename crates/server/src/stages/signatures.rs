@@ -1,4 +1,4 @@
-//! Queries that wait for signatures.
+//! Queries that wait for DNSSEC signatures.
 
 use std::time::Duration;
 
@@ -10,10 +10,9 @@ use crate::outcome::QueryOutcome;
 use crate::pending::PendingQuery;
 use crate::wait_condition::WaitCondition;
 
-// === impl Stages ===
-
 impl StageRunner<'_> {
-    /// Has signatures made, and the query begin anew then.
+    /// Submits a signing job and makes the query retry when it is done. Writes SERVFAIL if the
+    /// query is too old or the queue is full.
     pub(super) fn await_signatures(
         &self,
         job: SigningJob,
@@ -35,5 +34,6 @@ impl StageRunner<'_> {
     }
 }
 
-/// A query that is older asks for no more signatures. It may have waited for sources before.
+/// The age after which a query requests no more signatures. It includes any time spent waiting for
+/// sources.
 const MAX_WAIT: Duration = Duration::from_secs(5);

@@ -1,4 +1,4 @@
-//! A stream, taken apart into messages.
+//! Splitting of a byte stream into length-prefixed DNS messages.
 
 use std::io;
 use std::time::Duration;
@@ -9,27 +9,25 @@ use tokio::time::timeout;
 
 use crate::connections::BufferReservation;
 
-/// Octets that most messages fit: room for these is not counted.
+/// The buffer size that fits most messages, in octets. A buffer of this size is not charged to the
+/// connection.
 const SMALL_BUFFER_SIZE: usize = 512;
 
-/// Most octets of room beyond what has come. What a message announces takes
-/// nothing before it comes.
+/// The maximum amount by which the buffer grows ahead of the received data, in octets. A message's
+/// length prefix alone allocates nothing.
 const MAX_BUFFER_GROWTH: usize = 8 << 10;
 
-/// Splits a stream into messages.
+/// A reader that splits a byte stream into length-prefixed DNS messages.
 pub(super) struct FrameReader<S> {
-    /// The stream.
     stream: S,
-    /// What was read and not yet taken.
+    /// The octets that were read but not yet returned as a message.
     buffer: Vec<u8>,
-    /// Its octets, unless they are few.
+    /// Charges the buffer to the connection, unless it is small.
     reservation: BufferReservation,
 }
 
-// === impl Frames ===
-
 impl<S: AsyncRead + Unpin> FrameReader<S> {
-    /// Nothing was read yet. What is read is counted as `share`.
+    /// Creates a reader whose buffer is charged to `reservation`.
     pub(super) fn new(stream: S, reservation: BufferReservation) -> Self {
         Self {
             stream,
@@ -38,13 +36,13 @@ impl<S: AsyncRead + Unpin> FrameReader<S> {
         }
     }
 
-    /// Whether a message was begun.
+    /// Returns whether part of a message has been read.
     pub(super) fn has_partial_message(&self) -> bool {
         !self.buffer.is_empty()
     }
 
-    /// The next message: its first octet within `idle`, the rest within
-    /// `read`. Cancel safe: what was read stays in the buffer.
+    /// Reads the next message. Its first octet must arrive within `idle`, and the rest within
+    /// `read`. Cancel safe: octets that were read stay in the buffer.
     pub(super) async fn next(&mut self, idle: Duration, read: Duration) -> io::Result<Vec<u8>> {
         if !self.has_partial_message() {
             timeout(idle, self.fill())
@@ -63,7 +61,6 @@ impl<S: AsyncRead + Unpin> FrameReader<S> {
         .map_err(|_| io::ErrorKind::TimedOut)?
     }
 
-    /// Reads some more.
     async fn fill(&mut self) -> io::Result<()> {
         if self.buffer.len() == self.buffer.capacity() {
             let more = self
@@ -79,7 +76,7 @@ impl<S: AsyncRead + Unpin> FrameReader<S> {
         }
     }
 
-    /// Takes a message that is complete off the buffer.
+    /// Removes and returns the first message in the buffer if it is complete.
     fn take_message(&mut self) -> Option<Vec<u8>> {
         let (length, rest) = self.buffer.split_first_chunk::<2>()?;
         let length = usize::from(u16::from_be_bytes(*length));
@@ -92,7 +89,7 @@ impl<S: AsyncRead + Unpin> FrameReader<S> {
         Some(message)
     }
 
-    /// Counts what is held.
+    /// Updates the reservation to match the buffer's capacity.
     fn update_reservation(&mut self) {
         let held = self.buffer.capacity();
         self.reservation

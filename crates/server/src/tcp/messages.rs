@@ -1,4 +1,4 @@
-//! Messages on a stream (RFC 7766), encrypted or not (RFC 7858).
+//! Pipelined DNS messages on a byte stream (RFC 7766), with or without TLS (RFC 7858).
 
 use std::io;
 use std::num::NonZeroU32;
@@ -27,30 +27,29 @@ use crate::connections::ConnectionRegistry;
 use crate::handle::HandleResult;
 use crate::transfer::OutgoingTransfer;
 
-/// Where the responses of one connection go.
+/// A handle that queues responses for the writer of one TCP connection.
 #[derive(Clone)]
 struct ResponseSender {
-    /// To be written. Boxed, as the channel has room for many from the start.
+    /// The queue to the writer. Entries are boxed because the channel preallocates many slots.
     responses: mpsc::Sender<Box<QueuedResponse>>,
-    /// What is held for the connection.
+    /// The counters of the connection's buffered bytes.
     buffered: Arc<BufferedBytes>,
-    /// All connections.
     connections: Arc<ConnectionRegistry>,
 }
 
-/// A response to be written.
+/// A response that is queued for writing on a TCP connection.
 struct QueuedResponse {
-    /// The message behind its length.
+    /// The message with its length prefix.
     framed: Vec<u8>,
-    /// The place it holds in the pipeline until it is written.
+    /// The pipelining permit, held until the response is written.
     permit: OwnedSemaphorePermit,
-    /// Who wants the place back, as there is another message to come.
+    /// The channel that returns the permit after writing, if another message follows.
     permit_tx: Option<oneshot::Sender<OwnedSemaphorePermit>>,
-    /// Its octets, which are counted until it is written.
+    /// Charges the message to the connection until it is written.
     _reservation: BufferReservation,
 }
 
-/// Reads messages and answers them until the client is done or silent.
+/// Reads and answers messages until the client disconnects or times out.
 pub(super) async fn serve(connection: &ClientConnection, stream: impl AsyncRead + AsyncWrite) {
     let (reader, writer) = tokio::io::split(stream);
     let limits = connection.limits;
@@ -60,13 +59,12 @@ pub(super) async fn serve(connection: &ClientConnection, stream: impl AsyncRead 
         buffered: Arc::clone(&connection.buffered),
         connections: Arc::clone(&connection.listener.connections),
     };
-    // The writer ends when the reader and all that wait for upstreams
-    // have let go of the channel, or when the client does not take what
-    // it is sent.
+    // The writer ends when the reader and all pending queries have dropped their senders, or when
+    // the client stops reading.
     let mut writing = pin!(write_all(writer, outgoing, limits.write));
     tokio::select! {
-        // What was answered at once is written in the same turn: were it
-        // left for the next, those of a thousand connections would wait.
+        // Poll the reader first, so that immediate answers are written in the same poll. Otherwise
+        // those of a thousand connections could be buffered at once.
         biased;
         () = read_all(connection, reader, sender) => {}
         () = &mut writing => return,
@@ -74,11 +72,9 @@ pub(super) async fn serve(connection: &ClientConnection, stream: impl AsyncRead 
     connection.finish(writing).await;
 }
 
-// === impl Outlet ===
-
 impl ResponseSender {
-    /// Has a response written. If more wait than may, the connection for which
-    /// most wait is closed.
+    /// Queues a response. If too many bytes are then unsent, the connection with the most is
+    /// closed.
     fn send(&self, response: &[u8], is_padded: bool, permit: OwnedSemaphorePermit) {
         if is_padded {
             self.enqueue(&padded(response.to_vec(), true), permit, None);
@@ -87,7 +83,7 @@ impl ResponseSender {
         }
     }
 
-    /// Has a message written, and `back` told.
+    /// Queues a message. Its permit is returned through `permit_tx` after writing, if given.
     fn enqueue(
         &self,
         response: &[u8],
@@ -104,12 +100,12 @@ impl ResponseSender {
             permit_tx,
             _reservation: reservation,
         });
-        // The channel has a place for each permit.
+        // The channel has one slot for each permit, so it is never full.
         drop(self.responses.try_send(outgoing));
     }
 
-    /// Has the messages of a transfer written, one after the other, in one place of the
-    /// pipeline; `None` if it breaks off.
+    /// Sends the messages of a zone transfer one at a time, using one pipelining permit. Returns
+    /// `None` if the transfer is aborted.
     async fn transfer(
         self,
         sending: Box<OutgoingTransfer>,
@@ -162,13 +158,13 @@ async fn read_all(
         connection.wait_for_buffer_space().await;
         answer(connection, &message, &sender, permit);
         if connection.unsent() > YIELD_THRESHOLD {
-            // Let it be written before there is more.
+            // Let the writer catch up before reading more queries.
             tokio::task::yield_now().await;
         }
     }
 }
 
-/// Answers one message, or lets it wait for an upstream.
+/// Answers one message, or spawns a task for it if it needs an upstream or is a transfer.
 fn answer(
     connection: &ClientConnection,
     message: &[u8],
@@ -197,7 +193,7 @@ fn answer(
     }
 }
 
-/// Writes responses as they come.
+/// Writes queued responses until the channel closes, or a write fails or takes longer than `limit`.
 async fn write_all(
     mut writer: impl AsyncWrite + Unpin,
     mut outgoing: mpsc::Receiver<Box<QueuedResponse>>,
@@ -211,19 +207,18 @@ async fn write_all(
         match timeout(limit, written).await {
             Ok(Ok(())) => {
                 if let Some(permit_tx) = next.permit_tx {
-                    // Who wanted it may have ended.
+                    // The transfer that is waiting for the permit may have ended.
                     drop(permit_tx.send(next.permit));
                 }
             }
             Ok(Err(_)) | Err(_) => return,
         }
     }
-    // TLS says good-bye (RFC 8446 §6.1); the client may be gone.
+    // Send the TLS `close_notify` alert (RFC 8446 §6.1). The client may already be gone.
     drop(timeout(limit, writer.shutdown()).await);
 }
 
-/// Octets of responses of one connection from which on its next query waits for
-/// a turn of the writer.
+/// The number of unsent octets on a connection above which the reader yields to the writer.
 const YIELD_THRESHOLD: usize = 16 * 1024;
 
 #[cfg(test)]

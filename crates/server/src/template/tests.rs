@@ -4,7 +4,6 @@ use crate::testing::name;
 use crate::testing::query_with;
 use crate::testing::received;
 
-/// A template with patterns and answers.
 fn template(patterns: &[&str], answers: &[&str]) -> TemplateStage {
     let answer = |text: &&str| (Section::Answer, Template::parse(text).unwrap());
     TemplateStage {
@@ -20,14 +19,14 @@ fn template(patterns: &[&str], answers: &[&str]) -> TemplateStage {
     }
 }
 
-/// What a template says to a question.
 fn answer(template: &TemplateStage, qname: &str, qtype: Rtype, class: Class) -> StageResult {
     let octets = query_with(qname, qtype, class, &[]);
     let received = received(&octets, Transport::Udp);
     template.answer(&received.request(&Query::read(&octets).unwrap()))
 }
 
-/// Owner, TTL, type and data of the first record.
+/// Returns the owner, TTL, type and RDATA of the first record in the answer, or the failure as
+/// text.
 fn first_record(
     template: &TemplateStage,
     qname: &str,

@@ -1,4 +1,4 @@
-//! The records of a response, as a zone file has them.
+//! The records of a traced response in zone file notation.
 
 use portolan_proto::DecodedReply;
 use portolan_proto::Rtype;
@@ -8,24 +8,22 @@ use portolan_zone::value_text;
 use super::QueryTrace;
 use super::TraceResult;
 
-/// A record of an answer.
+/// One answer record of a traced response, in presentation format.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AnswerRecord {
-    /// Its owner, with a final dot.
+    /// The owner name, with a trailing dot.
     pub owner: String,
-    /// Its TTL in seconds.
+    /// The TTL in seconds.
     pub ttl: u32,
-    /// Its type.
+    /// The record type.
     pub rtype: Rtype,
-    /// Its value.
+    /// The RDATA as written in a zone file.
     pub value: String,
 }
 
-// === impl Trace ===
-
 impl QueryTrace {
-    /// The records of the answer, if there is a response already. What cannot be read is
-    /// left out.
+    /// Returns the records of the answer section, or nothing if there is no response yet.
+    /// Unreadable records are omitted.
     pub fn answers(&self) -> Vec<AnswerRecord> {
         let TraceResult::Response(message) = &self.result else {
             return Vec::new();

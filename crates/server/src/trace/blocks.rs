@@ -1,4 +1,5 @@
-//! Copies of the blocks at work that nobody notices, and that tell what goes on in them.
+//! Instrumented copies of the active server blocks, which record each step of a traced query and
+//! have no side effects.
 
 use std::fmt;
 use std::sync::Arc;
@@ -24,61 +25,57 @@ use crate::Stage;
 use crate::StageResult;
 use crate::StartupProgress;
 
-/// Copies of the blocks of a listener.
+/// Instrumented copies of a listener's server blocks, used to trace a query without side effects.
 pub(super) struct TracedBlocks {
-    /// Which copy answers for which zone.
+    /// The routes from zones to the copies.
     pub(super) routing: ListenerRouting,
-    /// Each block, and its copy.
+    /// Each original block with its copy.
     blocks: Vec<(Arc<RuntimeBlock>, Arc<RuntimeBlock>)>,
 }
 
-/// What a guard or a stage has said.
+/// The result of one query filter or stage in a trace.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TraceStep {
     /// Name of the directive.
     pub plugin: &'static str,
-    /// What it has said.
+    /// The directive's effect on the query.
     pub outcome: StepOutcome,
 }
 
-/// What a guard or a stage may say.
+/// The effect of one query filter or stage on a traced query.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StepOutcome {
-    /// It lets the question pass.
+    /// The directive passes the query on.
     Passes,
-    /// It answers, or refuses to.
+    /// The directive answers, refuses or drops the query.
     Decides,
-    /// It denies the name, unless a later stage has it.
+    /// The directive denies the name, unless a later stage has it.
     Denies,
-    /// It puts this name in place of the one that was asked for.
+    /// The directive replaces the queried name with this one.
     Rewrites(Name),
-    /// It leads on to this name.
+    /// The directive returns a CNAME or referral that leads to this name.
     Chases(Name),
 }
 
-/// What was said so far. Clones are the same.
+/// A shared collector of the steps of one trace. Clones record into the same list.
 #[derive(Clone, Debug, Default)]
 pub(super) struct TraceRecorder {
-    /// What guards and stages have said.
+    /// The results of the query filters and stages so far.
     steps: Arc<Mutex<Vec<TraceStep>>>,
-    /// The question that the guards have passed on to the stages.
+    /// The question that the query filters passed on to the stages.
     question: Arc<Mutex<Option<(Name, Rtype)>>>,
-    /// Why forwarding produced no answer.
+    /// The reason why forwarding produced no answer.
     failure: Arc<Mutex<Option<String>>>,
 }
 
-/// A guard or a stage that tells what it says.
+/// A wrapper around a query filter or stage that records its results in a trace.
 struct Traced<T: ?Sized> {
-    /// The guard or stage.
     inner: Arc<T>,
-    /// Whom it tells.
     recorder: TraceRecorder,
 }
 
-// === impl Copies ===
-
 impl TracedBlocks {
-    /// Copies of the blocks of a listener, whose guards and stages tell `notes`.
+    /// Copies the blocks of a listener so that their filters and stages report to `recorder`.
     pub(super) fn new(routing: &ListenerRouting, recorder: &TraceRecorder) -> Self {
         let mut blocks: Vec<(Arc<RuntimeBlock>, Arc<RuntimeBlock>)> = Vec::new();
         let zones = routing.zones().iter().map(|(zone, block)| {
@@ -95,7 +92,7 @@ impl TracedBlocks {
         }
     }
 
-    /// The block that a copy was made of.
+    /// Returns the original block of `copy`.
     pub(super) fn original(&self, copy: &Arc<RuntimeBlock>) -> Option<&Arc<RuntimeBlock>> {
         let mut blocks = self.blocks.iter();
         let found = blocks.find(|(_, it)| Arc::ptr_eq(it, copy));
@@ -103,7 +100,7 @@ impl TracedBlocks {
     }
 }
 
-/// A copy of a block that counts, logs and keeps nothing.
+/// Returns an instrumented copy of a block without metrics, logs or cache.
 fn copy(block: &RuntimeBlock, recorder: &TraceRecorder) -> RuntimeBlock {
     let stages = |stages: &[Arc<dyn Stage>]| -> Vec<Arc<dyn Stage>> {
         let stages = stages.iter().map(|stage| recorder.wrap(Arc::clone(stage)));
@@ -133,10 +130,10 @@ fn copy(block: &RuntimeBlock, recorder: &TraceRecorder) -> RuntimeBlock {
         late_stages: stages(block.late_stages()),
         response_filters: response_filters.collect(),
         tsig: block.tsig().cloned(),
-        // No zone is handed over, and none is fetched.
+        // A trace neither sends nor fetches zones.
         transfers: None,
         notify_handler: None,
-        // Who wants to know is told what is known now.
+        // A trace reports the current state instead of waiting for sources.
         startup: match block.startup() {
             startup if startup.is_waiting() => StartupProgress::default(),
             startup => startup.clone(),
@@ -149,15 +146,14 @@ fn copy(block: &RuntimeBlock, recorder: &TraceRecorder) -> RuntimeBlock {
     })
 }
 
-// === impl Notes ===
-
 impl TraceRecorder {
-    /// What was said.
+    /// Removes and returns the recorded steps.
     pub(super) fn take(&self) -> Vec<TraceStep> {
         std::mem::take(&mut *self.steps.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// The question that the stages were asked, where a directive may have changed it.
+    /// Returns the name and type that reached the stages, if the block has filters that can change
+    /// them.
     pub(super) fn effective_question(&self) -> Option<(Name, Rtype)> {
         self.question
             .lock()
@@ -171,20 +167,20 @@ impl TraceRecorder {
         failure.unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// A guard or a stage that tells what it says.
+    /// Wraps a query filter or stage so that its results are recorded here.
     fn wrap<T: ?Sized>(&self, inner: Arc<T>) -> Traced<T> {
         let recorder = self.clone();
         Traced { inner, recorder }
     }
 
-    /// Notes what was said.
     fn add(&self, plugin: &'static str, outcome: StepOutcome) {
         let mut steps = self.steps.lock().unwrap_or_else(PoisonError::into_inner);
         steps.push(TraceStep { plugin, outcome });
     }
 }
 
-/// As the last guard, the notes see each question that reaches the stages.
+/// The recorder runs as the last query filter, so that it sees each question that reaches the
+/// stages.
 impl QueryFilter for TraceRecorder {
     fn plugin(&self) -> &'static str {
         "explain"
@@ -192,7 +188,8 @@ impl QueryFilter for TraceRecorder {
 
     fn check(&self, request: &DnsRequest<'_>) -> FilterVerdict {
         let mut question = self.question.lock().unwrap_or_else(PoisonError::into_inner);
-        // Another name is the target of an alias; another type is a finisher's follow-up.
+        // A different name is a CNAME target, which is ignored. A different type is a response
+        // filter's follow-up.
         if let Some(name) = question_name(request.query.question)
             && question.as_ref().is_none_or(|(first, _)| *first == name)
         {
@@ -207,8 +204,6 @@ impl ErrorLog for TraceRecorder {
         *self.failure.lock().unwrap_or_else(PoisonError::into_inner) = Some(reason.to_owned());
     }
 }
-
-// === impl Telling ===
 
 impl<T: ?Sized + fmt::Debug> fmt::Debug for Traced<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -267,7 +262,7 @@ impl Stage for Traced<dyn Stage> {
 
     fn answer(&self, request: &DnsRequest<'_>) -> StageResult {
         let mut result = self.inner.answer(request);
-        // No client waits for this thread, so it signs by itself.
+        // No client is waiting for this thread, so it computes the signatures itself.
         let mut tries = 0..MAX_SIGNINGS;
         while let StageResult::Unsigned(job) = &result {
             result = match tries.next().map(|_| job.run()) {
@@ -291,12 +286,12 @@ impl Stage for Traced<dyn Stage> {
     }
 }
 
-/// The name in a question.
 pub(super) fn question_name(question: &[u8]) -> Option<Name> {
     // Type and class follow the name.
     let (name, _) = question.split_last_chunk::<4>()?;
     Name::from_wire(name).ok()
 }
 
-/// How often one answer is signed, if the zone changes meanwhile or signatures are evicted.
+/// The maximum number of signing attempts for one answer. More than one is needed if the zone
+/// changes or signatures are evicted.
 const MAX_SIGNINGS: usize = 8;

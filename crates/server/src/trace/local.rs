@@ -1,4 +1,4 @@
-//! What the local names say to a question.
+//! The result of the local layers for a traced query.
 
 use portolan_proto::Name;
 use portolan_proto::Qname;
@@ -13,49 +13,47 @@ use crate::local;
 use crate::local::ChainEnd;
 use crate::local::LocalLookup;
 
-/// What the local names say to a question.
+/// The result of looking up a traced query in all local layers of its block.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LocalTrace {
-    /// The layers, in the order in which they are asked.
+    /// The result of each layer, in lookup order.
     pub layers: Vec<LayerTrace>,
-    /// The layer that knows the name, or decides what it means that none does.
+    /// The layer that contains the name, or that determines the response for an unknown name.
     pub decider: Option<LayerId>,
-    /// What is known of the name, if anything is.
+    /// The result at the end of any CNAME chain; `None` if no layer contains the name.
     pub end: Option<LocalTraceResult>,
-    /// The names that aliases lead to, one after another.
+    /// The targets of the CNAME chain, in order.
     pub aliases: Vec<Name>,
 }
 
-/// What one layer says.
+/// The result of looking up a traced query in one local layer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LayerTrace {
-    /// The layer.
+    /// The ID of the layer.
     pub layer: LayerId,
-    /// Its directive.
+    /// The directive that the layer belongs to.
     pub plugin: &'static str,
-    /// Whether it is asked about such names.
+    /// Whether the layer is consulted for this name and type.
     pub serves: bool,
-    /// Whether it has the name.
+    /// Whether the layer contains the name.
     pub has_name: bool,
 }
 
-/// What is known of a name, at the end of its aliases.
+/// The result of a traced local lookup, after following CNAMEs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LocalTraceResult {
-    /// Records of the type.
+    /// There are records of the requested type.
     Answer,
-    /// None of the type.
+    /// The name has no records of the requested type.
     NoData,
-    /// Where it leads is for others to say.
+    /// The CNAME chain leads to a name that is not local.
     External,
-    /// The aliases do not end.
+    /// The CNAME chain loops or is too long.
     Loop,
 }
 
-// === impl LocalWord ===
-
 impl LocalTrace {
-    /// What layers say about a name and a type.
+    /// Looks up a name and type in each of `layers`.
     pub(super) fn look_up(
         name: &Name,
         qtype: Rtype,

@@ -13,8 +13,6 @@ use super::{CLIENT_PORT, LOCALHOST, query};
 use crate::local::{self, ChainEnd, LocalLookup};
 use crate::{DnsRequest, FilterVerdict, RuntimeBlock, Stage, StageResult, Transport};
 
-// === impl Block ===
-
 impl RuntimeBlock {
     /// Returns the name that the stages look up for a query, after `rewrite`.
     pub fn rewritten(&self, name: &Name, qtype: Rtype) -> Name {

@@ -12,7 +12,8 @@ use crate::testing::layer;
 use crate::testing::name;
 use crate::testing::routing;
 
-/// Some names in two layers, the first of which lets those of a zone pass.
+/// Returns a table with names in two layers, and a block whose first layer lets names in zone `y`
+/// fall through.
 fn fixture() -> (Arc<RecordTable>, ListenerRouting) {
     let table = testing::table(&[
         (0, "a.x", a(1)),
@@ -34,7 +35,7 @@ fn fixture() -> (Arc<RecordTable>, ListenerRouting) {
     (table, routing(block(vec![first, second])))
 }
 
-/// What is traced of a question.
+/// Traces a query from localhost.
 fn traced(
     table: &Arc<RecordTable>,
     routing: &ListenerRouting,

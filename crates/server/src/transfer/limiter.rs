@@ -1,4 +1,4 @@
-//! How many transfers go out at a time.
+//! The limit on concurrent outgoing zone transfers.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -10,45 +10,42 @@ use std::sync::Weak;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::sync::Semaphore;
 
-/// Bounds the transfers of a process. Those that have no place wait for one.
+/// A process-wide limit on concurrent outgoing zone transfers, in total and per client. Transfers
+/// above the limit wait in a bounded queue.
 #[derive(Debug)]
 pub struct TransferLimiter {
-    /// Those of all clients.
+    /// The permits shared by all clients.
     all: Arc<Semaphore>,
-    /// Places to wait in.
+    /// The permits for waiting in the queue.
     waiting: Semaphore,
-    /// Those of each client that has some.
+    /// The per-client semaphores, for clients with a running or waiting transfer.
     clients: Mutex<BTreeMap<IpAddr, Weak<Semaphore>>>,
 }
 
-/// A transfer that may begin. It gives its place back at the end.
+/// The right to run one zone transfer. Dropping it releases the global and the per-client permit.
 #[derive(Debug)]
 pub(super) struct TransferPermit {
-    /// Among all.
     _global: OwnedSemaphorePermit,
-    /// Among those of its client.
     _per_client: OwnedSemaphorePermit,
-    /// Those of the client, which are known as long as one has them.
+    /// Keeps the client's semaphore alive, because the limiter holds only a weak reference.
     _client: Arc<Semaphore>,
 }
 
-// === impl TransferPlaces ===
-
 impl TransferLimiter {
-    /// Transfers at a time.
+    /// The maximum number of concurrent transfers.
     pub const MAX_TRANSFERS: usize = 16;
 
-    /// Transfers of one client at a time.
+    /// The maximum number of concurrent transfers to one client.
     pub const MAX_PER_CLIENT: usize = 4;
 
-    /// Transfers that wait at a time, each with its first message.
+    /// The maximum number of waiting transfers, each of which holds its first message.
     const MAX_WAITING: usize = 256;
 
-    /// Waits for a place; `None` if too many wait.
+    /// Waits for a permit. Returns `None` if too many transfers are already waiting.
     pub(super) async fn acquire(&self, client: IpAddr) -> Option<TransferPermit> {
         let _waiting = self.waiting.try_acquire().ok()?;
         let own = self.client_semaphore(client);
-        // A client that has too many keeps nobody else waiting.
+        // Acquire the per-client permit first, so that a client at its limit does not block others.
         let permit = Arc::clone(&own).acquire_owned().await.ok()?;
         Some(TransferPermit {
             _global: Arc::clone(&self.all).acquire_owned().await.ok()?,
@@ -57,7 +54,7 @@ impl TransferLimiter {
         })
     }
 
-    /// The places of a client.
+    /// Returns the semaphore of `client`, creating it if necessary.
     fn client_semaphore(&self, client: IpAddr) -> Arc<Semaphore> {
         let mut clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(known) = clients.get(&client).and_then(Weak::upgrade) {

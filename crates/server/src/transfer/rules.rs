@@ -1,30 +1,30 @@
-//! Who may have which zones.
+//! Access rules for outgoing zone transfers.
 
 use std::net::IpAddr;
 
 use ipnet::IpNet;
 use portolan_proto::Name;
 
-/// Who gets some zones.
+/// A rule that lists the clients which may transfer a set of zones.
 #[derive(Clone, Debug)]
 pub struct TransferRule {
-    /// The zones within these.
+    /// The rule applies to zones at or below these names.
     pub zones: Vec<Name>,
-    /// Who gets them.
+    /// The clients that may transfer those zones.
     pub clients: Vec<TransferClient>,
 }
 
-/// Somebody who gets zones.
+/// A client that is allowed to transfer zones, identified by network and TSIG key.
 #[derive(Clone, Debug)]
 pub struct TransferClient {
-    /// Where from; `None` for anywhere.
+    /// The client's network; `None` for any address.
     pub network: Option<IpNet>,
-    /// What the question has to be signed with.
+    /// The TSIG key that the request must be signed with; `None` if none is required.
     pub key: Option<Name>,
 }
 
-/// Whether a client gets a zone. The rule with the closest zone decides, of several the
-/// first.
+/// Returns whether a client may transfer the zone `apex`. The rule with the closest zone decides,
+/// and among equally close rules the first.
 pub(super) fn is_allowed(
     rules: &[TransferRule],
     apex: &Name,
@@ -35,7 +35,7 @@ pub(super) fn is_allowed(
         let zones = rule.zones.iter().filter(|zone| apex.is_within(zone));
         zones.map(|zone| 1 + zone.label_count()).max().unwrap_or(0)
     };
-    // The last of the greatest is taken, so they are looked at backwards.
+    // `max_by_key` returns the last maximum, so iterate in reverse.
     let closest = rules.iter().rev().max_by_key(closeness);
     let closest = closest.filter(|rule| closeness(rule) > 0);
     closest.is_some_and(|rule| {
@@ -53,7 +53,6 @@ pub(super) fn is_allowed(
 mod tests {
     use super::*;
 
-    /// A rule: zones, network, key.
     fn rule(zone: &str, network: &str, key: &str) -> TransferRule {
         TransferRule {
             zones: vec![zone.parse().unwrap()],

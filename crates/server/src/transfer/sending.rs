@@ -1,4 +1,4 @@
-//! A transfer on its way to a client.
+//! The sending of one outgoing zone transfer.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -11,37 +11,31 @@ use crate::transfer::TransferHandler;
 use crate::transfer::limiter::TransferPermit;
 use crate::tsig::ResponseSigner;
 
-/// The messages of a transfer that are still to be sent.
+/// An outgoing zone transfer, with the messages that remain to be sent.
 #[derive(Debug)]
 pub(crate) struct OutgoingTransfer {
-    /// What counts it.
+    /// The handler whose metrics count this transfer.
     transfers: Arc<TransferHandler>,
-    /// Apex and kind, for that.
+    /// The `zone` and `kind` metric labels.
     labels: (portolan_proto::Name, &'static str),
-    /// Who gets it.
     client: IpAddr,
-    /// The messages.
     messages: TransferEncoder,
-    /// Signs them.
+    /// The TSIG signer, if the request was signed.
     signing: Option<ResponseSigner>,
 }
 
-/// The messages of a transfer that has a place. It is counted when it is dropped.
+/// An iterator over the messages of a transfer that holds a permit. Dropping it records the
+/// transfer's result in the metrics.
 pub(crate) struct TransferMessages {
-    /// Writes them.
     transfer: Box<OutgoingTransfer>,
-    /// The first, until it is taken.
+    /// The first message, until it is returned.
     first: Option<Vec<u8>>,
-    /// Whether all were taken.
+    /// Whether all messages have been returned.
     is_complete: bool,
-    /// Its place.
     _permit: TransferPermit,
 }
 
-// === impl Sending ===
-
 impl OutgoingTransfer {
-    /// Begins to answer a query.
     pub(crate) fn new(
         transfers: &Arc<TransferHandler>,
         query: &Query<'_>,
@@ -58,7 +52,7 @@ impl OutgoingTransfer {
         }
     }
 
-    /// Writes the next message; `false` if there is none.
+    /// Writes the next message to `out`. Returns `false` if there are no more.
     pub(crate) fn next(&mut self, out: &mut Vec<u8>) -> bool {
         let room = self.signing.as_ref().map_or(0, ResponseSigner::room);
         let Some(mut message) = self.messages.next_message(room) else {
@@ -71,8 +65,8 @@ impl OutgoingTransfer {
         true
     }
 
-    /// All messages, the first of which is at hand, as soon as there is a place; `None` if
-    /// there will be none.
+    /// Waits for a permit, then returns all messages, starting with the already written `first`.
+    /// Returns `None` if too many transfers are waiting.
     pub(crate) async fn begin(self: Box<Self>, first: Vec<u8>) -> Option<TransferMessages> {
         Some(TransferMessages {
             _permit: self.transfers.limiter.acquire(self.client).await?,
@@ -82,8 +76,6 @@ impl OutgoingTransfer {
         })
     }
 }
-
-// === impl Messages ===
 
 impl Iterator for TransferMessages {
     type Item = Vec<u8>;

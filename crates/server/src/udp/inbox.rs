@@ -1,7 +1,7 @@
-//! Receiving many datagrams at a time.
+//! Receiving of UDP datagrams in batches.
 //!
-//! The first is waited for, the others are what has arrived meanwhile. What the
-//! kernel has put together (`UDP_GRO`) is taken apart.
+//! The first datagram is waited for, and the rest are those that have already arrived. Datagrams
+//! that the kernel coalesced (`UDP_GRO`) are split again.
 
 use std::net::UdpSocket;
 
@@ -14,31 +14,27 @@ use portolan_proto::HEADER_LEN;
 
 use super::peer::PeerAddr;
 
-/// Queries that have been received together.
+/// The receive buffer of a UDP worker, with the batch of queries that it last received.
 pub(super) struct ReceiveBatch<P> {
-    /// Receives them.
     receiver: BatchReceiver<P>,
-    /// Where each of them is.
     queries: Vec<QueryDatagram<P>>,
 }
 
-/// Where a query is, and where it came from.
+/// The position of one query in the receive buffer, with its sender and destination.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct QueryDatagram<P> {
-    /// Where it begins.
+    /// The offset in the receive buffer.
     start: usize,
-    /// How many octets it has.
+    /// The length in octets.
     length: usize,
-    /// Who sent it.
+    /// The sender's address.
     pub(super) peer: P,
-    /// The address it was sent to; `None` if the socket has just that one.
+    /// The local address that it was sent to; `None` if the socket is bound to a single address.
     pub(super) local: Option<LocalAddress>,
 }
 
-// === impl Inbox ===
-
 impl<P: PeerAddr> ReceiveBatch<P> {
-    /// Room for a batch. With `coalesced`, the kernel may hand over several
+    /// Allocates the buffer for one batch. With `coalesced`, the kernel may deliver several
     /// datagrams of one client as one.
     pub(super) fn new(coalesced: bool) -> Self {
         Self {
@@ -51,8 +47,8 @@ impl<P: PeerAddr> ReceiveBatch<P> {
         }
     }
 
-    /// Receives what there is, [`MAX_RECEIVE_BATCH`] datagrams at most; if it
-    /// `waits`, it does so for the first.
+    /// Receives the datagrams that have arrived, at most [`MAX_RECEIVE_BATCH`]. With `may_block`, it
+    /// waits for the first.
     pub(super) fn receive(&mut self, socket: &UdpSocket, may_block: bool) -> Result<(), Errno> {
         self.queries.clear();
         for received in self.receiver.receive(socket, may_block)? {
@@ -61,12 +57,11 @@ impl<P: PeerAddr> ReceiveBatch<P> {
         Ok(())
     }
 
-    /// The queries.
     pub(super) fn queries(&self) -> &[QueryDatagram<P>] {
         &self.queries
     }
 
-    /// The octets of one of them.
+    /// Returns the message of one query in the batch.
     #[inline]
     pub(super) fn octets(&self, query: &QueryDatagram<P>) -> &[u8] {
         let octets = self.receiver.octets();
@@ -75,15 +70,14 @@ impl<P: PeerAddr> ReceiveBatch<P> {
     }
 }
 
-/// Notes the datagrams that were received as one.
+/// Splits a possibly coalesced datagram into its segments, and appends them to `queries`.
 fn push_segments<P: PeerAddr>(queries: &mut Vec<QueryDatagram<P>>, received: ReceivedDatagram<P>) {
     let mut start = received.start;
     let end = start + received.length;
     let segment = received.segment.unwrap_or(received.length);
     loop {
         let length = segment.max(1).min(end - start);
-        // Of one that is too long the header is left, so that the client hears
-        // FORMERR.
+        // Keep only the header of an oversized datagram, so that the client gets FORMERR.
         let is_long = received.is_truncated || length > MAX_QUERY_SIZE;
         queries.push(QueryDatagram {
             start,
@@ -102,13 +96,13 @@ fn push_segments<P: PeerAddr>(queries: &mut Vec<QueryDatagram<P>>, received: Rec
     }
 }
 
-/// Longest query taken, in octets; a longer one is malformed.
+/// The maximum size of a UDP query, in octets. A longer one is treated as malformed.
 const MAX_QUERY_SIZE: usize = 4096;
 
-/// Most octets that the kernel hands over as one.
+/// The maximum size of a coalesced datagram, in octets.
 const MAX_COALESCED_SIZE: usize = 65_535;
 
-/// Most datagrams among them (`UDP_MAX_SEGMENTS`).
+/// The maximum number of segments in a coalesced datagram (`UDP_MAX_SEGMENTS`).
 const MAX_SEGMENTS: usize = 128;
 
 #[cfg(test)]
@@ -199,7 +193,6 @@ mod tests {
         assert_eq!(texts(&inbox), ["abcd", "efgh", "ij", "alone"]);
     }
 
-    /// A socket and a client of it.
     fn pair() -> (UdpSocket, UdpSocket) {
         let server = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         let client = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
@@ -209,7 +202,6 @@ mod tests {
         (server, client)
     }
 
-    /// What was received.
     fn texts(inbox: &ReceiveBatch<SockaddrIn>) -> Vec<&str> {
         let octets = inbox.queries().iter().map(|query| inbox.octets(query));
         octets.map(|o| std::str::from_utf8(o).unwrap()).collect()

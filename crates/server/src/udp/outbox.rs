@@ -1,10 +1,10 @@
-//! Sending many datagrams at a time.
+//! Sending of UDP datagrams in batches.
 //!
-//! Responses are put one behind the other. Those of one length that follow
-//! one another to one client become one message to the kernel, which cuts it
-//! up again (`UDP_SEGMENT`): it has to find its way through the stack once.
-//! All messages that differ in no more than client and text go by one
-//! `sendmmsg`. What a kernel or a driver refuses is sent one by one.
+//! Responses are stored back to back. A run of consecutive responses of equal length to one client
+//! is passed to the kernel as one message, which the kernel segments (`UDP_SEGMENT`), so that it
+//! traverses the network stack only once. All messages that differ only in client and content are
+//! sent with one `sendmmsg` call. If the kernel or the driver rejects a run, its responses are sent
+//! one by one.
 
 use std::net::UdpSocket;
 use std::ops::Range;
@@ -17,40 +17,36 @@ use portolan_datagram::SendControl;
 use super::peer::PeerAddr;
 use crate::writer::UDP_PAYLOAD;
 
-/// Responses that are sent together.
+/// The send buffer of a UDP worker, which collects responses and sends them as one batch.
 pub(super) struct SendBatch<P> {
-    /// Their octets.
+    /// The contents of all queued responses, back to back.
     octets: Vec<u8>,
-    /// Where each of them is.
+    /// The position and destination of each queued response.
     responses: Vec<OutgoingDatagram<P>>,
-    /// The messages that are sent together.
+    /// The messages for the next `sendmmsg` call, each a response or a run of responses.
     messages: Vec<OutgoingDatagram<P>>,
-    /// Sends them.
     sender: BatchSender<P>,
-    /// Most responses in one message that the kernel cuts up; 1 where it is
-    /// not to be asked.
+    /// The maximum number of responses in one segmented message; 1 if segmentation is disabled.
     segments: usize,
-    /// Responses that the kernel did not take.
+    /// The number of responses that the kernel rejected in the current flush.
     lost: u64,
 }
 
-/// Where a response is, and where it goes to. Also a run of responses.
+/// The position in the send buffer and the destination of one response, or of a run of responses.
 #[derive(Clone, Debug)]
 struct OutgoingDatagram<P> {
-    /// Where its octets are.
+    /// The position in the send buffer.
     range: Range<usize>,
-    /// Who gets it.
+    /// The client's address.
     peer: P,
-    /// Where it is sent from; `None` if the socket has just one address.
+    /// The source address; `None` if the socket is bound to a single address.
     local: Option<LocalAddress>,
-    /// Octets of each response but the last, where there are several; else 0.
+    /// The length of each response of a run except the last; 0 for a single response.
     segment: u16,
 }
 
-// === impl Outbox ===
-
 impl<P: PeerAddr> SendBatch<P> {
-    /// Room for responses. With `segments`, the kernel cuts up runs of them.
+    /// Allocates the buffer. With `segments`, runs of responses use UDP segmentation offload.
     pub(super) fn new(segments: bool) -> Self {
         Self {
             octets: Vec::with_capacity(BUFFER_SIZE),
@@ -62,7 +58,7 @@ impl<P: PeerAddr> SendBatch<P> {
         }
     }
 
-    /// Takes a response. Call [`Self::flush`] once it is full.
+    /// Queues a response. The caller must call [`Self::flush`] once the batch is full.
     pub(super) fn push(&mut self, octets: &[u8], peer: P, local: Option<LocalAddress>) {
         self.write(peer, local, |out| {
             out.extend_from_slice(octets);
@@ -70,15 +66,15 @@ impl<P: PeerAddr> SendBatch<P> {
         });
     }
 
-    /// Takes a response that `write` appends, if it says that it did.
+    /// Queues the response that `write` appends to the buffer, if `write` returns `true`. Returns
+    /// that result.
     pub(super) fn write(
         &mut self,
         peer: P,
         local: Option<LocalAddress>,
         write: impl FnOnce(&mut Vec<u8>) -> bool,
     ) -> bool {
-        // Responses stand one behind the other, without what was begun and
-        // given up.
+        // Discard any partly written response, so that responses stay contiguous.
         let start = self.responses.last().map_or(0, |last| last.range.end);
         self.octets.truncate(start);
         let is_written = write(&mut self.octets);
@@ -93,12 +89,12 @@ impl<P: PeerAddr> SendBatch<P> {
         is_written
     }
 
-    /// Whether there is no room for another response.
+    /// Returns whether the batch must be flushed before another response is queued.
     pub(super) fn is_full(&self) -> bool {
         self.responses.len() >= MAX_RESPONSES || self.octets.len() >= BUFFER_SIZE - MAX_RUN_SIZE
     }
 
-    /// Sends all responses. Gives how many the kernel did not take.
+    /// Sends all queued responses, and returns the number that the kernel rejected.
     pub(super) fn flush(&mut self, socket: &UdpSocket) -> u64 {
         self.lost = 0;
         self.messages.clear();
@@ -107,7 +103,7 @@ impl<P: PeerAddr> SendBatch<P> {
             let rest = self.responses.get(at..).unwrap_or_default();
             let count = run_length(rest, self.segments);
             let message = merge_run(first, rest.get(..count).unwrap_or_default());
-            // What goes by one call has one kind of control message.
+            // All messages of one `sendmmsg` call must have the same control message.
             if let Some(last) = self.messages.last()
                 && (last.local, last.segment) != (message.local, message.segment)
             {
@@ -122,7 +118,7 @@ impl<P: PeerAddr> SendBatch<P> {
         self.lost
     }
 
-    /// Sends the messages.
+    /// Sends the collected messages, retrying a rejected run as separate datagrams.
     fn send(&mut self, socket: &UdpSocket) {
         let mut at = 0;
         while let Some(message) = self.messages.get(at) {
@@ -147,7 +143,7 @@ impl<P: PeerAddr> SendBatch<P> {
         self.messages.clear();
     }
 
-    /// Sends the responses of a run one by one.
+    /// Sends the responses of a run one by one, after the run failed with `error`.
     fn send_separately(&mut self, socket: &UdpSocket, run: &OutgoingDatagram<P>, error: Errno) {
         let control = SendControl {
             local: run.local,
@@ -163,8 +159,8 @@ impl<P: PeerAddr> SendBatch<P> {
             };
             let one = std::slice::from_ref(&one);
             match submit(socket, &mut self.sender, &self.octets, one, control) {
-                // It was the run that was refused, not the client: a driver
-                // without checksums, a path through IPsec.
+                // Segmentation failed rather than the client, as with a driver without checksum
+                // offload or an `IPsec` route. Disable it.
                 Ok(_) if matches!(error, Errno::EIO | Errno::EINVAL) => self.segments = 1,
                 Ok(_) => {}
                 Err(_) => self.lost += 1,
@@ -174,7 +170,7 @@ impl<P: PeerAddr> SendBatch<P> {
     }
 }
 
-/// Hands messages to the kernel. Gives how many it took.
+/// Passes messages to the kernel, and returns the number that it accepted.
 fn submit<P: PeerAddr>(
     socket: &UdpSocket,
     sender: &mut BatchSender<P>,
@@ -189,15 +185,15 @@ fn submit<P: PeerAddr>(
     sender.send(socket, messages, control)
 }
 
-/// How many of the responses, the first included, can be one message: those
-/// to one client from one address that are equally long, and one that is
-/// shorter behind them.
+/// Returns the number of leading responses, at most `max`, that can form one segmented message:
+/// those with the same client, source address and length, optionally followed by one shorter
+/// response.
 fn run_length<P: PeerAddr>(responses: &[OutgoingDatagram<P>], max: usize) -> usize {
     let Some(first) = responses.first() else {
         return 0;
     };
     let segment = first.range.len();
-    // The kernel refuses segments that need fragments.
+    // The kernel rejects segments that would need fragmentation.
     if segment > usize::from(UDP_PAYLOAD) {
         return 1;
     }
@@ -216,7 +212,7 @@ fn run_length<P: PeerAddr>(responses: &[OutgoingDatagram<P>], max: usize) -> usi
     count
 }
 
-/// A run as one message.
+/// Merges a run of responses into one message.
 fn merge_run<P: PeerAddr>(
     first: &OutgoingDatagram<P>,
     run: &[OutgoingDatagram<P>],
@@ -234,16 +230,16 @@ fn merge_run<P: PeerAddr>(
     }
 }
 
-/// Responses that are sent together at most.
+/// The maximum number of responses in one batch.
 const MAX_RESPONSES: usize = portolan_datagram::MAX_SEND_BATCH;
 
-/// Octets of them.
+/// The capacity of the send buffer, in octets.
 const BUFFER_SIZE: usize = 128 * 1024;
 
-/// Most responses in one message (`UDP_MAX_SEGMENTS`, before Linux 6.9).
+/// The maximum number of responses in one message (`UDP_MAX_SEGMENTS` before Linux 6.9).
 const MAX_SEGMENTS: usize = 64;
 
-/// Most octets in one message: what an IPv4 datagram holds, and a bit less.
+/// The maximum size of one message in octets, slightly less than the IPv4 datagram limit.
 const MAX_RUN_SIZE: usize = 65_000;
 
 #[cfg(test)]
@@ -299,7 +295,7 @@ mod tests {
             outbox.push(octets, peer(&client), None);
         }
         assert_eq!(outbox.flush(&server), 0);
-        // This client takes what the kernel has as one for one.
+        // With GRO enabled, the client receives each segmented message as one datagram.
         assert_eq!(read(&client), [&b"aaaabbbbcc"[..], b"dddd"]);
     }
 
@@ -308,7 +304,7 @@ mod tests {
         let (server, client) = (bind(), bind());
         setsockopt(&client, sockopt::RcvBuf, &(4 << 20)).unwrap();
         let mut outbox = SendBatch::<SockaddrIn>::new(true);
-        // More than any kernel takes.
+        // More segments than any kernel accepts.
         outbox.segments = 1000;
         let count = 600;
         for round in 0..2 {
@@ -406,12 +402,10 @@ mod tests {
         assert!(received.iter().all(|octets| octets.len() == 1232));
     }
 
-    /// A socket on a free port.
     fn bind() -> UdpSocket {
         bind_to(Ipv4Addr::LOCALHOST.into())
     }
 
-    /// A socket on a free port of an address.
     fn bind_to(ip: IpAddr) -> UdpSocket {
         let socket = UdpSocket::bind((ip, 0)).unwrap();
         let timeout = Some(Duration::from_millis(100));
@@ -419,7 +413,6 @@ mod tests {
         socket
     }
 
-    /// Where a socket is.
     fn peer(socket: &UdpSocket) -> SockaddrIn {
         match socket.local_addr().unwrap() {
             SocketAddr::V4(v4) => v4.into(),
@@ -427,7 +420,7 @@ mod tests {
         }
     }
 
-    /// What has arrived.
+    /// Reads datagrams until none arrives within the timeout.
     fn read(socket: &UdpSocket) -> Vec<Vec<u8>> {
         let mut buffer = [0; 2048];
         std::iter::from_fn(|| {
@@ -437,7 +430,6 @@ mod tests {
         .collect()
     }
 
-    /// A number as two octets.
     fn encode_number(number: u16) -> Vec<u8> {
         number.to_be_bytes().to_vec()
     }

@@ -1,4 +1,4 @@
-//! Addresses as the kernel has them.
+//! Client addresses in the kernel's socket address formats.
 
 use std::fmt::Debug;
 use std::net::IpAddr;
@@ -9,18 +9,15 @@ use nix::sys::socket::SockaddrIn;
 use nix::sys::socket::SockaddrIn6;
 use nix::sys::socket::SockaddrLike;
 
-/// The address of a client on a socket of one family: no larger than it has
-/// to be, because a batch holds many.
+/// A client's socket address in the kernel's format for one address family, which is compact enough
+/// to store many per batch.
 pub(super) trait PeerAddr: SockaddrLike + Copy + Eq + Debug + 'static {
-    /// As std has it.
+    /// Converts the address to the standard library's type.
     fn to_std(self) -> SocketAddr;
 
-    /// The address alone. An IPv4 client that came through an IPv6 socket is an
-    /// IPv4 client.
+    /// Returns the IP address, converting an IPv4-mapped address to IPv4.
     fn ip(self) -> IpAddr;
 }
-
-// === impl Peer ===
 
 impl PeerAddr for SockaddrIn {
     fn to_std(self) -> SocketAddr {

@@ -14,7 +14,7 @@ use crate::received::ReceivedMessage;
 use crate::rrl::RateLimiter;
 use crate::tally::WorkerMetrics;
 
-/// One query of a remote client.
+/// A UDP query from a client outside the local networks, to which rate limits apply.
 pub(super) struct RemoteQuery<'a, 'm, 's, P> {
     /// The datagram, whose sender gets the response. Behind a proxy that is not the client.
     pub(super) datagram: &'a QueryDatagram<P>,
@@ -22,8 +22,6 @@ pub(super) struct RemoteQuery<'a, 'm, 's, P> {
     /// The query as the fast path has read it, if it may take that path.
     pub(super) read: Option<ParsedQuery<'a, 'm, 's>>,
 }
-
-// === impl Worker ===
 
 impl UdpWorker {
     /// Answers a remote query. `response` is a scratch buffer.

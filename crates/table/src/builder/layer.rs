@@ -1,4 +1,4 @@
-//! What the builder counts in one layer.
+//! The builder's bookkeeping for one layer.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -14,31 +14,27 @@ use crate::counts::is_reverse;
 use crate::snapshot::LayerLookupParams;
 use crate::wire;
 
-/// What the builder counts in one layer.
+/// The builder's counters and name index for one layer.
 pub(super) struct LayerState {
-    /// How its names are read.
     pub(super) options: LayerOptions,
     /// The recent names, which are shared with the snapshots.
     pub(super) history: Arc<NameHistory>,
-    /// Rows of all its sources.
+    /// The number of rows of all sources.
     rows: usize,
-    /// Owners.
+    /// The number of owner names.
     names: usize,
-    /// Owners that are reverse names.
+    /// The number of owners that are reverse names.
     reverse_names: usize,
     /// The number of wildcards, by the wire length of their parent.
     wildcards: BTreeMap<usize, usize>,
-    /// How many owners are below a name, where there are any. A name of this
-    /// map that is no owner is an empty non-terminal (RFC 4592 §2.2.2).
+    /// The number of owners below each ancestor name. A key that is not itself an owner is an empty
+    /// non-terminal (RFC 4592 §2.2.2).
     below: HashMap<Name, u32, RandomState>,
-    /// Rows that are in no RRset.
+    /// The number of rows that are not in any RRset.
     hidden: usize,
 }
 
-// === impl Layer ===
-
 impl LayerState {
-    /// A layer without rows.
     pub(super) fn new(options: LayerOptions) -> Self {
         Self {
             options,
@@ -52,8 +48,7 @@ impl LayerState {
         }
     }
 
-    /// Counts a name that becomes an owner; names above it that begin to exist
-    /// are added to `stale`.
+    /// Registers a new owner. Ancestors that begin to exist are added to `stale`.
     pub(super) fn add_owner(&mut self, owner: &Name, stale: &mut Vec<Name>) {
         self.history.record_added(owner);
         self.names += 1;
@@ -72,8 +67,7 @@ impl LayerState {
         }
     }
 
-    /// Counts a name that is no owner any more; names above it that may cease
-    /// to exist are added to `stale`.
+    /// Unregisters an owner. Ancestors that may cease to exist are added to `stale`.
     pub(super) fn remove_owner(&mut self, owner: &Name, stale: &mut Vec<Name>) {
         self.history.record_removed(owner);
         self.names -= 1;
@@ -104,19 +98,18 @@ impl LayerState {
         self.below.contains_key(name)
     }
 
-    /// Whether there are wildcards.
     pub(super) fn has_wildcards(&self) -> bool {
         !self.wildcards.is_empty()
     }
 
-    /// Counts the rows of an owner, and how many of them are hidden: no longer
-    /// so many, but so many.
+    /// Updates the totals for one owner. `before` and `after` are its numbers of rows and of hidden
+    /// rows.
     pub(super) fn recount(&mut self, before: (usize, usize), after: (usize, usize)) {
         self.rows = self.rows + after.0 - before.0;
         self.hidden = self.hidden + after.1 - before.1;
     }
 
-    /// How the layer is read.
+    /// Returns the layer's lookup parameters for a snapshot.
     pub(super) fn view(&self, id: LayerId) -> LayerLookupParams {
         LayerLookupParams {
             id,
@@ -125,7 +118,7 @@ impl LayerState {
         }
     }
 
-    /// How large the layer is.
+    /// Returns the layer's size statistics.
     pub(super) fn stats(&self, layer: LayerId) -> LayerStats {
         LayerStats {
             layer,

@@ -1,7 +1,7 @@
-//! The builder and the snapshot against a plain model.
+//! Property tests of the builder and snapshot against a simple reference model.
 //!
-//! The model is a map of rows by source. It looks a name up by going through
-//! the text of RFC 4592 over the rows of one layer, with nothing prepared.
+//! The model is a map of rows by source. It looks a name up by applying RFC 4592 directly to the
+//! rows of one layer, without any index.
 
 use std::collections::BTreeMap;
 
@@ -37,40 +37,39 @@ proptest! {
     }
 }
 
-/// Something that happens to a table.
+/// An operation that a test applies to both the table and the model.
 #[derive(Clone, Debug)]
 enum TableAction {
-    /// A source says something else.
+    /// Replaces the rows of a source.
     Apply(SourceChange),
-    /// A layer comes, or reads its names differently.
+    /// Adds a layer, or changes its wildcard depth.
     Add(LayerId, WildcardDepth),
-    /// A layer goes.
+    /// Removes a layer.
     Remove(LayerId),
-    /// Readers see it.
+    /// Publishes the pending changes.
     Publish,
 }
 
-/// What a lookup gives, owned.
+/// An owned copy of a lookup result.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum OwnedLookup {
-    /// `Lookup::Answer`.
+    /// `LayerLookup::Answer`.
     Answer(Rrset),
-    /// `Lookup::Cname`.
+    /// `LayerLookup::Cname`.
     Cname(Rrset),
-    /// `Lookup::Any`.
+    /// `LayerLookup::Any`.
     Any,
-    /// `Lookup::NoData`.
+    /// `LayerLookup::NoData`.
     NoData,
-    /// `Lookup::EmptyNonTerminal`.
+    /// `LayerLookup::EmptyNonTerminal`.
     EmptyNonTerminal,
-    /// `Lookup::Unknown`.
+    /// `LayerLookup::Unknown`.
     Unknown,
 }
 
-/// All there is to know.
+/// The reference model of the table: its layers and the rows of each source.
 #[derive(Default)]
 struct ReferenceModel {
-    /// The layers.
     layers: BTreeMap<LayerId, WildcardDepth>,
     /// The rows of each source.
     rows: BTreeMap<(LayerId, RecordSource), Vec<RecordRow>>,
@@ -81,20 +80,14 @@ type RowsByOwner<'a> = BTreeMap<Vec<Vec<u8>>, Vec<&'a RecordRow>>;
 
 /// A table and its model.
 struct TableAndModel {
-    /// The table.
     table: Arc<RecordTable>,
-    /// Its builder.
     builder: TableBuilder,
-    /// The model.
     model: ReferenceModel,
-    /// Every snapshot so far and what it said when it was new.
+    /// Every snapshot so far, with its lookup results at the time it was published.
     held: Vec<(Arc<TableSnapshot>, Vec<OwnedLookup>)>,
 }
 
-// === impl Pair ===
-
 impl TableAndModel {
-    /// Both empty.
     fn new() -> Self {
         let table = Arc::new(RecordTable::new());
         let mut builder = TableBuilder::new(Arc::clone(&table));
@@ -110,7 +103,7 @@ impl TableAndModel {
         }
     }
 
-    /// Does something to both.
+    /// Applies an action to both the table and the model.
     fn act(&mut self, action: TableAction) -> Result<(), TestCaseError> {
         match action {
             TableAction::Apply(change) => {
@@ -136,7 +129,7 @@ impl TableAndModel {
         Ok(())
     }
 
-    /// Publishes, and compares all that can be seen.
+    /// Publishes, and compares all lookup results with the model.
     fn publish(&mut self) -> Result<(), TestCaseError> {
         let before = self.table.load_full();
         let is_changed = self.builder.publish();
@@ -161,7 +154,7 @@ impl TableAndModel {
         Ok(())
     }
 
-    /// Compares figures and explanations.
+    /// Compares the statistics and explanations with the model.
     fn check_stats(&self) -> Result<(), TestCaseError> {
         let stats = self.builder.stats();
         let zones: Vec<RowsByOwner<'_>> = LAYERS.iter().map(|&id| self.model.zone(id)).collect();
@@ -188,7 +181,7 @@ impl TableAndModel {
         self.check_name_counts()
     }
 
-    /// Compares the census with a count from scratch, and the survey with explanations.
+    /// Compares the name counts with a recount, and the listing with the explanations.
     fn check_name_counts(&self) -> Result<(), TestCaseError> {
         let (mut names, mut origins) = (BTreeSet::new(), BTreeMap::new());
         for ((_, source), rows) in &self.model.rows {
@@ -215,7 +208,7 @@ impl TableAndModel {
         Ok(())
     }
 
-    /// What readers hold has not changed.
+    /// Checks that earlier snapshots have not changed.
     fn check_held(&self) -> Result<(), TestCaseError> {
         for (snapshot, found) in &self.held {
             prop_assert_eq!(&dump(snapshot), found);
@@ -223,8 +216,6 @@ impl TableAndModel {
         Ok(())
     }
 }
-
-// === impl Model ===
 
 impl ReferenceModel {
     /// The rows of one layer by owner.
@@ -238,7 +229,6 @@ impl ReferenceModel {
         zone
     }
 
-    /// Looks a name up.
     fn lookup(
         &self,
         zone: &RowsByOwner<'_>,
@@ -253,7 +243,7 @@ impl ReferenceModel {
         if let Some(rows) = zone.get(&qname) {
             return answer(rows, qtype);
         }
-        // RFC 4592 §2.2.2: what has a name below it exists.
+        // RFC 4592 §2.2.2: a name with a descendant exists.
         let exists = |name: &[Vec<u8>]| zone.keys().any(|owner| owner.starts_with(name));
         let wildcard = |encloser: &[Vec<u8>]| {
             let mut source = encloser.to_vec();
@@ -276,7 +266,7 @@ impl ReferenceModel {
     }
 }
 
-/// What the rows of one owner say about a type.
+/// Returns the expected result for `qtype`, given the rows of one owner.
 fn answer(rows: &[&RecordRow], qtype: Rtype) -> OwnedLookup {
     if qtype == Rtype::ANY {
         return OwnedLookup::Any;
@@ -315,7 +305,7 @@ fn answer(rows: &[&RecordRow], qtype: Rtype) -> OwnedLookup {
     OwnedLookup::Answer(encode(values))
 }
 
-/// All that a snapshot says.
+/// Looks up every test name and type in every layer of a snapshot.
 fn dump(snapshot: &TableSnapshot) -> Vec<OwnedLookup> {
     let qnames = qnames();
     let wires: Vec<&[u8]> = qnames.iter().map(|qname| qname.as_wire()).collect();
@@ -357,7 +347,7 @@ fn labels(name: &Name) -> Vec<Vec<u8>> {
     labels
 }
 
-/// All names that are asked for; owners are among them.
+/// Returns all names that the tests query. Owners are drawn from them.
 fn qnames() -> Vec<Name> {
     let mut texts = vec![
         ".".to_owned(),
@@ -378,13 +368,13 @@ fn qnames() -> Vec<Name> {
     texts.iter().map(|text| text.parse().unwrap()).collect()
 }
 
-/// Anything that can happen.
+/// Generates a random action.
 fn action() -> impl Strategy<Value = TableAction> {
     let layer = || select(&LAYERS[..]);
     let depth = select(&[WildcardDepth::Any, WildcardDepth::One][..]);
     prop_oneof![
         12 => (layer(), source(), vec(row(), 0..4)).prop_map(|(layer, source, mut rows)| {
-            // A source that contradicts itself about a TTL is tested apart.
+            // A source that gives one value two TTLs is tested separately.
             rows.sort();
             rows.dedup_by(|a, b| a.owner == b.owner && a.rdata == b.rdata);
             TableAction::Apply(SourceChange { layer, source, rows })
@@ -395,7 +385,6 @@ fn action() -> impl Strategy<Value = TableAction> {
     ]
 }
 
-/// Some source.
 fn source() -> impl Strategy<Value = RecordSource> {
     select(vec![
         RecordSource::Inline,
@@ -408,7 +397,6 @@ fn source() -> impl Strategy<Value = RecordSource> {
     ])
 }
 
-/// Some row.
 fn row() -> impl Strategy<Value = RecordRow> {
     let alias = |target: &str| Rdata::Cname(target.parse().unwrap());
     let values = vec![
@@ -428,10 +416,10 @@ fn row() -> impl Strategy<Value = RecordRow> {
     prop_oneof![6 => real, 1 => select(qnames()).prop_map(RecordRow::placeholder)]
 }
 
-/// The layers; the second one is not there at first.
+/// The layers. The second one does not exist at first.
 const LAYERS: [LayerId; 2] = [LayerId(0), LayerId(9)];
 
-/// The types asked for.
+/// The types that the tests query.
 const QTYPES: [Rtype; 6] = [
     Rtype::A,
     Rtype::AAAA,

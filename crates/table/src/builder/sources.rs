@@ -1,4 +1,4 @@
-//! The sources, and where their owners belong.
+//! The builder's registry of sources and the hash slots of their owners.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,40 +10,35 @@ use crate::listing::SourcesByNumber;
 use crate::packed::PackedRows;
 use crate::snapshot::HashSlot;
 
-/// The sources.
+/// A slab of all sources, which assigns each a reusable number.
 #[derive(Default)]
 pub(super) struct SourceRegistry {
     /// Number of each source.
     numbers: BTreeMap<Arc<SourceKey>, u32>,
-    /// The sources by number.
     slots: Vec<Option<SourceState>>,
-    /// Numbers that are free.
+    /// The numbers that can be reused.
     free: Vec<u32>,
 }
 
-/// What tells a source from all others.
+/// The unique identity of a source: its layer and description.
 type SourceKey = (LayerId, RecordSource);
 
-/// One source.
+/// The builder's bookkeeping for one source.
 struct SourceState {
-    /// Which.
     key: Arc<SourceKey>,
-    /// Where its owners belong, sorted; two owners may belong to one place.
+    /// The hash slots of the source's owners, sorted. Two owners may share a slot.
     hash_slots: Box<[HashSlot]>,
-    /// How many of its owners are not reverse names.
+    /// The number of the source's owners that are not reverse names.
     names: usize,
 }
 
-// === impl Sources ===
-
 impl SourceRegistry {
-    /// How many sources there are.
     pub(super) fn len(&self) -> usize {
         self.numbers.len()
     }
 
-    /// The number of a source; of one that is not known and asserts nothing,
-    /// none.
+    /// Returns the number of a source, registering it if it is new. Returns `None` for a new source
+    /// without rows.
     pub(super) fn find_or_open(
         &mut self,
         layer: LayerId,
@@ -57,12 +52,12 @@ impl SourceRegistry {
         }
     }
 
-    /// The number of a source.
+    /// Returns the number of a registered source.
     fn find(&self, layer: LayerId, source: &RecordSource) -> Option<u32> {
         self.numbers.get(&(layer, source.clone())).copied()
     }
 
-    /// Adds a source, without owners, and gives its number.
+    /// Registers a source without owners and returns its number.
     fn open(&mut self, layer: LayerId, source: RecordSource) -> u32 {
         let key = Arc::new((layer, source));
         let slot = SourceState {
@@ -90,9 +85,9 @@ impl SourceRegistry {
         }
     }
 
-    /// The sources of a layer.
+    /// Returns the sources of a layer.
     pub(super) fn of_layer(&self, layer: LayerId) -> Vec<RecordSource> {
-        // The smallest source there is begins the range.
+        // `RecordSource::Inline` sorts first, so it starts the range.
         self.numbers
             .range((layer, RecordSource::Inline)..)
             .map(|(key, _)| &**key)
@@ -101,12 +96,11 @@ impl SourceRegistry {
             .collect()
     }
 
-    /// A source by number.
     pub(super) fn source(&self, number: u32) -> Option<&RecordSource> {
         self.slot(number).map(|slot| &slot.key.1)
     }
 
-    /// The sources by number.
+    /// Returns the keys of all sources, indexed by number.
     pub(super) fn all(&self) -> SourcesByNumber {
         let slots = self.slots.iter();
         slots
@@ -114,7 +108,7 @@ impl SourceRegistry {
             .collect()
     }
 
-    /// Notes where the owners of a source belong; gives where they did.
+    /// Stores the hash slots of a source's owners and returns the previous ones.
     pub(super) fn replace(&mut self, number: u32, hash_slots: Box<[HashSlot]>) -> Box<[HashSlot]> {
         match self.slots.get_mut(index(number)) {
             Some(Some(slot)) => std::mem::replace(&mut slot.hash_slots, hash_slots),
@@ -122,7 +116,7 @@ impl SourceRegistry {
         }
     }
 
-    /// Notes how many names a source has, here and in the census.
+    /// Updates the number of a source's names, here and in `name_counts`.
     pub(super) fn recount(&mut self, number: u32, names: usize, name_counts: &mut NameCounts) {
         if let Some(Some(slot)) = self.slots.get_mut(index(number)) {
             let before = std::mem::replace(&mut slot.names, names);
@@ -130,13 +124,12 @@ impl SourceRegistry {
         }
     }
 
-    /// A source by number.
     fn slot(&self, number: u32) -> Option<&SourceState> {
         self.slots.get(index(number))?.as_ref()
     }
 }
 
-/// Where the source of a number stands.
+/// Converts a source number to an index.
 fn index(number: u32) -> usize {
     usize::try_from(number).unwrap_or(usize::MAX)
 }

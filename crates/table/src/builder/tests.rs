@@ -1,4 +1,4 @@
-//! Merging, publishing, and what it costs.
+//! Tests of merging, publishing and their cost.
 
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering;
@@ -114,7 +114,7 @@ fn a_standby_record_is_served_only_while_no_other_source_has_the_name() {
     );
     assert_eq!(reasons.first(), Some(&standby));
 
-    // An alias, too, is worth more than an address that nobody has now.
+    // An active alias also takes precedence over a standby address.
     builder.apply(container("two", &[("a.example", "x.example.", 90)]));
     builder.publish();
     let hidden = explained(&builder, "a.example").into_iter();
@@ -233,10 +233,10 @@ fn changes_without_effect_publish_no_snapshot() {
 
     builder.apply(one.clone());
     assert!(!builder.publish());
-    // The same again, from a source more.
+    // A second source asserts the same row.
     builder.apply(container("two", &[("a.example", "192.0.2.1", 60)]));
     assert!(!builder.publish());
-    // Gone and back.
+    // The row is removed and added again.
     builder.apply(container("one", &[]));
     builder.apply(container("two", &[]));
     builder.apply(one);
@@ -359,14 +359,14 @@ fn a_name_that_thousands_assert_is_written_once_for_all_of_them() {
         ];
         container(&format!("c{number}"), &values)
     };
-    // One after another, these would be 100 million claims to write.
+    // Written one source at a time, this would take 100 million claims.
     for number in 0..10_000 {
         builder.apply(shared(number));
     }
     builder.publish();
     assert_eq!(addresses(&table, "a.example"), (vec![1], 60));
     assert_eq!(builder.stats().rows, 20_000);
-    // What is applied last counts, also of one source.
+    // The last change applied for a source wins.
     for number in 0..9_999 {
         builder.apply(shared(number));
         builder.apply(container(&format!("c{number}"), &[]));
@@ -453,8 +453,8 @@ fn retired_snapshots_are_bounded() {
 #[test]
 fn readers_see_all_of_a_change_or_nothing() {
     let (table, mut builder) = table();
-    // The source moves between two sets of values of two names; whoever reads
-    // sees one of the sets, and in both names the same one.
+    // The source alternates between two sets of values for two names. A reader must see one
+    // complete set, and the same one for both names.
     let sets: [&[u8]; 2] = [&[1, 2, 3, 4, 5], &[11, 12, 13]];
     let change = |set: &[u8]| {
         let rows = set.iter().flat_map(|last| {
@@ -496,7 +496,7 @@ fn readers_see_all_of_a_change_or_nothing() {
     });
 }
 
-/// Two names that a table keeps in one place.
+/// Finds two names with the same hash slot.
 fn colliding_names(snapshot: &TableSnapshot) -> [String; 2] {
     let mut names = BTreeMap::new();
     for number in 0..1_000_000 {
@@ -520,7 +520,7 @@ fn table() -> (Arc<RecordTable>, TableBuilder) {
     (table, builder)
 }
 
-/// What a container asserts.
+/// Builds a change that sets the rows of a container.
 fn container(id: &str, rows: &[(&str, &str, u32)]) -> SourceChange {
     SourceChange {
         layer: LAYER,
@@ -548,12 +548,11 @@ fn row(owner: &str, value: &str, ttl: u32) -> RecordRow {
     }
 }
 
-/// A name.
 fn name(text: &str) -> Name {
     text.parse().unwrap()
 }
 
-/// Who asserts the values of a name, and why they are hidden.
+/// Returns the source of each row of a name, and the reason if the row is hidden.
 fn explained(builder: &TableBuilder, owner: &str) -> Vec<(String, Option<HiddenReason>)> {
     let rows = builder.explain(&name(owner)).into_iter();
     rows.map(|row| (row.source.to_string(), row.hidden))

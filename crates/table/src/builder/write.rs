@@ -1,4 +1,4 @@
-//! From a change to the records of its owners.
+//! Writing of pending changes into the shards of the draft.
 
 use portolan_proto::Name;
 use portolan_proto::RrsetRef;
@@ -27,28 +27,25 @@ use crate::wire;
 use super::TableBuilder;
 use super::layer::LayerState;
 
-/// What one source asserts from now on.
+/// The new rows of one changed source.
 struct SourceRows {
     /// Number of the source.
     source: u32,
-    /// All of its rows.
     rows: PackedRows,
 }
 
-/// A row of what sources assert from now on. Twelve octets: there are as many
-/// as rows.
+/// A reference to one new row, with its owner's hash slot. It is kept to twelve bytes, because
+/// there is one per row.
 #[derive(Clone, Copy)]
 struct RowRef {
-    /// Where its owner belongs.
     hash_slot: HashSlot,
-    /// Which of those who are told.
+    /// The index of the row's source in the list of changed sources.
     source_index: u32,
-    /// Where it begins.
+    /// The offset of the row in the source's packed rows.
     at: u32,
 }
 
-/// Something that one source asserts of an owner from now on, or does not
-/// assert any more.
+/// One source's new rows for one owner, or the withdrawal of its rows.
 struct OwnerUpdate<'a> {
     /// Part of the owner's hash.
     tag: u16,
@@ -56,33 +53,29 @@ struct OwnerUpdate<'a> {
     owner: &'a [u8],
     /// Number of the source.
     source: u32,
-    /// Its rows of that owner; none if it asserts nothing any more.
+    /// The source's rows for the owner; empty if it has withdrawn them.
     rows: &'a [RowRef],
 }
 
-/// What is being written: changes of one layer.
+/// The working state for writing the pending changes of one layer.
 struct LayerWriter<'a> {
-    /// Id of the layer.
     id: LayerId,
-    /// What sources assert from now on.
+    /// The new rows of the changed sources.
     changed: &'a [SourceRows],
-    /// The layer.
     layer: &'a mut LayerState,
-    /// How many names all layers have together, without reverse names.
+    /// The total number of names in all layers, without reverse names.
     names: usize,
-    /// Names above owners whose existence or wildcard may be another.
+    /// The ancestors whose existence or wildcard may have changed.
     stale: Vec<Name>,
-    /// Owners that came or went: of which source, and whether they came.
+    /// The owners that were added or removed: name, source number, and whether it was added.
     change_log: ChangeLog<(Name, u32, bool)>,
 }
 
-// === impl Builder ===
-
 impl TableBuilder {
-    /// Writes what sources assert from now on into the draft.
+    /// Writes all pending changes into the draft.
     pub(super) fn write_pending(&mut self) {
         for (id, changes) in std::mem::take(&mut self.pending) {
-            // It is put back at the end.
+            // The layer is put back at the end.
             let Some(mut layer) = self.layers.remove(&id) else {
                 continue;
             };
@@ -101,7 +94,7 @@ impl TableBuilder {
         }
     }
 
-    /// Writes what some sources of a layer assert from now on.
+    /// Writes the new rows of some sources of one layer into the draft.
     fn write(&mut self, id: LayerId, layer: &mut LayerState, changed: &[SourceRows]) {
         let mut row_refs: Vec<RowRef> =
             Vec::with_capacity(changed.iter().map(|changed| changed.rows.len()).sum());
@@ -169,7 +162,7 @@ impl TableBuilder {
         self.refresh(id, layer, stale);
     }
 
-    /// Replaces records of a shard.
+    /// Applies edits to one shard of the draft.
     fn replace(&mut self, number: u16, edits: &[ShardEdit]) {
         if !edits.is_empty() {
             let octets = self.draft.shard(number).rebuilt(edits);
@@ -179,8 +172,8 @@ impl TableBuilder {
         }
     }
 
-    /// Writes anew what names above owners hold beside their own records:
-    /// the mark of an empty non-terminal, and what the wildcard below holds.
+    /// Rewrites the derived entries of ancestor names: the empty non-terminal marker, and the copy
+    /// of the child wildcard's RRsets.
     fn refresh(&mut self, id: LayerId, layer: &LayerState, stale: Vec<Name>) {
         let slotted = stale
             .into_iter()
@@ -200,7 +193,7 @@ impl TableBuilder {
         }
     }
 
-    /// The record of a name above owners, if it is another from now on.
+    /// Returns the edit for an ancestor's derived entries, or `None` if they are unchanged.
     fn refreshed(
         &self,
         id: LayerId,
@@ -242,11 +235,9 @@ impl TableBuilder {
     }
 }
 
-// === impl Writing ===
-
 impl<'a> LayerWriter<'a> {
-    /// Brings rows into the order of places, sources, owners and values; each
-    /// value of an owner comes once, with the smallest TTL the source gives it.
+    /// Sorts rows by hash slot, source, owner and value. A value that a source repeats is kept
+    /// once, with its smallest TTL.
     fn sort(&self, row_refs: &mut Vec<RowRef>) {
         row_refs.sort_unstable_by(|left, right| {
             let key = |row_refs: &RowRef| (row_refs.hash_slot, row_refs.source_index);
@@ -262,7 +253,7 @@ impl<'a> LayerWriter<'a> {
         });
     }
 
-    /// How many names each of the sources has, without reverse names. `held` is sorted.
+    /// Counts the names of each changed source, without reverse names. `row_refs` must be sorted.
     fn names_by_source(&self, row_refs: &[RowRef]) -> Vec<usize> {
         let mut names = vec![0; self.changed.len()];
         let mut last = None;
@@ -283,19 +274,18 @@ impl<'a> LayerWriter<'a> {
         names
     }
 
-    /// A row.
     fn row(&self, row_refs: &RowRef) -> Option<PackedRow<'a>> {
         self.source_of(row_refs)?.rows.row(row_refs.at)
     }
 
-    /// Who asserts a row.
+    /// Returns the source of a row.
     fn source_of(&self, row_refs: &RowRef) -> Option<&'a SourceRows> {
         self.changed
             .get(usize::try_from(row_refs.source_index).ok()?)
     }
 
-    /// What changes in a shard: `lost` are the places in it where sources had
-    /// owners, `held` what they assert from now on. Both are sorted by place.
+    /// Computes the edits for one shard. `previous` lists the slots in which the changed sources
+    /// had owners, and `row_refs` their new rows. Both are sorted by slot.
     fn edits(
         &mut self,
         shard: ShardView<'_>,
@@ -326,7 +316,7 @@ impl<'a> LayerWriter<'a> {
                 items.extend(dropped(shard, at, *tag, same_slot));
             }
         }
-        // What a source still asserts comes before what it asserted.
+        // New rows sort before the withdrawal of the same source, so deduplication keeps them.
         items.sort_by(|left, right| {
             let key = |item: &OwnerUpdate<'_>| (item.tag, item.source, item.rows.is_empty());
             let ((l, ls, le), (r, rs, re)) = (key(left), key(right));
@@ -341,8 +331,8 @@ impl<'a> LayerWriter<'a> {
             .collect()
     }
 
-    /// The record of an owner after what sources assert of it from now on,
-    /// unless that is what they asserted before.
+    /// Returns the edit that applies `items` to one owner, or `None` if the sources' claims are
+    /// unchanged.
     fn edit(&mut self, shard: ShardView<'_>, items: &[OwnerUpdate<'_>]) -> Option<ShardEdit> {
         let OwnerUpdate { tag, owner, .. } = *items.first()?;
         let at = shard.position(tag, owner).ok();
@@ -395,7 +385,7 @@ impl<'a> LayerWriter<'a> {
         })
     }
 
-    /// Counts what becomes of an owner in the layer.
+    /// Updates the layer's counters, the change log and the stale ancestors for one changed owner.
     fn count(
         &mut self,
         owner: &Name,
@@ -425,7 +415,7 @@ impl<'a> LayerWriter<'a> {
     }
 }
 
-/// That some sources assert nothing of a record any more, of those that do.
+/// Returns a withdrawal for each source in `previous` that has a claim on the record at `at`.
 fn dropped<'a>(
     shard: ShardView<'a>,
     at: usize,
@@ -457,21 +447,21 @@ fn dropped<'a>(
     sources.into_iter().map(item).collect()
 }
 
-/// The claims of one layer; they are sorted.
+/// Returns the claims of one layer. `claims` must be sorted.
 fn of_layer<'a, 'c>(claims: &'a [RowClaim<'c>], layer: LayerId) -> &'a [RowClaim<'c>] {
     let start = claims.partition_point(|claim| claim.layer < layer);
     let end = claims.partition_point(|claim| claim.layer <= layer);
     claims.get(start..end).unwrap_or_default()
 }
 
-/// Appends an RRset to a run.
+/// Appends an RRset to a buffer of encoded entries.
 fn push(run: &mut Vec<u8>, layer: LayerId, slot: EntryKind, rrset: RrsetRef<'_>) {
     write_entry(run, layer, slot, |out| {
         out.extend_from_slice(rrset.as_wire());
     });
 }
 
-/// Splits the items that are alike off the front.
+/// Splits off the leading items that satisfy `is_alike`.
 fn split_leading<'a, T>(items: &mut &'a [T], is_alike: impl Fn(&T) -> bool) -> &'a [T] {
     let length = items.partition_point(is_alike);
     let (taken, rest) = items.split_at(length);

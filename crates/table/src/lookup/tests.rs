@@ -1,4 +1,4 @@
-//! Lookups by the text of RFC 4592, and where layers differ from it.
+//! Tests of lookups against RFC 4592, including where layers deliberately differ.
 
 use std::sync::Arc;
 
@@ -40,8 +40,7 @@ fn the_rfc_4592_example_matches_except_at_empty_non_terminals() {
         ("host2.example", Rtype::A, "192.0.2.2"),
         ("_tcp.host2.example", Rtype::A, "192.0.2.2"),
         ("_telnet._tcp.host2.example", Rtype::A, "192.0.2.2"),
-        // host1.example holds data: without the name below it, it and not the
-        // wildcard would be found.
+        // host1.example has records, so it blocks the wildcard for the names below it.
         ("_tcp.host1.example", Rtype::A, "empty"),
         ("host3.example", Rtype::ANY, "any"),
         ("example", Rtype::ANY, "any"),
@@ -135,7 +134,7 @@ fn a_missing_layer_has_no_names() {
     assert_eq!(found, LayerLookup::Unknown);
 }
 
-/// What is found, in words.
+/// Looks a name up and describes the result as text.
 fn found(snapshot: &TableSnapshot, qname: &str, qtype: Rtype) -> String {
     let qname: Name = qname.parse().unwrap();
     match snapshot.lookup(LayerId(0), qname.as_wire(), qtype) {

@@ -1,4 +1,4 @@
-//! Shards with some records replaced.
+//! Copy-on-write editing of shards.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -15,39 +15,32 @@ use super::offset_of;
 use super::read_provenance;
 use super::tag_of;
 
-/// What takes the place of one record.
+/// The replacement for one name's record in a shard.
 #[derive(Debug)]
 pub(crate) struct ShardEdit {
     /// Part of the owner's hash.
     pub(crate) tag: u16,
-    /// Whose record.
     pub(crate) owner: Name,
-    /// Its entries from now on; none if the name exists no more.
+    /// The new entries; empty if the name is removed.
     pub(crate) entries: Vec<u8>,
-    /// Who asserts them.
     pub(crate) provenance: Provenance,
-    /// What its chunk says, if the word is [`Word::Told`].
+    /// The encoded claims, if the provenance is [`Provenance::PerRow`].
     pub(crate) chunk: Vec<u8>,
 }
 
-/// A shard in the making.
+/// A builder for the four sections of a new shard.
 #[derive(Default)]
 struct ShardBuilder {
-    /// The index; records begin at zero.
+    /// The index, with offsets relative to the start of the records.
     index: Vec<u8>,
-    /// The records.
     records: Vec<u8>,
-    /// The words.
     provenances: Vec<u8>,
-    /// The chunks.
     chunks: Vec<u8>,
 }
 
-// === impl Shard ===
-
 impl ShardView<'_> {
-    /// The shard with some records replaced; `edits` are sorted by tag and
-    /// owner, and have each owner once. A shard without records is none.
+    /// Returns a copy of the shard with `edits` applied, or `None` if no record is left. `edits`
+    /// must be sorted by tag and owner, with each owner at most once.
     pub(crate) fn rebuilt(self, edits: &[ShardEdit]) -> Option<Arc<[u8]>> {
         let mut draft = ShardBuilder::default();
         draft.records.reserve(self.0.len());
@@ -73,7 +66,7 @@ impl ShardView<'_> {
         draft.finish()
     }
 
-    /// Splits chunks behind those of some records, which come first.
+    /// Splits `chunks` after the chunks of the given records, which must come first.
     fn split_chunks(self, records: Range<usize>, chunks: &[u8]) -> (&[u8], &[u8]) {
         let provenances = self.provenances().get(records).unwrap_or_default();
         let per_row = provenances
@@ -87,11 +80,9 @@ impl ShardView<'_> {
     }
 }
 
-// === impl Draft ===
-
 impl ShardBuilder {
-    /// Copies records of a shard, whose chunks come first in `chunks`; gives
-    /// the chunks that follow.
+    /// Copies a range of records from a shard. Their chunks must come first in `chunks`; the
+    /// remaining chunks are returned.
     fn copy<'a>(&mut self, from: ShardView<'_>, range: Range<usize>, chunks: &'a [u8]) -> &'a [u8] {
         let slots = from.index().get(range.clone()).unwrap_or_default();
         let Some(start) = slots.first().map(offset_of) else {
@@ -113,7 +104,7 @@ impl ShardBuilder {
         rest
     }
 
-    /// Appends a record, unless it holds nothing.
+    /// Appends a record, unless it has no entries.
     fn push(&mut self, edit: &ShardEdit) {
         if edit.entries.is_empty() {
             return;
@@ -132,13 +123,12 @@ impl ShardBuilder {
         }
     }
 
-    /// Appends to the index.
     fn slot(&mut self, tag: u16, offset: usize) {
         self.index.extend_from_slice(&tag.to_le_bytes());
         self.index.extend_from_slice(&as_number(offset));
     }
 
-    /// The shard.
+    /// Assembles the shard, or returns `None` if it has no records.
     fn finish(mut self) -> Option<Arc<[u8]>> {
         if self.index.is_empty() {
             return None;
@@ -164,7 +154,6 @@ impl ShardBuilder {
     }
 }
 
-/// A number as octets.
 fn as_number(number: usize) -> [u8; U32_LEN] {
     let number = u32::try_from(number).expect("memory ends before a shard does");
     number.to_le_bytes()

@@ -1,4 +1,4 @@
-//! Shards as octets.
+//! Tests of the shard encoding.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -58,14 +58,12 @@ proptest! {
 /// Tag and owner of a record.
 type RecordKey = (u16, &'static str);
 
-/// What a record holds.
+/// The expected contents of a record in the model.
 #[derive(Clone, Debug)]
 struct ExpectedRecord {
     /// Layers of its entries.
     layers: Vec<u16>,
-    /// Who asserts it.
     provenance: Provenance,
-    /// Its chunk.
     chunk: Vec<u8>,
 }
 
@@ -224,12 +222,11 @@ fn a_truncated_shard_does_not_panic() {
     }
 }
 
-/// Some record's key.
 fn key() -> impl Strategy<Value = RecordKey> {
     (select(&TAGS[..]), select(&OWNERS[..]))
 }
 
-/// What some record holds; nothing at times.
+/// Generates the contents of a record, which may be empty.
 fn held() -> impl Strategy<Value = ExpectedRecord> {
     let layers = vec(0..3u16, 0..4).prop_map(|mut layers| {
         layers.sort_unstable();
@@ -251,7 +248,6 @@ fn held() -> impl Strategy<Value = ExpectedRecord> {
     })
 }
 
-/// Edits in order.
 fn sorted(mut edits: Vec<ShardEdit>) -> Vec<ShardEdit> {
     edits.sort_by(|l, r| (l.tag, &l.owner).cmp(&(r.tag, &r.owner)));
     edits
@@ -275,13 +271,10 @@ fn edit(tag: u16, owner: &str, layers: &[u16]) -> ShardEdit {
     }
 }
 
-/// A name.
 fn name(text: &str) -> Name {
     text.parse().unwrap()
 }
 
-/// The tags of records.
 const TAGS: [u16; 4] = [0, 1, 0x8000, u16::MAX];
 
-/// The owners of records.
 const OWNERS: [&str; 4] = [".", "a", "b", "a.b"];

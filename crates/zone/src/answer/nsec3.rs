@@ -1,8 +1,8 @@
-//! The proofs of zones that were signed elsewhere with NSEC3 (RFC 5155 §7.2).
+//! Denial proofs for zones that were signed elsewhere with NSEC3 (RFC 5155 §7.2).
 //!
-//! The tree of names tells the closest encloser, so the number of labels in a query does not change
-//! how many names are hashed. A denial hashes three at most, or twelve if the closest encloser or
-//! the wildcard is not in the chain. An answer from a wildcard hashes one.
+//! The closest encloser is found in the tree of names, so the number of labels in a query does not
+//! change how many names are hashed. A denial hashes three at most, or twelve if the closest
+//! encloser or the wildcard is not in the chain. An answer from a wildcard hashes one.
 
 use std::iter;
 
@@ -16,8 +16,6 @@ use crate::tree::NameSearchResult;
 
 /// A name and its ancestors in wire form, indexed by their number of labels below the apex.
 type AncestorNames<'n> = SmallVec<[&'n [u8]; 8]>;
-
-// === impl Search ===
 
 impl AnswerBuilder<'_> {
     /// Looks up a name that is not below a zone cut, and adds the NSEC3 records for the result.

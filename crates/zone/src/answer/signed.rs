@@ -1,4 +1,4 @@
-//! What is special about the answers of zones that are signed here.
+//! The parts of answering that are specific to zones signed by this server.
 
 use std::sync::Arc;
 
@@ -20,10 +20,8 @@ use crate::key::NameKey;
 use crate::tree::NameSearchResult;
 use crate::tree::ZoneNode;
 
-// === impl Search ===
-
 impl AnswerBuilder<'_> {
-    /// Notes that an RRset of the response is to be signed, unless it is another zone's.
+    /// Queues an RRset of the response for signing, unless the zone is not authoritative for it.
     pub(super) fn request_signatures(
         &mut self,
         signer: &Arc<Signer>,
@@ -48,9 +46,10 @@ impl AnswerBuilder<'_> {
         });
     }
 
-    /// Answers a query for RRSIG, which no RRset of a name stands for.
+    /// Answers a query for RRSIG. Signatures are not stored in the zone, so they are requested for
+    /// every RRset of the name.
     pub(super) fn add_all_signatures(&mut self, name: &Name, node: &ZoneNode) {
-        // RFC 3225 §3: who asks for the type gets it without DO, too.
+        // RFC 3225 §3: an explicit query for RRSIG is answered even without DO.
         self.signer = self.zone.signer();
         let start = self.unsigned.len();
         for set in &node.sets {
@@ -61,8 +60,8 @@ impl AnswerBuilder<'_> {
         }
     }
 
-    /// Looks a name up where denials are compact (RFC 9824 §3). `None` if the answer is that of
-    /// any zone.
+    /// Looks up a name in a zone with compact denials (RFC 9824 §3). Returns `None` if the ordinary
+    /// lookup gives the right answer.
     pub(super) fn step_compact(&mut self, name: &Name, key: &NameKey) -> Option<LookupStep> {
         if self.qtype == nsec::NXNAME {
             self.reply.rcode = Rcode::FORMERR;
@@ -109,13 +108,13 @@ impl AnswerBuilder<'_> {
         Some(LookupStep::Done(LookupOutcome::CompactDenial))
     }
 
-    /// Proves that a name has no other types than `node`, and tells of no other name.
+    /// Adds a compact NSEC that lists the types of `node` without revealing any other name.
     pub(super) fn deny_compactly_at(&mut self, name: &Name, node: &ZoneNode) {
         let next = self.compact_next(name, node);
         self.add_compact_denial(name, nsec::rdata(&next, nsec::types(node)));
     }
 
-    /// Adds an NSEC that was made for this question.
+    /// Adds a synthesized NSEC record and queues it for signing.
     fn add_compact_denial(&mut self, owner: &Name, rdata: Vec<u8>) {
         let Some((signer, ttl)) = self.signer.zip(self.nsec_ttl()) else {
             return;
@@ -132,21 +131,22 @@ impl AnswerBuilder<'_> {
         });
     }
 
-    /// The TTL that all NSEC records of the zone have.
+    /// Returns the TTL that all NSEC records of the zone share.
     fn nsec_ttl(&self) -> Option<u32> {
         self.apex_node?.set(Rtype::NSEC).map(RrsetRef::ttl)
     }
 
-    /// The next name in the compact NSEC of a name that has the records of `node`.
+    /// Returns the next name for the compact NSEC of `name`, whose records are in `node`.
     fn compact_next(&self, name: &Name, node: &ZoneNode) -> Name {
-        // RFC 9824 §3.4: the names below a delegation are not this zone's.
+        // RFC 9824 §3.4: the names below a delegation do not belong to this zone.
         match nsec::is_delegation(node) {
             true => nsec::after_descendants(name, self.zone.apex()),
             false => nsec::successor(name, self.zone.apex()),
         }
     }
 
-    /// The records of `node` under a name, with an NSEC that tells of no other name.
+    /// Returns a copy of `node` for `name`, with its NSEC replaced by a compact one that reveals no
+    /// other name.
     fn compact_node(&self, name: &Name, node: &ZoneNode) -> ZoneNode {
         let (apex, next) = (self.zone.apex(), self.compact_next(name, node));
         let replaced = |set: &Rrset| match set.rtype() {

@@ -1,4 +1,4 @@
-//! Answers, by the table of RFC 1034 §4.3.2 and what has been added to it.
+//! Tests of answers, following the algorithm of RFC 1034 §4.3.2 and its later extensions.
 
 use super::*;
 use crate::InputFile;
@@ -14,8 +14,9 @@ fn zone(text: &str) -> Zone {
     loaded.unwrap_or_else(|error| panic!("{error}")).zone
 }
 
-/// A question and what is said to it, in one line: the code, `aa`, the end; then the
-/// records as owner and type, with `!` before authority and `+` before additional.
+/// Answers a query and formats the result as one line: the response code, `aa` and the outcome,
+/// then the owner and type of each record, prefixed with `!` for the authority section and `+` for
+/// the additional section.
 fn query(zone: &Zone, question: &str) -> String {
     let (name, rest) = question.split_once(' ').unwrap();
     let (qtype, is_signed) = match rest.split_once(' ') {
@@ -67,14 +68,14 @@ fn query(zone: &Zone, question: &str) -> String {
     summary
 }
 
-/// Holds answers against what is expected.
+/// Asserts the formatted answer of each query.
 fn check(zone: &Zone, cases: &[(&str, &str)]) {
     for (question, expected) in cases {
         assert_eq!(query(zone, question), *expected, "{question}");
     }
 }
 
-/// What the zones of these tests begin with.
+/// The records that most test zones start with.
 const ZONE_HEADER: &str = "$TTL 300\n@ SOA ns a 1 2 3 4 60\n@ NS ns\nns A 192.0.2.1\n";
 
 #[test]
@@ -123,7 +124,7 @@ fn the_negative_ttl_is_the_lesser_of_soa_ttl_and_minimum() {
 
 #[test]
 fn a_wildcard_matches_only_missing_names() {
-    // RFC 4592 §2.2.1 has this zone.
+    // The example zone of RFC 4592 §2.2.1.
     let zone = zone(
         "$TTL 300\n@ SOA ns a 1 2 3 4 60\n@ NS ns.example.com.\n* TXT \"a wildcard\"\n* MX 10 host1\n\
          sub.* TXT \"not a wildcard\"\nhost1 A 192.0.2.1\n_ssh._tcp.host1 SRV 0 0 22 host1\n\
@@ -160,7 +161,7 @@ fn a_wildcard_does_not_match_below_an_existing_name() {
             ("x.y.d A", "NOERROR aa x.y.d:A"),
             ("x.c.d A", "NXDOMAIN aa passes !@:SOA"),
             ("c.d A", "NOERROR aa passes !@:SOA"),
-            // The wildcard exists and has nothing.
+            // The wildcard is an empty non-terminal.
             ("x.e A", "NOERROR aa passes !@:SOA"),
         ],
     );

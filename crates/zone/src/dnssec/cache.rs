@@ -1,4 +1,4 @@
-//! Signatures that were made, by what they cover.
+//! A cache of signatures, keyed by the RRset that they cover.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -17,29 +17,27 @@ use ring::digest::digest;
 
 use super::canonical::CanonicalRrset;
 
-/// The signatures of RRsets. Those that are used once, as for random names, do not displace
-/// those that are used often.
+/// A scan-resistant cache of RRset signatures. Entries that are used once, such as those for random
+/// names, do not evict frequently used ones.
 pub struct SignatureCache(Cache<Box<[u8]>, Arc<RrsetSignatures>>);
 
 /// The signatures of one RRset.
 #[derive(Debug)]
 pub(super) struct RrsetSignatures {
-    /// The data of an RRSIG record for each key.
+    /// The RDATA of one RRSIG record per signing key.
     pub(super) rdata: Box<[Box<[u8]>]>,
-    /// When they are handed out.
+    /// The period in which the signatures are served, in Unix seconds.
     pub(super) fresh: Range<u32>,
-    /// When they expire.
+    /// The expiration time of the signatures, in Unix seconds.
     pub(super) expiry: u32,
 }
 
-/// A key that is looked up.
+/// A borrowed cache key, which allows lookups without allocation.
 #[derive(Hash)]
 struct CacheKeyRef<'a>(&'a [u8]);
 
-// === impl SignatureCache ===
-
 impl SignatureCache {
-    /// Has room for the signatures of so many RRsets from now on.
+    /// Resizes the cache to hold the signatures of at least `capacity` RRsets.
     pub fn set_capacity(&self, capacity: usize) {
         let capacity = capacity.max(MIN_CAPACITY).next_multiple_of(SHARDS) as u64;
         if capacity != self.0.capacity() {
@@ -47,19 +45,18 @@ impl SignatureCache {
         }
     }
 
-    /// Of how many RRsets it has signatures.
+    /// Returns the number of RRsets with cached signatures.
     pub fn entries(&self) -> usize {
         self.0.len()
     }
 
-    /// The signatures of an RRset, unless it is time to replace them.
+    /// Returns the cached signatures of an RRset, or `None` if they are missing or due for renewal.
     pub(super) fn get_fresh(&self, set: &CanonicalRrset, now: u32) -> Option<Arc<RrsetSignatures>> {
         self.0
             .get(&CacheKeyRef(&cache_key(set)))
             .filter(|found| found.fresh.contains(&now))
     }
 
-    /// Keeps the signatures of an RRset.
     pub(super) fn insert(&self, set: &CanonicalRrset, signatures: Arc<RrsetSignatures>) {
         self.0.insert(cache_key(set).into(), signatures);
     }
@@ -71,7 +68,8 @@ impl Default for SignatureCache {
             .shards(SHARDS)
             .estimated_items_capacity(MIN_CAPACITY)
             .weight_capacity(MIN_CAPACITY as u64)
-            // The rest is for new signatures, which have to stay until their queries go on.
+            // The rest is for new signatures, which must stay cached until the queries that wait
+            // for them resume.
             .hot_allocation(0.75)
             .build()
             .expect("both capacities are given");
@@ -92,15 +90,13 @@ impl fmt::Debug for SignatureCache {
     }
 }
 
-// === impl Wanted ===
-
 impl Equivalent<Box<[u8]>> for CacheKeyRef<'_> {
     fn equivalent(&self, kept: &Box<[u8]>) -> bool {
         are_equal(self.0, kept)
     }
 }
 
-/// What the signatures of an RRset are kept under.
+/// Returns the cache key of an RRset: its identity, or a SHA-256 digest of it if that is long.
 fn cache_key(set: &CanonicalRrset) -> Cow<'_, [u8]> {
     match set.identity() {
         octets if octets.len() <= MAX_KEY_BYTES => octets.into(),
@@ -108,12 +104,12 @@ fn cache_key(set: &CanonicalRrset) -> Cow<'_, [u8]> {
     }
 }
 
-/// Most octets of an RRset that is kept whole, about what fits a response over UDP; a digest
-/// stands for a longer one.
+/// The maximum length of an RRset that is used as a cache key without hashing, about the size of a
+/// UDP response.
 const MAX_KEY_BYTES: usize = 1_232;
 
-/// Least room: enough for all queries that may wait for signatures.
+/// The minimum capacity, enough for all queries that may be waiting for signatures.
 const MIN_CAPACITY: usize = 4_096;
 
-/// Parts of the cache, each with a lock of its own.
+/// The number of independently locked shards.
 const SHARDS: usize = 16;

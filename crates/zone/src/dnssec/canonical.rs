@@ -1,4 +1,4 @@
-//! An RRset as its signatures cover it (RFC 4034 §6).
+//! The canonical form of an RRset, which signatures cover (RFC 4034 §6).
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -9,25 +9,22 @@ use portolan_proto::Rtype;
 
 use crate::fields;
 
-/// An RRset in canonical form. It can be filled again, which saves allocations.
+/// An RRset in canonical form. The buffer is reusable, which saves allocations.
 #[derive(Clone, Debug)]
 pub(super) struct CanonicalRrset {
-    /// Its type.
     pub(super) rtype: Rtype,
-    /// Its TTL in the zone.
+    /// The original TTL, as in the zone.
     pub(super) ttl: u32,
-    /// What tells its signer from others, owner, type and TTL, then length and data of each record.
+    /// The signer's digest, the owner, the type and the TTL, followed by the length and RDATA of
+    /// each record.
     octets: Vec<u8>,
-    /// Where the owner is in these.
+    /// The position of the owner name in `octets`.
     owner: Range<usize>,
-    /// Where the data of each record is.
+    /// The position of each record's RDATA in `octets`.
     rdata: Vec<Range<usize>>,
 }
 
-// === impl Canonical ===
-
 impl CanonicalRrset {
-    /// Has no records yet.
     pub(super) const fn new() -> Self {
         Self {
             rtype: Rtype(0),
@@ -38,7 +35,8 @@ impl CanonicalRrset {
         }
     }
 
-    /// Becomes another RRset. `signer` is a digest of all else that goes into its signatures.
+    /// Replaces the contents with another RRset. `signer` is a digest of all other inputs to its
+    /// signatures.
     pub(super) fn fill(
         &mut self,
         signer: u64,
@@ -66,7 +64,7 @@ impl CanonicalRrset {
         self.sort(first);
     }
 
-    /// Puts the records, which begin at `first`, in order and has each once (RFC 4034 §6.3).
+    /// Sorts and deduplicates the records, which begin at offset `first` (RFC 4034 §6.3).
     fn sort(&mut self, first: usize) {
         let data = |range: &Range<usize>| self.octets.get(range.clone());
         if self.rdata.is_sorted_by(|a, b| data(a) < data(b)) {
@@ -84,12 +82,12 @@ impl CanonicalRrset {
         self.octets.drain(unsorted);
     }
 
-    /// What is equal where the same signatures will do.
+    /// Returns bytes that are equal for two RRsets exactly if they can share signatures.
     pub(super) fn identity(&self) -> &[u8] {
         &self.octets
     }
 
-    /// The records, as they are signed.
+    /// Returns the records in the wire format that is signed.
     pub(super) fn records(&self) -> Vec<u8> {
         let mut records = Vec::new();
         for rdata in &self.rdata {
@@ -99,7 +97,8 @@ impl CanonicalRrset {
         records
     }
 
-    /// How many labels the owner has, without that of a wildcard (RFC 4034 §3.1.3).
+    /// Returns the number of labels in the owner name, not counting a wildcard label (RFC 4034
+    /// §3.1.3).
     pub(super) fn labels(&self) -> u8 {
         let owner = self.slice(&self.owner);
         let (mut rest, mut count) = (owner.strip_prefix(b"\x01*").unwrap_or(owner), 0);
@@ -110,16 +109,15 @@ impl CanonicalRrset {
         count
     }
 
-    /// Some of the octets.
     fn slice(&self, range: &Range<usize>) -> &[u8] {
         self.octets.get(range.clone()).unwrap_or_default()
     }
 }
 
-/// The data with its names in lower case, for the types of RFC 4034 §6.2 but NSEC (RFC 6840
-/// §5.1). Later types, such as HTTPS, are signed as they are (RFC 3597 §7).
+/// Returns the RDATA with its names in lowercase, for the types of RFC 4034 §6.2 except NSEC (RFC
+/// 6840 §5.1). Later types, such as HTTPS, are signed unchanged (RFC 3597 §7).
 fn lowercase_names(rtype: Rtype, rdata: &[u8]) -> Cow<'_, [u8]> {
-    // The octets of a serial or a port may look like capitals.
+    // Skip numeric fields: the octets of a serial or a port may look like uppercase letters.
     let names = match rtype.0 {
         // SOA
         6 => rdata.split_last_chunk::<20>().map(|(names, _)| names),

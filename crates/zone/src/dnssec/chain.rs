@@ -1,4 +1,4 @@
-//! A zone with its keys and its NSEC chain, kept up to date name by name.
+//! Adds DNSKEY records and the NSEC chain to a zone, and updates them incrementally.
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -18,21 +18,20 @@ use crate::tree::NodeChange;
 use crate::tree::ZoneNode;
 use crate::zone::is_cut;
 
-/// A zone with all that DNSSEC adds to it but the signatures.
+/// A zone with its DNSSEC keys and NSEC chain added, but without signatures.
 #[derive(Clone, Debug)]
 pub struct ChainedZone {
-    /// The zone without.
+    /// The input zone, without DNSSEC records.
     plain: Zone,
-    /// The zone with.
+    /// The zone with keys and NSEC records.
     zone: Zone,
-    /// The TTL of its NSEC records.
+    /// The TTL of the NSEC records.
     ttl: u32,
 }
 
-// === impl Chained ===
-
 impl ChainedZone {
-    /// Adds keys and chain to a zone. Of the zone as it was `before` all is kept that still holds.
+    /// Adds the keys and the NSEC chain to `plain`, reusing the unchanged nodes of the previous
+    /// version `before`.
     pub fn new(plain: &Zone, signer: &Arc<Signer>, before: Option<&Self>) -> Self {
         // RFC 9077 §3.1
         let soa_ttl = plain
@@ -71,13 +70,13 @@ impl ChainedZone {
         }
     }
 
-    /// The zone that answers.
+    /// Returns the zone with keys and NSEC records, from which queries are answered.
     pub fn zone(&self) -> &Zone {
         &self.zone
     }
 
-    /// The names whose records or next names are others now. `None` if a zone cut came or went,
-    /// which changes all names below it.
+    /// Returns the names whose records or NSEC successors have changed. Returns `None` if a zone
+    /// cut was added or removed, which affects all names below it.
     fn changed_keys(&self, plain: &Zone, signer: &Arc<Signer>) -> Option<BTreeSet<NameKey>> {
         let mut keys = BTreeSet::new();
         if self.zone.signer() != Some(signer) {
@@ -100,10 +99,11 @@ impl ChainedZone {
     }
 }
 
-/// A name with its NSEC, and the apex with the keys as well.
+/// Returns a copy of `node` with its NSEC record and, at the apex, the keys. Returns `None` if no
+/// records remain.
 fn link_node(zone: &Zone, node: &ZoneNode, signer: &Signer, ttl: u32) -> Option<Arc<ZoneNode>> {
     let mut node = node.clone();
-    // What another signer has left behind would contradict the chain.
+    // Records left by another signer would contradict the chain.
     node.sets
         .retain(|set| !matches!(set.rtype(), Rtype::RRSIG | Rtype::NSEC | Rtype::NSEC3));
     for set in &mut node.sets {
@@ -127,8 +127,8 @@ fn link_node(zone: &Zone, node: &ZoneNode, signer: &Signer, ttl: u32) -> Option<
     (!node.sets.is_empty()).then(|| Arc::new(node))
 }
 
-/// Adds the keys to the apex. Those of the zone's file stay: they may be another signer's
-/// (RFC 8901).
+/// Adds the keys to the apex. Keys from the zone file are kept, because they may belong to another
+/// signer (RFC 8901).
 fn add_keys(apex: &mut ZoneNode, signer: &Signer) {
     for set in signer.apex_sets.iter().map(Rrset::borrowed) {
         let mut octets = set.as_wire().to_vec();
@@ -140,8 +140,8 @@ fn add_keys(apex: &mut ZoneNode, signer: &Signer) {
     }
 }
 
-/// An RRset with the names in its data in lower case. The signatures of newer types cover the
-/// case, which NSD does not keep as a secondary.
+/// Returns the RRset with the names in its RDATA in lowercase. The signatures of newer types cover
+/// the case, which NSD does not preserve as a secondary.
 fn with_lowercase_names(set: RrsetRef<'_>) -> Rrset {
     let (rtype, mut octets) = (set.rtype(), Vec::new());
     for rdata in set.rdata() {
@@ -155,14 +155,14 @@ fn with_lowercase_names(set: RrsetRef<'_>) -> Rrset {
     RrsetRef::from_wire(&octets).to_rrset()
 }
 
-/// A SOA whose MINIMUM is `most` or less.
+/// Returns the SOA with its MINIMUM field capped at `max_ttl`.
 fn cap_soa_minimum(soa: RrsetRef<'_>, max_ttl: u32) -> Option<Rrset> {
     let (rest, minimum) = soa.as_wire().split_last_chunk()?;
     let minimum = u32::from_be_bytes(*minimum).min(max_ttl);
     Some(RrsetRef::from_wire(&[rest, &minimum.to_be_bytes()].concat()).to_rrset())
 }
 
-/// Gives a name an RRset, in the place of what it has of that type.
+/// Inserts an RRset into `node`, replacing any RRset of the same type.
 pub(super) fn replace_rrset(node: &mut ZoneNode, set: Rrset) {
     node.sets.retain(|it| it.rtype() != set.rtype());
     let at = node.sets.partition_point(|it| it.rtype() < set.rtype());
@@ -170,7 +170,7 @@ pub(super) fn replace_rrset(node: &mut ZoneNode, set: Rrset) {
     node.sets.insert(at, set);
 }
 
-/// The highest delegation or DNAME above a name: it takes the name out of the chain.
+/// Returns the highest delegation or DNAME above a name. Such a name is not part of the NSEC chain.
 pub(crate) fn cut_above<'z>(zone: &'z Zone, key: &NameKey) -> Option<&'z ZoneNode> {
     let path = std::iter::once(&[][..]).chain(key.path());
     let above = path.take_while(|above| zone.has_cuts() && above.len() < key.octets().len());
@@ -179,7 +179,7 @@ pub(crate) fn cut_above<'z>(zone: &'z Zone, key: &NameKey) -> Option<&'z ZoneNod
         .find(|node| is_cut(node))
 }
 
-/// The name that follows one of the chain.
+/// Returns the name that follows `node` in the NSEC chain.
 fn next_name(zone: &Zone, node: &ZoneNode) -> Name {
     let from = match (node.key.octets(), is_cut(node)) {
         (key, false) => [key, &[0]].concat(),
@@ -193,5 +193,5 @@ fn next_name(zone: &Zone, node: &ZoneNode) -> Name {
     }
 }
 
-/// LP (RFC 6742), which has a name in its data.
+/// The LP type (RFC 6742), whose RDATA contains a name.
 const LP: Rtype = Rtype(107);

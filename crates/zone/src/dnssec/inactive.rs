@@ -1,4 +1,4 @@
-//! Why a key does not sign, and which of its times have to change so that it does.
+//! Explains why a key does not sign, and which of its times must change to activate it.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -12,8 +12,6 @@ pub struct InactiveKey {
     /// A sentence with the command that makes the key sign.
     pub remedy: String,
 }
-
-// === impl InactiveKey ===
 
 impl InactiveKey {
     /// Describes a key that is not active at `now`.

@@ -1,4 +1,4 @@
-//! A key that signs zones.
+//! DNSSEC signing keys.
 
 use std::fmt;
 
@@ -13,27 +13,25 @@ use ring::signature::RsaKeyPair;
 
 use super::timing::KeyTiming;
 
-/// A key with its private part and its times.
+/// A DNSSEC signing key, with its private part and its timing metadata.
 pub struct ZoneKey {
-    /// The zone that it was made for.
+    /// The zone that the key was generated for.
     pub(super) owner: Name,
-    /// Whether it signs every zone of its directive, because its file names no zone.
+    /// Whether the key signs every zone of its directive, because its file names no zone.
     pub(super) signs_any_zone: bool,
-    /// The data of its DNSKEY record.
+    /// The RDATA of the DNSKEY record.
     pub(super) dnskey: Box<[u8]>,
-    /// The TTL of that record.
+    /// The TTL of the DNSKEY record.
     pub(super) ttl: u32,
-    /// The number of its algorithm.
+    /// The DNSSEC algorithm number.
     pub(super) algorithm: u8,
-    /// Whether it has the SEP flag of a key-signing key (RFC 4034 §2.1.1).
+    /// Whether the key has the SEP flag of a key-signing key (RFC 4034 §2.1.1).
     pub(super) is_entry_point: bool,
-    /// Its times.
     pub(super) timing: KeyTiming,
-    /// What signs.
     pub(super) pair: SigningKeyPair,
 }
 
-/// Both parts of a key.
+/// A public and private key of one of the supported algorithms.
 pub(super) enum SigningKeyPair {
     /// Algorithms 13 and 14 (RFC 6605).
     Ecdsa(EcdsaKeyPair),
@@ -43,15 +41,13 @@ pub(super) enum SigningKeyPair {
     Rsa(RsaKeyPair, &'static dyn RsaEncoding),
 }
 
-// === impl ZoneKey ===
-
 impl ZoneKey {
-    /// The zone that it was made for.
+    /// Returns the zone that the key was generated for.
     pub fn owner(&self) -> &Name {
         &self.owner
     }
 
-    /// Its key tag (RFC 4034 appendix B).
+    /// Returns the key tag (RFC 4034 appendix B).
     pub fn tag(&self) -> u16 {
         let octets = self.dnskey.iter().zip([8, 0].into_iter().cycle());
         let sum: u32 = octets
@@ -61,12 +57,13 @@ impl ZoneKey {
         u16::from_be_bytes([high, low])
     }
 
-    /// How many of its times have come: what it does changes only with this number.
+    /// Returns how many of the key's timing events have passed. The key's state changes only when
+    /// this number does.
     pub fn times_passed(&self, now: u32) -> usize {
         self.timing.passed(now)
     }
 
-    /// Its DS record for a zone, as a line of the parent's zone file.
+    /// Formats the key's DS record for the zone `apex` as a line of the parent's zone file.
     pub fn ds_line(&self, apex: &Name) -> String {
         let ds = self.ds(apex);
         let digest: String = ds
@@ -81,7 +78,7 @@ impl ZoneKey {
         )
     }
 
-    /// The data of its DS record for a zone (RFC 4034 §5.1).
+    /// Returns the RDATA of the key's DS record for the zone `apex` (RFC 4034 §5.1).
     pub(super) fn ds(&self, apex: &Name) -> Vec<u8> {
         let digest = digest(&SHA256, &[apex.as_wire(), &self.dnskey].concat());
         [
@@ -92,8 +89,8 @@ impl ZoneKey {
         .concat()
     }
 
-    /// The signature of some octets; `None` if the system has no random numbers, or the parts
-    /// of an RSA key do not fit.
+    /// Signs `octets`. Returns `None` if the system's random number generator fails or the
+    /// components of an RSA key are inconsistent.
     pub(super) fn sign(&self, octets: &[u8]) -> Option<Vec<u8>> {
         let random = SystemRandom::new();
         match &self.pair {

@@ -1,5 +1,5 @@
-//! The two files of a key, as `dnssec-keygen` and `ldns-keygen` write them. No message repeats
-//! a value of the private one.
+//! Parses the `.key` and `.private` files that `dnssec-keygen` and `ldns-keygen` write. Error
+//! messages never quote a value from the private file.
 
 use std::sync::Arc;
 
@@ -23,23 +23,20 @@ use crate::master::ParseErrorKind;
 
 /// A `.private` file: lines of the form `Name: value`.
 struct PrivateKeyFile {
-    /// Its path.
     name: Arc<str>,
-    /// Its text.
     text: String,
 }
 
-/// Line and column.
+/// A line and column in a key file.
 type LineColumn = (u32, usize);
-
-// === impl ZoneKey ===
 
 impl ZoneKey {
     /// Reads a key from its `.key` and `.private` files.
     ///
     /// # Errors
     ///
-    /// The first mistake in either, or why such a key does not sign here.
+    /// Fails if either file is invalid, the files do not match, or the key is of an unsupported
+    /// kind.
     pub fn read(public: InputFile, private: InputFile) -> Result<Self, ParseError> {
         let file = Arc::clone(&public.name);
         let no_include =
@@ -98,10 +95,9 @@ impl ZoneKey {
     }
 }
 
-// === impl Private ===
-
 impl PrivateKeyFile {
-    /// The key on a curve; `None` if its parts do not belong together.
+    /// Builds an ECDSA or Ed25519 key pair. Returns `Ok(None)` if the private and public parts do
+    /// not match.
     fn elliptic(&self, algorithm: u8, public: &[u8]) -> Result<Option<SigningKeyPair>, ParseError> {
         let mut secret = self.octets("PrivateKey")?;
         let (curve, length) = match algorithm {
@@ -112,11 +108,11 @@ impl PrivateKeyFile {
                 return Ok(pair.ok().map(SigningKeyPair::Ed25519));
             }
         };
-        // Tools leave out the zeros that a number begins with.
+        // Tools omit the leading zeros of the number.
         while secret.len() < length {
             secret.insert(0, 0);
         }
-        // RFC 6605 §4: the point lacks the octet that says that it is uncompressed.
+        // RFC 6605 §4: the key omits the prefix octet that marks an uncompressed point.
         let point = [&[4], public].concat();
         let pair = EcdsaKeyPair::from_private_key_and_public_key(
             curve,
@@ -127,7 +123,7 @@ impl PrivateKeyFile {
         Ok(pair.ok().map(SigningKeyPair::Ecdsa))
     }
 
-    /// The RSA key; `None` if its parts do not belong together.
+    /// Builds an RSA key pair. Returns `Ok(None)` if the private and public parts do not match.
     fn rsa(
         &self,
         algorithm: u8,
@@ -149,7 +145,6 @@ impl PrivateKeyFile {
         Ok(pair.ok().map(|pair| SigningKeyPair::Rsa(pair, padding)))
     }
 
-    /// The times.
     fn timing(&self) -> Result<KeyTiming, ParseError> {
         if let Some((_, position)) = self.field("Revoke") {
             let message = "revoked keys are not supported: run 'dnssec-settime -R none'";
@@ -160,7 +155,8 @@ impl PrivateKeyFile {
             active: self.span("Activate", "Inactive")?,
             synced: self.span("SyncPublish", "SyncDelete")?,
         };
-        // The tools that write no `Created` know no times: their keys always sign.
+        // Tools that write no `Created` line do not support timing metadata, so their keys always
+        // sign.
         if self.field("Created").is_none() && timing.published.from.is_none() {
             timing.active.from.get_or_insert(0);
         }
@@ -172,7 +168,7 @@ impl PrivateKeyFile {
         Ok(timing)
     }
 
-    /// The times of two lines.
+    /// Parses the period between the times in the fields `from` and `until`.
     fn span(&self, from: &str, until: &str) -> Result<TimeSpan, ParseError> {
         let time = |name| {
             let time = self.field(name).map(|(value, position)| {
@@ -188,7 +184,7 @@ impl PrivateKeyFile {
         })
     }
 
-    /// The octets that a line has in base 64.
+    /// Decodes the Base64 value of the field `name`.
     fn octets(&self, name: &str) -> Result<Vec<u8>, ParseError> {
         let field = self.field(name);
         let octets = field.and_then(|(value, _)| base64(value));
@@ -198,7 +194,7 @@ impl PrivateKeyFile {
         })
     }
 
-    /// The value of a line, and where it stands.
+    /// Returns the value of the field `name` and its position in the file.
     fn field(&self, name: &str) -> Option<(&str, LineColumn)> {
         (1..).zip(self.text.lines()).find_map(|(number, line)| {
             let (found, rest) = line.split_once(':')?;
@@ -212,7 +208,8 @@ impl PrivateKeyFile {
     }
 }
 
-/// Exponent and modulus of a public key (RFC 3110 §2), if they are of a size that signs here.
+/// Splits a public key into exponent and modulus (RFC 3110 §2). Returns `None` if their sizes are
+/// not supported.
 fn rsa_parts(public: &[u8]) -> Option<rsa::PublicKeyComponents<&[u8]>> {
     let (length, rest) = public.split_first()?;
     let (e, n) = rest.split_at_checked(usize::from(*length))?;
@@ -220,7 +217,6 @@ fn rsa_parts(public: &[u8]) -> Option<rsa::PublicKeyComponents<&[u8]>> {
     is_supported.then_some(rsa::PublicKeyComponents { n, e })
 }
 
-/// A mistake in a file of a key.
 fn key_error(file: &Arc<str>, position: Option<LineColumn>, message: &str) -> ParseError {
     ParseError {
         file: Arc::clone(file),
@@ -229,13 +225,11 @@ fn key_error(file: &Arc<str>, position: Option<LineColumn>, message: &str) -> Pa
     }
 }
 
-/// What a `.key` file has to have.
 const EXPECTED_ONE_DNSKEY: &str =
     "expected one DNSKEY record with flags 256 or 257, as dnssec-keygen writes it";
 
-/// What an RSA key has to be like.
 const UNSUPPORTED_RSA_SIZE: &str = "an RSA key needs 2048, 3072 or 4096 bits and an exponent of 65537 or \
                          more: create a key with 'dnssec-keygen -a 13'";
 
-/// The TTL of a key whose file has none.
+/// The TTL of a key whose file does not specify one.
 pub(super) const DEFAULT_KEY_TTL: u32 = 3_600;

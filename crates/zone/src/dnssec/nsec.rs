@@ -8,17 +8,18 @@ use portolan_proto::Rtype;
 
 use crate::tree::ZoneNode;
 
-/// Stands in the NSEC of a name that does not exist (RFC 9824 §2).
+/// The pseudo-type that marks a nonexistent name in an NSEC bitmap (RFC 9824 §2).
 pub(crate) const NXNAME: Rtype = Rtype(128);
 
-/// An NSEC record with this [`rdata`].
+/// Builds an NSEC RRset with one record; see [`rdata`].
 pub(crate) fn rrset(next: &Name, types: impl Iterator<Item = Rtype> + Clone, ttl: u32) -> Rrset {
     let mut octets = Vec::new();
     Rrset::write_record(&mut octets, Rtype::NSEC, ttl, &rdata(next, types));
     RrsetRef::from_wire(&octets).to_rrset()
 }
 
-/// The data of an NSEC record that lists itself, its signatures, and `types`, which ascend.
+/// Builds the RDATA of an NSEC record that lists NSEC, RRSIG and `types`, which must be in
+/// ascending order.
 pub(crate) fn rdata(next: &Name, types: impl Iterator<Item = Rtype> + Clone) -> Vec<u8> {
     let lower = types.clone().filter(|rtype| *rtype < Rtype::RRSIG);
     let higher = types.filter(|rtype| *rtype > Rtype::NSEC);
@@ -39,23 +40,25 @@ pub(crate) fn rdata(next: &Name, types: impl Iterator<Item = Rtype> + Clone) -> 
     rdata
 }
 
-/// The types that the NSEC of a name lists: glue at a delegation is none (RFC 4035 §2.3).
+/// Returns the types that the NSEC of `node` lists. Glue at a delegation is excluded (RFC 4035
+/// §2.3).
 pub(crate) fn types(node: &ZoneNode) -> impl Iterator<Item = Rtype> + Clone {
     let (types, is_ours) = (node.sets.iter().map(Rrset::rtype), !is_delegation(node));
     types.filter(move |rtype| is_ours || matches!(*rtype, Rtype::NS | Rtype::DS))
 }
 
-/// Whether an RRset of a zone with an NSEC chain gets signatures (RFC 4035 §2.2).
+/// Returns whether an RRset of a zone with an NSEC chain gets signatures (RFC 4035 §2.2).
 pub(crate) fn is_signed(node: &ZoneNode, rtype: Rtype) -> bool {
     node.has(Rtype::NSEC) && (matches!(rtype, Rtype::DS | Rtype::NSEC) || !is_delegation(node))
 }
 
-/// Whether another zone begins at a name.
+/// Returns whether `node` is a delegation to a child zone.
 pub(crate) fn is_delegation(node: &ZoneNode) -> bool {
     !node.key.octets().is_empty() && node.has(Rtype::NS)
 }
 
-/// The very next name in canonical order; after the last one of a zone, its apex.
+/// Returns the immediate successor of `name` in canonical order, wrapping around to the apex after
+/// the last possible name.
 pub(crate) fn successor(name: &Name, apex: &Name) -> Name {
     let mut wire = [0; 2 + MAX_NAME];
     let (child, _) = wire.split_at_mut(2 + name.as_wire().len());
@@ -65,7 +68,7 @@ pub(crate) fn successor(name: &Name, apex: &Name) -> Name {
     Name::from_wire(child).unwrap_or_else(|_| after_descendants(name, apex))
 }
 
-/// The very next name that is not below this one.
+/// Returns the first name in canonical order that follows `name` and all of its descendants.
 pub(crate) fn after_descendants(name: &Name, apex: &Name) -> Name {
     let names = std::iter::successors(Some(name.clone()), Name::parent);
     let next = names
@@ -74,7 +77,8 @@ pub(crate) fn after_descendants(name: &Name, apex: &Name) -> Name {
     next.unwrap_or_else(|| apex.clone())
 }
 
-/// The name with its first label raised by the least step, if there is a step left.
+/// Returns `name` with its first label incremented by the smallest step, or `None` if that label is
+/// the last possible one.
 fn next_sibling(name: &Name) -> Option<Name> {
     let (label, parent) = (name.labels().next()?, name.parent()?);
     let with = |head: &[u8], last: u8| {
@@ -84,7 +88,7 @@ fn next_sibling(name: &Name) -> Option<Name> {
     with(label, 0).or_else(|| {
         let at = label.iter().rposition(|octet| *octet < u8::MAX)?;
         let (last, head) = label.get(..=at)?.split_last()?;
-        // A capital counts as its small letter, which is far ahead.
+        // Skip uppercase letters, which sort as their lowercase forms.
         with(
             head,
             if *last == b'A' - 1 {
@@ -96,5 +100,5 @@ fn next_sibling(name: &Name) -> Option<Name> {
     })
 }
 
-/// Most octets of the bitmap of one window of types.
+/// The maximum size of the bitmap of one type window.
 const MAX_BITMAP_BYTES: usize = 32;

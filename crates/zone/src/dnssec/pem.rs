@@ -1,5 +1,5 @@
-//! Private keys in PEM files, as OpenSSL writes them and a-healthy-dns reads them. No message
-//! repeats any part of the file.
+//! Reads private keys from PEM files, as written by OpenSSL and used by a-healthy-dns. Error
+//! messages never quote any part of the file.
 
 use std::sync::Arc;
 
@@ -29,15 +29,13 @@ const EC_PUBLIC_KEY: &[u8] = &[0x06, 7, 0x2a, 0x86, 0x48, 0xce, 0x3d, 0x02, 0x01
 const P256: &[u8] = &[0x06, 8, 0x2a, 0x86, 0x48, 0xce, 0x3d, 0x03, 0x01, 0x07];
 const P384: &[u8] = &[0x06, 5, 0x2b, 0x81, 0x04, 0x00, 0x22];
 
-// === impl ZoneKey ===
-
 impl ZoneKey {
     /// Reads a key in PKCS #8, PKCS #1 or SEC 1 form. The key has flags 256 and always signs.
-    /// `owner` only names it in messages.
+    /// `owner` is only used to name the key in messages.
     ///
     /// # Errors
     ///
-    /// If the file contains no unencrypted private key that can sign with `algorithm`.
+    /// Fails if the file contains no unencrypted private key that can sign with `algorithm`.
     pub fn read_pem(owner: Name, algorithm: u8, file: InputFile) -> Result<Self, ParseError> {
         let key_error = |message: &str| ParseError {
             file: Arc::clone(&file.name),

@@ -1,4 +1,4 @@
-//! Signatures for the RRsets of a response.
+//! Adds signatures to the RRsets of a response.
 
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -14,68 +14,62 @@ use super::canonical::CanonicalRrset;
 use super::signer::SignError;
 use super::signer::Signer;
 
-/// An RRset of a response that is to be signed. Until then records of it may be left out, put
-/// in another order, or get a lower TTL.
+/// An RRset of a response that still needs signatures. Until it is signed, its records may be
+/// removed, reordered or given a lower TTL.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UnsignedRrset {
-    /// What signs it.
     pub(crate) signer: Arc<Signer>,
-    /// Where it stands.
     pub(crate) section: Section,
-    /// Its owner in the response.
+    /// The owner name as it appears in the response.
     pub owner: Name,
-    /// The wildcard that it comes from (RFC 4035 §5.3.2).
+    /// The wildcard that the RRset was expanded from, if any (RFC 4035 §5.3.2).
     pub(crate) wildcard: Option<Name>,
-    /// Its type.
+    /// The type of the RRset.
     pub rtype: Rtype,
-    /// The TTL that is signed: that in the zone, or any higher one (RFC 4035 §5.3.3).
+    /// The original TTL to sign: the TTL in the zone, or any higher value (RFC 4035 §5.3.3).
     pub ttl: u32,
-    /// Whether the signatures take its place, because only they are asked for.
+    /// Whether the signatures replace the RRset in the response, because the query is for RRSIG.
     pub(crate) is_replaced: bool,
 }
 
-/// An RRset whose signatures have to be made.
+/// An RRset whose signatures are not cached and have to be created.
 #[derive(Debug)]
 pub struct MissingSignatures {
-    /// What signs it.
     signer: Arc<Signer>,
-    /// The RRset.
     set: CanonicalRrset,
 }
 
-// === impl Missing ===
-
 impl MissingSignatures {
-    /// Makes the signatures and keeps them, unless that was done meanwhile. This takes up to a
-    /// few milliseconds.
+    /// Creates and caches the signatures, unless they have been cached in the meantime. This takes
+    /// up to a few milliseconds.
     ///
     /// # Errors
     ///
-    /// Why they cannot be made.
+    /// Fails if no key is active, the clock is wrong or the random number generator fails.
     pub fn sign(&self, now: u32) -> Result<(), SignError> {
         self.signer.sign(&self.set, now).map(drop)
     }
 }
 
-/// Puts the signatures that are kept behind their RRsets, and makes none. Gives what is missing:
-/// the response is fit to be sent only if that is nothing.
+/// Inserts cached signatures after their RRsets, without creating any. Returns the RRsets whose
+/// signatures are missing; the response may only be sent if there are none.
 ///
 /// # Errors
 ///
-/// A zone cannot be signed now.
+/// Fails if the zone of an RRset cannot be signed at `now`.
 pub fn add_signatures(
     reply: &mut DecodedReply,
     unsigned: Vec<UnsignedRrset>,
     now: u32,
 ) -> Result<Vec<MissingSignatures>, SignError> {
     thread_local! {
-        /// Room for one RRset, which no response has to allocate.
+        /// A reusable buffer for one RRset, which avoids an allocation per response.
         static SET: RefCell<CanonicalRrset> = const { RefCell::new(CanonicalRrset::new()) };
     }
     SET.with_borrow_mut(|set| add_signatures_with(&mut reply.records, unsigned, set, now))
 }
 
-/// Does [`add_signatures`], with `set` as room for each RRset in turn.
+/// Implements [`add_signatures`], using `set` as a scratch buffer.
 fn add_signatures_with(
     records: &mut Vec<ReplyRecord>,
     unsigned: Vec<UnsignedRrset>,

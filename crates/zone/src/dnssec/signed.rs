@@ -1,4 +1,4 @@
-//! A version of a zone with all its signatures, as secondaries get it.
+//! Fully signed versions of zones, for transfer to secondaries.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -13,23 +13,21 @@ use super::nsec;
 use crate::Zone;
 use crate::tree::ZoneNode;
 
-/// A version with all its signatures.
+/// A version of a zone with all of its signatures.
 #[derive(Clone, Debug)]
 pub struct SignedZone {
-    /// The version without them.
+    /// The zone with keys and NSEC chain, but without signatures.
     chained: Arc<Zone>,
-    /// The version with them.
+    /// The zone with signatures.
     zone: Arc<Zone>,
-    /// No signature expires before this.
+    /// A lower bound on the expiration times of all signatures, in Unix seconds.
     expiry: u32,
 }
 
-// === impl Signed ===
-
 impl SignedZone {
-    /// Signs a version that has a signer. While that stays the same, the names that did not
-    /// change keep the signatures that they had `before`. `None` if it cannot sign, or if the
-    /// version is wanted no more.
+    /// Signs all RRsets of `chained`. If the signer is unchanged, unchanged names keep their
+    /// signatures from `before`. Returns `None` if the zone has no signer, signing fails, or
+    /// `evicted` returns `false`.
     pub fn new(
         chained: &Arc<Zone>,
         before: Option<&Self>,
@@ -78,18 +76,18 @@ impl SignedZone {
         })
     }
 
-    /// The zone with its signatures.
+    /// Returns the zone with its signatures.
     pub fn zone(&self) -> &Arc<Zone> {
         &self.zone
     }
 
-    /// No signature expires before this.
+    /// Returns a lower bound on the expiration times of all signatures, in Unix seconds.
     pub fn expiry(&self) -> u32 {
         self.expiry
     }
 }
 
-/// A name with its signatures. Lowers `expiry` to the first of theirs.
+/// Returns a copy of `node` with its signatures, and lowers `expiry` to their earliest expiration.
 fn sign_node(zone: &Zone, node: &ZoneNode, expiry: &mut u32, now: u32) -> Option<Arc<ZoneNode>> {
     let (signer, owner) = (zone.signer()?, node.key.to_name(zone.apex()));
     let (mut canonical, mut octets) = (CanonicalRrset::new(), Vec::new());

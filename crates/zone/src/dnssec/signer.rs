@@ -1,4 +1,4 @@
-//! The keys of a zone at one time, and the signatures that they make.
+//! Selects the keys of a zone for a point in time and creates signatures with them.
 
 use std::fmt;
 use std::sync::Arc;
@@ -15,76 +15,74 @@ use super::canonical::CanonicalRrset;
 use super::inactive::InactiveKey;
 use super::key::ZoneKey;
 
-/// Signs the RRsets of one zone. Immutable: when a time of a key comes, there is another.
+/// The signing keys and settings of one zone. It is immutable: a new signer is built whenever a
+/// key's timing event passes.
 pub struct Signer {
-    /// The apex of the zone.
     apex: Name,
-    /// How it signs.
     pub(super) policy: SigningPolicy,
-    /// What signs DNSKEY, CDS and CDNSKEY.
+    /// The keys that sign DNSKEY, CDS and CDNSKEY.
     for_keys: SigningKeySet,
-    /// What signs all else.
+    /// The keys that sign all other types.
     for_data: SigningKeySet,
     /// The DNSKEY, CDS and CDNSKEY RRsets.
     pub(super) apex_sets: Vec<Rrset>,
-    /// Seconds for which a signature holds.
+    /// The validity period of a signature, in seconds.
     validity: u32,
-    /// Why it cannot sign.
+    /// The reason why signing is impossible, if it is.
     error: Option<SignError>,
-    /// The best key to bring into use, if none is active.
+    /// The best key to activate, if none is active.
     inactive_key: Option<InactiveKey>,
-    /// A digest of all that makes the signed zone differ from the unsigned one.
+    /// A digest of everything that makes the signed zone differ from the unsigned one.
     digest: u64,
-    /// Is told how many signatures were made.
+    /// A metrics callback that receives the number of signatures created.
     on_signed: Box<dyn Fn(usize) + Send + Sync>,
 }
 
-/// How zones are signed.
+/// The settings for signing zones.
 #[derive(Clone, Debug)]
 pub struct SigningPolicy {
     /// Whether denials are compact (RFC 9824).
     pub is_compact: bool,
-    /// Whether the zones have CDS and CDNSKEY records (RFC 7344).
+    /// Whether CDS and CDNSKEY records are published (RFC 7344).
     pub has_cds: bool,
-    /// Whether other servers go by the serials: then each [`RENEWAL_PERIOD`] has a version.
+    /// Whether other servers rely on the serials. If so, each [`RENEWAL_PERIOD`] produces a new
+    /// version of the zone.
     pub is_shared: bool,
-    /// Most seconds for which a denial is believed.
+    /// The maximum TTL of negative answers, in seconds.
     pub max_negative_ttl: u32,
-    /// A clock that says an earlier time is wrong.
+    /// The earliest plausible time, in Unix seconds. A clock that reports an earlier time is wrong.
     pub earliest: u32,
-    /// Where signatures are kept.
+    /// The cache that stores the signatures.
     pub cache: Arc<SignatureCache>,
 }
 
-/// Why there are no signatures.
+/// The reason why signatures cannot be created.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SignError {
-    /// The times of all keys lie ahead, or behind.
+    /// Every key is either not yet active or retired.
     #[error("no key is active")]
     NoActiveKey,
-    /// Signatures would have expired by the right time.
+    /// The clock is so far behind that new signatures could already be expired.
     #[error("the system clock is earlier than the build time of this program")]
     Clock,
-    /// The cryptography has failed.
+    /// The signing operation failed.
     #[error("the system's random number generator failed")]
     Random,
 }
 
-/// Keys that sign the same RRsets.
+/// A group of keys that sign the same RRsets.
 struct SigningKeySet {
-    /// The keys.
     keys: Vec<Arc<ZoneKey>>,
-    /// A digest of them, of the apex and of the validity.
+    /// A digest of the keys, the apex and the validity period.
     digest: u64,
 }
 
-/// How often the signatures of a zone that is transferred are looked through, in seconds.
+/// The interval at which the signatures of a transferred zone are checked for renewal, in seconds.
 pub const RENEWAL_PERIOD: u32 = 4 * HOUR;
 
-// === impl Signer ===
-
 impl Signer {
-    /// What signs a zone now. `expire` is that of its SOA, and `keys` are those of its directive.
+    /// Creates the signer of a zone for the time `now`. `expire` is the EXPIRE field of the zone's
+    /// SOA, and `keys` are all keys of its directive.
     pub fn new(
         apex: &Name,
         expire: u32,
@@ -94,7 +92,8 @@ impl Signer {
         now: u32,
     ) -> Self {
         let keys = keys_for_zone(apex, keys);
-        // A secondary answers for `expire` seconds with signatures that were half over.
+        // A secondary may serve signatures for `expire` seconds after half of their validity has
+        // passed.
         let validity = expire.saturating_mul(2).clamp(MIN_VALIDITY, MAX_VALIDITY);
         let [for_keys, for_data] = [true, false].map(|is_entry_point| {
             let keys = active(&keys, is_entry_point, now);
@@ -153,28 +152,28 @@ impl Signer {
         }
     }
 
-    /// A digest of all that makes the signed zone differ from the unsigned one. Servers with the
-    /// same keys have the same at the same time.
+    /// Returns a digest of everything that makes the signed zone differ from the unsigned one.
+    /// Servers with the same keys compute the same digest at the same time.
     pub fn digest(&self) -> u64 {
         self.digest
     }
 
-    /// Returns the best key to bring into use, if the error is [`SignError::NoActiveKey`].
+    /// Returns the best key to activate, if the error is [`SignError::NoActiveKey`].
     pub fn inactive_key(&self) -> Option<&InactiveKey> {
         self.inactive_key.as_ref()
     }
 
-    /// Why it cannot sign.
+    /// Returns the reason why signing is impossible, or `None` if it works.
     pub fn error(&self) -> Option<SignError> {
         self.error
     }
 
-    /// Whether denials are compact.
+    /// Returns whether denials are compact (RFC 9824).
     pub fn is_compact(&self) -> bool {
         self.policy.is_compact
     }
 
-    /// The tags of the keys that sign a type.
+    /// Returns the tags of the keys that sign RRsets of type `rtype`.
     pub fn tags(&self, rtype: Rtype) -> Vec<u16> {
         self.keys_for(rtype)
             .keys
@@ -183,12 +182,12 @@ impl Signer {
             .collect()
     }
 
-    /// A digest of what goes into the signatures of a type beside the RRset.
+    /// Returns a digest of all inputs to the signatures of a type, other than the RRset itself.
     pub(super) fn identity(&self, rtype: Rtype) -> u64 {
         self.keys_for(rtype).digest
     }
 
-    /// The signatures of an RRset: those that are kept, or new ones.
+    /// Returns the signatures of an RRset from the cache, or creates and caches them.
     pub(super) fn sign(
         &self,
         set: &CanonicalRrset,
@@ -198,7 +197,7 @@ impl Signer {
         if let Some(known) = self.policy.cache.get_fresh(set, now) {
             return Ok(known);
         }
-        // The clocks of validators may be behind.
+        // Backdate the inception, because the clocks of validators may be slow.
         let (inception, expiry) = (now.saturating_sub(HOUR), now.saturating_add(self.validity));
         let times = [set.ttl, expiry, inception].map(u32::to_be_bytes);
         let records = set.records();
@@ -229,7 +228,8 @@ impl Signer {
         Ok(signatures)
     }
 
-    /// Whether it can sign. The clock may have been set since it was made.
+    /// Checks that signing is possible at `now`. The clock may have been changed since the signer
+    /// was created.
     pub(super) fn check(&self, now: u32) -> Result<(), SignError> {
         if now < self.policy.earliest {
             return Err(SignError::Clock);
@@ -237,7 +237,6 @@ impl Signer {
         self.error.map_or(Ok(()), Err)
     }
 
-    /// What signs a type.
     fn keys_for(&self, rtype: Rtype) -> &SigningKeySet {
         match rtype {
             // RFC 7344 §4.1
@@ -261,13 +260,14 @@ impl fmt::Debug for Signer {
     }
 }
 
-/// Which keys of a directive sign the DNSKEY RRset of a zone: those that a DS may point to.
+/// Returns the keys of a directive that sign the DNSKEY RRset of a zone, which are the keys that a
+/// DS record may point to.
 pub fn entry_keys(apex: &Name, keys: &[Arc<ZoneKey>], now: u32) -> Vec<Arc<ZoneKey>> {
     active(&keys_for_zone(apex, keys), true, now)
 }
 
-/// The keys that were made for a zone; without any, all of them, as in CoreDNS. Their order
-/// does not depend on the configuration.
+/// Returns the keys that were generated for the zone or, if there are none, all keys, as in
+/// CoreDNS. Their order does not depend on the configuration.
 fn keys_for_zone(apex: &Name, keys: &[Arc<ZoneKey>]) -> Vec<Arc<ZoneKey>> {
     let is_own = |key: &ZoneKey| !key.signs_any_zone && key.owner == *apex;
     let has_own = keys.iter().any(|key| is_own(key));
@@ -283,8 +283,8 @@ fn keys_for_zone(apex: &Name, keys: &[Arc<ZoneKey>]) -> Vec<Arc<ZoneKey>> {
     sorted
 }
 
-/// The active keys with the SEP flag, or those without. Each algorithm has to sign each RRset
-/// (RFC 4035 §2.2): where one has no such key, its others stand in.
+/// Returns the active keys whose SEP flag equals `is_entry_point`. Every algorithm must sign every
+/// RRset (RFC 4035 §2.2), so an algorithm without such a key contributes its other active keys.
 fn active(keys: &[Arc<ZoneKey>], is_entry_point: bool, now: u32) -> Vec<Arc<ZoneKey>> {
     let active = || keys.iter().filter(|key| key.timing.is_active(now));
     let fits = |key: &ZoneKey| key.is_entry_point == is_entry_point;
@@ -296,7 +296,7 @@ fn active(keys: &[Arc<ZoneKey>], is_entry_point: bool, now: u32) -> Vec<Arc<Zone
         .collect()
 }
 
-/// The DNSKEY RRset, and CDS and CDNSKEY of the keys that are `for_parent`.
+/// Builds the DNSKEY RRset, and the CDS and CDNSKEY RRsets of the keys in `for_parent`.
 fn apex_sets(
     apex: &Name,
     keys: &[Arc<ZoneKey>],
@@ -323,7 +323,7 @@ fn apex_sets(
         .collect()
 }
 
-/// A digest that is the same in every process.
+/// Computes a 64-bit digest that is stable across processes.
 fn digest(octets: &[u8]) -> u64 {
     let digest = ring::digest::digest(&SHA256, octets);
     digest
@@ -332,18 +332,19 @@ fn digest(octets: &[u8]) -> u64 {
         .map_or(0, |octets| u64::from_be_bytes(*octets))
 }
 
-/// Seconds of an hour.
 const HOUR: u32 = 3_600;
 
-/// A signature holds for so long at least.
+/// The minimum validity period of a signature, in seconds.
 const MIN_VALIDITY: u32 = 14 * 24 * HOUR;
 
-/// A signature holds for so long at most: times are compared within 31 bits (RFC 4034 §3.1.5).
+/// The maximum validity period of a signature, in seconds. Times are compared within 31 bits (RFC
+/// 4034 §3.1.5).
 const MAX_VALIDITY: u32 = 1 << 30;
 
-/// A signature is replaced at least so long before half of its time is over: the next version
-/// has to reach the secondaries by then.
+/// The minimum time by which a signature is renewed before half of its validity has passed, in
+/// seconds. The next version must reach the secondaries by then.
 const MIN_RENEWAL_LEAD: u32 = RENEWAL_PERIOD + HOUR;
 
-/// A signature is replaced at most so long before half of its time is over.
+/// The maximum time by which a signature is renewed before half of its validity has passed, in
+/// seconds.
 const MAX_RENEWAL_LEAD: u32 = 12 * HOUR;

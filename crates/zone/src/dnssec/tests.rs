@@ -1,4 +1,5 @@
-//! What no other program can be made to show: any sequence of changes, months, odd files.
+//! DNSSEC tests that cannot be run against other programs: arbitrary sequences of changes, months
+//! of simulated time, and unusual key files.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
@@ -90,7 +91,7 @@ fn timing_metadata_determines_the_state_of_a_key() {
 
 #[test]
 fn the_successor_of_a_long_name_skips_none() {
-    // It leaves room for a label of three octets.
+    // This apex leaves room for a label of three octets.
     let apex = name(&format!("{0}.{0}.{0}.{1}", "x".repeat(63), "x".repeat(57)));
     let below = |labels: &[u8]| Name::from_wire(&[labels, apex.as_wire()].concat()).unwrap();
     for (labels, next) in [
@@ -233,7 +234,7 @@ proptest! {
             SignedZone::new(&Arc::new(chained.zone().clone()), before, &|| true, NOW).unwrap()
         };
         let (mut chained, mut signed) = (None, None);
-        // Each line comes, and later goes.
+        // Each line is added, and later removed.
         for line in toggles.iter().chain(&toggles) {
             match lines.iter().position(|it| it == line) {
                 Some(at) => drop(lines.remove(at)),
@@ -249,13 +250,10 @@ proptest! {
     }
 }
 
-/// What the signers of a test share.
+/// The key, cache and signature counter that the signers of a test share.
 struct SignerFixture {
-    /// The key.
     keys: [Arc<ZoneKey>; 1],
-    /// Its signatures.
     cache: Arc<SignatureCache>,
-    /// How many it has made.
     signatures_created: Arc<AtomicUsize>,
 }
 
@@ -270,7 +268,6 @@ impl Default for SignerFixture {
 }
 
 impl SignerFixture {
-    /// What signs a zone.
     fn signer(&self, zone: &Zone, now: u32) -> Arc<Signer> {
         let policy = SigningPolicy {
             is_compact: false,
@@ -294,18 +291,17 @@ impl SignerFixture {
         ))
     }
 
-    /// How many signatures were made.
     fn signatures_created(&self) -> usize {
         self.signatures_created.load(Ordering::Relaxed)
     }
 }
 
-/// A key from the texts of its files.
+/// Parses a key from the contents of its two files.
 fn read(public: &str, private: &str) -> Result<ZoneKey, ParseError> {
     ZoneKey::read(source("K.key", public), source("K.private", private))
 }
 
-/// The zone `example.org` with records beside its SOA.
+/// Builds the zone `example.org` with a SOA and the given records.
 fn zone(expire: u32, records: &str) -> Zone {
     let source = source(
         "db",
@@ -316,7 +312,6 @@ fn zone(expire: u32, records: &str) -> Zone {
         .zone
 }
 
-/// A file.
 fn source(name: &str, text: &str) -> InputFile {
     InputFile {
         name: name.into(),
@@ -324,16 +319,15 @@ fn source(name: &str, text: &str) -> InputFile {
     }
 }
 
-/// A name.
 fn name(text: &str) -> Name {
     text.parse().unwrap()
 }
 
-/// The public file of a key that was made for these tests.
+/// The `.key` file of a key that was generated for these tests.
 const PUBLIC: &str =
     "example.org. IN DNSKEY 257 3 15 1L5cGo2pq/HxszB51+uCPY2EXEZyeobUdhiuMWPdXV8=\n";
 
-/// Its private file.
+/// The `.private` file of the test key.
 const PRIVATE: &str = "Private-key-format: v1.3
 Algorithm: 15 (ED25519)
 PrivateKey: 3T46FA56RLbSoU6agcbEPv/06VT+YM84T5C6bKRIHuY=
@@ -342,5 +336,4 @@ PrivateKey: 3T46FA56RLbSoU6agcbEPv/06VT+YM84T5C6bKRIHuY=
 /// A time in 2027.
 const NOW: u32 = 1_800_000_000;
 
-/// Seconds of a day.
 const DAY: u32 = 86_400;

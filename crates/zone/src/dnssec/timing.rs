@@ -1,39 +1,37 @@
-//! When a key is published and when it signs, as `dnssec-settime` says.
+//! The timing metadata of keys, as set by `dnssec-settime`.
 
-/// The times of a key.
+/// The periods in which a key is published, signs, and is offered to the parent zone.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct KeyTiming {
-    /// When it is in the DNSKEY RRset: `Publish`, `Delete`.
+    /// The period in the DNSKEY RRset, from `Publish` to `Delete`.
     pub(super) published: TimeSpan,
-    /// When it signs: `Activate`, `Inactive`.
+    /// The signing period, from `Activate` to `Inactive`.
     pub(super) active: TimeSpan,
-    /// When the parent may be told of it: `SyncPublish`, `SyncDelete`.
+    /// The period in the CDS and CDNSKEY RRsets, from `SyncPublish` to `SyncDelete`.
     pub(super) synced: TimeSpan,
 }
 
-/// From one time until another.
+/// A half-open period of time, in Unix seconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct TimeSpan {
-    /// Its first second; `None` if it never begins.
+    /// The start of the period, or `None` if it never begins.
     pub(super) from: Option<u32>,
-    /// The first second after it; `None` if it never ends.
+    /// The exclusive end of the period, or `None` if it never ends.
     pub(super) until: Option<u32>,
 }
 
-// === impl Timing ===
-
 impl KeyTiming {
-    /// Whether the key signs.
+    /// Returns whether the key signs at `now`.
     pub(super) fn is_active(&self, now: u32) -> bool {
         self.active.contains(now) && !self.published.has_ended(now)
     }
 
-    /// Whether the key is in the zone. One that signs has to be.
+    /// Returns whether the key is in the DNSKEY RRset at `now`. An active key always is.
     pub(super) fn is_published(&self, now: u32) -> bool {
         self.published.contains(now) || self.is_active(now)
     }
 
-    /// How many of the times have come.
+    /// Returns how many of the timing events have passed.
     pub(super) fn passed(&self, now: u32) -> usize {
         let times = [self.published, self.active, self.synced].map(|it| [it.from, it.until]);
         times
@@ -45,15 +43,11 @@ impl KeyTiming {
     }
 }
 
-// === impl Span ===
-
 impl TimeSpan {
-    /// Whether it has begun and not ended.
     pub(super) fn contains(self, now: u32) -> bool {
         self.from.is_some_and(|from| from <= now) && !self.has_ended(now)
     }
 
-    /// Whether it has ended.
     fn has_ended(self, now: u32) -> bool {
         self.until.is_some_and(|until| until <= now)
     }

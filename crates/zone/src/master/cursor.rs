@@ -1,4 +1,4 @@
-//! The words of the data of a record, read one after the other, whatever its type.
+//! A cursor over the RDATA tokens of a record, with helpers that are common to all types.
 
 use data_encoding::HEXLOWER_PERMISSIVE;
 
@@ -8,23 +8,21 @@ use super::entry::Token;
 use super::name::read_name;
 use super::time;
 
-/// Reads the words of the data of one record.
+/// A parser that converts the RDATA tokens of one record to wire format.
 #[derive(Debug)]
 pub(crate) struct RdataParser<'e, 't> {
-    /// The words that are not read yet.
+    /// The tokens that have not been consumed yet.
     pub(super) tokens: &'e [Token<'t>],
-    /// What follows a name without a final dot.
+    /// The origin that is appended to relative names.
     pub(super) origin: &'e [u8],
-    /// Where the last word that was read begins.
+    /// The position of the last consumed token.
     pub(super) position: TextPosition,
-    /// The data so far.
+    /// The wire-format RDATA written so far.
     pub(crate) out: Vec<u8>,
 }
 
-// === impl Data ===
-
 impl<'t> RdataParser<'_, 't> {
-    /// The next word; `expected` is what is missing if there is none.
+    /// Consumes the next token. `expected` describes it in the error if there is none.
     pub(crate) fn next(&mut self, expected: &'static str) -> Result<Token<'t>, ParseErrorKind> {
         let (token, rest) = self
             .tokens
@@ -35,12 +33,11 @@ impl<'t> RdataParser<'_, 't> {
         Ok(*token)
     }
 
-    /// The next word, if there is one, without reading it.
     pub(crate) fn peek(&self) -> Option<&Token<'t>> {
         self.tokens.first()
     }
 
-    /// Reads a word as what it stands for.
+    /// Consumes the next token and converts it with `read`. `expected` describes it in errors.
     pub(crate) fn word<T>(
         &mut self,
         expected: &'static str,
@@ -50,7 +47,6 @@ impl<'t> RdataParser<'_, 't> {
         read(token.ascii()).ok_or_else(|| ParseErrorKind::Expected(expected, token.excerpt()))
     }
 
-    /// Reads a number.
     pub(crate) fn number<T: std::str::FromStr>(
         &mut self,
         expected: &'static str,
@@ -58,13 +54,13 @@ impl<'t> RdataParser<'_, 't> {
         self.word(expected, time::number)
     }
 
-    /// Reads a domain name.
+    /// Parses a domain name and appends it to the output.
     pub(crate) fn name(&mut self) -> Result<(), ParseErrorKind> {
         let token = self.next("a domain name")?;
         read_name(&token, self.origin, &mut self.out)
     }
 
-    /// Appends octets behind their length.
+    /// Appends `octets` with a one-octet length prefix.
     pub(crate) fn push_with_length(&mut self, octets: &[u8]) -> Result<(), ParseErrorKind> {
         let length = u8::try_from(octets.len()).map_err(|_| ParseErrorKind::LongText)?;
         self.out.push(length);
@@ -72,8 +68,8 @@ impl<'t> RdataParser<'_, 't> {
         Ok(())
     }
 
-    /// All words that are left, as one. There has to be one, if something is
-    /// `expected`.
+    /// Consumes and concatenates all remaining tokens. An empty result is an error unless
+    /// `expected` is empty.
     pub(crate) fn join_remaining(
         &mut self,
         expected: &'static str,
@@ -89,7 +85,7 @@ impl<'t> RdataParser<'_, 't> {
     }
 }
 
-/// The octets of hexadecimal digits.
+/// Decodes hexadecimal digits in either case.
 pub(crate) fn hex(text: &str) -> Option<Vec<u8>> {
     HEXLOWER_PERMISSIVE.decode(text.as_bytes()).ok()
 }

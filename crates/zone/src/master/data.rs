@@ -1,4 +1,4 @@
-//! The data of a record, from text to wire form.
+//! Converts RDATA from presentation format to wire format.
 
 use std::net::Ipv4Addr;
 use std::net::Ipv6Addr;
@@ -24,10 +24,9 @@ use super::time;
 use crate::fields;
 use crate::fields::RdataField;
 
-// === impl Data ===
-
 impl<'e, 't> RdataParser<'e, 't> {
-    /// Reads the data of a record of a type, which begins behind `place`.
+    /// Parses the RDATA of a record of type `rtype`. `position` is that of the type token, for
+    /// errors about missing data.
     pub(crate) fn read(
         rtype: Rtype,
         tokens: &'e [Token<'t>],
@@ -54,7 +53,7 @@ impl<'e, 't> RdataParser<'e, 't> {
         Err((data.position, error))
     }
 
-    /// Reads all words.
+    /// Parses all fields of `rtype`, or the generic `\#` form.
     fn record(&mut self, rtype: Rtype) -> Result<(), ParseErrorKind> {
         if self.tokens.first().is_some_and(|token| token.is(r"\#")) {
             return self.generic(rtype);
@@ -68,7 +67,7 @@ impl<'e, 't> RdataParser<'e, 't> {
         Ok(())
     }
 
-    /// Reads data of any type, in octets (RFC 3597 §5).
+    /// Parses RDATA in the generic `\#` form (RFC 3597 §5).
     fn generic(&mut self, rtype: Rtype) -> Result<(), ParseErrorKind> {
         self.next("")?;
         let length: usize = self.number("the length in bytes")?;
@@ -82,7 +81,6 @@ impl<'e, 't> RdataParser<'e, 't> {
         }
     }
 
-    /// Reads one part.
     fn field(&mut self, field: RdataField, rtype: Rtype) -> Result<(), ParseErrorKind> {
         match field {
             RdataField::Byte => {
@@ -168,14 +166,12 @@ impl<'e, 't> RdataParser<'e, 't> {
         Ok(())
     }
 
-    /// Reads a number of two octets.
     fn short(&mut self) -> Result<(), ParseErrorKind> {
         let number: u16 = self.number("a number up to 65535")?;
         self.out.extend_from_slice(&number.to_be_bytes());
         Ok(())
     }
 
-    /// Reads a number of four octets.
     fn long(
         &mut self,
         expected: &'static str,
@@ -186,8 +182,9 @@ impl<'e, 't> RdataParser<'e, 't> {
         Ok(())
     }
 
-    /// Reads a character string. One that is too long becomes several, if there may
-    /// be: keys of DKIM are published so, and are read as one (RFC 6376 §3.6.2.2).
+    /// Parses a character string. If `may_be_several` is set, an overlong string is split into
+    /// several: DKIM keys are published that way and concatenated by their readers (RFC 6376
+    /// §3.6.2.2).
     fn text(&mut self, may_be_several: bool) -> Result<(), ParseErrorKind> {
         let token = self.next("a text in quotes")?;
         let octets: Vec<u8> = unescape(token.text)
@@ -201,8 +198,8 @@ impl<'e, 't> RdataParser<'e, 't> {
             .try_for_each(|part| self.push_with_length(part))
     }
 
-    /// Appends hexadecimal digits up to the end. There have to be some, if something is
-    /// `expected`.
+    /// Decodes the remaining tokens as hexadecimal digits. Having none is an error unless
+    /// `expected` is empty.
     fn hex(&mut self, expected: &'static str) -> Result<(), ParseErrorKind> {
         let text = self.join_remaining(expected)?;
         let octets = hex(&text).ok_or_else(|| {
@@ -212,7 +209,7 @@ impl<'e, 't> RdataParser<'e, 't> {
         Ok(())
     }
 
-    /// Reads the types that a name has.
+    /// Parses the remaining tokens as record types and appends their bitmap.
     fn types(&mut self) -> Result<(), ParseErrorKind> {
         let mut types = Vec::new();
         while !self.tokens.is_empty() {
@@ -249,12 +246,12 @@ fn write_types(mut types: Vec<Rtype>, out: &mut Vec<u8>) {
     }
 }
 
-/// The octets of groups of hexadecimal digits that are equally long, as many as
-/// `length` makes of them: `00-00-5e-00-53-2a`, `0014:4fff:ff20:ee64`.
+/// Decodes equally long groups of hexadecimal digits into exactly `length` octets:
+/// `00-00-5e-00-53-2a`, `0014:4fff:ff20:ee64`.
 fn digits(text: &str, length: usize) -> Option<Vec<u8>> {
     let size = if text.contains('-') { 2 } else { 4 };
     let groups = text.split(['-', ':']).map(|group| {
-        // The groups of a locator may be short, as those of an IPv6 address.
+        // The groups of a locator may omit leading zeros, like those of an IPv6 address.
         let is_whole = group.len() == size || size == 4 && (1..4).contains(&group.len());
         is_whole.then(|| format!("{group:0>size$}"))
     });

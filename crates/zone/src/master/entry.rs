@@ -1,65 +1,61 @@
-//! Entries of a master file: lines, joined by parentheses, without comments
-//! (RFC 1035 §5.1).
+//! Splits a master file into entries: lines, joined by parentheses, without comments (RFC 1035
+//! §5.1).
 
 use super::ParseErrorKind;
 use super::TextPosition;
 
-/// One word of an entry.
+/// One word or quoted string of a master file entry.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Token<'t> {
-    /// Its octets without the quotes around it; escapes are as they were written.
+    /// The token's bytes without surrounding quotes. Escapes are not decoded.
     pub(crate) text: &'t [u8],
-    /// Whether it stands in quotes.
     pub(crate) is_quoted: bool,
-    /// Whether it follows the word before it without a space.
+    /// Whether the token follows the previous one without whitespace.
     pub(crate) is_joined: bool,
-    /// Where it begins.
     pub(crate) position: TextPosition,
 }
 
-/// Takes a text apart.
+/// A lexer that splits a master file into entries.
 #[derive(Debug)]
 pub(crate) struct EntryLexer<'t> {
-    /// The whole text.
     text: &'t [u8],
-    /// How much of it is read.
+    /// The byte offset of the next unread byte.
     at: usize,
-    /// Number of the line that is being read; the first is 1.
+    /// The current line number, starting at 1.
     line: u32,
 }
 
-/// The words of one entry.
+/// The tokens of one record or directive in a master file.
 #[derive(Debug, Default)]
 pub(crate) struct MasterEntry<'t> {
-    /// Whether white space comes before the first word: the owner is that of the
-    /// record before.
+    /// Whether the entry starts with whitespace, which means that it has the owner of the previous
+    /// record.
     pub(crate) is_indented: bool,
-    /// Whether a text is written as `""text""`, as in some of Cloudflare's exports.
+    /// Whether a string is written as `""text""`, as in some of Cloudflare's exports.
     pub(crate) has_doubled_quotes: bool,
-    /// The words; at least one.
+    /// The tokens, of which there is at least one.
     pub(crate) tokens: Vec<Token<'t>>,
 }
 
-// === impl Token ===
-
 impl Token<'_> {
-    /// Whether the word is `text`, in any case and without quotes.
+    /// Returns whether the token is unquoted and equals `text`, ignoring case.
     pub(crate) fn is(&self, text: &str) -> bool {
         !self.is_quoted && self.text.eq_ignore_ascii_case(text.as_bytes())
     }
 
-    /// The word as text, for numbers and mnemonics; nothing if it is none.
+    /// Returns the token as a string, for numbers and mnemonics. The string is empty if the token
+    /// is not UTF-8.
     pub(crate) fn ascii(&self) -> &str {
         str::from_utf8(self.text).unwrap_or_default()
     }
 
-    /// The word as it is shown to people, cut after [`MAX_SHOWN`] octets.
+    /// Returns the token for use in messages, escaped and truncated to [`MAX_EXCERPT_BYTES`].
     pub(crate) fn excerpt(&self) -> String {
         excerpt(self.text)
     }
 }
 
-/// The beginning of a text for a message, with unprintable characters escaped.
+/// Returns the beginning of `text` for use in messages, with unprintable characters escaped.
 pub(super) fn excerpt(text: &[u8]) -> String {
     let start = String::from_utf8_lossy(text.get(..MAX_EXCERPT_BYTES).unwrap_or(text));
     let characters = start.chars().map(|character| match character {
@@ -69,10 +65,7 @@ pub(super) fn excerpt(text: &[u8]) -> String {
     characters.collect()
 }
 
-// === impl Entries ===
-
 impl<'t> EntryLexer<'t> {
-    /// Begins with the first line.
     pub(crate) fn new(text: &'t [u8]) -> Self {
         Self {
             text,
@@ -81,7 +74,7 @@ impl<'t> EntryLexer<'t> {
         }
     }
 
-    /// Where the next octet stands.
+    /// Returns the position of the next unread byte.
     pub(crate) fn position(&self) -> TextPosition {
         TextPosition {
             line: self.line,
@@ -89,7 +82,7 @@ impl<'t> EntryLexer<'t> {
         }
     }
 
-    /// Reads the next entry; `false` at the end.
+    /// Reads the next entry into `entry`. Returns `Ok(false)` at the end of the text.
     pub(crate) fn next(
         &mut self,
         entry: &mut MasterEntry<'t>,
@@ -149,13 +142,12 @@ impl<'t> EntryLexer<'t> {
         }
     }
 
-    /// What is not read yet.
     fn rest(&self) -> &'t [u8] {
         self.text.get(self.at..).unwrap_or_default()
     }
 
-    /// Notes whether a line begins with white space. Marks without a width, which
-    /// files that were put together have in their midst, are none.
+    /// Records whether a line begins with whitespace. Zero-width characters, such as byte order
+    /// marks in concatenated files, are skipped first.
     fn begin_line(&mut self, entry: &mut MasterEntry<'t>) {
         while first_char(self.rest()).is_some_and(is_zero_width) {
             self.at += first_char(self.rest()).map_or(0, char::len_utf8);
@@ -163,7 +155,7 @@ impl<'t> EntryLexer<'t> {
         entry.is_indented = blank_length(self.rest()) > 0;
     }
 
-    /// Reads a word, which begins here.
+    /// Reads the token at the current offset.
     fn token(
         &mut self,
         position: TextPosition,
@@ -188,8 +180,8 @@ impl<'t> EntryLexer<'t> {
     }
 }
 
-/// The text in quotes that `rest` begins with, and its length with them. It ends
-/// in the same line.
+/// Returns the quoted string at the start of `rest` and its length including the quotes, or `None`
+/// if it is not closed on the same line.
 fn quoted(rest: &[u8]) -> Option<(&[u8], usize)> {
     let mut is_escaped = false;
     for (at, &octet) in rest.iter().enumerate().skip(1) {
@@ -204,7 +196,7 @@ fn quoted(rest: &[u8]) -> Option<(&[u8], usize)> {
     None
 }
 
-/// Returns whether `rest` begins with `""text""`, as opposed to an empty text.
+/// Returns whether `rest` begins with `""text""`, as opposed to an empty string.
 fn has_doubled_quotes(rest: &[u8]) -> bool {
     let [b'"', inner @ ..] = rest else {
         return false;
@@ -213,7 +205,8 @@ fn has_doubled_quotes(rest: &[u8]) -> bool {
     starts_with_word && quoted(inner).is_some_and(|(_, length)| inner.get(length) == Some(&b'"'))
 }
 
-/// The text in quotes as text processors write them, and its length with them.
+/// Returns the string in typographic quotes at the start of `rest`, and its length including the
+/// quotes.
 fn typographic(rest: &[u8]) -> Option<(&[u8], usize)> {
     let is_quote = |c: char| matches!(c, '\u{201c}'..='\u{201f}');
     let open = first_char(rest).filter(|c| is_quote(*c))?.len_utf8();
@@ -225,12 +218,12 @@ fn typographic(rest: &[u8]) -> Option<(&[u8], usize)> {
     Some((inner.get(..end)?.as_bytes(), open + end + close))
 }
 
-/// The word without quotes that `rest` begins with.
+/// Returns the unquoted word at the start of `rest`.
 fn word(rest: &[u8]) -> &[u8] {
     let mut at = 0;
     while let Some(&octet) = rest.get(at) {
         match octet {
-            // What follows a backslash has no meaning of its own.
+            // A backslash escapes the next byte.
             b'\\' if rest.get(at + 1).is_some_and(|next| *next != b'\n') => at += 2,
             b'\n' | b';' | b'(' | b')' | b'"' => break,
             _ if blank_length(rest.get(at..).unwrap_or_default()) > 0 => break,
@@ -240,8 +233,8 @@ fn word(rest: &[u8]) -> &[u8] {
     rest.get(..at).unwrap_or(rest)
 }
 
-/// Octets of the white space that `rest` begins with; 0 if it begins with none.
-/// A line end is none. The mark that DOS puts at the end of a file is.
+/// Returns the length of the whitespace character at the start of `rest`, or 0 if there is none. A
+/// newline is not whitespace here, but the DOS end-of-file marker is.
 fn blank_length(rest: &[u8]) -> usize {
     match rest.first() {
         Some(b' ' | b'\t' | b'\r' | 0x0b | 0x0c | 0x1a) => 1,
@@ -253,18 +246,17 @@ fn blank_length(rest: &[u8]) -> usize {
     }
 }
 
-/// Whether a character is a mark that nobody sees.
 fn is_zero_width(c: char) -> bool {
     matches!(c, '\u{feff}' | '\u{200b}' | '\u{2060}')
 }
 
-/// The character that octets begin with, if they are UTF-8.
+/// Returns the first character of `rest`, if it is valid UTF-8.
 fn first_char(rest: &[u8]) -> Option<char> {
     let start = rest.get(..4).unwrap_or(rest);
     start.utf8_chunks().next()?.valid().chars().next()
 }
 
-/// Most octets of a word that a message repeats.
+/// The maximum number of bytes of a token that a message quotes.
 const MAX_EXCERPT_BYTES: usize = 64;
 
 #[cfg(test)]
@@ -342,7 +334,7 @@ mod tests {
         }
     }
 
-    /// The words of all entries.
+    /// Returns the tokens of all entries.
     fn words(text: &str) -> Result<Vec<Vec<&str>>, (TextPosition, ParseErrorKind)> {
         let mut entries = EntryLexer::new(text.as_bytes());
         let mut entry = MasterEntry::default();

@@ -1,21 +1,17 @@
-//! `$GENERATE`: records that differ by a number, as BIND has it.
+//! BIND's `$GENERATE` directive, which produces a series of records that differ by a number.
 
 use super::ParseErrorKind;
 use super::entry::Token;
 use super::time;
 
-/// The numbers that records are made of.
+/// The range of numbers that a `$GENERATE` directive iterates over.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct GenerateRange {
-    /// First number.
     start: u32,
-    /// Last number, if a step leads to it.
+    /// The inclusive upper bound.
     end: u32,
-    /// From one to the next.
     step: u32,
 }
-
-// === impl Range ===
 
 impl GenerateRange {
     /// Reads `START-END` or `START-END/STEP`.
@@ -38,13 +34,11 @@ impl GenerateRange {
             })
     }
 
-    /// How many numbers there are.
     pub(crate) fn count(self) -> usize {
         let steps = (self.end - self.start) / self.step;
         usize::try_from(steps).map_or(usize::MAX, |steps| steps.saturating_add(1))
     }
 
-    /// The numbers.
     pub(crate) fn numbers(self) -> impl Iterator<Item = u32> {
         let mut next = Some(self.start);
         std::iter::from_fn(move || {
@@ -55,8 +49,8 @@ impl GenerateRange {
     }
 }
 
-/// Appends a template with a number in the place of each `$`. `${offset,width,base}`
-/// says how it is written, `$$` and `\$` are a dollar sign.
+/// Appends `template` to `out` with each `$` replaced by `number`. `${offset,width,base}` controls
+/// the format; `$$` and `\$` are a literal dollar sign.
 pub(crate) fn expand(
     template: &[u8],
     number: u32,
@@ -92,7 +86,8 @@ pub(crate) fn expand(
     Ok(())
 }
 
-/// A number as `offset,width,base` has it.
+/// Formats `number` according to the modifier `offset,width,base`. Returns `None` if the modifier
+/// is invalid.
 fn apply_modifier(form: &str, number: u32) -> Option<String> {
     let mut parts = form.split(',');
     let offset: i64 = parts.next()?.trim().parse::<i32>().ok()?.into();
@@ -119,8 +114,8 @@ fn apply_modifier(form: &str, number: u32) -> Option<String> {
     })
 }
 
-/// Hexadecimal digits in reverse, with dots between them, as reverse zones of IPv6
-/// have them. `width` counts the dots, too.
+/// Reverses hexadecimal digits and separates them with dots, as in IPv6 reverse zones. `width`
+/// includes the dots.
 fn nibbles(digits: &str, width: usize) -> String {
     let mut out = String::new();
     let mut digits = digits.chars().rev();
@@ -139,7 +134,7 @@ fn nibbles(digits: &str, width: usize) -> String {
     }
 }
 
-/// Widest number; a name has no room for more.
+/// The maximum width of a formatted number, which is the longest that fits in a name.
 const MAX_WIDTH: usize = 253;
 
 #[cfg(test)]

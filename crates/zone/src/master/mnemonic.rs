@@ -1,11 +1,11 @@
-//! Words that stand for numbers in the data of records.
+//! Mnemonics for the numeric values in records.
 
 use portolan_proto::Class;
 use portolan_proto::Rtype;
 
 use super::time;
 
-/// The type that a mnemonic stands for, or `TYPE` and a number.
+/// Parses a record type from its mnemonic or from the form `TYPE123`.
 pub(super) fn rtype_of(text: &str) -> Option<Rtype> {
     let rare = || look_up(&RARE_TYPES, text).map(Rtype);
     text.parse().ok().or_else(rare)
@@ -17,18 +17,18 @@ pub(super) fn type_name(rtype: Rtype) -> String {
     rare.map_or_else(|| rtype.to_string(), |(name, _)| (*name).to_owned())
 }
 
-/// The class of records that a mnemonic stands for.
+/// Parses a record class. The query classes ANY and NONE are rejected.
 pub(super) fn class_of(text: &str) -> Option<Class> {
     let class = text.parse().ok()?;
     (!matches!(class, Class::ANY | Class::NONE)).then_some(class)
 }
 
-/// The number of an algorithm of DNSSEC.
+/// Parses a DNSSEC algorithm from its mnemonic or number.
 pub(super) fn algorithm(text: &str) -> Option<u8> {
     look_up(&ALGORITHMS, text).or_else(|| time::number(text))
 }
 
-/// The number of a type of certificates.
+/// Parses a certificate type from its mnemonic or number.
 pub(super) fn certificate(text: &str) -> Option<u16> {
     look_up(&CERTIFICATES, text).or_else(|| time::number(text))
 }
@@ -48,7 +48,7 @@ pub(super) fn port(text: &str) -> Option<u16> {
     look_up(&SERVICES, text).or_else(|| time::number(text))
 }
 
-/// The number of a mnemonic, in any case.
+/// Looks up a mnemonic in `list`, ignoring case.
 fn look_up<T: Copy>(list: &[(&str, T)], text: &str) -> Option<T> {
     let known = list
         .iter()

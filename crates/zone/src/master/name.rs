@@ -1,4 +1,4 @@
-//! Names as master files write them (RFC 1035 §5.1).
+//! Parses domain names in master file syntax (RFC 1035 §5.1).
 
 use portolan_proto::MAX_LABEL;
 use portolan_proto::MAX_NAME;
@@ -7,11 +7,11 @@ use portolan_proto::Name;
 use super::ParseErrorKind;
 use super::entry::Token;
 
-/// The root in wire form.
+/// The root name in wire format.
 pub(super) const ROOT: &[u8] = &[0];
 
-/// Reads a name in wire form, in the case it is written in. `origin` follows a
-/// name without a final dot.
+/// Parses a name and appends it to `out` in wire format, preserving its case. `origin` is appended
+/// to relative names.
 pub(crate) fn read_name(
     token: &Token<'_>,
     origin: &[u8],
@@ -39,7 +39,7 @@ pub(crate) fn read_name(
     Ok(())
 }
 
-/// Replaces the escapes of a text by their octets.
+/// Decodes the backslash escapes in `text`, yielding one octet at a time.
 pub(crate) fn unescape(text: &[u8]) -> impl Iterator<Item = Result<DecodedOctet, ParseErrorKind>> {
     let mut rest = text;
     std::iter::from_fn(move || {
@@ -66,19 +66,16 @@ pub(crate) fn unescape(text: &[u8]) -> impl Iterator<Item = Result<DecodedOctet,
     })
 }
 
-/// An octet of a text.
+/// A decoded octet, and whether it was written as an escape sequence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum DecodedOctet {
-    /// It stands for itself.
+    /// An unescaped octet. A plain dot separates labels.
     Plain(u8),
-    /// It was written with a backslash: it means nothing but itself.
+    /// An escaped octet, which is always literal.
     Escaped(u8),
 }
 
-// === impl Octet ===
-
 impl DecodedOctet {
-    /// Its value.
     pub(crate) fn value(self) -> u8 {
         match self {
             Self::Plain(value) | Self::Escaped(value) => value,
@@ -86,7 +83,7 @@ impl DecodedOctet {
     }
 }
 
-/// Appends the labels of a name without its root; tells whether it has one.
+/// Appends the labels of a name, without the root label. Returns whether the name is absolute.
 fn push_labels(text: &[u8], out: &mut Vec<u8>) -> Result<bool, ParseErrorKind> {
     let mut at = out.len();
     out.push(0);
@@ -126,8 +123,8 @@ fn end_label(out: &mut [u8], at: usize) -> Result<(), ParseErrorKind> {
     }
 }
 
-/// Appends the labels of a name that is not in ASCII, as resolvers ask for it;
-/// tells whether it has a root.
+/// Appends the labels of a non-ASCII name in their IDNA form, without the root label. Returns
+/// whether the name is absolute.
 fn push_idn_labels(text: &[u8], out: &mut Vec<u8>) -> Result<bool, ParseErrorKind> {
     let text =
         str::from_utf8(text).map_err(|_| ParseErrorKind::BadName("it is not valid UTF-8"))?;

@@ -1,4 +1,4 @@
-//! The text forms of obsolete and experimental types, which BIND still reads.
+//! The presentation formats of obsolete and experimental types that BIND still accepts.
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 
@@ -27,7 +27,7 @@ pub(super) fn nxt(data: &mut RdataParser<'_, '_>) -> Result<(), ParseErrorKind> 
     })
 }
 
-/// Reads ATMA: an E.164 number behind `+`, or an ATM end system address. Both may contain dots.
+/// Reads ATMA: an E.164 number after `+`, or an ATM end system address. Both may contain dots.
 pub(super) fn atma(data: &mut RdataParser<'_, '_>) -> Result<(), ParseErrorKind> {
     let (format, address) = data.word("hexadecimal digits, or + and a number", |text| {
         let text = text.replace('.', "");
@@ -93,7 +93,7 @@ fn append_base64(data: &mut RdataParser<'_, '_>, text: &str) -> Result<(), Parse
     Ok(())
 }
 
-/// Reads the remaining words as the numbers of bits, and appends the shortest bitmap with them.
+/// Reads the remaining tokens as bit numbers, and appends the shortest bitmap that contains them.
 fn bitmap(
     data: &mut RdataParser<'_, '_>,
     expected: &'static str,

@@ -32,7 +32,7 @@ pub(crate) fn parameters(data: &mut RdataParser<'_, '_>) -> Result<(), ParseErro
             Some(at) => (token.text.get(..at), token.text.get(at + 1..)),
             None => (Some(token.text), None),
         };
-        // The quotes of `alpn="h2,h3"` begin a word of their own.
+        // The lexer starts a new token at the quote in `alpn="h2,h3"`.
         let quoted = data.peek().filter(|next| next.is_quoted && next.is_joined);
         if value == Some(b"") && quoted.is_some() {
             value = Some(data.next("")?.text);
@@ -42,7 +42,7 @@ pub(crate) fn parameters(data: &mut RdataParser<'_, '_>) -> Result<(), ParseErro
             .and_then(key_of);
         let key =
             key.ok_or_else(|| ParseErrorKind::Expected("a service parameter", token.excerpt()))?;
-        // RFC 9460 §2.1: behind a key that is written by its number stand plain octets.
+        // RFC 9460 §2.1: the value of a key that is written by number is taken as plain octets.
         let is_numbered = token.text.starts_with(b"key");
         let octets = read_value(key, is_numbered, value.unwrap_or_default())
             .filter(|octets| !octets.is_empty() || matches!(key, NO_DEFAULT_ALPN | 5..));
@@ -60,7 +60,7 @@ pub(crate) fn parameters(data: &mut RdataParser<'_, '_>) -> Result<(), ParseErro
     Ok(())
 }
 
-/// The value of a parameter in wire form.
+/// Converts the value of a parameter to wire format. Returns `None` if it is invalid.
 fn read_value(key: u16, is_numbered: bool, value: &[u8]) -> Option<Vec<u8>> {
     let octets: Vec<DecodedOctet> = unescape(value).collect::<Result<_, _>>().ok()?;
     let plain = || {
@@ -94,8 +94,8 @@ fn read_value(key: u16, is_numbered: bool, value: &[u8]) -> Option<Vec<u8>> {
     }
 }
 
-/// A list of protocols, each behind its length. A backslash that is left takes the
-/// meaning from a comma or from another backslash (RFC 9460 appendix A.1).
+/// Encodes a comma-separated ALPN list as length-prefixed strings. A remaining backslash escapes a
+/// comma or another backslash (RFC 9460 appendix A.1).
 fn protocols(list: &[u8]) -> Option<Vec<u8>> {
     let mut items = vec![Vec::new()];
     let mut octets = list.iter();
@@ -114,7 +114,7 @@ fn protocols(list: &[u8]) -> Option<Vec<u8>> {
     Some(out)
 }
 
-/// The number of a key: a known one, or `key` and the number.
+/// Parses a parameter key from its name or from the form `key123`.
 fn key_of(text: &str) -> Option<u16> {
     let known = KEYS.iter().find(|(name, _)| *name == text);
     known

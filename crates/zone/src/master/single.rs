@@ -1,4 +1,4 @@
-//! One record that stands in no zone, as `template` makes them.
+//! Parses a single record outside any zone, such as those that `template` produces.
 
 use portolan_proto::Class;
 use portolan_proto::Name;
@@ -14,12 +14,12 @@ use super::name::ROOT;
 use super::name::read_name;
 use super::time;
 
-/// Reads the first record of a text. `class` is that of a record without one, and a name without
-/// a final dot is below the root.
+/// Parses the first record in `text`. `class` is the default class, and relative names are relative
+/// to the root.
 ///
 /// # Errors
 ///
-/// The text does not begin with a record.
+/// Fails if the text does not begin with a valid record.
 pub fn read_record(
     text: &str,
     section: Section,
@@ -57,5 +57,5 @@ pub fn read_record(
     })
 }
 
-/// The TTL of a record without one, as in CoreDNS.
+/// The TTL of a record that specifies none, as in CoreDNS.
 const DEFAULT_TTL: u32 = 3_600;

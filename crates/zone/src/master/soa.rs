@@ -21,8 +21,6 @@ pub(super) fn means_apex(token: &Token<'_>, owner: &Name, apex: &Name) -> bool {
     owner != apex && (token.is("@") && owner.is_root() || lacks_final_dot())
 }
 
-// === impl Records ===
-
 impl ParsedZone {
     /// Drops the SOA record that was moved to the apex if the files contain a proper one too.
     pub(super) fn prefer_proper_soa(&mut self, apex: &Name) {

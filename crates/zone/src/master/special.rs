@@ -1,4 +1,4 @@
-//! Data of records with a text form of their own.
+//! Parsers for record types that have their own presentation format.
 
 use std::net::IpAddr;
 use std::net::Ipv4Addr;
@@ -14,7 +14,7 @@ use super::entry::excerpt;
 use super::rare;
 use super::time;
 
-/// Reads the data of a type whose form is its own.
+/// Parses the RDATA of a type that has its own presentation format.
 pub(crate) fn read(rtype: Rtype, data: &mut RdataParser<'_, '_>) -> Result<(), ParseErrorKind> {
     match rtype.0 {
         11 => rare::wks(data),
@@ -33,7 +33,7 @@ pub(crate) fn read(rtype: Rtype, data: &mut RdataParser<'_, '_>) -> Result<(), P
     }
 }
 
-/// NSAP: digits behind `0x`, with dots anywhere (RFC 1706 §6).
+/// Parses NSAP: `0x` followed by hexadecimal digits, with dots anywhere (RFC 1706 §6).
 fn nsap(data: &mut RdataParser<'_, '_>) -> Result<(), ParseErrorKind> {
     let octets = data.word("0x and hexadecimal digits", |text| {
         let digits = text
@@ -45,16 +45,16 @@ fn nsap(data: &mut RdataParser<'_, '_>) -> Result<(), ParseErrorKind> {
     Ok(())
 }
 
-/// LOC: latitude, longitude, altitude, size and precisions (RFC 1876 §3).
+/// Parses LOC: latitude, longitude, altitude, size and precisions (RFC 1876 §3).
 fn location(data: &mut RdataParser<'_, '_>) -> Result<(), ParseErrorKind> {
     let latitude = angle(data, "a latitude such as 52 22 23 N", ["N", "S"], 90)?;
     let longitude = angle(data, "a longitude such as 4 53 32 E", ["E", "W"], 180)?;
     let metres = |text: &str| decimal(text.strip_suffix(['m', 'M']).unwrap_or(text), 2);
     let altitude = data.word("an altitude such as 10m", |text| {
-        // From 100 km below the reference on.
+        // The altitude is measured from 100 km below the reference spheroid.
         u32::try_from(metres(text)? + 10_000_000).ok()
     })?;
-    // RFC 1876 §3: 1 m, 10 km and 10 m.
+    // The defaults of RFC 1876 §3: 1 m, 10 km and 10 m.
     let mut sizes = [0x12, 0x16, 0x13];
     for size in &mut sizes {
         if data.peek().is_some() {
@@ -69,8 +69,8 @@ fn location(data: &mut RdataParser<'_, '_>) -> Result<(), ParseErrorKind> {
     Ok(())
 }
 
-/// Reads degrees, minutes and seconds up to the direction, `[positive, negative]`,
-/// in thousandths of a second from 2^31 on.
+/// Parses degrees, minutes, seconds and one of `directions` (`[positive, negative]`). Returns
+/// thousandths of an arcsecond, offset by 2^31.
 fn angle(
     data: &mut RdataParser<'_, '_>,
     expected: &'static str,
@@ -104,7 +104,7 @@ fn angle(
         .ok_or(ParseErrorKind::Missing(expected))
 }
 
-/// A decimal number as a multiple of its last place.
+/// Parses a fixed-point number with up to `decimals` fractional digits, scaled to an integer.
 fn decimal(text: &str, decimals: u32) -> Option<i64> {
     let (sign, text) = match text.strip_prefix('-') {
         Some(text) => (-1, text),
@@ -123,7 +123,7 @@ fn decimal(text: &str, decimals: u32) -> Option<i64> {
     Some(sign * (whole * 10_i64.pow(decimals) + part * 10_i64.pow(decimals - length)))
 }
 
-/// Centimetres as a digit and a power of ten (RFC 1876 §2).
+/// Encodes centimetres as a mantissa and a power of ten (RFC 1876 §2).
 fn power(centimetres: i64) -> Option<u8> {
     let mut digit = u64::try_from(centimetres).ok()?;
     let mut exponent = 0;
@@ -136,7 +136,7 @@ fn power(centimetres: i64) -> Option<u8> {
         .filter(|_| exponent <= 9)
 }
 
-/// APL: prefixes such as `!1:192.0.2.0/24` (RFC 3123 §5).
+/// Parses APL: prefixes such as `!1:192.0.2.0/24` (RFC 3123 §5).
 fn prefixes(data: &mut RdataParser<'_, '_>) -> Result<(), ParseErrorKind> {
     while data.peek().is_some() {
         let octets = data.word("a prefix such as 1:192.0.2.0/24", prefix)?;
@@ -145,7 +145,7 @@ fn prefixes(data: &mut RdataParser<'_, '_>) -> Result<(), ParseErrorKind> {
     Ok(())
 }
 
-/// One prefix in wire form.
+/// Converts one APL prefix to wire format.
 fn prefix(text: &str) -> Option<Vec<u8>> {
     let (negation, text) = match text.strip_prefix('!') {
         Some(text) => (0x80, text),
@@ -159,7 +159,7 @@ fn prefix(text: &str) -> Option<Vec<u8>> {
         ("2", IpAddr::V6(v6)) => (2, 128, v6.octets().to_vec()),
         _ => return None,
     };
-    // RFC 3123 §4: zeros at the end are left out.
+    // RFC 3123 §4: trailing zero octets are omitted.
     while octets.last() == Some(&0) {
         octets.pop();
     }
@@ -168,7 +168,7 @@ fn prefix(text: &str) -> Option<Vec<u8>> {
     (length <= max_length).then(|| [&head[..], &octets].concat())
 }
 
-/// IPSECKEY: precedence, kind of gateway, algorithm, gateway, key (RFC 4025 §3.1).
+/// Parses IPSECKEY: precedence, gateway type, algorithm, gateway and key (RFC 4025 §3.1).
 fn ipsec_key(data: &mut RdataParser<'_, '_>) -> Result<(), ParseErrorKind> {
     let precedence: u8 = data.number("a precedence")?;
     let kind: u8 = data.number("the type of the gateway")?;
@@ -182,8 +182,7 @@ fn ipsec_key(data: &mut RdataParser<'_, '_>) -> Result<(), ParseErrorKind> {
     Ok(())
 }
 
-/// AMTRELAY: precedence, whether it may be looked for, its kind, the relay
-/// (RFC 8777 §4.3).
+/// Parses AMTRELAY: precedence, the discovery-optional bit, relay type and relay (RFC 8777 §4.3).
 fn relay(data: &mut RdataParser<'_, '_>) -> Result<(), ParseErrorKind> {
     let precedence: u8 = data.number("a precedence")?;
     let optional = data.word("0 or 1", |text| {
@@ -197,7 +196,7 @@ fn relay(data: &mut RdataParser<'_, '_>) -> Result<(), ParseErrorKind> {
     gateway(kind, data)
 }
 
-/// A gateway of a kind: none, an address, a name.
+/// Parses a gateway of type `kind`: none, an IPv4 address, an IPv6 address or a name.
 fn gateway(kind: u8, data: &mut RdataParser<'_, '_>) -> Result<(), ParseErrorKind> {
     let expected = "a gateway of that type";
     match kind {
@@ -217,7 +216,7 @@ fn gateway(kind: u8, data: &mut RdataParser<'_, '_>) -> Result<(), ParseErrorKin
     }
 }
 
-/// HIP: algorithm, tag, key, rendezvous servers (RFC 8005 §6).
+/// Parses HIP: algorithm, tag, key and rendezvous servers (RFC 8005 §6).
 fn host_identity(data: &mut RdataParser<'_, '_>) -> Result<(), ParseErrorKind> {
     let algorithm: u8 = data.number("the number of an algorithm")?;
     let tag = data.word("hexadecimal digits", hex)?;

@@ -1,4 +1,4 @@
-//! Master files as people write and save them, and mistakes in them.
+//! Tests of parsing master files in various styles and encodings, and of the errors and warnings.
 
 use portolan_proto::Section;
 use proptest::prelude::*;
@@ -31,7 +31,7 @@ fn read(text: &str) -> Result<LoadedZone, ParseError> {
     read_with(text.as_bytes(), &[])
 }
 
-/// The records, as texts.
+/// Formats each RRset of the zone as a line of text.
 fn rrset_lines(loaded: &LoadedZone) -> Vec<String> {
     let sets = loaded.zone.rrsets();
     let shown = sets.map(|(owner, set)| {
@@ -44,7 +44,7 @@ fn rrset_lines(loaded: &LoadedZone) -> Vec<String> {
     shown.collect()
 }
 
-/// A small zone that is right.
+/// A small valid zone.
 const ZONE: &str = "@ 300 IN SOA ns a 1 2 3 4 5\n@ NS ns\nns A 192.0.2.1\nwww TXT \"a b\"\n";
 
 #[test]
@@ -215,7 +215,7 @@ fn errors_report_their_position_and_a_remedy() {
             "limited to 1000000 records",
         ),
     ] {
-        // RFC 1035 §5.2: what is wrong in one place makes the whole file worthless.
+        // RFC 1035 §5.2: one error invalidates the whole file.
         let error = read(&format!("{ZONE}{line}\nlast A 192.0.2.9\n")).map(|_| ());
         let message = error.expect_err(line).to_string();
         assert!(message.contains(part), "{line}: {message}");
@@ -478,9 +478,9 @@ fn an_oversized_rrset_is_truncated() {
     );
 }
 
-/// Every form that a record can have.
+/// A zone file with every presentation format of records.
 const TYPES: &str = include_str!("../../tests/zones/types.db");
-/// Every directive.
+/// A zone file that uses every directive.
 const SYNTAX: &str = include_str!("../../tests/zones/syntax.db");
 
 proptest! {

@@ -1,6 +1,6 @@
-//! Times and dates as master files have them.
+//! Parses durations, numbers and timestamps in master files.
 
-/// The seconds of a time: a number, or numbers with the units `w d h m s`.
+/// Parses a duration in seconds: a plain number, or numbers with the units `w d h m s`.
 pub(crate) fn seconds(text: &str) -> Option<u32> {
     if let Some(number) = number(text) {
         return Some(number);
@@ -25,14 +25,14 @@ pub(crate) fn seconds(text: &str) -> Option<u32> {
     (!text.is_empty()).then_some(total)
 }
 
-/// A number without a sign.
+/// Parses a number that consists only of digits, without a sign.
 pub(crate) fn number<T: std::str::FromStr>(text: &str) -> Option<T> {
     let is_number = !text.is_empty() && text.bytes().all(|octet| octet.is_ascii_digit());
     text.parse().ok().filter(|_| is_number)
 }
 
-/// A date of a signature: `YYYYMMDDHHmmSS`, or seconds since 1970 (RFC 4034 §3.2).
-/// It wraps in 2106, as serial numbers do.
+/// Parses a signature timestamp: `YYYYMMDDHHmmSS`, or seconds since 1970 (RFC 4034 §3.2). The
+/// result wraps around in 2106, like a serial number.
 #[expect(
     clippy::cast_possible_truncation,
     reason = "RFC 4034 §3.1.5: serial number arithmetic"

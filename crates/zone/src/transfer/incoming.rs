@@ -1,4 +1,4 @@
-//! A transfer as it comes in (RFC 5936 §2.2, RFC 1995 §4).
+//! Assembles incoming zone transfers (RFC 5936 §2.2, RFC 1995 §4).
 
 use std::mem;
 use std::sync::Arc;
@@ -20,84 +20,81 @@ use crate::ZoneDiff;
 use crate::is_newer;
 use crate::zone::serial_of;
 
-/// Puts the messages of a transfer together. Nothing of it counts before its end.
+/// A decoder that assembles the messages of one zone transfer. Nothing takes effect until the
+/// transfer is complete.
 #[derive(Debug)]
 pub struct TransferDecoder {
-    /// The zone.
     apex: Name,
-    /// The copy that changes are asked for.
+    /// The local version for which an incremental transfer was requested.
     base: Option<Arc<Zone>>,
-    /// Octets of the messages so far.
+    /// The total size of the messages received so far, in bytes.
     octets: usize,
-    /// Records so far.
+    /// The number of records received so far.
     records: usize,
-    /// What they are.
     state: DecoderState,
 }
 
-/// How far a transfer is.
+/// The phase of an incoming transfer, with the records collected so far.
 #[derive(Debug)]
 enum DecoderState {
-    /// Nothing has come.
+    /// No record has been received.
     Start,
-    /// The SOA has come that the transfer ends with, too.
+    /// Only the opening SOA has been received. The transfer ends with the same SOA.
     OpeningSoa(ReplyRecord),
-    /// All records of the zone are coming.
+    /// A full transfer is in progress.
     Full(Vec<ReplyRecord>),
-    /// Changes are coming.
+    /// An incremental transfer is in progress.
     Incremental {
-        /// Serial of the last version.
+        /// The serial of the final version.
         last: u32,
-        /// Those that are complete.
+        /// The differences that are complete.
         steps: Vec<ZoneDiff>,
-        /// The one in hand. It has come to what is new if there is something.
+        /// The difference being read. Its additions have begun if `added` is not empty.
         step: ZoneDiff,
     },
-    /// All records of the zone have come.
+    /// A full transfer is complete.
     FullDone(Vec<ReplyRecord>),
-    /// All changes have come.
+    /// An incremental transfer is complete.
     IncrementalDone(Vec<ZoneDiff>),
 }
 
-/// What a message has led to.
+/// The state of an incoming zone transfer after one of its messages has been processed.
 #[derive(Debug)]
 pub enum TransferProgress {
-    /// There is more to come.
+    /// More messages are expected.
     More,
-    /// The copy is as new as the primary's.
+    /// The local version is as new as the primary's.
     Unchanged,
-    /// The zone, whole.
+    /// A full transfer is complete and has produced this zone.
     Full(Box<LoadedZone>),
-    /// The zone after changes.
+    /// An incremental transfer is complete and has produced this zone.
     Changed(Box<Zone>),
 }
 
-/// Why a transfer is not taken.
+/// The reason why an incoming zone transfer is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum TransferError {
-    /// The primary refuses it.
+    /// The primary answered with an error code.
     #[error("the primary answers {0}")]
     Refused(Rcode),
-    /// What comes is no transfer of this zone.
+    /// The response is not a valid transfer of this zone.
     #[error("the response is not a valid transfer of the zone: {0}")]
     Malformed(&'static str),
-    /// The zone is larger than any that is taken.
+    /// The zone exceeds the limit on records or bytes.
     #[error("the zone has more than {MAX_RECORDS} records, or {MAX_OCTETS} bytes")]
     TooLarge,
-    /// The changes are not about the copy that is there.
+    /// The incremental changes do not apply to the local version.
     #[error("the incremental changes do not match the local copy")]
     BaseMismatch,
-    /// A record is not sound.
+    /// A record is invalid.
     #[error("{0}")]
     InvalidRecord(ParseError),
 }
 
-// === impl Incoming ===
-
 impl TransferDecoder {
-    /// Expects the answer to a question for a zone; for changes of `base`, if there is
-    /// one.
+    /// Creates a decoder for the zone `apex`. `base` is the local version if an incremental
+    /// transfer was requested.
     pub fn new(apex: Name, base: Option<Arc<Zone>>) -> Self {
         Self {
             apex,
@@ -108,11 +105,11 @@ impl TransferDecoder {
         }
     }
 
-    /// Takes the next message.
+    /// Processes the next message of the transfer.
     ///
     /// # Errors
     ///
-    /// See [`Broken`]. The transfer is over then.
+    /// See [`TransferError`]. Any error ends the transfer.
     pub fn push(&mut self, message: &Message) -> Result<TransferProgress, TransferError> {
         if message.rcode() != Rcode::NOERROR {
             return Err(TransferError::Refused(message.rcode()));
@@ -149,7 +146,7 @@ impl TransferDecoder {
         self.progress()
     }
 
-    /// Takes the next record.
+    /// Processes one record and returns the next state.
     fn next_state(&mut self, record: ReplyRecord) -> Result<DecoderState, TransferError> {
         let is_soa = record.rtype == Rtype::SOA && record.owner == self.apex;
         let serial = is_soa.then(|| serial_of(&record.rdata)).flatten();
@@ -160,7 +157,7 @@ impl TransferDecoder {
                 return Err(TransferError::Malformed("it does not begin with the SOA"));
             }
             (DecoderState::OpeningSoa(soa), Some(serial)) => match serial_of(&soa.rdata) {
-                // A zone that has nothing else.
+                // The zone contains only its SOA.
                 Some(last) if last == serial => DecoderState::FullDone(vec![soa]),
                 Some(last) if self.base.is_some() => DecoderState::Incremental {
                     last,
@@ -201,7 +198,7 @@ impl TransferDecoder {
         })
     }
 
-    /// What the records so far lead to.
+    /// Builds the zone if the transfer is complete, and reports the progress.
     fn progress(&mut self) -> Result<TransferProgress, TransferError> {
         match mem::replace(&mut self.state, DecoderState::Start) {
             DecoderState::FullDone(records) => Zone::from_records(&self.apex, records)
@@ -217,8 +214,8 @@ impl TransferDecoder {
                 )))
             }
             DecoderState::OpeningSoa(soa) => {
-                // RFC 1995 §2, §4: a SOA alone says that there is nothing newer. If there
-                // is, it is the beginning.
+                // RFC 1995 §2, §4: a lone SOA that is not newer means that the zone is unchanged. A
+                // newer one starts a transfer.
                 let base = self.base.as_ref().map(|base| base.soa().serial);
                 let serials = serial_of(&soa.rdata).zip(base);
                 self.state = DecoderState::OpeningSoa(soa);
@@ -235,8 +232,8 @@ impl TransferDecoder {
     }
 }
 
-/// Takes the next record of changes: each is a SOA with what goes, and a SOA with what
-/// comes (RFC 1995 §4).
+/// Processes one record of an incremental transfer. Each difference is a SOA with the removed
+/// records, followed by a SOA with the added records (RFC 1995 §4).
 fn next_step(
     last: u32,
     mut steps: Vec<ZoneDiff>,
@@ -249,8 +246,8 @@ fn next_step(
         (None, None) => step.removed.push(record),
         (Some(_), None) | (None, Some(_)) => step.added.push(record),
         (Some(serial), Some(reached)) => {
-            // The next change begins where this one ends, and behind the last one the
-            // SOA closes the transfer.
+            // The next difference must begin at the serial where this one ends. After the last one,
+            // this SOA closes the transfer.
             if serial != reached {
                 return Err(TransferError::Malformed("a change is missing"));
             }

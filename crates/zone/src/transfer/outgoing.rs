@@ -1,4 +1,4 @@
-//! The messages of a transfer, one after the other (RFC 5936, RFC 1995).
+//! Produces the messages of outgoing zone transfers (RFC 5936, RFC 1995).
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -18,61 +18,58 @@ use crate::ZoneDiff;
 use crate::fields;
 use crate::fields::RdataField;
 
-/// What a secondary gets.
+/// The data that an outgoing zone transfer sends to a secondary.
 #[derive(Clone, Debug)]
 pub enum TransferContent {
-    /// All of a zone.
+    /// The complete zone.
     Full(Arc<Zone>),
-    /// What has changed, the oldest change first, up to this version.
+    /// The current version, and the differences that lead to it, oldest first.
     Incremental(Arc<Zone>, Vec<Arc<ZoneDiff>>),
-    /// The SOA alone: there is nothing new, or the client has to come over TCP.
+    /// Only the SOA, because the client is up to date or has to retry over TCP.
     Soa(Arc<Zone>),
 }
 
-/// Writes the messages of one transfer. It holds the version of the zone that it began
-/// with, whatever becomes of it.
+/// An encoder that produces the messages of one zone transfer. It keeps the version of the zone
+/// that it started with, even if the zone changes.
 #[derive(Debug)]
 pub struct TransferEncoder {
-    /// Header and question, the same for all messages.
+    /// The header and question section, which all messages share.
     head: Vec<u8>,
-    /// The OPT of all messages, if the query has one.
+    /// The OPT record for all messages. Empty if the query has none.
     opt: Vec<u8>,
-    /// The apex, which names are written below.
     apex: Name,
-    /// The SOA that stands at both ends.
+    /// The closing SOA, until it has been queued.
     soa: Option<Rrset>,
-    /// What is left to be written.
+    /// The content that has not been queued yet.
     rest: RemainingContent,
-    /// Records that come next, with their owners.
+    /// The RRsets that are queued for writing, with their owners.
     next: VecDeque<(Name, Rrset)>,
-    /// Octets of the first of them that were written.
+    /// The number of bytes of the first queued RRset that have been written.
     written: usize,
 }
 
-/// What a transfer has after the records in hand.
+/// The part of an outgoing transfer that has not been queued for writing yet.
 #[derive(Debug)]
 enum RemainingContent {
-    /// Names of a zone, from this key on.
+    /// The names of a zone, starting at this key.
     Names(Arc<Zone>, Vec<u8>),
-    /// Changes.
+    /// The remaining differences of an incremental transfer.
     Steps(std::vec::IntoIter<Arc<ZoneDiff>>),
-    /// Nothing more than the SOA, if it is still to come.
+    /// Only the closing SOA, if it has not been queued yet.
     End,
 }
 
-/// Names of a message that others point to.
+/// The offsets of the names in a message that compression pointers can refer to.
 #[derive(Debug, Default)]
 struct CompressionOffsets {
-    /// Where the apex stands, as the zone spells it.
+    /// The offset of the apex, in the zone's own spelling.
     apex: Option<u16>,
-    /// The owner that was written last, and where.
+    /// The most recently written owner name and its offset.
     owner: Option<(Name, u16)>,
 }
 
-// === impl Outgoing ===
-
 impl TransferEncoder {
-    /// Begins to answer a query.
+    /// Creates an encoder that answers `query` with `content`.
     pub fn new(query: &Query<'_>, content: TransferContent) -> Self {
         let (zone, rest) = match content {
             TransferContent::Full(zone) => {
@@ -104,15 +101,16 @@ impl TransferEncoder {
         }
     }
 
-    /// The next message; `None` after the last one. `room` octets are left free for a
-    /// signature.
+    /// Returns the next message, or `None` after the last one. `reserved` bytes are left free for a
+    /// TSIG signature.
     pub fn next_message(&mut self, reserved: usize) -> Option<Vec<u8>> {
         self.refill();
         self.next.front()?;
         let mut message = Vec::with_capacity(MAX_MESSAGE_BYTES);
         message.extend_from_slice(&self.head);
         let mut offsets = CompressionOffsets {
-            // RFC 5936 §3.4: the case of names is kept. That of the question may be another.
+            // RFC 5936 §3.4: the case of names must be preserved, and the question may use a
+            // different case.
             apex: (self.head.get(HEADER_LEN..self.head.len() - 4) == Some(self.apex.as_wire()))
                 .then_some(QNAME_OFFSET),
             owner: None,
@@ -149,7 +147,7 @@ impl TransferEncoder {
         Some(message)
     }
 
-    /// Sees to it that the next record is at hand, if there is one.
+    /// Queues more records if the queue is empty and any remain.
     fn refill(&mut self) {
         while self.next.is_empty() {
             match &mut self.rest {
@@ -162,13 +160,13 @@ impl TransferEncoder {
                     for node in names.iter().map(|entry| &entry.node) {
                         let owner = node.key.to_name(&self.apex);
                         let is_apex = node.key.octets().is_empty();
-                        // The SOA stands at both ends.
+                        // The SOA is sent separately, at the start and the end.
                         let sets = node.sets.iter();
                         let sets = sets.filter(|set| !is_apex || set.rtype() != Rtype::SOA);
                         let sets = sets.map(|set| (owner.clone(), set.clone()));
                         self.next.extend(sets);
                     }
-                    // No key is between this one and the same with a zero behind it.
+                    // Appending a zero gives the smallest key after this one.
                     *from = [last.node.key.octets(), &[0]].concat();
                 }
                 RemainingContent::Steps(steps) => match steps.next() {
@@ -187,18 +185,17 @@ impl TransferEncoder {
     }
 }
 
-/// The OPT of a response to a query with one (RFC 6891 §6.1.1): version 0, DO as asked.
+/// Builds the OPT record of the response (RFC 6891 §6.1.1), with version 0 and the DO bit of the
+/// query.
 fn opt(query: &Edns<'_>) -> Vec<u8> {
     let [p0, p1] = UDP_PAYLOAD_SIZE.to_be_bytes();
     let dnssec_ok = u8::from(query.dnssec_ok) << 7;
     vec![0, 0, 41, p0, p1, 0, 0, dnssec_ok, 0, 0, 0]
 }
 
-// === impl Places ===
-
 impl CompressionOffsets {
-    /// Appends a record of an owner. Names at and below the apex point to that, and an
-    /// owner to the same one before it.
+    /// Appends a record. Names at or below the apex are compressed against the apex, and a repeated
+    /// owner against its previous occurrence.
     fn write(&mut self, message: &mut Vec<u8>, owner: &Name, record: &[u8], apex: &Name) {
         let before = self.owner.as_ref();
         if let Some((_, at)) = before.filter(|(before, _)| before == owner) {
@@ -208,7 +205,7 @@ impl CompressionOffsets {
             self.write_name(message, owner.as_wire(), apex);
         }
         let rtype = RrsetRef::from_wire(record).rtype();
-        // RFC 3597 §4: names are compressed in the types of RFC 1035 alone.
+        // RFC 3597 §4: names in RDATA are compressed only in the types of RFC 1035.
         let is_old = matches!(rtype.0, 2..=9 | 12 | 14 | 15);
         let Some((fixed, rdata)) = record.split_first_chunk::<10>().filter(|_| is_old) else {
             message.extend_from_slice(record);
@@ -229,7 +226,7 @@ impl CompressionOffsets {
         }
     }
 
-    /// Appends a name in wire form.
+    /// Appends a wire-format name, with a pointer to the apex if possible.
     fn write_name(&mut self, message: &mut Vec<u8>, name: &[u8], apex: &Name) {
         let apex = apex.as_wire();
         let labels = name.len().checked_sub(apex.len());
@@ -251,7 +248,6 @@ impl CompressionOffsets {
     }
 }
 
-/// A record as the only one of its set.
 fn single_record_rrset(record: &ReplyRecord) -> (Name, Rrset) {
     let mut octets = Vec::new();
     Rrset::write_record(&mut octets, record.rtype, record.ttl, &record.rdata);
@@ -261,7 +257,8 @@ fn single_record_rrset(record: &ReplyRecord) -> (Name, Rrset) {
     )
 }
 
-/// Whether octets are whole labels: the end of a long one may look like the apex.
+/// Returns whether `labels` ends at a label boundary. The tail of a long label may look like the
+/// apex.
 fn ends_at_label_boundary(labels: &[u8]) -> bool {
     let mut at = 0;
     while let Some(length) = labels.get(at) {
@@ -270,22 +267,21 @@ fn ends_at_label_boundary(labels: &[u8]) -> bool {
     at == labels.len()
 }
 
-/// A place in a message, if a pointer can reach it.
+/// Converts an offset for use in a compression pointer, or returns `None` if it is out of range.
 fn pointer_offset(at: usize) -> Option<u16> {
     u16::try_from(at).ok().filter(|at| *at < POINTER_LIMIT)
 }
 
-/// Octets of a message: names further behind could not be pointed to.
+/// The maximum size of a message. Compression pointers cannot reach larger offsets.
 const MAX_MESSAGE_BYTES: usize = 16 * 1024;
 
-/// The bits that tell a pointer from a label (RFC 1035 §4.1.4).
+/// The bits that distinguish a compression pointer from a label (RFC 1035 §4.1.4).
 const POINTER: u16 = 0xc000;
 
-/// Octets that a pointer reaches.
+/// The first offset that a compression pointer cannot reach.
 const POINTER_LIMIT: u16 = 0x4000;
 
-/// Where the name of the question stands.
 const QNAME_OFFSET: u16 = 12;
 
-/// What the server takes over UDP, as it says elsewhere.
+/// The advertised EDNS UDP payload size, the same as in the server's other responses.
 const UDP_PAYLOAD_SIZE: u16 = 1232;

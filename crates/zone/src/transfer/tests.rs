@@ -15,7 +15,7 @@ use crate::MAX_OCTETS;
 use crate::MAX_RECORDS;
 use crate::Zone;
 
-/// The zone `example.org` with these records beside its SOA.
+/// Builds the zone `example.org` with a SOA and the given records.
 fn zone(serial: u32, records: &str) -> Arc<Zone> {
     let source = InputFile {
         name: "db".into(),
@@ -25,12 +25,11 @@ fn zone(serial: u32, records: &str) -> Arc<Zone> {
     Arc::new(loaded.unwrap().zone)
 }
 
-/// The apex of all zones here.
 fn apex() -> Name {
     "example.org".parse().unwrap()
 }
 
-/// The messages that a secondary gets, read as it does. They leave room for a signature.
+/// Encodes a transfer with room for a signature, and parses its messages.
 fn messages(content: TransferContent) -> Vec<Message> {
     let mut query = Vec::new();
     let question = b"\x07Example\x03org\0\0\xfc\0\x01";
@@ -47,7 +46,7 @@ fn messages(content: TransferContent) -> Vec<Message> {
     messages.map(parse).collect()
 }
 
-/// What a secondary makes of messages.
+/// Decodes the messages of a transfer, as a secondary does.
 fn decode(
     base: Option<&Arc<Zone>>,
     messages: &[Message],
@@ -111,7 +110,7 @@ fn names_within_the_zone_are_compressed() {
         .collect();
     let messages = messages(TransferContent::Full(zone(1, &records)));
     let octets: usize = messages.iter().map(|message| message.wire().len()).sum();
-    // A label of four, a pointer, ten for type to length, the address.
+    // Each record has a four-byte label, a pointer, ten bytes of fixed fields and the address.
     assert!(octets < 1000 * (5 + 2 + 10 + 4) + 300, "{octets}");
 }
 
@@ -136,7 +135,7 @@ fn changes_arrive_in_order() {
             panic!("there are no changes");
         };
         assert_eq!((zone.digest(), zone.soa()), (last.digest(), last.soa()));
-        // Another copy with the same serial: all of the zone has to be asked for.
+        // A different zone with the same serial needs a full transfer.
         let other = self::zone(base.soa().serial, "x A 192.0.2.9\n");
         assert_eq!(
             decode(Some(&other), &messages).unwrap_err(),
@@ -171,7 +170,7 @@ fn a_lone_soa_means_unchanged_or_starts_a_transfer() {
     }
 }
 
-/// A response with these answers, each of class IN.
+/// Builds a response with the given answer records, all of class IN.
 fn response(rcode: Rcode, answers: &[(&[u8], Rtype, &[u8])]) -> Message {
     let count = u8::try_from(answers.len()).unwrap();
     let mut wire = vec![
@@ -224,7 +223,7 @@ fn invalid_transfers_are_rejected() {
             &[soa(&three), soa(&one), soa(&two), soa(&one)],
             "a change is missing",
         ),
-        // The SOA of the copy is another one.
+        // The SOA of the local version differs.
         (
             &[soa(&two), soa(&one), soa(&two), soa(&two)],
             "do not match",
@@ -242,7 +241,7 @@ fn invalid_transfers_are_rejected() {
     assert_eq!(refused.to_string(), "the primary answers REFUSED");
 }
 
-/// Returns a transfer that has received its first SOA.
+/// Returns a decoder that has received the opening SOA.
 fn started_decoder() -> TransferDecoder {
     let mut incoming = TransferDecoder::new(apex(), None);
     incoming
@@ -268,7 +267,7 @@ fn a_transfer_with_too_many_records_is_refused() {
 #[test]
 fn a_transfer_with_too_many_bytes_is_refused() {
     let answer = response(Rcode::NOERROR, &[(b"\0", Rtype::A, &[192, 0, 2, 1])]);
-    // An additional record of 60,000 bytes, which counts but is not kept.
+    // An additional record of 60,000 bytes, which is counted towards the limit but not stored.
     let mut wire = answer.wire().to_vec();
     wire[11] = 1;
     wire.extend([0, 0xff, 0, 0, 1, 0, 0, 0, 0, 0xea, 0x60]);

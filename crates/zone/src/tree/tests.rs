@@ -1,4 +1,4 @@
-//! The tree, held against a sorted map.
+//! Tests that compare the tree with a `BTreeMap`.
 
 use std::collections::BTreeMap;
 
@@ -8,12 +8,10 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// The key of a name below the root.
 fn key(text: &str) -> NameKey {
     NameKey::from_name(&text.parse().unwrap(), &Name::root()).unwrap()
 }
 
-/// A name with one address.
 fn node(key: &NameKey, last: u8) -> Arc<ZoneNode> {
     let address = Rdata::A([192, 0, 2, last].into());
     Arc::new(ZoneNode {
@@ -52,7 +50,7 @@ fn empty_non_terminals_and_enclosers_follow_from_the_order() {
     }
 }
 
-/// Whether no part is empty or too large, and those side by side are of one height.
+/// Returns whether no subtree is empty or too large, and siblings have the same height.
 fn is_balanced(branches: &[Subtree]) -> bool {
     let height = |branch: &Subtree| match &branch.children {
         _ if Some(branch.last) != branch.last_key().map(KeyPrefix::from_key) => None,

@@ -1,4 +1,4 @@
-//! Answers, held against those of BIND to the same zone.
+//! Compares answers with those that BIND gives from the same zone.
 
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
@@ -25,7 +25,7 @@ use crate::APEX;
 use crate::directory;
 use crate::is_installed;
 
-/// What is said beside the answer is left out, as this crate does.
+/// The configuration of BIND. Like this crate, it omits optional authority records.
 const CONFIGURATION: &str = "\
 options {
     directory \".\";
@@ -44,7 +44,7 @@ controls { };
 zone \"example.org\" { type primary; file \"zone.db\"; check-names ignore; check-integrity no; };
 ";
 
-/// Types that are asked for.
+/// The record types to query.
 const TYPES: [&str; 15] = [
     "A",
     "AAAA",
@@ -117,7 +117,8 @@ fn compare_signed(options: &[&str]) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Asks BIND and this crate the same questions about a zone; gives their number.
+/// Sends the same queries to BIND and to this crate, and compares the answers. Returns the number
+/// of queries.
 fn compare(text: &str, dnssec_ok: bool) -> anyhow::Result<usize> {
     let apex: Name = APEX.parse()?;
     let source = InputFile {
@@ -152,7 +153,8 @@ fn compare(text: &str, dnssec_ok: bool) -> anyhow::Result<usize> {
             };
             let answer = zone.answer(question).context("the name is in the zone")?;
             let (found, expected) = (reply_lines(&answer.reply), reply_lines(&expected));
-            // BIND keeps what is below a cut from mail servers; they would ask for it next.
+            // BIND omits glue from the additional section of MX answers; clients would query it
+            // next.
             let is_glue = |line: &&String| qtype == Rtype::MX && line.starts_with("Additional ");
             let more = found.difference(&expected);
             let more: Vec<_> = more.filter(|line| !is_glue(line)).collect();
@@ -167,7 +169,7 @@ fn compare(text: &str, dnssec_ok: bool) -> anyhow::Result<usize> {
     Ok(names.len() * TYPES.len())
 }
 
-/// The names of a zone, those above them and some that do not exist.
+/// Returns the names of a zone, their ancestors, and some names that do not exist.
 fn names(zone: &Zone) -> anyhow::Result<BTreeSet<Name>> {
     let mut names = BTreeSet::new();
     for (owner, _) in zone.rrsets() {
@@ -182,7 +184,6 @@ fn names(zone: &Zone) -> anyhow::Result<BTreeSet<Name>> {
     Ok(names)
 }
 
-/// Asks BIND.
 fn query_bind(
     connection: &mut DnsTcpConnection,
     qname: &Name,
@@ -199,7 +200,7 @@ fn query_bind(
     Ok(DecodedReply::from_message(&Message::parse(response)?))
 }
 
-/// A reply, line by line, in an order that does not matter.
+/// Formats a reply as a set of lines, so that the order of records does not matter.
 fn reply_lines(reply: &DecodedReply) -> BTreeSet<String> {
     let records = reply.records.iter().map(|record| {
         let rdata = record.rdata.to_ascii_lowercase().escape_ascii().to_string();

@@ -1,4 +1,4 @@
-//! Master files and answers, held against BIND's.
+//! Compares the parsing of master files and the answers with BIND's.
 
 mod answers;
 
@@ -10,7 +10,7 @@ use portolan_proto::Name;
 use portolan_zone::Zone;
 use portolan_zone::disk;
 
-/// A record: owner, type, TTL, data in lower case.
+/// A record for comparison: owner, type, TTL and lowercased RDATA.
 type ComparableRecord = (String, u16, u32, Vec<u8>);
 
 #[test]
@@ -46,7 +46,7 @@ fn the_sample_file_contains_every_type_that_bind_reads() {
     assert!(missing.is_empty(), "{missing:?}");
 }
 
-/// The records of a file, as this crate reads them.
+/// Parses a file with this crate and returns its records.
 fn read(file: &str) -> BTreeSet<ComparableRecord> {
     let apex: Name = APEX.parse().expect("a name");
     let source = disk::open(&directory().join(file)).expect("the file is there");
@@ -62,7 +62,7 @@ fn read(file: &str) -> BTreeSet<ComparableRecord> {
     sets.collect()
 }
 
-/// The records of a file, as BIND reads them; nothing where it is not installed.
+/// Parses a file with BIND and returns its records, or `None` if BIND is not installed.
 fn compiled(file: &str) -> Option<BTreeSet<ComparableRecord>> {
     if !is_installed(COMPILER) {
         return None;
@@ -91,7 +91,7 @@ fn raw_records(mut raw: &[u8]) -> BTreeSet<ComparableRecord> {
     take(&mut raw, 24);
     let mut records = BTreeSet::new();
     while !raw.is_empty() {
-        // Length of the whole, class.
+        // Total length and class.
         take(&mut raw, 6);
         let rtype = number(&mut raw, 2);
         take(&mut raw, 2);
@@ -110,20 +110,19 @@ fn raw_records(mut raw: &[u8]) -> BTreeSet<ComparableRecord> {
     records
 }
 
-/// The next number, of so many octets.
+/// Consumes a big-endian number of `length` bytes.
 fn number(raw: &mut &[u8], length: usize) -> usize {
     let octets = take(raw, length).iter();
     octets.fold(0, |number, octet| number << 8 | usize::from(*octet))
 }
 
-/// The next octets.
 fn take<'r>(raw: &mut &'r [u8], length: usize) -> &'r [u8] {
     let (octets, rest) = raw.split_at(length);
     *raw = rest;
     octets
 }
 
-/// Whether a program is installed; says so if it is not.
+/// Returns whether a program is installed. If it is not, prints a notice, or panics in CI.
 #[expect(clippy::print_stderr, reason = "a test that is skipped says so")]
 fn is_installed(program: &str) -> bool {
     if Path::new(program).exists() {
@@ -134,13 +133,13 @@ fn is_installed(program: &str) -> bool {
     false
 }
 
-/// Where the files are.
+/// Returns the directory of the sample zone files.
 fn directory() -> std::path::PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/zones")
 }
 
-/// What makes records of a master file.
+/// BIND's tool for converting a master file to raw records.
 const COMPILER: &str = "/usr/bin/named-compilezone";
 
-/// Apex of all of them.
+/// The apex of all sample zones.
 const APEX: &str = "example.org";

@@ -1,16 +1,15 @@
-//! A connection to an upstream that carries many queries at once.
+//! A pipelined connection to an upstream that carries many queries at once.
 //!
-//! Queries are written as they come and responses are taken in any order
-//! (RFC 7766 §6.2.1.1, §7): each response goes to the query that has its id. A
-//! query may be given to a connection that is still being made, so that a
-//! hundred queries that come at once make one connection.
+//! Queries are written as they come, and responses are accepted in any order and matched by id (RFC
+//! 7766 §6.2.1.1, §7). Queries may be queued on a connection that is still being established, so
+//! that a burst of a hundred queries opens only one.
 //!
-//! A task drives the connection. The task ends when the peer closes, when there
-//! was no query for a while, and when nobody holds a [`Connection`] any more.
-//! How long that while may be, an upstream can say (RFC 7828): the connection
-//! is closed before that time is up, so that no query meets one that closes.
+//! A task drives the connection. It ends when the peer closes, when the connection has been idle
+//! for too long, or when the last [`PipelinedConnection`] is dropped. An upstream can announce its
+//! own idle timeout (RFC 7828); the connection is then closed before that expires, so that no query
+//! is sent on a closing connection.
 //!
-//! Large responses are read when there is memory for them
+//! Large responses are read only when memory is available for them
 //! ([`crate::upstream::stream::large_responses`]).
 
 use std::collections::BTreeMap;
@@ -44,141 +43,134 @@ use crate::upstream::stream::large_responses::LARGE_THRESHOLD;
 use crate::upstream::stream::large_responses::MemoryReservation;
 use crate::upstream::stream::large_responses::ResponseMemoryBudget;
 
-/// Most queries that wait for a response on one connection.
+/// Maximum number of pending queries on one connection.
 const MAX_WAITING: usize = 1024;
 
-/// Longest that a connection may take to be made.
+/// The timeout for establishing a connection.
 pub(crate) const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// A connection on which the upstream is silent for this long while a query
-/// waits is given no other query: the peer may be gone without a word.
+/// The time without any response to a pending query after which a connection gets no new queries,
+/// since the peer may have vanished.
 pub(crate) const SILENCE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How long before the upstream would do so a connection is closed, if that
-/// leaves half of the time.
+/// The margin by which a connection is closed before the upstream's idle timeout, at most half of
+/// that timeout.
 const KEEPALIVE_MARGIN: Duration = Duration::from_millis(500);
 
-/// How often a connection that is to be closed is checked for its last response.
+/// The interval at which an expiring connection is checked for its last response.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Octets that are gathered for one write.
+/// The number of octets up to which queries are combined into one write.
 const WRITE_BATCH_SIZE: usize = 16 * 1024;
 
-/// A connection that carries many queries at once. Cloning shares it.
+/// A handle to a TCP or TLS connection that carries many queries at once. Clones share the
+/// connection.
 #[derive(Clone, Debug)]
 pub(crate) struct PipelinedConnection {
-    /// Takes queries to be written, each with its length.
+    /// The queue of length-prefixed queries to write.
     outbox: mpsc::Sender<Vec<u8>>,
     /// The state that the task and all clones share.
     state: Arc<Mutex<ConnectionState>>,
     /// Notified when the idle timeout has changed.
     changed: Arc<Notify>,
-    /// When the connection was begun.
+    /// The time at which dialing started.
     created: Instant,
 }
 
-/// A query on a connection, until its response is there.
+/// A query that has been queued on a connection and awaits its response.
 pub(crate) struct PipelinedQuery {
-    /// Takes the query off the connection when dropped.
+    /// Removes the query from the connection when dropped.
     guard: WaiterGuard,
-    /// Receives the response.
     response: oneshot::Receiver<ResponseResult>,
-    /// Whether other queries waited on the connection before it.
+    /// Whether other queries were already pending on the connection.
     pub(crate) is_behind: bool,
 }
 
-/// Who waits for a response.
+/// A connection's entry for one pending query.
 #[derive(Debug)]
 struct ResponseWaiter {
-    /// Sends the response to whoever waits.
     response: oneshot::Sender<ResponseResult>,
-    /// Number of the query on this connection, counted from 1.
+    /// The query's sequence number on this connection, starting at 1.
     number: u64,
-    /// Since when the upstream has had the query.
+    /// The time since which the upstream has had the query.
     since: Instant,
 }
 
-/// The response to a query, or why there will be none.
+/// The response to a query on a connection, or the error that ended the wait.
 type ResponseResult = Result<RawMessage, StepError>;
 
-/// A message that was read from a connection.
+/// An unparsed DNS message that was read from a connection.
 #[derive(Debug)]
 struct RawMessage {
-    /// The message, without its length.
+    /// The message, without its length prefix.
     octets: Vec<u8>,
-    /// The memory that a large message holds until it is passed on.
+    /// The memory reservation that a large message holds until it is delivered.
     memory: Option<MemoryReservation>,
 }
 
-/// State of a connection, shared by its task and all who hold it.
+/// The state of a pipelined connection, shared by its task and all handles.
 #[derive(Debug)]
 struct ConnectionState {
-    /// Whether the connection is being made, open or closed.
     phase: ConnectionPhase,
-    /// Who waits for a response, by id.
+    /// The pending queries, by message id.
     waiting: BTreeMap<u16, ResponseWaiter>,
-    /// Queries that were given to the connection.
+    /// The number of queries sent on the connection so far.
     sent: u64,
-    /// Whether a response has overtaken that to an earlier query.
+    /// Whether the upstream has ever responded out of order on this connection.
     has_overtaken: bool,
-    /// Responses that have come.
+    /// The number of responses received.
     answered: u32,
-    /// Since when a query has waited while the upstream was silent.
+    /// The time since which a query has been pending without any response arriving.
     silent_since: Option<Instant>,
-    /// When a query or a response last went through.
+    /// The time of the last query or response.
     used: Instant,
-    /// How long the connection may be idle.
     expire: IdleTimeouts,
 }
 
-/// How long a connection may be idle.
+/// The idle timeouts of a connection: ours and the upstream's.
 #[derive(Clone, Copy, Debug)]
 struct IdleTimeouts {
-    /// The timeout of the settings.
+    /// The configured timeout.
     own: Duration,
-    /// The timeout that the latest response asked for, if it did.
+    /// The timeout in the latest response's keepalive option, if it had one.
     theirs: Option<Duration>,
 }
 
-/// Phases in the life of a connection.
+/// The lifecycle phase of a pipelined connection.
 #[derive(Clone, Debug)]
 enum ConnectionPhase {
-    /// It is being made.
+    /// The connection is being established.
     Dialing,
-    /// It is open, from this local address.
+    /// The connection is open, with this local address.
     Open(Option<SocketAddr>),
-    /// It is closed, for this reason.
+    /// The connection was closed with this error.
     Closed(StepError),
 }
 
-/// Takes a query off its connection when dropped.
+/// A guard that removes a pending query from its connection when dropped.
 struct WaiterGuard {
-    /// State of the connection.
     state: Arc<Mutex<ConnectionState>>,
-    /// The id of the query.
     id: u16,
 }
 
-/// What there is to know of a connection for whoever chooses one.
+/// A snapshot of a connection's state, used to choose a connection for a query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ConnectionStatus {
-    /// Whether the connection takes another query.
+    /// Whether the connection accepts another query.
     pub(crate) usable: bool,
-    /// Whether the connection is open.
+    /// Whether the connection is established.
     pub(crate) open: bool,
-    /// Queries that wait for a response.
+    /// The number of pending queries.
     pub(crate) waiting: usize,
-    /// When the connection was begun.
+    /// The time at which dialing started.
     pub(crate) created: Instant,
-    /// When a query or a response last went through.
+    /// The time of the last query or response.
     pub(crate) used: Instant,
 }
 
-// === impl Connection ===
-
 impl PipelinedConnection {
-    /// A connection that `dial` makes, and the task that drives it. The
-    /// connection is closed after `expire` without a query.
+    /// Returns a connection that `dial` establishes, and the future that drives it. The connection
+    /// is closed after being idle for `expire`.
     pub(crate) fn new(
         dial: impl Future<Output = Result<DialedStream, StepError>> + Send + 'static,
         expire: Duration,
@@ -208,8 +200,8 @@ impl PipelinedConnection {
         (connection, drive(dial, state, frames, changed))
     }
 
-    /// Sends the query that `frame` makes for an id, and waits for the message
-    /// with that id.
+    /// Sends the query that `frame` builds for a message id, and waits for the response with that
+    /// id.
     pub(crate) async fn query(
         &self,
         frame: impl FnOnce(u16) -> Vec<u8>,
@@ -217,7 +209,7 @@ impl PipelinedConnection {
         self.send(frame)?.answer().await
     }
 
-    /// Sends the query that `frame` makes for an id.
+    /// Queues the query that `frame` builds for a message id.
     pub(crate) fn send(
         &self,
         frame: impl FnOnce(u16) -> Vec<u8>,
@@ -229,16 +221,14 @@ impl PipelinedConnection {
         Ok(sent_query)
     }
 
-    /// Takes in for how long the upstream lets the connection be idle, in
-    /// units of 100 ms; none if a response does not say (RFC 7828 §3.2.2: what
-    /// was said before does not hold any more).
+    /// Records the upstream's idle timeout, in units of 100 ms. `None` means that the response had
+    /// no keepalive option, which cancels an earlier timeout (RFC 7828 §3.2.2).
     pub(crate) fn keep_alive(&self, theirs: Option<u16>) {
         let theirs = theirs.map(|units| Duration::from_millis(100) * u32::from(units));
         lock(&self.state).expire.theirs = theirs;
         self.changed.notify_one();
     }
 
-    /// The status for whoever chooses a connection.
     pub(crate) fn status(&self, now: Instant) -> ConnectionStatus {
         let state = lock(&self.state);
         let speaks = state
@@ -256,13 +246,13 @@ impl PipelinedConnection {
         }
     }
 
-    /// Whether the upstream has answered a query on this connection before an
-    /// earlier one, so that none has to wait for another.
+    /// Returns whether the upstream has responded out of order on this connection, which shows that
+    /// queries do not block each other.
     pub(crate) fn has_overtaken(&self) -> bool {
         lock(&self.state).has_overtaken
     }
 
-    /// The local address, once there is one.
+    /// Returns the local address while the connection is open.
     pub(crate) fn local(&self) -> Option<SocketAddr> {
         match lock(&self.state).phase {
             ConnectionPhase::Open(local) => local,
@@ -270,14 +260,13 @@ impl PipelinedConnection {
         }
     }
 
-    /// Whether the upstream closed the connection after one response, though
-    /// others were to come.
+    /// Returns whether the connection was closed after exactly one response.
     pub(crate) fn closed_after_one_response(&self) -> bool {
         let state = lock(&self.state);
         matches!(state.phase, ConnectionPhase::Closed(_)) && state.answered == 1
     }
 
-    /// Adds a query to those that wait.
+    /// Registers a pending query under an unused random id.
     fn register_query(&self) -> Result<PipelinedQuery, StepError> {
         let mut state = lock(&self.state);
         if let ConnectionPhase::Closed(error) = &state.phase {
@@ -294,8 +283,8 @@ impl PipelinedConnection {
         state.silent_since.get_or_insert(now);
         let is_behind = !state.waiting.is_empty();
         let (sender, response) = oneshot::channel();
-        // RFC 5452 §9.2 leaves nothing to guess, here neither. There are far
-        // more ids than places.
+        // Ids are random on connections too (RFC 5452 §9.2). There are far more ids than pending
+        // queries, so the loop ends quickly.
         let id = loop {
             let id = rand::random();
             if !state.waiting.contains_key(&id) {
@@ -320,14 +309,13 @@ impl PipelinedConnection {
     }
 }
 
-// === impl SentQuery ===
-
 impl PipelinedQuery {
-    /// Waits for the message with the id of the query. Cancel safe.
+    /// Waits for the response with this query's id. Cancel safe.
     pub(crate) async fn answer(&mut self) -> Result<(u16, Vec<u8>), StepError> {
         match (&mut self.response).await {
             Ok(result) => result.map(|RawMessage { octets, memory }| {
-                // From here on the message is passed on without a pause.
+                // From here on the message is processed without waiting, so the reservation can be
+                // released.
                 drop(memory);
                 (self.guard.id, octets)
             }),
@@ -338,8 +326,8 @@ impl PipelinedQuery {
         }
     }
 
-    /// Whether the upstream has had the query for at least `patience`, and an
-    /// earlier one that it may have to answer first.
+    /// Returns whether the query has been pending for at least `stall_timeout` behind an earlier
+    /// one that the upstream may have to answer first.
     pub(crate) fn is_held_up(&self, stall_timeout: Duration, now: Instant) -> bool {
         let state = lock(&self.guard.state);
         let own = state.waiting.get(&self.guard.id);
@@ -351,10 +339,8 @@ impl PipelinedQuery {
     }
 }
 
-// === impl State ===
-
 impl ConnectionState {
-    /// Notes that the connection is open, from a local address.
+    /// Marks the connection as established.
     fn open(&mut self, local: Option<SocketAddr>, now: Instant) {
         self.phase = ConnectionPhase::Open(local);
         for waiter in self.waiting.values_mut() {
@@ -362,13 +348,13 @@ impl ConnectionState {
         }
     }
 
-    /// Whether a query waits that came before the one with a number.
+    /// Returns whether a query with a lower sequence number is pending.
     fn has_before(&self, number: u64) -> bool {
         self.waiting.values().any(|other| other.number < number)
     }
 
-    /// Hands a message to the query that has its id. A message that nobody waits
-    /// for any more is a sign of life all the same.
+    /// Delivers a response to the query with its id. A response without a pending query still
+    /// counts as a sign of life.
     fn dispatch(&mut self, message: RawMessage, now: Instant) {
         let id = message
             .octets
@@ -384,7 +370,7 @@ impl ConnectionState {
         }
     }
 
-    /// Closes the connection, and fails all queries that wait on it.
+    /// Closes the connection and fails all pending queries.
     fn close(&mut self, error: &StepError) {
         self.phase = ConnectionPhase::Closed(error.clone());
         while let Some((_, waiter)) = self.waiting.pop_first() {
@@ -393,11 +379,9 @@ impl ConnectionState {
     }
 }
 
-// === impl Expire ===
-
 impl IdleTimeouts {
-    /// The shorter of the two, a little less than theirs (RFC 7828 §3.2.2: the
-    /// client closes before that time).
+    /// Returns the effective idle timeout: the shorter of ours and slightly less than the
+    /// upstream's (RFC 7828 §3.2.2: the client closes first).
     fn duration(self) -> Duration {
         let theirs = self
             .theirs
@@ -405,14 +389,11 @@ impl IdleTimeouts {
         theirs.map_or(self.own, |theirs| theirs.min(self.own))
     }
 
-    /// Whether the upstream wants no more queries (RFC 7828 §3.2.2: a time of
-    /// 0).
+    /// Returns whether the upstream wants no more queries (RFC 7828 §3.2.2: a timeout of 0).
     fn is_over(self) -> bool {
         self.theirs.is_some_and(|theirs| theirs.is_zero())
     }
 }
-
-// === impl WaiterGuard ===
 
 impl Drop for WaiterGuard {
     fn drop(&mut self) {
@@ -420,12 +401,11 @@ impl Drop for WaiterGuard {
     }
 }
 
-/// Locks the state of a connection.
 fn lock(state: &Mutex<ConnectionState>) -> MutexGuard<'_, ConnectionState> {
     state.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Makes the connection and carries messages until it is closed.
+/// Establishes the connection and transfers messages until it is closed.
 async fn drive(
     dial: impl Future<Output = Result<DialedStream, StepError>> + Send,
     state: Arc<Mutex<ConnectionState>>,
@@ -466,16 +446,16 @@ async fn read(reader: impl AsyncRead + Unpin, state: &Mutex<ConnectionState>) ->
     }
 }
 
-/// Reads one message behind its length (RFC 1035 §4.2.2), a large one once
-/// there is memory for it.
+/// Reads one length-prefixed message (RFC 1035 §4.2.2). For a large one, first waits for a memory
+/// reservation.
 async fn read_message(
     reader: &mut (impl AsyncBufRead + Unpin),
     memory: &'static ResponseMemoryBudget,
 ) -> io::Result<RawMessage> {
     let length = reader.read_u16().await?;
     if usize::from(length) >= LARGE_THRESHOLD {
-        // A message that is announced and does not come takes no memory from
-        // others.
+        // Wait for data first, so that a message that is announced but never sent reserves no
+        // memory.
         reader.fill_buf().await?;
     }
     let reading = async {
@@ -490,13 +470,13 @@ async fn read_message(
     })
 }
 
-/// Writes queries until the connection is closed or nobody is left to ask.
+/// Writes queries until the connection fails or all handles are dropped.
 async fn write(
     mut writer: impl AsyncWrite + Unpin,
     mut frames: mpsc::Receiver<Vec<u8>>,
 ) -> StepError {
     while let Some(mut octets) = frames.recv().await {
-        // Queries that have come meanwhile go in the same segment.
+        // Queries that have been queued meanwhile go into the same segment.
         while octets.len() < WRITE_BATCH_SIZE
             && let Ok(frame) = frames.try_recv()
         {
@@ -513,7 +493,7 @@ async fn write(
     StepError::new(ExchangeStep::Write, ExchangeErrorKind::Closed)
 }
 
-/// Waits until the connection has been idle for as long as it may be.
+/// Completes when the idle timeout expires.
 async fn idle(state: &Mutex<ConnectionState>, changed: &Notify) {
     loop {
         let due = {
@@ -635,7 +615,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_connection_closes_before_the_keepalive_timeout_of_the_upstream() {
-        // Own time, what the upstream says of its own, both in ms.
+        // Our timeout in ms, the upstream's in units of 100 ms, and the times in ms at which the
+        // connection is still usable and no longer is.
         for (own, announced, is, is_not) in [
             (10_000, Some(20), 1_400, 1_600),
             (10_000, Some(4), 150, 250),
@@ -643,7 +624,7 @@ mod tests {
             (2_000, None, 1_900, 2_100),
         ] {
             let (connection, _peer) = open(Duration::from_millis(own)).await;
-            // The connection sleeps towards its own end.
+            // Let the connection's task start sleeping toward its own timeout.
             tokio::time::sleep(Duration::from_millis(10)).await;
             connection.keep_alive(Some(1_000));
             connection.keep_alive(announced);
@@ -703,7 +684,7 @@ mod tests {
         };
         assert_eq!(second.octets, [7; 5_000]);
         assert_eq!(memory.free(), 4_000);
-        // A small one needs none.
+        // A small message needs no reservation.
         let small = timeout(wait, read_message(&mut far, memory)).await.unwrap();
         assert!(small.unwrap().memory.is_none());
         drop(second);
@@ -737,14 +718,14 @@ mod tests {
     async fn a_delivered_or_abandoned_response_releases_its_memory() {
         let (connection, mut peer) = open(Duration::from_secs(10)).await;
         let large = |id: u16| [&id.to_be_bytes()[..], &[0; 59_998]].concat();
-        // More than there is memory for, if any of it were kept.
+        // Enough responses to exhaust the memory if any of it leaked.
         for turn in 0..2 * LARGE_RESPONSES.free() / 60_000 {
             let response = connection.query(|id| frame(id, b'a'));
             let serve = async {
                 let query = next(&mut peer).await;
                 peer.write_u16(60_000).await.unwrap();
                 let id = u16::from_be_bytes([query[0], query[1]]);
-                // Every other one has an id that nobody waits for.
+                // In every other turn, also send a response whose id has no pending query.
                 let other = id.wrapping_add(1);
                 if turn % 2 == 0 {
                     peer.write_all(&large(other)).await.unwrap();
@@ -763,7 +744,7 @@ mod tests {
     /// Half of the time that a response may stall.
     const HALF_STALL: Duration = Duration::from_millis(500);
 
-    /// The next message at the other end.
+    /// Reads the next message at the peer's end.
     async fn next(peer: &mut DuplexStream) -> Vec<u8> {
         let length = peer.read_u16().await.unwrap();
         let mut message = vec![0; usize::from(length)];
@@ -771,7 +752,7 @@ mod tests {
         message
     }
 
-    /// A connection to a peer in memory.
+    /// Opens a connection to an in-memory peer.
     async fn open(expire: Duration) -> (PipelinedConnection, DuplexStream) {
         let (near, far) = tokio::io::duplex(64 * 1024);
         let (connection, driver) = PipelinedConnection::new(dialed(near), expire);
@@ -782,7 +763,7 @@ mod tests {
         (connection, far)
     }
 
-    /// A connection that is there already.
+    /// Returns a dial future that is already complete.
     fn dialed(stream: DuplexStream) -> std::future::Ready<Result<DialedStream, StepError>> {
         std::future::ready(Ok(DialedStream {
             stream: Box::new(stream),
@@ -790,7 +771,7 @@ mod tests {
         }))
     }
 
-    /// A frame with an id and one octet.
+    /// Builds a frame with an id and one octet.
     fn frame(id: u16, octet: u8) -> Vec<u8> {
         let [i0, i1] = id.to_be_bytes();
         vec![0, 3, i0, i1, octet]

@@ -1,5 +1,4 @@
-//! The connections to one upstream: which one a query takes, and when another
-//! one is opened.
+//! The connection pool of one upstream: choosing a connection for a query, and opening new ones.
 
 use std::sync::Mutex;
 use std::sync::MutexGuard;
@@ -13,49 +12,44 @@ use tokio::time::Instant;
 use crate::upstream::stream::connection::ConnectionStatus;
 use crate::upstream::stream::connection::PipelinedConnection;
 
-/// Queries that wait on a connection before another connection is opened.
+/// The number of pending queries per connection at which another connection is opened.
 const PIPELINE_DEPTH: usize = 8;
 
-/// Most connections to one upstream that takes many queries on each.
+/// Maximum number of connections to an upstream that supports pipelining.
 const MAX_CONNECTIONS: usize = 16;
 
-/// Most connections to one upstream that takes one query on each.
+/// Maximum number of connections to an upstream that serves only one query per connection.
 const MAX_SERIAL_CONNECTIONS: usize = 512;
 
-/// The connections to one upstream.
+/// A pool of pipelined TCP or TLS connections to one upstream.
 #[derive(Debug)]
 pub(crate) struct ConnectionPool {
-    /// All that are open or being made, oldest first.
+    /// The connections that are open or being established, oldest first.
     connections: Mutex<Vec<PipelinedConnection>>,
-    /// Bounds of each connection and of those that are idle.
     limits: ConnectionLimits,
     /// Whether the upstream closes a connection after one response.
     is_serial: AtomicBool,
 }
 
-/// Bounds of the connections.
+/// The limits on the idle time, age and idle count of connections to an upstream.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ConnectionLimits {
-    /// How long a connection may be idle.
+    /// The idle timeout.
     pub(crate) expire: Duration,
-    /// Age from which on a connection is given no more queries.
+    /// The age at which a connection gets no more queries.
     pub(crate) max_age: Option<Duration>,
-    /// How many connections may be idle; 0 means no bound of its own.
+    /// Maximum number of idle connections; 0 means no extra limit.
     pub(crate) max_idle: usize,
 }
 
-/// The connection that a query takes.
+/// The connection that a pool chose for a query, and whether it was reused.
 pub(crate) struct ChosenConnection {
-    /// The connection.
     pub(crate) connection: PipelinedConnection,
-    /// Whether it was open already.
+    /// Whether the connection was already established.
     pub(crate) reused: bool,
 }
 
-// === impl Connections ===
-
 impl ConnectionPool {
-    /// No connections yet.
     pub(crate) fn new(limits: ConnectionLimits) -> Self {
         Self {
             connections: Mutex::default(),
@@ -64,9 +58,8 @@ impl ConnectionPool {
         }
     }
 
-    /// The connection that the next query takes: the one on which the fewest
-    /// queries wait, the youngest of several so that the surplus expires, or a
-    /// new one.
+    /// Chooses the connection with the fewest pending queries, preferring the youngest so that
+    /// surplus ones expire, or opens a new one if all are busy.
     pub(crate) fn choose(
         &self,
         now: Instant,
@@ -92,9 +85,8 @@ impl ConnectionPool {
         ChosenConnection::opened(open(), &mut connections)
     }
 
-    /// A connection for a query that waits behind another one: an idle or a new
-    /// one. `None` if there are enough, or if the upstream has been seen to
-    /// answer a query before an earlier one.
+    /// Chooses an idle or new connection for a query that is stuck behind another one. Returns
+    /// `None` if the pool is full, or if the upstream is known to respond out of order.
     pub(crate) fn choose_idle(
         &self,
         now: Instant,
@@ -122,8 +114,7 @@ impl ConnectionPool {
         self.lock().push(connection);
     }
 
-    /// Drops idle connections, the oldest first, until there are no more of them
-    /// than allowed.
+    /// Drops idle connections, oldest first, until at most `max_idle` are left.
     pub(crate) fn drop_surplus(&self, now: Instant) {
         if self.limits.max_idle == 0 {
             return;
@@ -142,24 +133,23 @@ impl ConnectionPool {
         });
     }
 
-    /// Notes that a query was lost with its connection.
+    /// Records that a query was lost with its connection.
     pub(crate) fn lost(&self, connection: &PipelinedConnection) {
         if connection.closed_after_one_response() {
             self.is_serial.store(true, Ordering::Relaxed);
         }
     }
 
-    /// Notes that a connection carried several queries.
+    /// Records that a connection carried several queries.
     pub(crate) fn carried_several(&self) {
         self.is_serial.store(false, Ordering::Relaxed);
     }
 
-    /// How long a connection may be idle.
+    /// Returns the idle timeout of connections.
     pub(crate) fn expire(&self) -> Duration {
         self.limits.expire
     }
 
-    /// The connections.
     fn lock(&self) -> MutexGuard<'_, Vec<PipelinedConnection>> {
         self.connections
             .lock()
@@ -167,10 +157,7 @@ impl ConnectionPool {
     }
 }
 
-// === impl Chosen ===
-
 impl ChosenConnection {
-    /// Chooses a connection that there is.
     fn known(connection: &PipelinedConnection, status: ConnectionStatus) -> Self {
         Self {
             connection: connection.clone(),
@@ -178,7 +165,7 @@ impl ChosenConnection {
         }
     }
 
-    /// Chooses a new connection, and adds it to the others.
+    /// Chooses a new connection, and adds it to the pool.
     fn opened(connection: PipelinedConnection, connections: &mut Vec<PipelinedConnection>) -> Self {
         connections.push(connection.clone());
         Self {
@@ -188,10 +175,8 @@ impl ChosenConnection {
     }
 }
 
-// === impl Limits ===
-
 impl ConnectionLimits {
-    /// Whether a connection may be given another query.
+    /// Returns whether a connection may be given another query.
     fn allow(&self, status: ConnectionStatus, now: Instant) -> bool {
         let young = self
             .max_age
@@ -275,7 +260,7 @@ mod tests {
         assert_eq!(connections.lock().len(), 1);
     }
 
-    /// Connections that expire after 10 s.
+    /// Creates a pool whose connections expire after 10 s.
     fn connections(max_age: Option<Duration>, max_idle: usize) -> ConnectionPool {
         ConnectionPool::new(ConnectionLimits {
             expire: Duration::from_secs(10),
@@ -284,12 +269,12 @@ mod tests {
         })
     }
 
-    /// Has a query wait for ever.
+    /// Adds a query that never gets a response to the pool.
     async fn wait_on(connections: &ConnectionPool) {
         hold(connections.choose(Instant::now(), open).connection).await;
     }
 
-    /// Has a query wait on a connection for ever.
+    /// Adds a query that never gets a response to `connection`.
     async fn hold(connection: PipelinedConnection) {
         TaskTracker::new().spawn(async move {
             let frame = |id: u16| [&[0, 2][..], &id.to_be_bytes()].concat();
@@ -299,7 +284,7 @@ mod tests {
         yield_now().await;
     }
 
-    /// A connection to a peer that says nothing.
+    /// Opens a connection to a peer that never responds.
     fn open() -> PipelinedConnection {
         let dialed = async {
             let (near, far) = tokio::io::duplex(64 * 1024);

@@ -1,4 +1,4 @@
-//! New connections to an upstream: TCP, and TLS on top where it is asked for.
+//! Establishes TCP connections to an upstream, with TLS if configured.
 
 use std::io;
 use std::net::SocketAddr;
@@ -18,36 +18,29 @@ use crate::upstream::error::StepError;
 use crate::upstream::exchange::UpstreamEndpoints;
 use crate::upstream::target::TlsPeer;
 
-/// How connections to one upstream are made.
+/// Opens TCP or TLS connections to one upstream.
 #[derive(Clone, Debug)]
 pub(crate) struct UpstreamDialer {
-    /// The two ends.
     pub(crate) link: UpstreamEndpoints,
-    /// The handshake that follows, if any.
+    /// The TLS handshake to perform after connecting, if any.
     pub(crate) handshake: Option<TlsHandshaker>,
 }
 
-/// A TLS handshake to be made.
+/// The parameters and metrics of the TLS handshakes with one upstream.
 #[derive(Clone, Debug)]
 pub(crate) struct TlsHandshaker {
-    /// What the upstream has to prove.
+    /// The server name to verify, and the TLS connector.
     pub(crate) proof: TlsPeer,
-    /// Counts handshakes.
     pub(crate) metrics: HandshakeMetrics,
 }
 
-/// A new connection.
+/// A newly established stream to an upstream, and its local address.
 pub(crate) struct DialedStream {
-    /// The connection.
     pub(crate) stream: Box<dyn ByteStream>,
-    /// Our end.
     pub(crate) local: Option<SocketAddr>,
 }
 
-// === impl Dialer ===
-
 impl UpstreamDialer {
-    /// Makes a connection.
     pub(crate) async fn dial(&self) -> Result<DialedStream, StepError> {
         let stream = self.tcp().await.map_err(dial_error)?;
         let local = stream.local_addr().ok();
@@ -58,7 +51,7 @@ impl UpstreamDialer {
         Ok(DialedStream { stream, local })
     }
 
-    /// Makes a connection that speaks HTTP/2.
+    /// Opens a TLS connection that has negotiated HTTP/2.
     pub(crate) async fn dial_http(&self) -> Result<TlsStream<TcpStream>, StepError> {
         let stream = self.tcp().await.map_err(dial_error)?;
         let Some(handshake) = &self.handshake else {
@@ -75,7 +68,6 @@ impl UpstreamDialer {
         Ok(stream)
     }
 
-    /// Makes a TCP connection.
     async fn tcp(&self) -> io::Result<TcpStream> {
         let socket = if self.link.peer.is_ipv4() {
             TcpSocket::new_v4()?
@@ -91,10 +83,8 @@ impl UpstreamDialer {
     }
 }
 
-// === impl Handshake ===
-
 impl TlsHandshaker {
-    /// Makes the handshake. If it fails, no query has been sent.
+    /// Performs the handshake. If it fails, no query has been sent.
     async fn run(&self, stream: TcpStream) -> Result<TlsStream<TcpStream>, StepError> {
         let name = self.proof.server_name.clone();
         let stream = self
@@ -109,12 +99,11 @@ impl TlsHandshaker {
     }
 }
 
-/// The fault of a connection that is not made.
 fn dial_error(error: io::Error) -> StepError {
     StepError::new(ExchangeStep::Dial, error.into())
 }
 
-/// The fault of a handshake that fails.
+/// Converts a failed handshake into an error, extracting the TLS cause if there is one.
 fn tls_error(error: io::Error) -> StepError {
     let refused = error
         .get_ref()

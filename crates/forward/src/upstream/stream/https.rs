@@ -1,12 +1,9 @@
-//! One query and its response over HTTPS (RFC 8484), on one HTTP/2
-//! connection.
+//! DNS over HTTPS (RFC 8484) to an upstream, on one HTTP/2 connection.
 //!
-//! HTTP carries many requests on a connection and tells them apart itself, so
-//! there is one connection to an upstream. It is made when the first query
-//! comes, given up when it falls silent or is idle for a while, and made anew
-//! for the next query. An upstream that has had enough of it says which queries
-//! it has not taken; they go on the next one. Redirections are not followed and
-//! cookies not kept.
+//! HTTP/2 multiplexes requests itself, so each upstream has a single connection. It is opened for
+//! the first query, abandoned when it falls silent or idle, and reopened for the next query. An
+//! upstream that shuts the connection down reports which queries it has not processed, and they are
+//! retried on the next one. Redirects are not followed, and cookies are not stored.
 
 mod message;
 
@@ -60,95 +57,85 @@ use crate::upstream::stream::large_responses::LARGE_RESPONSES;
 use crate::upstream::stream::large_responses::ResponseMemoryBudget;
 use crate::upstream::stream::tcp::read;
 
-/// Most connections that may decline one query.
+/// Maximum number of times that a declined query is retried on a new connection.
 const MAX_DECLINED: u32 = 4;
 
-/// Octets of a response that are taken before there is memory for it, and those
-/// of all responses on one connection.
+/// The HTTP/2 flow control windows: the octets accepted per response before memory is reserved for
+/// it, and per connection.
 const STREAM_WINDOW: u32 = 16 << 10;
 const CONNECTION_WINDOW: u32 = 4 << 20;
 
-/// The id of every message: equal queries are equal requests (RFC 8484 §4.1).
-/// What tells them apart is the stream of HTTP/2.
+/// The id of every message, so that identical queries are identical requests (RFC 8484 §4.1).
+/// HTTP/2 streams match responses to queries.
 const ID: u16 = 0;
 
-/// How one upstream is asked over HTTPS.
+/// The DNS over HTTPS transport to one upstream.
 #[derive(Debug)]
 pub(crate) struct HttpsTransport {
-    /// Makes connections.
     dialer: UpstreamDialer,
     /// Whether queries are sent by GET or POST.
     method: DohMethod,
     /// The URI that queries are sent to.
     uri: String,
-    /// Bounds of the connection.
     limits: ConnectionLimits,
-    /// The connection, if there is one.
+    /// The connection that new queries use, if there is one.
     current: Mutex<Option<HttpConnection>>,
-    /// Where connections run.
     spawner: TaskSpawner,
-    /// The memory that large responses share.
+    /// The memory budget that large responses share.
     memory: &'static ResponseMemoryBudget,
 }
 
-/// A connection, or one that is being made. Cloning shares it.
+/// A handle to an HTTP/2 connection that is open or being established. Clones share the connection.
 #[derive(Clone, Debug)]
 struct HttpConnection {
-    /// Phase of the connection. The connection is closed when every clone is
-    /// gone.
+    /// The connection's phase. The connection is closed when the last clone is dropped.
     phase: watch::Receiver<HttpConnectionPhase>,
-    /// How the connection is used.
     usage: Arc<Mutex<ConnectionUsage>>,
-    /// When the connection was begun.
+    /// The time at which dialing started.
     created: Instant,
 }
 
-/// Phases in the life of a connection.
+/// The lifecycle phase of an HTTP/2 connection.
 #[derive(Clone, Debug)]
 enum HttpConnectionPhase {
-    /// It is being made.
+    /// The connection is being established.
     Dialing,
-    /// It takes requests.
+    /// The connection accepts requests.
     Open(http2::SendRequest<Full<Bytes>>),
-    /// It is closed, for this reason.
+    /// The connection was closed with this error.
     Closed(StepError),
 }
 
-/// How a connection is used.
+/// The activity on an HTTP/2 connection, used to detect idleness and silence.
 #[derive(Debug)]
 struct ConnectionUsage {
-    /// Queries that wait for a response.
+    /// The number of pending queries.
     waiting: usize,
-    /// Since when a query has waited while the upstream was silent.
+    /// The time since which a query has been pending without any response arriving.
     silent_since: Option<Instant>,
-    /// When a query or a response last went through.
+    /// The time of the last query or response.
     used: Instant,
 }
 
-/// A response that was read.
+/// The body and age of a DNS over HTTPS response.
 struct DohResponse {
-    /// The message.
+    /// The DNS message.
     octets: Vec<u8>,
-    /// For how many seconds HTTP caches had it.
+    /// The time that the response spent in HTTP caches, in seconds.
     age: u32,
 }
 
-/// A query that waits on a connection.
+/// A guard that counts a query as pending on a connection until it is dropped.
 struct PendingRequestGuard(Arc<Mutex<ConnectionUsage>>);
 
-/// Runs the tasks of connections.
+/// Spawns connection tasks that are cancelled when the stanza ends. It is also hyper's executor.
 #[derive(Clone, Debug)]
 struct TaskSpawner {
-    /// Where they run.
     tracker: TaskTracker,
-    /// Ends them.
     token: CancellationToken,
 }
 
-// === impl HttpsTransport ===
-
 impl HttpsTransport {
-    /// Nothing is connected yet.
     pub(crate) fn new(
         dialer: UpstreamDialer,
         server_name: &ServerName<'_>,
@@ -168,8 +155,8 @@ impl HttpsTransport {
         }
     }
 
-    /// Asks a question and waits for its response until `deadline`. Boxed, as
-    /// every query to any upstream has room for what it awaits.
+    /// Sends a query and waits for its response until `deadline`. The future is boxed, because it
+    /// would otherwise enlarge the future of every query to any upstream.
     pub(crate) fn exchange<'a>(
         &'a self,
         question: &'a Question,
@@ -179,7 +166,7 @@ impl HttpsTransport {
         self.exchange_unboxed(question, edns, deadline).boxed()
     }
 
-    /// Does what [`Self::exchange`] does, not boxed.
+    /// Implements [`Self::exchange`] without boxing.
     async fn exchange_unboxed(
         &self,
         question: &Question,
@@ -194,7 +181,7 @@ impl HttpsTransport {
             let result = match timeout_at(deadline, pending).await {
                 Ok(result) => result.and_then(|DohResponse { octets, age }| {
                     let mut message = read(octets, question, ID, edns)?;
-                    // RFC 8484 §5.1: the time in caches is over.
+                    // RFC 8484 §5.1: subtract the time spent in HTTP caches.
                     message.map_ttls(|ttl| ttl.saturating_sub(age));
                     Ok(message)
                 }),
@@ -212,7 +199,7 @@ impl HttpsTransport {
                     declined += 1;
                     self.retire(&connection);
                 }
-                // The upstream closed it just now: another one may do.
+                // The upstream has just closed the connection, so a new one may succeed.
                 Err(error) if reused && !is_repeated && error.is_connection_lost() => {
                     is_repeated = true;
                 }
@@ -221,9 +208,8 @@ impl HttpsTransport {
         }
     }
 
-    /// Sends a query on a new connection and waits until `deadline` for any
-    /// response to it. A connection that works takes the place of the one
-    /// there is.
+    /// Sends a probe on a new connection, and waits for any response until `deadline`. On success,
+    /// the new connection replaces the current one.
     pub(crate) async fn probe(
         &self,
         question: &Question,
@@ -245,7 +231,7 @@ impl HttpsTransport {
         Err(self.error(error))
     }
 
-    /// The connection that the next query takes, and whether it is there.
+    /// Returns the connection for the next query, and whether it is already established.
     fn choose(&self, now: Instant) -> (HttpConnection, bool) {
         let mut current = self.current();
         if let Some(connection) = current.as_ref()
@@ -259,13 +245,13 @@ impl HttpsTransport {
         (connection, false)
     }
 
-    /// Gives a connection no other query.
+    /// Stops using `connection` for new queries.
     fn retire(&self, connection: &HttpConnection) {
         let is_it = |current: &mut HttpConnection| Arc::ptr_eq(&current.usage, &connection.usage);
         self.current().take_if(is_it);
     }
 
-    /// Begins a connection.
+    /// Starts establishing a new connection.
     fn open(&self) -> HttpConnection {
         let (sender, phase) = watch::channel(HttpConnectionPhase::Dialing);
         let now = Instant::now();
@@ -285,7 +271,7 @@ impl HttpsTransport {
         connection
     }
 
-    /// Puts a question and waits for its response.
+    /// Sends a query on `connection` and waits for its response.
     async fn query(
         &self,
         connection: &HttpConnection,
@@ -304,7 +290,7 @@ impl HttpsTransport {
         Ok(DohResponse { octets, age })
     }
 
-    /// The request for a question.
+    /// Builds the HTTP request for a query.
     fn request(&self, question: &Question, edns: bool) -> Result<Request<Full<Bytes>>, StepError> {
         let mut query = Vec::with_capacity(512);
         let edns = edns.then_some(UDP_PAYLOAD);
@@ -324,7 +310,7 @@ impl HttpsTransport {
         request.map_err(|error| http_error(error.to_string()))
     }
 
-    /// An error of this transport.
+    /// Adds this transport's name and address to an error.
     fn error(&self, error: StepError) -> ExchangeError {
         ExchangeError {
             step: error.step,
@@ -335,16 +321,13 @@ impl HttpsTransport {
         }
     }
 
-    /// The connection, if there is one.
     fn current(&self) -> MutexGuard<'_, Option<HttpConnection>> {
         self.current.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-// === impl HttpConnection ===
-
 impl HttpConnection {
-    /// Whether it can take another query.
+    /// Returns whether the connection can accept another query.
     fn is_usable(&self, limits: &ConnectionLimits, now: Instant) -> bool {
         let young = limits
             .max_age
@@ -361,7 +344,7 @@ impl HttpConnection {
         young && !closed && speaks
     }
 
-    /// Waits until it takes requests.
+    /// Waits until the connection accepts requests.
     async fn opened(&self) -> Result<http2::SendRequest<Full<Bytes>>, StepError> {
         let mut phase = self.phase.clone();
         let phase = phase
@@ -379,7 +362,7 @@ impl HttpConnection {
         }
     }
 
-    /// At which step a query is that gets no response.
+    /// Returns the step to report for a query that timed out on this connection.
     fn step(&self) -> ExchangeStep {
         match *self.phase.borrow() {
             HttpConnectionPhase::Dialing => ExchangeStep::Dial,
@@ -388,10 +371,8 @@ impl HttpConnection {
     }
 }
 
-// === impl Waiting ===
-
 impl PendingRequestGuard {
-    /// Counts a query for as long as it waits.
+    /// Counts a query as pending until the guard is dropped.
     fn begin(usage: &Arc<Mutex<ConnectionUsage>>) -> Self {
         let mut held = lock(usage);
         let now = Instant::now();
@@ -401,7 +382,7 @@ impl PendingRequestGuard {
         Self(Arc::clone(usage))
     }
 
-    /// Notes that the upstream responded.
+    /// Records that the upstream responded.
     fn on_response(&self) {
         let mut usage = lock(&self.0);
         let now = Instant::now();
@@ -415,8 +396,6 @@ impl Drop for PendingRequestGuard {
         lock(&self.0).waiting -= 1;
     }
 }
-
-// === impl Spawner ===
 
 impl TaskSpawner {
     /// Runs a task until it is done or the stanza ends.
@@ -443,8 +422,7 @@ where
     }
 }
 
-/// Makes a connection and drives it until it ends, is idle for a while, or
-/// nobody holds it any more.
+/// Establishes a connection and drives it until it ends, expires, or its last handle is dropped.
 async fn drive(
     dialer: UpstreamDialer,
     spawner: TaskSpawner,
@@ -470,7 +448,7 @@ async fn drive(
         Ok(Ok((sender, connection))) => {
             phase.send_replace(HttpConnectionPhase::Open(sender));
             tokio::select! {
-                // A query that meets this fault has not been sent.
+                // A query that gets this error has not been sent.
                 result = connection => result.err().map_or_else(
                     || StepError::new(ExchangeStep::Read, ExchangeErrorKind::Declined),
                     |error| http_error(error_chain(&error)),
@@ -485,7 +463,7 @@ async fn drive(
     phase.send_replace(HttpConnectionPhase::Closed(error));
 }
 
-/// Waits until there was nothing to do for a while.
+/// Completes when the connection has been idle for `expire`.
 async fn idle(usage: &Mutex<ConnectionUsage>, expire: Duration) {
     loop {
         let due = {
@@ -500,16 +478,14 @@ async fn idle(usage: &Mutex<ConnectionUsage>, expire: Duration) {
     }
 }
 
-/// How a connection is used.
 fn lock(usage: &Mutex<ConnectionUsage>) -> MutexGuard<'_, ConnectionUsage> {
     usage.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// The fault of a request without a response.
+/// Classifies the error of a request that got no response.
 fn request_error(error: hyper::Error) -> StepError {
     let cause = error.source().and_then(|it| it.downcast_ref::<h2::Error>());
-    // A request that is canceled, or meets a connection that ends, has not been
-    // sent.
+    // A request that is canceled, or meets a closing connection, has not been sent.
     if cause.is_some_and(is_declined) || error.is_canceled() || error.is_closed() {
         StepError::new(ExchangeStep::Write, ExchangeErrorKind::Declined)
     } else if error.is_incomplete_message() {
@@ -519,15 +495,15 @@ fn request_error(error: hyper::Error) -> StepError {
     }
 }
 
-/// Whether the upstream has not processed a request: it is above the last one
-/// that GOAWAY names, or refused (RFC 9113 §6.8, §8.7).
+/// Returns whether the upstream did not process a request: its stream is above the last one in
+/// GOAWAY, or was refused (RFC 9113 §6.8, §8.7).
 fn is_declined(error: &h2::Error) -> bool {
     let is_orderly = error.is_go_away() && error.reason() == Some(h2::Reason::NO_ERROR);
     let is_refused = error.is_reset() && error.reason() == Some(h2::Reason::REFUSED_STREAM);
     error.is_remote() && (is_orderly || is_refused)
 }
 
-/// An error with its causes.
+/// Formats an error with its chain of causes.
 fn error_chain(error: &dyn Error) -> String {
     let mut text = error.to_string();
     let mut source = error.source();

@@ -1,9 +1,8 @@
-//! Memory for large responses that were read and not passed on yet.
+//! A memory limit for large responses that have been read but not yet delivered.
 //!
-//! An upstream may send a thousand of them at once, faster than those who
-//! asked pass them on. All connections together read no more than a bound; the
-//! rest waits with the upstream (RFC 7766 §6.2.1.1 leaves that
-//! to TCP, RFC 9113 §5.2 to the windows of HTTP/2).
+//! An upstream may send a thousand of them at once, faster than the waiting queries process them.
+//! All connections together read only up to a limit; the rest stays with the upstream through flow
+//! control (TCP's, per RFC 7766 §6.2.1.1, or the HTTP/2 windows of RFC 9113 §5.2).
 
 use std::pin::pin;
 use std::time::Duration;
@@ -12,41 +11,35 @@ use tokio::sync::Semaphore;
 use tokio::sync::SemaphorePermit;
 use tokio::time::timeout;
 
-/// The memory for large responses in the whole process.
+/// The process-wide memory budget for large responses.
 pub(crate) static LARGE_RESPONSES: ResponseMemoryBudget = ResponseMemoryBudget::new(4 << 20);
 
-/// Octets from which on a response is large: it reserves memory before it is
-/// read.
+/// The size from which a response has to reserve memory before it is read, in octets.
 pub(crate) const LARGE_THRESHOLD: usize = 4096;
 
-/// How long a large response keeps its reservation while it is being read. One
-/// that takes longer is read without, so that an upstream which stops in the midst
-/// of responses does not keep others from theirs.
+/// The time for which a large response keeps its reservation while being read. A slower one
+/// continues without it, so that an upstream that stalls mid-response cannot block others.
 const STALL_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A bound on the octets of large responses. A response counts for a bounded
-/// time: until it was read, and then until whoever asked has a turn, or has
-/// gone.
+/// A semaphore that limits the octets of large responses in memory. Each holds its share for a
+/// bounded time: while it is read, and then until its query's task runs or is cancelled.
 #[derive(Debug)]
 pub(crate) struct ResponseMemoryBudget(Semaphore);
 
-/// The memory that a large response takes, until dropped.
+/// The memory reserved for one large response, released on drop.
 #[derive(Debug)]
 pub(crate) struct MemoryReservation {
-    /// A permit for each octet.
+    /// One permit per octet.
     _permit: SemaphorePermit<'static>,
 }
 
-// === impl ResponseMemory ===
-
 impl ResponseMemoryBudget {
-    /// Memory for so many octets.
     pub(crate) const fn new(octets: usize) -> Self {
         Self(Semaphore::const_new(octets))
     }
 
-    /// Reads a response of so many octets: at once if they are few, otherwise
-    /// when there is memory, and returns the reservation with it.
+    /// Runs `reading` for a response of `octets` length. A small response is read immediately; a
+    /// large one first waits for a reservation, which is returned with the result.
     pub(crate) async fn read<T>(
         &'static self,
         octets: u16,
@@ -69,7 +62,6 @@ impl ResponseMemoryBudget {
         }
     }
 
-    /// Octets that are free just now.
     #[cfg(test)]
     pub(crate) fn free(&self) -> usize {
         self.0.available_permits()

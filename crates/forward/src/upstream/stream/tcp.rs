@@ -1,10 +1,9 @@
-//! One query and its response on a connection: TCP, or TLS over it.
+//! The TCP and TLS transport to an upstream.
 //!
-//! A connection that the upstream has closed meanwhile costs another attempt
-//! on another one, not the query. Some upstreams answer the queries of a
-//! connection one after the other, however long one takes (RFC 7766 §6.2.1.1
-//! wants the opposite): what waits behind another query for a while goes to a
-//! connection of its own as well.
+//! If the upstream has closed a connection in the meantime, the query is retried on another one.
+//! Some upstreams answer the queries on a connection strictly in order, however long one takes
+//! (contrary to RFC 7766 §6.2.1.1), so a query that is stuck behind another is also sent on a
+//! separate connection.
 
 use std::time::Duration;
 
@@ -32,26 +31,21 @@ use crate::upstream::stream::connections::ChosenConnection;
 use crate::upstream::stream::connections::ConnectionPool;
 use crate::upstream::stream::dial::UpstreamDialer;
 
-/// Times that a query is given to another connection because its own was closed.
+/// Maximum number of times that a query is retried because its connection was closed.
 const MAX_CONNECTIONS_LOST: u32 = 2;
 
-/// Asks one upstream over TCP, or TLS over it.
+/// The transport that queries one upstream over pooled TCP or TLS connections.
 #[derive(Debug)]
 pub(crate) struct TcpTransport {
-    /// Makes connections.
     dialer: UpstreamDialer,
-    /// Connections that are open or being made.
     connections: ConnectionPool,
-    /// Where connections run.
+    /// Tracks the connection tasks.
     tracker: TaskTracker,
-    /// Ends connections.
+    /// Cancels the connection tasks.
     token: CancellationToken,
 }
 
-// === impl TcpTransport ===
-
 impl TcpTransport {
-    /// Nothing is connected yet.
     pub(crate) fn new(
         dialer: UpstreamDialer,
         connections: ConnectionPool,
@@ -66,8 +60,8 @@ impl TcpTransport {
         }
     }
 
-    /// Asks a question and waits for its response until `deadline`, behind another
-    /// question no longer than `patience`.
+    /// Sends a query and waits for its response until `deadline`. A query that is stuck behind
+    /// another one for `stall_timeout` is also sent on another connection.
     pub(crate) async fn exchange(
         &self,
         question: &Question,
@@ -102,7 +96,7 @@ impl TcpTransport {
                     self.connections.drop_surplus(Instant::now());
                     return Ok(ExchangeResponse { message, reused });
                 }
-                // A query that is lost on a new connection has failed.
+                // A query that is lost on a new connection is not retried.
                 Err(error)
                     if error.is_connection_lost()
                         && lost < MAX_CONNECTIONS_LOST
@@ -116,8 +110,8 @@ impl TcpTransport {
         }
     }
 
-    /// Asks on a connection, and on another one too when the query is held up
-    /// there. `chosen` is the connection that had the answer in the end.
+    /// Sends a query on the `chosen` connection, and also on another one if it is held up. On
+    /// return, `chosen` is the connection that delivered the response.
     async fn query(
         &self,
         chosen: &mut ChosenConnection,
@@ -146,8 +140,8 @@ impl TcpTransport {
         pending.answer().await
     }
 
-    /// Sends a query on a new connection and waits until `deadline` for any
-    /// response to it. A connection that works is kept.
+    /// Sends a probe on a new connection, and waits for any response until `deadline`. On success,
+    /// the connection joins the pool.
     pub(crate) async fn probe(
         &self,
         question: &Question,
@@ -174,7 +168,7 @@ impl TcpTransport {
         }
     }
 
-    /// Opens a connection.
+    /// Starts establishing a new connection.
     fn open(&self) -> PipelinedConnection {
         let dialer = self.dialer.clone();
         let dial = async move { dialer.dial().await };
@@ -189,7 +183,7 @@ impl TcpTransport {
         connection
     }
 
-    /// Length and query in one buffer.
+    /// Encodes a query with its length prefix.
     fn frame(&self, question: &Question, id: u16, edns: bool) -> Vec<u8> {
         let hop = match self.dialer.handshake {
             Some(_) => UpstreamHop::Tls,
@@ -204,7 +198,7 @@ impl TcpTransport {
         frame
     }
 
-    /// An error of this transport.
+    /// Adds this transport's name and addresses to an error.
     fn error(&self, error: StepError, connection: &PipelinedConnection) -> ExchangeError {
         ExchangeError {
             step: error.step,
@@ -219,8 +213,8 @@ impl TcpTransport {
     }
 }
 
-/// Reads the response to a question. The id is of this query alone, so
-/// anything else is a fault of the upstream.
+/// Parses the response to a query. The id belongs to this query alone, so any mismatch is the
+/// upstream's error.
 pub(crate) fn read(
     octets: Vec<u8>,
     question: &Question,

@@ -1,27 +1,26 @@
-//! Which UDP sockets to an upstream are used again.
+//! The rules for reusing UDP sockets to an upstream.
 //!
-//! A socket of its own for each query is the best there is against forgers,
-//! who have to guess its port (RFC 5452 §9.2), and costs more than the query
-//! itself. Where many queries go to one upstream, a socket that has had its
-//! answer is therefore kept for another query, in a way that leaves the port
-//! hard to guess:
+//! A new socket for each query is the best defense against spoofing, since an attacker has to guess
+//! its port (RFC 5452 §9.2), but it costs more than the query itself. When many queries go to one
+//! upstream, a socket that has received its answer is therefore kept for another query, in a way
+//! that keeps the port hard to guess:
 //!
-//! - one of at least [`MIN_IDLE`] idle sockets is drawn by chance, but none of the
-//!   [`RECENT`] that were used last; with fewer, a new one is opened. So as many
-//!   queries are answered before a port comes back;
-//! - no socket is used more than [`MAX_USES`] times or longer than [`MAX_AGE`];
-//! - a socket has one query at a time, under an id of its own;
-//! - a socket that anything has reached while it was idle is closed, so that
-//!   nobody can lay in guesses; so is one that had no answer or an error.
+//! - a socket is drawn at random from at least [`MIN_IDLE`] idle ones, excluding the [`RECENT`]
+//!   that were used last; with fewer, a new one is opened. At least that many queries are therefore
+//!   answered before a port is used again;
+//! - no socket is used more than [`MAX_USES`] times or for longer than [`MAX_AGE`];
+//! - a socket carries one query at a time, each with a new id;
+//! - a socket that received anything while idle is closed, so that guesses cannot be planted in
+//!   advance; so is one that timed out or had an error.
 //!
-//! The price: hundreds of ports are open for up to ten seconds instead of for a
-//! round trip. Whoever can find out which has to guess one of 576 instead of 28,000, or
-//! one of 128 if he knows in which order they were used. The sockets are connected, so
-//! only packets that bear the address of the upstream tell an open port from a closed
-//! one. On a host that tracks connections, each new socket costs an entry as well.
+//! The cost is that hundreds of ports stay open for up to ten seconds instead of one round trip. An
+//! attacker who can find out which has to guess one of 576 instead of 28,000, or one of 128 if the
+//! order of use is known too. The sockets are connected, so only packets with the upstream's source
+//! address can distinguish an open port from a closed one. On a host with connection tracking, each
+//! new socket also costs an entry.
 //!
-//! A socket is bound to the route that there was when it was opened. When one
-//! fails, all that are older than the failure are closed.
+//! A socket is bound to the route that existed when it was opened. When one fails, all sockets
+//! opened before the failure are closed.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -30,43 +29,41 @@ use tokio::time::Instant;
 
 use crate::sockets::MIN_IDLE;
 
-/// Idle sockets that were used last, of which none is chosen.
+/// The number of most recently used idle sockets that are never chosen.
 const RECENTLY_USED: usize = 448;
 
-/// Most queries on one socket.
+/// Maximum number of queries per socket.
 pub(crate) const MAX_USES: u32 = 256;
 
-/// Longest that a socket is used.
+/// Maximum age at which a socket is reused.
 pub(crate) const MAX_AGE: Duration = Duration::from_secs(10);
 
-/// The idle sockets to one upstream.
+/// The queue of idle UDP sockets to one upstream, from which one is drawn at random for reuse.
 #[derive(Debug)]
 pub(crate) struct IdleSockets<S> {
     /// The sockets, in the order in which they became idle.
     queue: VecDeque<S>,
-    /// Sockets opened no later than this are not used again.
+    /// Sockets opened at or before this time are not reused.
     invalidated: Option<Instant>,
-    /// Fewest sockets that one is chosen from.
+    /// Minimum number of idle sockets required before one is reused.
     min_idle: usize,
-    /// Sockets that were used last, of which none is chosen.
+    /// The number of most recently used sockets that are never chosen.
     recent: usize,
-    /// Index of the socket that is chosen next, drawn in advance.
+    /// The index of the next socket to choose, drawn in advance.
     next: usize,
 }
 
-/// A socket that may be used again.
+/// A UDP socket whose age and use count decide whether it may be reused.
 pub(crate) trait ReusableSocket {
-    /// When the socket was opened.
+    /// Returns the time at which the socket was opened.
     fn opened(&self) -> Instant;
 
-    /// Queries that it was used for.
+    /// Returns the number of queries sent on the socket.
     fn uses(&self) -> u32;
 }
 
-// === impl IdleSockets ===
-
 impl<S: ReusableSocket> IdleSockets<S> {
-    /// No sockets yet, with other bounds.
+    /// Creates an empty queue with custom limits.
     #[cfg(test)]
     pub(crate) fn with_bounds(min_idle: usize, recent: usize) -> Self {
         Self {
@@ -76,15 +73,15 @@ impl<S: ReusableSocket> IdleSockets<S> {
         }
     }
 
-    /// Removes one of the sockets used longest ago, if there are enough. The error
-    /// is a socket that is not to be used again.
+    /// Removes a random socket from the least recently used ones, or returns `None` if there are
+    /// too few. `Err` holds a socket that must be closed instead of reused.
     pub(crate) fn choose(&mut self, now: Instant) -> Option<Result<S, S>> {
         let count = self.queue.len();
         if count < self.min_idle {
             return None;
         }
         let among = count - self.recent;
-        // There may have been more sockets when it was drawn.
+        // The index may have been drawn when there were more sockets.
         let chosen = if self.next < among {
             self.next
         } else {
@@ -99,14 +96,13 @@ impl<S: ReusableSocket> IdleSockets<S> {
         })
     }
 
-    /// The socket that is chosen next, if none is removed before.
+    /// Returns the socket that will be chosen next, unless one is removed first.
     pub(crate) fn next(&self) -> Option<&S> {
         self.queue.get(self.next)
     }
 
-    /// Takes back a socket that has had its answer. Returns one to be closed:
-    /// this one if it is not to be used again or there is no room, or another
-    /// that is not to be used again.
+    /// Returns an answered socket to the queue. The result is a socket to close: this one if it
+    /// must not be reused or there is no room, or else an expired one.
     pub(crate) fn put_back(&mut self, socket: S, now: Instant, has_room: bool) -> Option<S> {
         let is_kept = socket.uses() < MAX_USES
             && self.queue.len() < 2 * self.min_idle
@@ -119,12 +115,12 @@ impl<S: ReusableSocket> IdleSockets<S> {
         self.pop_invalid(now)
     }
 
-    /// Makes all sockets invalid that were opened up to now.
+    /// Invalidates all sockets opened up to `now`.
     pub(crate) fn invalidate(&mut self, now: Instant) {
         self.invalidated = Some(now);
     }
 
-    /// Removes the first socket if it is not to be used again.
+    /// Removes the first socket if it must not be reused.
     pub(crate) fn pop_invalid(&mut self, now: Instant) -> Option<S> {
         let first = self.queue.front()?;
         if self.is_valid(first, now) {
@@ -133,18 +129,16 @@ impl<S: ReusableSocket> IdleSockets<S> {
         self.queue.pop_front()
     }
 
-    /// Whether there is no idle socket.
     pub(crate) fn is_empty(&self) -> bool {
         self.queue.is_empty()
     }
 
-    /// All idle sockets.
     #[cfg(test)]
     pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = &mut S> {
         self.queue.iter_mut()
     }
 
-    /// Whether a socket may be used again.
+    /// Returns whether a socket is young enough to be reused and has not been invalidated.
     fn is_valid(&self, socket: &S, now: Instant) -> bool {
         now.saturating_duration_since(socket.opened()) < MAX_AGE
             && self.invalidated.is_none_or(|at| socket.opened() > at)
@@ -167,7 +161,7 @@ impl<S: ReusableSocket> Default for IdleSockets<S> {
 mod tests {
     use super::*;
 
-    /// A socket, by its number.
+    /// A fake socket that is identified by a number.
     struct FakeSocket(u32, Instant);
 
     impl ReusableSocket for FakeSocket {

@@ -1,6 +1,5 @@
-//! The UDP sockets of the query runtime to one upstream, some of which are used
-//! again ([`crate::upstream::udp::idle`]). A query that is repeated has a new
-//! one in any case.
+//! The query runtime's pool of UDP sockets to one upstream, some of which are reused
+//! ([`crate::upstream::udp::idle`]). A repeated query always gets a new socket.
 
 use std::io;
 use std::net::SocketAddr;
@@ -23,60 +22,51 @@ use crate::upstream::exchange::UpstreamEndpoints;
 use crate::upstream::udp::idle::IdleSockets;
 use crate::upstream::udp::idle::ReusableSocket;
 
-/// Events that a socket waits for: datagrams and ICMP errors. Not that it may send
-/// again, which would wake it after every datagram that leaves.
+/// The events that a socket waits for: datagrams and ICMP errors. Writability is left out, because
+/// it would cause a wakeup after every send.
 const INTEREST: Interest = Interest::READABLE.add(Interest::ERROR);
 
-/// Octets of a datagram that are read. More than is offered, for an upstream
-/// that does not care.
+/// The size of the receive buffer. It exceeds the advertised payload size, for upstreams that
+/// ignore that.
 const RECEIVE_BUFFER_SIZE: usize = 4096;
 
-/// The sockets to one upstream.
+/// The query runtime's pool of UDP sockets to one upstream.
 #[derive(Debug)]
 pub(crate) struct UdpSocketPool {
-    /// The address of the upstream, and the one to send from.
     link: UpstreamEndpoints,
-    /// Where open sockets are registered.
     sockets: SocketRegistry,
-    /// The idle sockets.
     idle: Mutex<IdleSockets<AsyncUpstreamSocket>>,
-    /// How often all sockets that were open have been made invalid.
+    /// The number of times that all open sockets have been invalidated.
     invalidations: AtomicU64,
 }
 
-/// A socket that is connected to an upstream.
+/// A non-blocking UDP socket that is connected to an upstream, with its age and use count.
 #[derive(Debug)]
 pub(crate) struct ConnectedSocket {
-    /// The socket, which does not block.
     pub(crate) io: UdpSocket,
-    /// When it was opened.
+    /// The time at which the socket was opened.
     pub(crate) opened: Instant,
-    /// Queries that it was used for.
+    /// The number of queries sent on the socket.
     pub(crate) uses: u32,
-    /// Registers the socket while it is open: a later field is dropped later.
-    /// Boxed, as nobody reads it meanwhile.
+    /// Keeps the socket registered. Declared last so that it is dropped after the socket closes,
+    /// and boxed because it is rarely read.
     pub(crate) registration: Box<SocketRegistration>,
 }
 
-/// A connected socket, for the query runtime.
+/// A connected UDP socket that is registered with the query runtime's reactor.
 #[derive(Debug)]
 pub(crate) struct AsyncUpstreamSocket {
-    /// The socket.
     io: AsyncFd<UdpSocket>,
-    /// The local address.
     pub(crate) local: SocketAddr,
-    /// When it was opened.
+    /// The time at which the socket was opened.
     opened: Instant,
-    /// Queries that it was used for.
+    /// The number of queries sent on the socket.
     uses: u32,
-    /// Registers the socket while it is open: a later field is dropped later.
+    /// Keeps the socket registered. Declared last so that it is dropped after the socket closes.
     _registration: Box<SocketRegistration>,
 }
 
-// === impl SocketPool ===
-
 impl UdpSocketPool {
-    /// No sockets yet.
     pub(crate) fn new(link: UpstreamEndpoints, sockets: SocketRegistry) -> Self {
         Self {
             link,
@@ -86,7 +76,6 @@ impl UdpSocketPool {
         }
     }
 
-    /// The upstream.
     pub(crate) fn peer(&self) -> SocketAddr {
         self.link.peer
     }
@@ -96,7 +85,7 @@ impl UdpSocketPool {
         AsyncUpstreamSocket::new(self.connect()?)
     }
 
-    /// Opens a socket on a port of the system's choice, which is random.
+    /// Opens a socket on a random port that the kernel chooses.
     pub(crate) fn connect(&self) -> io::Result<ConnectedSocket> {
         let io = UdpSocket::bind(self.link.local())?;
         io.set_nonblocking(true)?;
@@ -110,63 +99,60 @@ impl UdpSocketPool {
         })
     }
 
-    /// Sends a query from an idle socket, if there is one that can.
+    /// Sends a query from an idle socket. Returns `None` if no usable one is available.
     pub(crate) fn reuse(&self, query: &[u8]) -> Option<AsyncUpstreamSocket> {
         let chosen = self.lock().choose(Instant::now());
         let mut socket = chosen?.ok()?;
         (socket.is_untouched() && socket.send(query).is_ok()).then_some(socket)
     }
 
-    /// Takes back a socket that has had its answer.
+    /// Returns a socket to the pool after it has received its answer.
     pub(crate) fn put_back(&self, socket: AsyncUpstreamSocket) {
         let closed = self
             .lock()
             .put_back(socket, Instant::now(), self.sockets.has_room());
-        // Closed without the lock.
+        // Close the socket after the lock is released.
         drop(closed);
     }
 
-    /// Closes a socket that failed. If it was used before, all that are open are
-    /// invalid.
+    /// Closes a socket that failed. If it was a reused one, invalidates all open sockets.
     pub(crate) fn fail(&self, socket: AsyncUpstreamSocket) {
         if socket.is_reused() {
             self.invalidate();
         }
     }
 
-    /// Makes all sockets invalid that were opened up to now, those of lanes too.
+    /// Invalidates all sockets that are currently open, including those of inline forwarders.
     pub(crate) fn invalidate(&self) {
         self.invalidations.fetch_add(1, Ordering::Relaxed);
         self.lock().invalidate(Instant::now());
     }
 
-    /// How often [`Self::invalidate`] was called. Lanes compare it.
+    /// Returns the number of calls to [`Self::invalidate`], which inline forwarders watch for
+    /// changes.
     pub(crate) fn invalidations(&self) -> u64 {
         self.invalidations.load(Ordering::Relaxed)
     }
 
-    /// Closes idle sockets that are not to be used again.
+    /// Closes the idle sockets that must not be reused.
     pub(crate) async fn sweep_idle(&self) {
         let close = || {
             let invalid = self.lock().pop_invalid(Instant::now());
             invalid.is_some()
         };
         while close() {
-            // There may be many sockets, and queries are not to wait for them.
+            // There may be many sockets, so yield to avoid delaying queries.
             tokio::task::yield_now().await;
         }
     }
 
-    /// The idle sockets.
     fn lock(&self) -> MutexGuard<'_, IdleSockets<AsyncUpstreamSocket>> {
         self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-// === impl AsyncSocket ===
-
 impl AsyncUpstreamSocket {
-    /// Takes over a connected socket.
+    /// Registers a connected socket with the runtime.
     pub(crate) fn new(connected: ConnectedSocket) -> io::Result<Self> {
         let ConnectedSocket {
             io,
@@ -188,19 +174,17 @@ impl AsyncUpstreamSocket {
         })
     }
 
-    /// Whether it was used for another query before.
+    /// Returns whether the socket was used for an earlier query.
     pub(crate) fn is_reused(&self) -> bool {
         self.uses > 1
     }
 
-    /// Sends a query.
     pub(crate) fn send(&mut self, query: &[u8]) -> io::Result<()> {
         self.uses += 1;
         self.io.get_ref().send(query).map(drop)
     }
 
-    /// Hands each datagram to `read` until that returns something, until
-    /// `deadline`.
+    /// Passes each datagram to `read` until that returns `Some`, or `deadline` passes.
     pub(crate) async fn receive<T>(
         &self,
         deadline: Instant,
@@ -209,7 +193,7 @@ impl AsyncUpstreamSocket {
         let received = async {
             loop {
                 let receive = |socket: &UdpSocket| {
-                    // On the stack, and not while the query waits.
+                    // The buffer is on the stack, so that it takes no memory while the query waits.
                     let mut buffer = [0; RECEIVE_BUFFER_SIZE];
                     let length = socket.recv(&mut buffer)?;
                     Ok(read(buffer.get(..length).unwrap_or_default()))
@@ -226,11 +210,10 @@ impl AsyncUpstreamSocket {
         }
     }
 
-    /// Whether nothing has come since the answer, neither a datagram nor an
-    /// error.
+    /// Returns whether nothing has arrived since the last answer, neither a datagram nor an error.
     fn is_untouched(&self) -> bool {
-        // The socket counts as readable from the answer on, so that this does
-        // ask the system.
+        // tokio still considers the socket readable after the answer, so this does make the system
+        // call.
         let peeked = self
             .io
             .try_io(Interest::READABLE, |socket| socket.recv(&mut []));
@@ -260,7 +243,7 @@ mod tests {
 
     #[tokio::test]
     async fn ports_are_reused_only_after_many_others_and_a_limited_number_of_times() {
-        /// Enough to use sockets up.
+        /// Enough queries for sockets to reach `MAX_USES`.
         const QUERIES: usize = 20_000;
         let upstream = ManualUpstream::new();
         let pool = upstream.pool(1 << 20);
@@ -269,8 +252,8 @@ mod tests {
         for number in 0..QUERIES {
             let port = upstream.round_trip(&pool).await;
             if let Some(before) = last.insert(port, number) {
-                // Where the system gives a port again that was closed, that
-                // is by chance; here it has thousands to choose from.
+                // The kernel may reassign a closed port by chance, but it has thousands to choose
+                // from.
                 assert!(
                     number - before >= TEST_MIN_IDLE / 2,
                     "{port}: {before}, {number}"
@@ -331,7 +314,7 @@ mod tests {
         assert!(pool.reuse(b"query").is_none());
         pool.sweep_idle().await;
         assert!(pool.lock().is_empty());
-        // Those that were opened since are as good as any.
+        // Sockets opened after the failure are reused normally.
         upstream.fill(&pool).await;
         assert!(pool.reuse(b"query").is_some());
     }
@@ -386,23 +369,21 @@ mod tests {
         assert!(matches!(late, Err(ExchangeErrorKind::Timeout)), "{late:?}");
     }
 
-    /// As many idle sockets are chosen from here.
+    /// The minimum number of idle sockets in these tests.
     const TEST_MIN_IDLE: usize = 32;
 
-    /// An upstream that answers when it is told to.
+    /// A fake upstream that answers only when the test calls it.
     struct ManualUpstream {
-        /// Its socket.
         socket: UdpSocket,
     }
 
     impl ManualUpstream {
-        /// On a port of its own.
         fn new() -> Self {
             let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
             Self { socket }
         }
 
-        /// A pool of sockets to it, in a process with so many descriptors.
+        /// Creates a pool of sockets to this upstream, for a process with this many `descriptors`.
         fn pool(&self, descriptors: u64) -> UdpSocketPool {
             let link = UpstreamEndpoints {
                 peer: self.socket.local_addr().unwrap(),
@@ -415,7 +396,7 @@ mod tests {
             }
         }
 
-        /// Has a query answered. Gives the port that it came from.
+        /// Sends and answers one query, and returns its source port.
         async fn round_trip(&self, pool: &UdpSocketPool) -> u16 {
             let socket = pool.reuse(b"query").unwrap_or_else(|| {
                 let mut socket = pool.open().unwrap();
@@ -425,7 +406,7 @@ mod tests {
             self.answer(pool, socket).await
         }
 
-        /// Answers the query of a socket, which goes back.
+        /// Answers the query of `socket`, returns the socket to the pool, and returns its port.
         async fn answer(&self, pool: &UdpSocketPool, socket: AsyncUpstreamSocket) -> u16 {
             let (_, client) = self.socket.recv_from(&mut [0; 16]).unwrap();
             assert_eq!(client, socket.local);
@@ -437,7 +418,7 @@ mod tests {
             client.port()
         }
 
-        /// Has enough idle sockets to choose from. Gives the ports of all.
+        /// Adds enough idle sockets to the pool to choose from, and returns their ports.
         async fn fill(&self, pool: &UdpSocketPool) -> Vec<u16> {
             let mut ports = Vec::new();
             for _ in 0..TEST_MIN_IDLE {

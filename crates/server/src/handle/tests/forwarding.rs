@@ -1,4 +1,4 @@
-//! Queries that end at an upstream.
+//! Tests of queries that are forwarded to an upstream.
 
 use std::net::SocketAddr;
 use std::sync::atomic::AtomicUsize;
@@ -29,7 +29,7 @@ use crate::fast::FastPathResult;
 use crate::fast::ParsedBatch;
 use crate::fast::WorkerScratch;
 
-/// A resolver that asks one upstream, for clients of some networks.
+/// Builds a resolver with one upstream that serves clients in `allow_from`.
 pub(super) async fn resolver(
     upstream: &FakeUpstream,
     allow_from: &[&str],
@@ -48,7 +48,7 @@ pub(super) async fn resolver(
     Resolver::new(cache, vec![stanza], &context)
 }
 
-/// A block that forwards what its layers let pass.
+/// Builds the routing for a block that forwards the queries that fall through its local layers.
 fn forwarding(local: Vec<LocalLayer>, resolver: Resolver, hooks: BlockHooks) -> ListenerRouting {
     routing(BlockComponents {
         resolver: Some(resolver),
@@ -57,7 +57,7 @@ fn forwarding(local: Vec<LocalLayer>, resolver: Resolver, hooks: BlockHooks) -> 
     })
 }
 
-/// The response to a query for an address, and whether it had to wait.
+/// Returns the response to a query, and whether the query had to wait.
 pub(super) async fn respond(
     shared: &ServerState,
     routing: &ListenerRouting,
@@ -85,7 +85,8 @@ pub(super) async fn respond(
     (Message::parse(out).unwrap(), waited)
 }
 
-/// What becomes of a query by the short way, which leads to upstreams.
+/// Runs a query through the fast path, asserts that it is routed to the upstreams, and continues it
+/// there.
 fn forward_via_fast_path(
     shared: &ServerState,
     routing: &ListenerRouting,
@@ -124,7 +125,7 @@ fn forward_via_fast_path(
     )
 }
 
-/// Counts what was looked up.
+/// A lookup log that counts misses.
 #[derive(Default)]
 struct LookupCounter(AtomicUsize);
 
@@ -135,7 +136,7 @@ impl LookupLog for LookupCounter {
     }
 }
 
-/// Codes, types and owners of a response, in order.
+/// Returns the response code, and the type and owner of each record.
 fn summarize(message: &Message) -> (Rcode, Vec<(Rtype, String)>) {
     let records = message.records();
     let records = records.map(|record| (record.rtype, record.owner().unwrap().to_string()));
@@ -182,8 +183,8 @@ async fn forwarding_via_the_fast_path_gives_the_same_responses() {
         let routing = forwarding(Vec::new(), resolver, hooks);
         let mut results = Vec::new();
         for (qname, client) in [
-            // From the upstream, from the cache, to a client that may not ask,
-            // and about a name that is for no upstream.
+            // In order: answered by the upstream, answered from the cache, a client that may not
+            // recurse, and a name that is never forwarded.
             ("X.test", [127, 0, 0, 1]),
             ("x.TEST", [127, 0, 0, 1]),
             ("x.test", [192, 0, 2, 1]),
@@ -305,7 +306,7 @@ async fn an_upstream_failure_reaches_the_client_and_the_error_log() {
         ..BlockHooks::default()
     };
     let resolver = resolver(&upstream, &["0.0.0.0/0"], false).await;
-    // Nobody listens there any more.
+    // Close the upstream's port.
     upstream.stop().await;
     let shared = shared(table(&[]));
     let routing = forwarding(Vec::new(), resolver, hooks);

@@ -1,4 +1,4 @@
-//! Queries about names of zones.
+//! Tests of queries for names in served zones.
 
 use portolan_testkit::upstream::FakeUpstream;
 use portolan_zone::InputFile;
@@ -15,15 +15,15 @@ use crate::ServedZones;
 use crate::Stage;
 use crate::ZoneStage;
 
-/// What each of the zones begins with.
+/// The records that every test zone starts with.
 const ZONE_HEADER: &str = "$TTL 300\n@ SOA ns a 1 2 3 4 60\n@ NS ns\nns A 192.0.2.53\n";
 
-/// The zones of these apexes and texts.
+/// Builds the zone stages of a block from pairs of apex and zone file text.
 fn zones(texts: &[(&str, &str)], fallthrough: &[&str]) -> Vec<Arc<dyn Stage>> {
     vec![Arc::new(stage(texts, fallthrough))]
 }
 
-/// What answers from such zones.
+/// Builds a stage that serves the given zones and `absent.test`, which is not loaded yet.
 fn stage(texts: &[(&str, &str)], fallthrough: &[&str]) -> ZoneStage {
     let mut zones = ZoneMap::default();
     zones.insert(name("absent.test"), Err(Unavailable::NotReady));
@@ -43,7 +43,8 @@ fn stage(texts: &[(&str, &str)], fallthrough: &[&str]) -> ZoneStage {
     ZoneStage::new("file", served, fallthrough.collect())
 }
 
-/// Code, AA, and the records of a response by section, owner, type and last octet.
+/// Formats the response code, the AA flag, and each record's section, owner, type and last address
+/// octet.
 fn summarize(message: &Message) -> String {
     let mut summary = message.rcode().to_string();
     if message.flags().has(Flags::AUTHORITATIVE) {
@@ -64,7 +65,6 @@ fn summarize(message: &Message) -> String {
     summary
 }
 
-/// A layer as that of `hosts` or another one.
 fn layer_of(id: u16, is_hosts: bool, unknown: UnknownNameAction) -> LocalLayer {
     LocalLayer {
         is_hosts,
@@ -94,12 +94,12 @@ fn a_zone_answers_its_names_and_follows_cnames_to_others() {
         ])
     });
     for (qname, qtype, expected) in [
-        // Whatever layers have of it is in the zone, or hidden.
+        // The zone hides any records that local layers have for its names.
         ("nas.a.test", Rtype::TXT, "NOERROR aa, nas.a.test. TXT"),
         ("nas.a.test", Rtype::A, "NOERROR aa, auth a.test. SOA"),
         ("www.a.test", Rtype::A, "NOERROR aa, www.a.test. A 99"),
         ("new.a.test", Rtype::A, "NXDOMAIN aa, auth a.test. SOA"),
-        // With fallthrough; what nobody has is denied as the zone does.
+        // With fallthrough, a name that no layer has gets the zone's negative response.
         ("new.b.test", Rtype::A, "NOERROR aa, new.b.test. A 5"),
         ("none.b.test", Rtype::A, "NXDOMAIN aa, auth b.test. SOA"),
         ("www.b.test", Rtype::TXT, "NOERROR aa, auth b.test. SOA"),
@@ -182,7 +182,7 @@ fn cnames_are_followed_across_blocks_and_loops_fail() {
     let routing = ListenerRouting::new([zone("a.test", text), zone("b.test", other), hosts], None);
     for (qname, expected) in [
         ("to.a.test", "NOERROR aa, to.a.test. CNAME, host.test. A 1"),
-        // Nobody has the target.
+        // No block has the target.
         ("out.a.test", "NOERROR aa, out.a.test. CNAME"),
     ] {
         let response = run_query(&shared, &routing, qname, Rtype::A).unwrap();

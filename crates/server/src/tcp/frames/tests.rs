@@ -91,7 +91,7 @@ async fn the_buffer_grows_only_as_data_arrives() {
         let next = timeout(wait, frames.next(long, long)).await;
         next.unwrap_err();
     };
-    // It announces all, and sends next to nothing.
+    // The client announces the maximum length but sends almost nothing.
     client.write_all(&[255, 255, 1, 2, 3]).await.unwrap();
     given_up(&mut frames).await;
     assert_eq!(frames.buffer.capacity(), SMALL_BUFFER_SIZE);
@@ -115,7 +115,7 @@ async fn the_buffer_grows_only_as_data_arrives() {
         capacity
     );
 
-    // What is taken leaves its room, though a message follows.
+    // Returning the message releases its buffer, even though another message follows.
     let rest = vec![0; 65_535 - 32_003];
     let (sent, message) = tokio::join!(client.write_all(&rest), frames.next(long, long));
     sent.unwrap();
@@ -171,13 +171,12 @@ async fn the_connection_with_the_largest_partial_message_is_evicted() {
     assert_eq!(connections.families.evicted.get(), 1);
 }
 
-/// Connections within bounds.
 fn connections(limits: ClientLimits) -> Arc<ConnectionRegistry> {
     let families = testing::shared(testing::table(&[])).families;
     Arc::new(ConnectionRegistry::new(limits, families))
 }
 
-/// Both ends of a connection: frames at one, a stream at the other.
+/// Returns both ends of a connection: a frame reader and the client's stream.
 async fn pair() -> (FrameReader<OwnedReadHalf>, TcpStream) {
     let connections = connections(ClientLimits::default());
     connect(BufferReservation::new(
@@ -188,7 +187,7 @@ async fn pair() -> (FrameReader<OwnedReadHalf>, TcpStream) {
     .await
 }
 
-/// As [`pair`], with what is read counted as `share`.
+/// Returns both ends of a connection, with the reader's buffer charged to `reservation`.
 async fn connect(reservation: BufferReservation) -> (FrameReader<OwnedReadHalf>, TcpStream) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let stream = TcpStream::connect(listener.local_addr().unwrap())

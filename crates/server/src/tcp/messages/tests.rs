@@ -49,13 +49,13 @@ fn the_connection_with_the_most_unsent_bytes_is_evicted() {
     assert_eq!(closed(), [false; 3], "as much as may wait");
     senders[2].send(&[], false, permit());
     assert_eq!(closed(), [false, true, false]);
-    // It is counted once: what waits for it is as good as gone.
+    // The evicted connection's bytes are about to be released, so they cause no second eviction.
     senders[2].send(&[0; 398], false, permit());
     assert_eq!(closed(), [false, true, false]);
     assert_eq!(unsent.load(Ordering::Relaxed), 1402);
     assert_eq!(connections.families.evicted.get(), 1);
 
-    // What is written or dropped is counted no more.
+    // Written or dropped responses are no longer charged.
     drop(queues[2].try_recv().unwrap());
     drop(queues.remove(1));
     assert_eq!(unsent.load(Ordering::Relaxed), 702);

@@ -1,5 +1,5 @@
-//! The form that a DNS message has in HTTP (RFC 8484 §4): where it is put, how it is encoded,
-//! and which responses are one.
+//! The HTTP mapping of DNS messages (RFC 8484 §4): the URI, the encoding and the validation of
+//! responses.
 
 use std::error::Error;
 
@@ -24,10 +24,10 @@ use crate::upstream::stream::large_responses::ResponseMemoryBudget;
 /// Media type of DNS messages (RFC 8484 §6).
 pub(super) const MEDIA_TYPE: &str = "application/dns-message";
 
-/// Most octets of a response that are read: the longest message.
+/// Maximum size of a response body, which is that of a DNS message.
 const MAX_MESSAGE: usize = 65_535;
 
-/// Where queries to a server are put.
+/// Builds the URI for queries to a server.
 pub(super) fn uri(server_name: &ServerName<'_>, port: u16) -> String {
     let host = match server_name {
         ServerName::IpAddress(address) => match std::net::IpAddr::from(*address) {
@@ -43,8 +43,8 @@ pub(super) fn uri(server_name: &ServerName<'_>, port: u16) -> String {
     }
 }
 
-/// Reads a response, a large one once there is memory. One that does not say
-/// how long it is may be the longest.
+/// Reads a response body, first reserving memory if it is large. A body of unknown length is
+/// assumed to have the maximum size.
 pub(super) async fn read_body<B>(
     body: B,
     memory: &'static ResponseMemoryBudget,
@@ -56,13 +56,13 @@ where
     let length = body.size_hint().upper();
     let length = length.and_then(|length| u16::try_from(length).ok());
     let reading = Limited::new(body, MAX_MESSAGE).collect();
-    // From here on it is passed on without a pause.
+    // From here on the message is processed without waiting, so the reservation can be released.
     let (body, _reservation) = memory.read(length.unwrap_or(u16::MAX), reading).await;
     let body = body.map_err(|error| http_error(error.to_string()))?;
     Ok(body.to_bytes().into())
 }
 
-/// Refuses what is no DNS response.
+/// Checks that an HTTP response has status 200 and the DNS media type.
 pub(super) fn check(response: &Response<Incoming>) -> Result<(), StepError> {
     if response.status() != StatusCode::OK {
         return Err(http_error(format!("status {}", response.status())));
@@ -79,13 +79,13 @@ pub(super) fn check(response: &Response<Incoming>) -> Result<(), StepError> {
     }
 }
 
-/// For how many seconds a response was in caches on its way (RFC 9111 §5.1).
+/// Returns the seconds that a response spent in HTTP caches (RFC 9111 §5.1).
 pub(super) fn age(headers: &HeaderMap) -> u32 {
     let value = headers.get(header::AGE);
     let value = value.and_then(|value| value.to_str().ok()).map(str::trim);
     value.map_or(0, |value| match value.parse() {
         Ok(age) => age,
-        // RFC 9111 §1.2.2: what is too large is as large as can be.
+        // RFC 9111 §1.2.2: a value that overflows is treated as the maximum.
         Err(_) if value.bytes().all(|octet| octet.is_ascii_digit()) && !value.is_empty() => {
             u32::MAX
         }
@@ -93,12 +93,11 @@ pub(super) fn age(headers: &HeaderMap) -> u32 {
     })
 }
 
-/// A fault of HTTP.
 pub(super) fn http_error(reason: String) -> StepError {
     StepError::new(ExchangeStep::Read, ExchangeErrorKind::Http(reason.into()))
 }
 
-/// Base 64 for URLs, without padding (RFC 4648 §5, RFC 8484 §6).
+/// Encodes in URL-safe base64 without padding (RFC 4648 §5, RFC 8484 §6).
 pub(super) fn base64url(octets: &[u8]) -> String {
     URL_SAFE_NO_PAD.encode(octets)
 }
@@ -141,12 +140,12 @@ mod tests {
         ] {
             assert_eq!(octets, [7; 100]);
         }
-        // What is longer than a message is refused.
+        // A body that is longer than a DNS message is rejected.
         read_body(body(65_536), memory).await.unwrap_err();
         assert_eq!(memory.free(), 70_000);
     }
 
-    /// A body that does not say how long it is.
+    /// A response body that does not announce its length.
     struct UnsizedBody(Full<Bytes>);
 
     impl Body for UnsizedBody {
